@@ -1,8 +1,8 @@
 //! The handlers of the routes that every node has, whatever its service. Each file handles one
 //! group of routes. `tenant_request` has the steps that subscriptions and messages share.
 //!
-//! A new route needs a handler here, a line in `request/targets.rs`, and an arm in
-//! `dispatch/json_request.rs`.
+//! The crate `onebox-admin` declares the routes for operators. Another new route needs a handler
+//! here, a line in `request/targets.rs`, and an arm in `dispatch/json_request.rs`.
 
 pub(crate) mod admin;
 pub(crate) mod basic;

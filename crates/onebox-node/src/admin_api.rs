@@ -1,5 +1,5 @@
-//! The admin API over HTTP, which the console and the command line use.
-//! docs/operate/console.md describes it.
+//! Executes the operations below `/onebox/v1/admin/`. The crate `onebox-admin` declares them, and
+//! `holders` takes each one to the node on which it runs.
 //!
 //! Reads use a view on a thread of their own, and never the writer. Commands use the admin client,
 //! like the command line.
@@ -11,6 +11,7 @@ pub(crate) mod chaos;
 mod data;
 mod event_history;
 mod functions;
+mod handlers;
 mod holders;
 mod limits;
 mod moves;
@@ -28,19 +29,23 @@ mod workflows;
 
 use std::sync::{Arc, Mutex};
 
+use onebox_admin::{
+    ClusterOverview, Declaration, Empty, Health, MemberChange, MemberChangeAction as Action,
+    OfferedAction, Operation, QuerySql, RelayPacket,
+};
 use onebox_gateway::{AdminRequest, erased};
 use onebox_service::journal::{Entry, Run};
-use onebox_service::{Code, Fault, Refusal, Schema, TenantId, version};
+use onebox_service::{Code, Fault, Outcome, Reason, Refusal, Schema, TenantId, version};
 use onebox_store::state::View;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use self::actions::Action;
-use self::limits::{READ_TIME_MAX, READS_MAX};
+use self::limits::{LEADER_READS_MAX, READ_TIME_MAX, READS_MAX};
 use self::recorder::Recorder;
 use self::relay::Relay;
 use self::report::{Cluster, Member};
-use crate::admin::{self, Address, Command, TimerAction, TimerCommand, health_json};
+use crate::admin::operations::Route;
+use crate::admin::{self, Address, Command, Operator, health_of};
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::published::view_of;
 use crate::partitions::tenant_search::find_tenant;
@@ -57,7 +62,7 @@ pub type MessageFormat = Arc<dyn Fn(&str, &[u8]) -> Value + Send + Sync>;
 type KeyFormat = Arc<dyn Fn(&str, &str, &str) -> Result<Vec<u8>, String> + Send + Sync>;
 
 /// Returns the JSON of a run with its journal. Without entries, it returns the form for lists.
-type RunFormat = Arc<dyn Fn(&Run, &[Entry]) -> Value + Send + Sync>;
+type RunFormat = Arc<dyn Fn(&Run, &[Entry]) -> onebox_admin::Run + Send + Sync>;
 
 /// Converts the messages of a schema to JSON.
 #[derive(Clone)]
@@ -84,7 +89,8 @@ pub(crate) struct AdminApi {
     recorders: Vec<Arc<Recorder>>,
     reads: Arc<Semaphore>,
     /// One command at a time: two drains that are safe alone can remove a majority together.
-    commands: Semaphore,
+    commands: Arc<Semaphore>,
+    leader_reads: Arc<Semaphore>,
     faults: Arc<Semaphore>,
     compilations: Arc<Semaphore>,
     batch: Arc<Mutex<Option<batch::Run>>>,
@@ -93,7 +99,6 @@ pub(crate) struct AdminApi {
 
 /// The inputs of a read about one tenant.
 struct TenantRead {
-    request: AdminRequest,
     schema: &'static Schema,
     formats: Formats,
     tenant: TenantId,
@@ -116,7 +121,8 @@ impl AdminApi {
             formats,
             recorders: (0..PARTITIONS_MAX).map(|_| Arc::default()).collect(),
             reads: Arc::new(Semaphore::new(READS_MAX)),
-            commands: Semaphore::new(1),
+            commands: Arc::new(Semaphore::new(1)),
+            leader_reads: Arc::new(Semaphore::new(LEADER_READS_MAX)),
             faults: Arc::new(Semaphore::new(1)),
             compilations: Arc::new(Semaphore::new(1)),
             batch: Arc::default(),
@@ -124,65 +130,65 @@ impl AdminApi {
         })
     }
 
-    pub(crate) async fn handle(self: Arc<Self>, request: AdminRequest) -> Result<Vec<u8>, Refusal> {
-        if let Some(response) = self.forward_to_holder(&request).await? {
+    pub(crate) async fn handle(self: Arc<Self>, request: AdminRequest) -> Outcome<Vec<u8>> {
+        let operation = declaration_of(&request)?;
+        if operation.needs_token() {
+            self.relay.require_tokens()?;
+        }
+        if let Some(response) = self.forward(operation, &request).await? {
             return Ok(response);
         }
-        let response = match (request.is_command, &request.name[..]) {
-            (false, "cluster") => self.cluster(&request).await,
-            (false, "health") => self.health().await?,
-            (false, "stuck") => {
-                self.stuck_work(request.get("partitions").split(',').flat_map(str::parse)).into()
-            }
-            (false, "schema") => data::schema(self.schema()),
-            (_, "move") => moves::handle(&self.partitions, &request).await?,
-            (_, "functions") => self.functions(&request).await?,
-            (_, "versions") => self.versions(&request).await?,
-            (true, "relay") => return self.relay.relay(&request).await,
-            // A load balancer may send a poll to another node than the start of the run.
-            (_, "batch")
-                if relay::named_node(&request)?.is_some_and(|it| it != self.peers.local_node()) =>
-            {
-                return self.relay.forward(request).await;
-            }
-            (_, "batch") => self.batch(&request).await?,
-            (_, "sql") => return self.sql(&request).await,
-            (false, "rows") => self.read_tenant(request, rows::list).await?,
-            (false, "count") => self.read_tenant(request, rows::count).await?,
-            (false, "events") => self.event_history(&request).await?,
-            (false, "request") => self.request_details(&request).await?,
-            (false, "traffic") => self.traffic(&request).await?,
-            (false, "changes") => self.read_tenant(request, data::changes).await?,
-            (false, "timers") => self.read_tenant(request, data::timers).await?,
-            (false, "workflows") => self.read_tenant(request, workflows::read).await?,
-            (true, "workflows") => workflows::decide(&self, request).await?,
-            (true, "recording") => {
-                for (recorder, handle) in self.recorders.iter().zip(self.partitions.all()) {
-                    if !handle.is_remote() {
-                        recorder.start(handle)?;
-                    }
-                }
-                json!({})
-            }
-            (true, "cluster" | "timers") => {
-                // The task keeps its permit even if the caller disconnects.
-                erased::spawn(self.command(request)).await.map_err(internal)??;
-                json!({})
-            }
-            (true, "faults") if self.settings.chaos => {
-                let permit = Arc::clone(&self.faults).try_acquire_owned();
-                let permit =
-                    permit.map_err(|_| rejected("another fault is active; retry later"))?;
-                chaos::inject(&self.partitions, &self.peers, &request, permit)?;
-                json!({})
-            }
-            (true, "faults") => return Err(rejected("only the nodes of `demo` accept faults")),
-            _ => {
-                let message = "there is no such operation; see docs/reference/admin.md";
-                return Err(Refusal::platform(Code::NotFound, message));
-            }
+        let response = match (operation.name, Route::find(operation.name)) {
+            (_, Some(route)) => self.command_leaders(route, request).await?,
+            // The engine writes the JSON itself, with exact numbers.
+            (QuerySql::NAME, _) => return self.query_sql(&request).await,
+            (RelayPacket::NAME, _) => return self.relay.relay(&request).await,
+            (name, None) => handlers::execute(&self, name, &request).await?,
         };
         Ok(response.to_string().into_bytes())
+    }
+
+    async fn command_leaders(
+        self: Arc<Self>,
+        route: &'static Route,
+        request: AdminRequest,
+    ) -> Outcome<Value> {
+        let AdminRequest { name, is_command, caller, tenant, parameters } = request;
+        let permit = if is_command {
+            tracing::info!(
+                caller,
+                tenant,
+                command = name,
+                ?parameters,
+                "executing an admin command"
+            );
+            self.command_permit()?
+        } else {
+            let permit = Arc::clone(&self.leader_reads).try_acquire_owned();
+            permit
+                .map_err(|_| Reason::Overloaded.refusal("too many admin reads wait; retry later"))?
+        };
+        let task = erased::spawn_blocking(move || {
+            let (_permit, at) = (permit, Address::peer(self.address()));
+            let operator =
+                Operator { schema: self.schema(), settings: &self.settings, at, tenant: &tenant };
+            (route.execute)(&operator, &parameters)
+        });
+        task.await.map_err(internal)?
+    }
+
+    fn command_permit(&self) -> Outcome<OwnedSemaphorePermit> {
+        let permit = Arc::clone(&self.commands).try_acquire_owned();
+        permit.map_err(|_| rejected("another command is running; retry later"))
+    }
+
+    fn start_recording(&self) -> Outcome<Empty> {
+        for (recorder, handle) in self.recorders.iter().zip(self.partitions.all()) {
+            if !handle.is_remote() {
+                recorder.start(handle)?;
+            }
+        }
+        Ok(Empty {})
     }
 
     fn schema(&self) -> &'static Schema {
@@ -193,7 +199,7 @@ impl AdminApi {
         self.partitions.all().filter(|it| !it.is_remote()).map(|handle| view_of(handle)).collect()
     }
 
-    async fn cluster(&self, request: &AdminRequest) -> Value {
+    async fn cluster(&self, request: &AdminRequest) -> ClusterOverview {
         let (cluster, plan, stuck) = tokio::join!(
             Cluster::collect(&self.partitions, &self.peers),
             self.plan(),
@@ -211,34 +217,35 @@ impl AdminApi {
         let stored = stored.await.unwrap_or_default();
         let obstacles = plan.iter().flat_map(|plan| &plan.obstacles);
         problems.extend(obstacles.map(|obstacle| problems::of_placement(obstacle, program, &at)));
-        let problems = Value::from_iter(problems.iter().map(|it| json!(it)).chain(stuck));
+        problems.extend(stuck);
         let describe = |member: &Member| {
-            let actions = Action::offered(&cluster, member).map(|action| {
-                json!({ "action": action, "refusal": action.check(&cluster, member).err() })
+            let actions = actions::offered(&cluster, member).map(|action| {
+                let refusal = actions::check(action, &cluster, member).err().map(str::to_owned);
+                OfferedAction { action, refusal }
             });
-            let mut described = json!(member);
-            described["actions"] = actions.collect();
-            described
+            let Member { id, address, host, clock_ahead_micros, report, .. } = member.clone();
+            let (report, actions) = (json!(report), actions.collect());
+            onebox_admin::Member { id, address, host, clock_ahead_micros, report, actions }
         };
-        json!({
-            "node": node_report::name(self.peers.local_node()),
-            "activeVersion": stored.iter().min(),
-            "nodes": cluster.members.iter().map(describe).collect::<Value>(),
-            "partitions": cluster.partitions,
-            "health": health_json(&cluster.verdict()),
-            "problems": problems,
-            "plan": plan,
-        })
+        ClusterOverview {
+            node: node_report::name(self.peers.local_node()),
+            active_version: stored.into_iter().min(),
+            nodes: cluster.members.iter().map(describe).collect(),
+            health: health_of(&cluster.verdict()),
+            partitions: cluster.partitions,
+            problems,
+            plan,
+        }
     }
 
     /// The probe for monitors: fails unless the cluster is healthy.
-    async fn health(&self) -> Result<Value, Refusal> {
+    async fn health(&self) -> Result<Health, Refusal> {
         let verdict = Cluster::collect(&self.partitions, &self.peers).await.verdict();
         if let Some(reason) = verdict.reasons().first() {
             let message = format!("the cluster is not healthy: {reason}");
             return Err(Refusal::platform(Code::Unavailable, message));
         }
-        Ok(health_json(&verdict))
+        Ok(health_of(&verdict))
     }
 
     /// Returns the address of this node for the admin client.
@@ -247,47 +254,30 @@ impl AdminApi {
         own.map(|peer| peer.address).unwrap_or_default()
     }
 
-    async fn command(self: Arc<Self>, request: AdminRequest) -> Result<(), Refusal> {
-        let permit = self.commands.try_acquire();
-        let _permit = permit.map_err(|_| rejected("another command is running; retry later"))?;
+    async fn change_member(
+        self: Arc<Self>,
+        caller: String,
+        change: MemberChange,
+    ) -> Outcome<Empty> {
+        let _permit = self.command_permit()?;
+        let announcement = match change.action {
+            Action::Drain | Action::Remove => Some(self.announce_removal().await?),
+            Action::Transfer | Action::Promote => None,
+        };
+        let command = self.cluster_command(change).await?;
+        tracing::info!(caller, command = format!("{command:x?}"), "executing an admin command");
+        let stops_this_node = command == Command::Drain(self.peers.local_node());
         let (schema, settings, at) =
             (self.schema(), self.settings.clone(), Address::peer(self.address()));
-        let task = if request.name == "timers" {
-            let command = timer_command(&request)?;
-            tracing::info!(caller = request.caller, ?command, "executing an admin command");
-            erased::spawn_blocking(move || {
-                admin::command_tenant(
-                    schema,
-                    &settings,
-                    &at,
-                    &command.tenant,
-                    admin::PartitionCommand::Timers(command.clone()),
-                )
-                .map(drop)
-            })
-        } else {
-            let action: Action = serde_json::from_value(request.get("action").into())
-                .map_err(|_| invalid("field action: use transfer, promote, drain or remove"))?;
-            let announcement = match action {
-                Action::Drain | Action::Remove => Some(self.announce_removal().await?),
-                Action::Transfer | Action::Promote => None,
-            };
-            let command = self.cluster_command(action, &request).await?;
-            let shown = format!("{command:x?}");
-            tracing::info!(caller = request.caller, command = shown, "executing an admin command");
-            let stops_this_node =
-                matches!(command, Command::Drain(node) if node == self.peers.local_node());
-            let task = erased::spawn_blocking(move || {
-                let _announcement = announcement;
-                admin::command(schema, &settings, &at, command)
-            });
-            if stops_this_node {
-                // The shutdown waits for this request.
-                return Ok(());
-            }
-            task
-        };
-        task.await.map_err(internal)?.map_err(rejected)
+        let task = erased::spawn_blocking(move || {
+            let _announcement = announcement;
+            admin::command(schema, &settings, &at, command)
+        });
+        // A shutdown waits for this request.
+        if !stops_this_node {
+            task.await.map_err(internal)?.map_err(rejected)?;
+        }
+        Ok(Empty {})
     }
 
     /// Keeps other nodes from draining or removing a member until the permit is dropped.
@@ -302,31 +292,31 @@ impl AdminApi {
 
     async fn cluster_command(
         &self,
-        action: Action,
-        request: &AdminRequest,
+        MemberChange { action, node }: MemberChange,
     ) -> Result<Command, Refusal> {
         let cluster = Cluster::collect(&self.partitions, &self.peers).await;
-        let member = cluster.member(request.get("node"));
+        let member = cluster.member(&node);
         let member = member.ok_or_else(|| invalid("field node: use the id of a member"))?;
-        action.check(&cluster, member).map_err(rejected)?;
+        actions::check(action, &cluster, member).map_err(rejected)?;
         let own = cluster.members.iter().find(|it| it.number == self.peers.local_node());
         if action == Action::Drain
             && own.is_some_and(|own| own.id != member.id && !actions::is_fit(&cluster, own))
         {
             return Err(rejected("this node may have an old list of voters; use a ready node"));
         }
-        Ok(action.command(member.number))
+        Ok(actions::command(action, member.number))
     }
 
-    async fn read_tenant(
+    async fn read_tenant<Q: Send + 'static, R: Send + 'static>(
         &self,
-        request: AdminRequest,
-        read: fn(&TenantRead) -> Result<Value, Refusal>,
-    ) -> Result<Value, Refusal> {
+        request: &AdminRequest,
+        query: Q,
+        read: fn(&TenantRead, Q) -> Outcome<R>,
+    ) -> Outcome<R> {
         let (handle, tenant) = find_tenant(&self.partitions, &request.tenant).await?;
         let recorder = Arc::clone(&self.recorders[handle.partition as usize]);
         let (schema, formats, view) = (self.schema(), self.formats.clone(), view_of(&handle)?);
-        self.read(move || read(&TenantRead { request, schema, formats, tenant, view, recorder }))
+        self.read(move || read(&TenantRead { schema, formats, tenant, view, recorder }, query))
             .await
     }
 
@@ -344,14 +334,14 @@ impl AdminApi {
     }
 }
 
-fn timer_command(request: &AdminRequest) -> Result<TimerCommand, Refusal> {
-    let action = match request.get("action") {
-        "retry" => TimerAction::Retry,
-        "cancel" => TimerAction::Cancel,
-        _ => return Err(invalid("field action: use retry or cancel")),
-    };
-    let (tenant, id) = (request.tenant.clone(), data::parse_hex(request, "id")?);
-    Ok(TimerCommand { tenant, action: action as i32, id, only_failed: false })
+fn declaration_of(request: &AdminRequest) -> Outcome<&'static Declaration> {
+    Declaration::find(request.is_command, &request.name, &request.parameters).ok_or_else(|| {
+        Refusal::platform(Code::NotFound, "there is no such operation; see docs/reference/admin.md")
+    })
+}
+
+fn fields_of<O: Operation>(_: O, request: &AdminRequest) -> Outcome<O::Request> {
+    onebox_admin::from_text::<O>(&request.parameters).map_err(invalid)
 }
 
 fn invalid(message: impl Into<String>) -> Refusal {

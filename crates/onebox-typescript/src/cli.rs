@@ -123,7 +123,7 @@ fn run(verb: Verb) -> Result<(), String> {
                 check(&project)?;
                 // Before format 5, the push can reach a node that does not check the runs.
                 if project.version.program.has_workflows()
-                    && cluster.connect()?.get(versions::PATH)?["checksRuns"] != true
+                    && !versions::fetch(&cluster.connect()?)?.checks_runs
                 {
                     cluster.check_runs(Arc::clone(&project.version) as _)?;
                 }
@@ -142,7 +142,7 @@ fn run(verb: Verb) -> Result<(), String> {
             Waivers { unchecked, accept_loss: false },
         ),
         Verb::Versions { json: true, cluster } => {
-            print_line(&cluster.connect()?.get(versions::PATH)?.to_string())
+            print_line(&serde_json::json!(versions::fetch(&cluster.connect()?)?).to_string())
         }
         Verb::Versions { json: false, cluster } => versions::list(&cluster.connect()?),
         Verb::Pull { out, cluster } => write(&out, &versions::pull(&cluster.connect()?)?),

@@ -7,18 +7,19 @@ pub(crate) const INDEX: WebFile =
     WebFile { path: "index.html", content: include_bytes!("console/index.html") };
 
 macro_rules! files {
-    ($($name:literal)+) => {
+    ($($name:literal)+ $(; $generated:expr)?) => {
         &[$(WebFile {
             path: concat!("/console/", $name),
             content: include_bytes!(concat!("console/", $name)),
-        }),+]
+        },)+ $($generated)?]
     };
 }
 
 pub(crate) const FILES: &[WebFile] = files! {
     "console.css" "main.js" "api.js" "view.js" "changes.js" "cluster.js" "requests.js" "data.js"
     "events.js" "timers.js" "subscriptions.js" "tenants.js" "traffic.js" "counts.js" "lookup.js"
-    "sql.js" "workflows.js"
+    "sql.js" "workflows.js";
+    WebFile { path: "/console/routes.js", content: onebox_admin::ROUTES_SCRIPT.as_bytes() }
 };
 
 /// Only `demo` serves these files.

@@ -61,6 +61,8 @@ pub(crate) async fn handle(
             Box::pin(subscriptions::handle(gateway, request, route)).await
         }
         Target::Message(route) => Box::pin(messages::handle(gateway, request, route)).await,
+        Target::Receive => Box::pin(messages::receive(gateway, request)).await,
+        Target::ReadEvents => Box::pin(messages::read_events(gateway, request)).await,
         Target::Consumer(route) => Box::pin(consumers::handle(gateway, request, route)).await,
         Target::Admin => Box::pin(admin::handle(gateway, request)).await,
         Target::Spec(method) => Box::pin(specs::handle_http(gateway, request, method)).await,
@@ -80,6 +82,8 @@ pub(crate) async fn handle(
         | Target::Calls
         | Target::Subscription(_)
         | Target::Message(_)
+        | Target::Receive
+        | Target::ReadEvents
         | Target::Consumer(_)
         | Target::Admin
         | Target::Spec(_) => template,

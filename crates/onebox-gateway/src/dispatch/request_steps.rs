@@ -119,6 +119,8 @@ fn stream_route<'p>(
         | Target::Calls
         | Target::Subscription(_)
         | Target::Message(_)
+        | Target::Receive
+        | Target::ReadEvents
         | Target::Consumer(_)
         | Target::Admin
         | Target::Spec(_) => None,

@@ -1,9 +1,9 @@
 //! The basic routes of the platform: health, the creation of tenants, and the outcome of a request.
 
 use http::StatusCode;
+use onebox_admin::{NewTenant, TenantName};
 use onebox_service::BadRequest;
 use onebox_service::identifiers::check_tenant_name;
-use serde::Deserialize;
 
 use crate::backend::{Health, RequestOutcome};
 use crate::bounds::limits::REQUEST_ID_CHARS_MAX;
@@ -47,9 +47,7 @@ pub(crate) async fn create_tenant(
     let answer =
         gateway.backend.create_tenant(headers.caller, name.clone(), partition, timeout).await;
     let reply = gateway.node_reply(template, answer, |_| {
-        let mut bytes = b"{\"name\":".to_vec();
-        bytes.extend_from_slice(&json_string(&name));
-        bytes.push(b'}');
+        let bytes = serde_json::json!(TenantName { name }).to_string().into_bytes();
         Ok(Content { status: StatusCode::CREATED, bytes })
     });
     Ok(reply.with_call_permit(permit, false))
@@ -107,15 +105,6 @@ fn outcome_json(
     }
     bytes.push(b'}');
     Ok(Content { status: StatusCode::OK, bytes })
-}
-
-/// The body of `POST /onebox/v1/tenants`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewTenant {
-    name: String,
-    /// The number of the partition, from 0. By default, a hash of the name selects the partition.
-    partition: Option<u32>,
 }
 
 fn parse_new_tenant(body: &[u8]) -> Result<NewTenant, BadRequest> {

@@ -3,83 +3,58 @@
 //! A consumer can read every topic that the nodes may read. Only an administrator of all tenants
 //! may therefore use these routes.
 
-use std::collections::BTreeMap;
-
+use onebox_admin::{ConsumerList, Consumers, NewConsumer, NewConsumerStart, Offset, ParkedRecord};
 use onebox_service::identifiers::check_tenant_name;
 use onebox_service::kafka::{CONSUMER_TYPES_MAX, Consumer, ConsumerAction, RecordId};
 use onebox_service::{Caller, Service};
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use crate::platform_routes::tenant_request::{Permission, TenantRequest};
 use crate::protocols::json::RoutedRequest;
 use crate::request::headers::shown;
 use crate::request::problem::Problem;
-use crate::request::targets::ConsumerRoute;
 use crate::state::gateway::{Gateway, Reply};
 
 /// Bytes in the name of a topic, which Kafka limits, or of a type.
 const KAFKA_NAME_BYTES_MAX: usize = 249;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewConsumer {
-    topic: String,
-    methods: BTreeMap<String, String>,
-    start: Option<Start>,
-}
-
-#[derive(Deserialize, PartialEq)]
-#[serde(rename_all = "lowercase")]
-enum Start {
-    Beginning,
-    End,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Seek {
-    partition: u32,
-    offset: i64,
-}
-
 pub(crate) async fn handle(
     gateway: &Gateway,
     request: RoutedRequest<'_>,
-    route: ConsumerRoute,
+    route: Consumers,
 ) -> Result<Reply, Box<Problem>> {
-    let request = TenantRequest::read(gateway, request, Permission::Admin).await?;
+    let request =
+        TenantRequest::read(gateway, request, Permission::of(route.declaration())).await?;
     let action = match route {
-        ConsumerRoute::List => {
+        Consumers::ListConsumers => {
             let all = request.execute(ConsumerAction::List(()).command("")).await?;
-            let all = Vec::from_iter(all.consumers.iter().map(describe));
-            return Ok(request.reply(json!({ "consumers": all }).to_string()));
+            let consumers = all.consumers.into_iter().map(describe).collect();
+            return Ok(request.reply_json(&ConsumerList { consumers }));
         }
-        ConsumerRoute::Create => ConsumerAction::Create(new_consumer(&request)?),
-        ConsumerRoute::Get => ConsumerAction::Get(()),
-        ConsumerRoute::Delete => ConsumerAction::Delete(()),
-        ConsumerRoute::Pause => ConsumerAction::SetPaused(true),
-        ConsumerRoute::Resume => ConsumerAction::SetPaused(false),
-        ConsumerRoute::Retry => ConsumerAction::Retry(()),
-        ConsumerRoute::Discard => ConsumerAction::Discard(()),
-        ConsumerRoute::Seek => {
-            let Seek { partition, offset } = request.json()?;
-            let offset = u64::try_from(offset)
-                .map_err(|_| Problem::invalid("field offset: it must not be negative"))?;
+        Consumers::CreateConsumer => ConsumerAction::Create(new_consumer(&request)?),
+        Consumers::GetConsumer => ConsumerAction::Get(()),
+        Consumers::DeleteConsumer => ConsumerAction::Delete(()),
+        Consumers::PauseConsumer => ConsumerAction::SetPaused(true),
+        Consumers::ResumeConsumer => ConsumerAction::SetPaused(false),
+        Consumers::RetryRecords => ConsumerAction::Retry(()),
+        Consumers::DiscardRecords => ConsumerAction::Discard(()),
+        Consumers::SeekConsumer => {
+            let Offset { partition, offset } = request.json()?;
+            i64::try_from(offset)
+                .map_err(|_| Problem::invalid("field offset: use less than 2^63"))?;
             ConsumerAction::Seek(RecordId { partition, offset })
         }
     };
     check_tenant_name(&request.name)
         .map_err(|problem| Problem::invalid(problem.replace("tenant", "consumer")))?;
     let mut response = request.execute(action.command(&request.name)).await?;
-    let mut described = describe(&response.consumers.pop().unwrap_or_default());
-    if route == ConsumerRoute::Get {
-        let parked = response.parked_records.iter().map(
-            |it| json!({ "partition": it.id.partition, "offset": it.id.offset, "error": it.error }),
-        );
-        described["parkedRecords"] = parked.collect();
-    }
-    Ok(request.reply(described.to_string()))
+    let parked = response.parked_records.into_iter().map(|it| ParkedRecord {
+        partition: it.id.partition,
+        offset: it.id.offset,
+        error: it.error,
+    });
+    let mut described = describe(response.consumers.pop().unwrap_or_default());
+    described.parked_records = (route == Consumers::GetConsumer).then(|| parked.collect());
+    Ok(request.reply_json(&described))
 }
 
 pub(crate) fn check_topic(topic: &str) -> Result<(), Box<Problem>> {
@@ -105,7 +80,7 @@ fn new_consumer(request: &TenantRequest<'_>) -> Result<Consumer, Box<Problem>> {
              {KAFKA_NAME_BYTES_MAX} bytes; the type * stands for all others"
         )));
     }
-    let starts_at_end = start == Some(Start::End);
+    let starts_at_end = start == Some(NewConsumerStart::End);
     let row = Consumer { topic, methods, starts_at_end, ..Consumer::default() };
     for name in row.methods.values() {
         check_method(&*request.gateway.service, name, &row.sender().caller())
@@ -132,19 +107,20 @@ fn check_method(service: &dyn Service, name: &str, caller: &Caller) -> Result<()
         .map_err(|it| format!("{}; add service:kafka to its option `allow`", it.message))
 }
 
-fn describe(row: &Consumer) -> Value {
-    json!({
-        "name": row.name,
-        "topic": row.topic,
-        "methods": row.methods,
-        "offsets": row.offsets,
-        "isPaused": row.is_paused,
-        "isRetrying": row.retrying.is_some(),
-        "error": row.error,
-        "lag": row.lag,
-        "executed": row.executed,
-        "repeated": row.repeated,
-        "ignored": row.ignored,
-        "parked": row.parked,
-    })
+fn describe(row: Consumer) -> onebox_admin::Consumer {
+    onebox_admin::Consumer {
+        name: row.name,
+        topic: row.topic,
+        methods: row.methods,
+        offsets: row.offsets,
+        is_paused: row.is_paused,
+        is_retrying: row.retrying.is_some(),
+        error: row.error,
+        lag: row.lag,
+        executed: row.executed,
+        repeated: row.repeated,
+        ignored: row.ignored,
+        parked: row.parked,
+        parked_records: None,
+    }
 }

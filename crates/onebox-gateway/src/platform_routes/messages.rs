@@ -1,6 +1,7 @@
 //! The routes through which services deliver messages and read events, and those with which
 //! administrators inspect and repair these deliveries.
 
+use onebox_admin::{MessageStatus, Messages, Outbox, Seek, Skip, Source};
 use onebox_service::Code;
 use onebox_service::delivery::{
     BATCH_BYTES, DeliveryCommand, DeliveryResponse, MessageBatch, Operation, ProgressAction,
@@ -8,74 +9,60 @@ use onebox_service::delivery::{
 use onebox_service::identifiers::check_tenant_name;
 use onebox_service::workflow::Wake;
 use prost::Message;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use crate::platform_routes::events;
-use crate::platform_routes::subscriptions::Seek;
 use crate::platform_routes::tenant_request::{Permission, TenantRequest, check_position_length};
 use crate::protocols::json::RoutedRequest;
 use crate::request::headers::shown;
 use crate::request::permissions::check_role;
 use crate::request::problem::Problem;
-use crate::request::targets::{MessageRoute, RECEIVE_PATH};
+use crate::request::targets::RECEIVE_PATH;
 use crate::state::gateway::{Gateway, Reply};
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Skip {
-    through: u64,
-}
 
 pub(crate) async fn handle(
     gateway: &Gateway,
     request: RoutedRequest<'_>,
-    route: MessageRoute,
+    route: Messages,
 ) -> Result<Reply, Box<Problem>> {
-    let permission = match route {
-        MessageRoute::Receive => Permission::Tenant,
-        MessageRoute::ReadEvents => Permission::Role(events::ROLE),
-        MessageRoute::List
-        | MessageRoute::Skip
-        | MessageRoute::Reset
-        | MessageRoute::Return
-        | MessageRoute::Retry
-        | MessageRoute::RetrySource
-        | MessageRoute::SeekSource => Permission::Admin,
-    };
+    let permission = Permission::of(route.declaration());
     let request = TenantRequest::read(gateway, request, permission).await?;
     let progress = |action| DeliveryCommand::progress(&request.name, action);
     let command = match route {
-        MessageRoute::Receive => {
-            let response = receive(&request).await?;
-            return Ok(request.reply(response.encode_to_vec()));
+        Messages::ListMessages => DeliveryCommand::new("", Operation::List(())),
+        Messages::SkipMessages => progress(ProgressAction::Skip(request.json::<Skip>()?.through)),
+        Messages::ResetOutbox => progress(ProgressAction::Reset(())),
+        Messages::ReturnMessages => {
+            progress(ProgressAction::Return(request.json::<Skip>()?.through))
         }
-        MessageRoute::ReadEvents => {
-            let query = events::query_of(gateway, request.protobuf()?, BATCH_BYTES)?;
-            let mut page = events::read(gateway, &request.headers.tenant, query).await?;
-            page.events.iter_mut().for_each(|event| event.json.clear());
-            return Ok(Reply { replaceable: true, ..request.reply(page.encode_to_vec()) });
-        }
-        MessageRoute::List => DeliveryCommand::new("", Operation::List(())),
-        MessageRoute::Skip => progress(ProgressAction::Skip(request.json::<Skip>()?.through)),
-        MessageRoute::Reset => progress(ProgressAction::Reset(())),
-        MessageRoute::Return => progress(ProgressAction::Return(request.json::<Skip>()?.through)),
-        MessageRoute::Retry => progress(ProgressAction::Retry(())),
-        MessageRoute::RetrySource => {
+        Messages::RetryOutbox => progress(ProgressAction::Retry(())),
+        Messages::RetrySource => {
             check_is_followed(&request)?;
             progress(ProgressAction::RetrySource(()))
         }
-        MessageRoute::SeekSource => {
-            progress(ProgressAction::SeekSource(source_position(&request)?))
-        }
+        Messages::SeekSource => progress(ProgressAction::SeekSource(source_position(&request)?)),
     };
     let response = request.execute(command).await?;
-    Ok(request.reply(describe(&response).to_string()))
+    Ok(request.reply_json(&describe(response)))
+}
+
+pub(crate) async fn read_events(
+    gateway: &Gateway,
+    request: RoutedRequest<'_>,
+) -> Result<Reply, Box<Problem>> {
+    let request = TenantRequest::read(gateway, request, Permission::Role(events::ROLE)).await?;
+    let query = events::query_of(gateway, request.protobuf()?, BATCH_BYTES)?;
+    let mut page = events::read(gateway, &request.headers.tenant, query).await?;
+    page.events.iter_mut().for_each(|event| event.json.clear());
+    Ok(Reply { replaceable: true, ..request.reply(page.encode_to_vec()) })
 }
 
 /// Executes a batch. The token must have the role of the sending service, and be valid for the
 /// sending tenant, because features rely on both.
-async fn receive(request: &TenantRequest<'_>) -> Result<DeliveryResponse, Box<Problem>> {
+pub(crate) async fn receive(
+    gateway: &Gateway,
+    request: RoutedRequest<'_>,
+) -> Result<Reply, Box<Problem>> {
+    let request = TenantRequest::read(gateway, request, Permission::Tenant).await?;
     let batch: MessageBatch = request.protobuf()?;
     let (from, to) = (&batch.from, &batch.outbox.to);
     for name in [&from.service, &from.tenant] {
@@ -102,7 +89,8 @@ async fn receive(request: &TenantRequest<'_>) -> Result<DeliveryResponse, Box<Pr
     if from.service == service && from.tenant == *tenant {
         return Err(Problem::invalid("a tenant's messages to itself cannot use this route"));
     }
-    request.execute(DeliveryCommand::new("", Operation::Receive(batch))).await
+    let response = request.execute(DeliveryCommand::new("", Operation::Receive(batch))).await?;
+    Ok(request.reply(response.encode_to_vec()))
 }
 
 fn check_is_followed(request: &TenantRequest<'_>) -> Result<(), Box<Problem>> {
@@ -126,18 +114,18 @@ fn source_position(request: &TenantRequest<'_>) -> Result<String, Box<Problem>> 
     }
 }
 
-fn describe(response: &DeliveryResponse) -> Value {
-    let outboxes = response.outboxes.iter().map(|outbox| {
-        json!({
-            "to": outbox.to.to_string(),
-            "delivered": outbox.delivered,
-            "waiting": outbox.waiting(),
-            "isTenantMissing": outbox.lacks_tenant(),
-            "error": outbox.error,
-        })
+fn describe(response: DeliveryResponse) -> MessageStatus {
+    let outboxes = response.outboxes.into_iter().map(|outbox| Outbox {
+        to: outbox.to.to_string(),
+        delivered: outbox.delivered,
+        waiting: outbox.waiting(),
+        is_tenant_missing: outbox.lacks_tenant(),
+        error: outbox.error,
     });
-    let sources = response.sources.iter().map(
-        |source| json!({ "service": source.service, "position": source.position, "error": source.error }),
-    );
-    json!({ "outboxes": outboxes.collect::<Value>(), "sources": sources.collect::<Value>() })
+    let sources = response.sources.into_iter().map(|source| Source {
+        service: source.service,
+        position: source.position,
+        error: source.error,
+    });
+    MessageStatus { outboxes: outboxes.collect(), sources: sources.collect() }
 }

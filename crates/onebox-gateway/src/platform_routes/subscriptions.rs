@@ -9,6 +9,9 @@ use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Uri;
+use onebox_admin::{
+    Ack, FailingValue, NewSubscription, ParkedEvent, Seek, SubscriptionList, Subscriptions,
+};
 use onebox_service::delivery::{
     Acquire, DeliveryCommand, DeliveryResponse, EventsPage, Operation, Subscription,
     SubscriptionAction, WebhookUpdate, is_idle_store_due,
@@ -17,8 +20,6 @@ use onebox_service::identifiers::check_tenant_name;
 use onebox_service::kafka::{ConsumerAction, TOPIC_SCHEME};
 use onebox_service::ordering::{OrderingField, PARALLEL_REQUESTS_MAX, Parallel};
 use onebox_service::{Code, Schema};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::backend::EventsQuery;
@@ -31,7 +32,6 @@ use crate::platform_routes::events;
 use crate::platform_routes::tenant_request::{Permission, TenantRequest};
 use crate::protocols::json::RoutedRequest;
 use crate::request::problem::Problem;
-use crate::request::targets::SubscriptionRoute;
 use crate::state::gateway::{Gateway, Reply};
 
 /// The interval at which a pull checks a subscription that is leased or paused.
@@ -40,93 +40,46 @@ const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const OVERLAP_SECONDS: u32 = 24 * 3_600;
 /// The default number of requests that a parallel webhook has in progress.
 const PARALLEL_REQUESTS: u32 = 16;
+const LEASE_SECONDS_DEFAULT: u64 = 30;
 
-#[derive(Deserialize, Default)]
-#[serde(deny_unknown_fields, default, rename_all = "camelCase")]
-struct NewSubscription {
-    types: Vec<String>,
-    start: Option<String>,
-    url: Option<String>,
-    topic: Option<String>,
-    park_after: u32,
-    park_after_seconds: u32,
-    pause_if_gone: bool,
-    order_by: Option<String>,
-    parallel: Option<u32>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Update {
-    url: Option<String>,
-    secret: Option<String>,
-    overlap_seconds: Option<u32>,
-    park_after: Option<u32>,
-    park_after_seconds: Option<u32>,
-    pause_if_gone: Option<bool>,
-    parallel: Option<u32>,
-}
-
-/// The body of a request that sets a position.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Seek {
-    pub(crate) to: String,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct Pull {
+/// A pull with its defaults.
+struct Pull {
     limit: usize,
-    /// Seconds to wait for events.
-    wait: u64,
     /// Seconds until the events are delivered again.
     lease: u64,
-}
-
-impl Default for Pull {
-    fn default() -> Pull {
-        Pull { limit: EVENTS_DEFAULT, wait: 0, lease: 30 }
-    }
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Ack {
-    ack: String,
 }
 
 pub(crate) async fn handle(
     gateway: &Gateway,
     request: RoutedRequest<'_>,
-    route: SubscriptionRoute,
+    route: Subscriptions,
 ) -> Result<Reply, Box<Problem>> {
-    let is_worker = matches!(route, SubscriptionRoute::Pull | SubscriptionRoute::Ack);
-    let permission = if is_worker { Permission::Role(events::ROLE) } else { Permission::Admin };
+    let permission = Permission::of(route.declaration());
     let request = TenantRequest::read(gateway, request, permission).await?;
     let action = match route {
-        SubscriptionRoute::List => {
+        Subscriptions::ListSubscriptions => {
             let all = request.execute(DeliveryCommand::new("", Operation::List(()))).await?;
-            let all: Vec<Value> =
-                all.subscriptions.iter().map(|row| describe(gateway.schema(), row)).collect();
-            return Ok(request.reply(json!({ "subscriptions": all }).to_string()));
+            let all = all.subscriptions.into_iter().map(|row| describe(gateway.schema(), row));
+            return Ok(request.reply_json(&SubscriptionList { subscriptions: all.collect() }));
         }
-        SubscriptionRoute::Pull => {
+        Subscriptions::PullEvents => {
             let page = pull(&request).await?;
             return Ok(request.reply(page));
         }
-        SubscriptionRoute::Ack => {
+        Subscriptions::AcknowledgeEvents => {
             acknowledge(&request).await?;
             return Ok(request.reply("{}"));
         }
-        SubscriptionRoute::Create => SubscriptionAction::Create(new_subscription(&request).await?),
-        SubscriptionRoute::Update => SubscriptionAction::Update(update(&request)?),
-        SubscriptionRoute::Get => SubscriptionAction::Get(()),
-        SubscriptionRoute::Delete => SubscriptionAction::Delete(()),
-        SubscriptionRoute::Pause => SubscriptionAction::SetPaused(true),
-        SubscriptionRoute::Resume => SubscriptionAction::SetPaused(false),
-        SubscriptionRoute::Resend => SubscriptionAction::Resend(()),
-        SubscriptionRoute::Seek => {
+        Subscriptions::CreateSubscription => {
+            SubscriptionAction::Create(new_subscription(&request).await?)
+        }
+        Subscriptions::UpdateWebhook => SubscriptionAction::Update(update(&request)?),
+        Subscriptions::GetSubscription => SubscriptionAction::Get(()),
+        Subscriptions::DeleteSubscription => SubscriptionAction::Delete(()),
+        Subscriptions::PauseSubscription => SubscriptionAction::SetPaused(true),
+        Subscriptions::ResumeSubscription => SubscriptionAction::SetPaused(false),
+        Subscriptions::ResendEvents => SubscriptionAction::Resend(()),
+        Subscriptions::SeekSubscription => {
             SubscriptionAction::Seek(request.find_position(request.json::<Seek>()?.to).await?)
         }
     };
@@ -144,23 +97,24 @@ pub(crate) async fn handle(
                        parkAfterSeconds and pauseIfGone; update it after the upgrade";
         return Err(Problem::new(Code::FailedPrecondition, message));
     }
-    let mut described = describe(gateway.schema(), &row);
-    if route == SubscriptionRoute::Create && !row.secret.is_empty() {
-        described["secret"] = json!(row.secret);
-    }
-    if route == SubscriptionRoute::Get {
-        let parked = response.parked.iter().map(|event| {
-            json!({ "id": event.id, "sequence": event.sequence.to_string(), "error": event.error })
-        });
-        described["parkedEvents"] = parked.collect();
-    }
-    if route == SubscriptionRoute::Get && row.parallel.is_some() {
-        let failing = response.open_values.iter().map(|open| {
-            json!({ "value": open.value, "position": open.finished.position, "error": open.error })
-        });
-        described["failingValues"] = failing.collect();
-    }
-    Ok(request.reply(described.to_string()))
+    let is_get = route == Subscriptions::GetSubscription;
+    let parked = response.parked.into_iter().map(|event| ParkedEvent {
+        id: event.id,
+        sequence: event.sequence.to_string(),
+        error: event.error,
+    });
+    let failing = response.open_values.into_iter().map(|open| FailingValue {
+        value: open.value,
+        position: open.finished.position,
+        error: open.error,
+    });
+    let shows_secret = route == Subscriptions::CreateSubscription && !row.secret.is_empty();
+    Ok(request.reply_json(&onebox_admin::Subscription {
+        secret: shows_secret.then(|| row.secret.clone()),
+        parked_events: is_get.then(|| parked.collect()),
+        failing_values: (is_get && row.parallel.is_some()).then(|| failing.collect()),
+        ..describe(gateway.schema(), row)
+    }))
 }
 
 /// Executes an action. Returns the subscription, and the rest of the response.
@@ -175,29 +129,26 @@ async fn execute(
     Ok((response.subscriptions.pop().unwrap_or_default(), response))
 }
 
-fn describe(schema: &Schema, row: &Subscription) -> Value {
-    let mut described = json!({
-        "name": row.name,
-        "types": row.types,
-        "url": row.url,
-        "parkAfter": row.park_after,
-        "parkAfterSeconds": row.park_after_seconds,
-        "pauseIfGone": row.pauses_if_gone,
-        "position": row.position,
-        "isPaused": row.is_paused,
-        "error": row.error,
-        "parked": row.parked,
-    });
-    if let Some(field) = &row.order_by {
-        described["orderBy"] = json!(field.name);
-        described["typesWithoutField"] = json!(field.events_without_it(schema, &row.types));
+fn describe(schema: &Schema, row: Subscription) -> onebox_admin::Subscription {
+    let without = row.order_by.as_ref().map(|field| field.events_without_it(schema, &row.types));
+    onebox_admin::Subscription {
+        types_without_field: without,
+        name: row.name,
+        types: row.types,
+        url: row.url,
+        park_after: row.park_after,
+        park_after_seconds: row.park_after_seconds,
+        pause_if_gone: row.pauses_if_gone,
+        position: row.position,
+        is_paused: row.is_paused,
+        error: row.error,
+        parked: row.parked,
+        order_by: row.order_by.map(|field| field.name),
+        parallel: row.parallel.as_ref().map(|it| it.requests_max),
+        open: row.parallel.as_ref().map(|it| it.open_values),
+        failing: row.parallel.as_ref().map(|it| it.failing_values),
+        ..Default::default()
     }
-    if let Some(parallel) = &row.parallel {
-        described["parallel"] = json!(parallel.requests_max);
-        described["open"] = json!(parallel.open_values);
-        described["failing"] = json!(parallel.failing_values);
-    }
-    described
 }
 
 async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, Box<Problem>> {
@@ -212,6 +163,9 @@ async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, B
         park_after_seconds,
         pause_if_gone,
     } = request.json()?;
+    let [park_after, park_after_seconds] =
+        [park_after, park_after_seconds].map(Option::unwrap_or_default);
+    let pause_if_gone = pause_if_gone.unwrap_or_default();
     let types = events::full_names(request.gateway, &types)?;
     url.as_deref().map_or(Ok(()), check_url)?;
     let options = [
@@ -256,7 +210,7 @@ async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, B
 }
 
 fn update(request: &TenantRequest<'_>) -> Result<WebhookUpdate, Box<Problem>> {
-    let Update {
+    let onebox_admin::WebhookUpdate {
         parallel,
         url,
         secret,
@@ -310,11 +264,13 @@ fn check_range(what: &str, number: u64, min: u64, max: u64) -> Result<(), Box<Pr
 
 /// Returns the JSON of the next events, with the token that acknowledges them.
 async fn pull(request: &TenantRequest<'_>) -> Result<Vec<u8>, Box<Problem>> {
-    let pull: Pull = request.json()?;
+    let onebox_admin::Pull { limit, wait, lease } = request.json()?;
+    let limit = limit.map_or(EVENTS_DEFAULT, |limit| limit as usize);
+    let pull = Pull { limit, lease: lease.unwrap_or(LEASE_SECONDS_DEFAULT) };
     check_range("limit", pull.limit as u64, 1, EVENTS_MAX as u64)?;
-    check_range("wait", pull.wait, 0, EVENTS_WAIT_SECONDS_MAX)?;
+    check_range("wait", wait, 0, EVENTS_WAIT_SECONDS_MAX)?;
     check_range("lease", pull.lease, 1, LEASE_SECONDS_MAX)?;
-    let until = Instant::now() + Duration::from_secs(pull.wait);
+    let until = Instant::now() + Duration::from_secs(wait);
     loop {
         match lease_events(request, &pull, until).await {
             Ok(Some((page, epoch))) => {

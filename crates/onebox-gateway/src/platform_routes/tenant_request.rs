@@ -3,8 +3,11 @@
 
 use bytes::Bytes;
 use http::{StatusCode, header};
+use onebox_admin::Declaration;
 use onebox_service::delivery::{DeliveryCommand, DeliveryResponse};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use crate::bounds::limiter::Permit;
 use crate::bounds::limits::REQUEST_ID_CHARS_MAX;
@@ -24,6 +27,12 @@ pub(crate) enum Permission {
     Role(&'static str),
     /// Callers of the tenant. The role depends on the body.
     Tenant,
+}
+
+impl Permission {
+    pub(crate) fn of(operation: &Declaration) -> Permission {
+        if operation.role.is_empty() { Permission::Admin } else { Permission::Role(operation.role) }
+    }
 }
 
 /// A request whose caller is checked and whose body is read.
@@ -99,6 +108,10 @@ impl<'r> TenantRequest<'r> {
         let RequestHeaders { tenant, timeout, .. } = &self.headers;
         let position = self.gateway.backend.find_position(tenant.clone(), start, *timeout).await;
         position.map_err(|refusal| Problem::from_refusal(refusal, None))
+    }
+
+    pub(crate) fn reply_json(self, response: &impl Serialize) -> Reply {
+        self.reply(json!(response).to_string())
     }
 
     pub(crate) fn reply(self, body: impl Into<Vec<u8>>) -> Reply {

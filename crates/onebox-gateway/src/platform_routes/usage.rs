@@ -1,9 +1,10 @@
 //! The admin routes for the usage and the quotas of tenants.
 
 use http::StatusCode;
+use onebox_admin::{Quota, QuotaChange, TenantUsage, UsageReport};
 use onebox_service::Refusal;
 use onebox_service::identifiers::check_tenant_name;
-use onebox_service::usage::QuotaChange;
+use onebox_service::usage;
 use serde::Serialize;
 
 use crate::protocols::json::{self, RoutedRequest, parse_json};
@@ -26,6 +27,8 @@ pub(crate) async fn report(
     let permit = gateway.acquire_call()?;
     let timeout = time_until(request.started + headers.timeout)?;
     let report = gateway.backend.usage(after.map(str::to_owned), timeout).await;
+    let report =
+        report.map(|it| UsageReport { tenants: it.tenants.into_iter().map(describe).collect() });
     Ok(gateway.local_reply(request.route.template, content(report)).with_call_permit(permit, true))
 }
 
@@ -39,11 +42,15 @@ pub(crate) async fn change_quota(
     json::reject_query(&request)?;
     let deadline = request.started + headers.timeout;
     let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
-    let change: QuotaChange =
+    let QuotaChange { tenant, quota, reset } =
         parse_json(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
+    let Quota { requests_per_second, bytes, keys, subscriptions, messages } = quota;
+    let quota = usage::Quota { requests_per_second, bytes, keys, subscriptions, messages };
+    let change = usage::QuotaChange { tenant, quota, reset };
     change.tenant.as_deref().map_or(Ok(()), check_tenant_name).map_err(Problem::invalid)?;
     let permit = gateway.acquire_call()?;
-    let quota = gateway.backend.change_quota(change, time_until(deadline)?).await;
+    let quota =
+        gateway.backend.change_quota(change, time_until(deadline)?).await.map(describe_quota);
     Ok(gateway.local_reply(request.route.template, content(quota)).with_call_permit(permit, false))
 }
 
@@ -51,4 +58,24 @@ fn content(result: Result<impl Serialize, Refusal>) -> Result<Content, Box<Probl
     let value = result.map_err(|refusal| Problem::from_refusal(refusal, None))?;
     let bytes = serde_json::to_vec(&value).expect("names and numbers convert to JSON");
     Ok(Content { status: StatusCode::OK, bytes })
+}
+
+fn describe(tenant: usage::TenantUsage) -> TenantUsage {
+    TenantUsage {
+        name: tenant.name,
+        partition: tenant.partition,
+        requests_per_second: tenant.requests_per_second,
+        busy_share: tenant.busy_share,
+        queued: tenant.queued,
+        rejected: tenant.rejected,
+        bytes: tenant.bytes,
+        keys: tenant.keys,
+        subscriptions: tenant.subscriptions,
+        quota: describe_quota(tenant.quota),
+    }
+}
+
+fn describe_quota(quota: usage::Quota) -> Quota {
+    let usage::Quota { requests_per_second, bytes, keys, subscriptions, messages } = quota;
+    Quota { requests_per_second, bytes, keys, subscriptions, messages }
 }

@@ -2,27 +2,24 @@
 
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
-use onebox_service::{Format, Schema};
+use onebox_service::Format;
 use prost::Message;
 
 use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
 use crate::admin::placement::response_of;
-use crate::settings::Settings;
 
 /// Adds partitions until the cluster has `total`. Returns the number of partitions that accept
 /// tenants; repeat the call until that is `total`.
 ///
 /// # Errors
 /// The cluster has more partitions, or the leader of the first one refused or did not respond.
-pub fn add_partitions(
-    schema: &Schema,
-    settings: &Settings,
+pub(super) fn add_partitions(
+    client: AdminClient<'_>,
     at: &Address,
     total: u32,
 ) -> Result<u32, String> {
     block_on(async {
-        let client = AdminClient { settings, schema, partition: 0 };
         let status = client.status(at).await?;
         let growth = client.grow(at, GrowthCommand::add(status.homes, total)).await?;
         match growth.partitions().max(status.homes) {

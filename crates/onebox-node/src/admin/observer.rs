@@ -11,7 +11,7 @@ use super::address::{Address, Route};
 use super::relay_client::RelayClient;
 use crate::directory::identity::entropy;
 use crate::peers::ClientStream;
-use crate::peers::observers::{REQUEST_RETRY, observer_id};
+use crate::peers::observers::{REQUEST_RETRY_MS, observer_id};
 use crate::peers::tls::Security;
 use crate::peers::wire::{
     Body, Hello, Packet, PeerRequest, PeerResponse, ReplicaMessage, RequestBody,
@@ -81,10 +81,10 @@ impl ObserverConnection {
             }
             Some(_) | None => Ok(None),
         };
-        let (mut retry, end) = (REQUEST_RETRY.0, Instant::now() + OBSERVER_TIMEOUT);
+        let (mut failures, end) = (0, Instant::now() + OBSERVER_TIMEOUT);
         while Instant::now() < end {
-            let until = Instant::now() + retry;
-            retry = (2 * retry).min(REQUEST_RETRY.1);
+            let until = Instant::now() + Duration::from_millis(REQUEST_RETRY_MS.delay(failures));
+            failures += 1;
             match &mut self.transport {
                 Transport::Direct(stream) => {
                     stream.send(request.clone())?;

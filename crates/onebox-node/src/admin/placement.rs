@@ -1,5 +1,6 @@
 //! Reads the plan of a cluster with the setting `replicas`, and lets its nodes leave and return.
 
+use onebox_admin::Plan;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::placement::roster::{Roster, RosterChange};
 use onebox_service::{Format, Schema};
@@ -7,20 +8,12 @@ use prost::Message;
 
 use crate::admin::client::{AdminClient, LEADER_RETRY_INTERVAL, block_on};
 use crate::admin::{Address, Command};
-use crate::peers::placement_wire::{Plan, SetLeaving};
+use crate::peers::placement_wire::SetLeaving;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::settings::Settings;
 
 /// The number of consecutive plans with an obstacle after which a removal fails. An election is shorter.
 const BLOCKED_PLANS_MAX: u32 = 20;
-
-/// Returns the placement of the replicas, and the moves that follow.
-///
-/// # Errors
-/// The cluster lacks the setting `replicas`, or its first partition has no leader.
-pub fn plan(schema: &Schema, settings: &Settings, at: &Address) -> Result<Plan, String> {
-    block_on(AdminClient { settings, schema, partition: 0 }.plan(at))
-}
 
 /// Like [`Command::Remove`] in a cluster with the setting `replicas`. `progress` receives the number of
 /// replicas that the node still holds.
@@ -37,7 +30,7 @@ pub fn remove_placed(
 }
 
 impl AdminClient<'_> {
-    async fn plan(self, at: &Address) -> Result<Plan, String> {
+    pub(super) async fn plan(self, at: &Address) -> Result<Plan, String> {
         let response = response_of(Some(self.ask_leader(at, &RequestBody::Plan(())).await?))?;
         serde_json::from_slice(&response).map_err(|error| format!("invalid plan: {error}"))
     }
@@ -87,8 +80,7 @@ impl AdminClient<'_> {
             };
             // A removed node deletes its replicas when it returns.
             for &partition in own.partitions.iter().filter(|_| own.condition != "lost") {
-                let (_, held) =
-                    AdminClient { partition: partition as u32, ..self }.holder(at).await?;
+                let (_, held) = AdminClient { partition, ..self }.holder(at).await?;
                 if held.events_missing > 0 || held.node == node {
                     return Err(format!(
                         "node {id} may have the only copy of old events of partition {partition}; \

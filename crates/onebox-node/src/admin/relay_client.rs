@@ -11,6 +11,7 @@ use http::{Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::connect::HttpConnector;
+use onebox_admin::{Operation, RelayPacket, RelayedPacket};
 use prost::Message;
 use prost::bytes::Bytes;
 use serde_json::{Value, json};
@@ -20,7 +21,7 @@ use crate::outgoing_http::{HttpClient, client_with, new_connector, root_cause};
 use crate::peers::AdminResponse;
 use crate::peers::wire::{Body, Hello, Packet, PeerRequest};
 
-const PATH: &str = "/onebox/v1/admin/relay";
+const PATH: &str = RelayPacket::DECLARATION.path;
 /// The largest response: the largest packet that a node sends, in base64.
 const RESPONSE_BYTES_MAX: usize = 384 << 20;
 /// The time limit of an exchange. The node ends its own wait earlier.
@@ -69,12 +70,12 @@ impl RelayClient {
         node: Option<u64>,
         packet: Option<&Packet>,
     ) -> Result<(Hello, Option<Packet>), String> {
-        let body = json!({
-            "node": node.map(|node| format!("{node:x}")).unwrap_or_default(),
-            "hello": STANDARD.encode(self.hello.encode_to_vec()),
-            "packet": STANDARD.encode(packet.map(Message::encode_to_vec).unwrap_or_default()),
-        });
-        let body = Bytes::from(body.to_string());
+        let body = RelayedPacket {
+            node: node.map(|node| format!("{node:x}")).unwrap_or_default(),
+            hello: STANDARD.encode(self.hello.encode_to_vec()),
+            packet: STANDARD.encode(packet.map(Message::encode_to_vec).unwrap_or_default()),
+        };
+        let body = Bytes::from(json!(body).to_string());
         let attempts = tokio::time::timeout(EXCHANGE_TIME_MAX, async {
             loop {
                 match self.post(body.clone()).await {

@@ -1,8 +1,8 @@
 //! Queries the status of a cluster, as one node reports it.
 
+use onebox_admin::Health;
 use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
 use onebox_service::{Format, Schema, Time, Timestamp, released_texts};
-use serde_json::{Value, json};
 
 use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
@@ -170,14 +170,14 @@ pub fn statuses(
 
 /// Returns a verdict as the admin API and `cluster status --json` report it.
 #[must_use]
-pub fn health_json(verdict: &Verdict) -> Value {
+pub fn health_of(verdict: &Verdict) -> Health {
     let restorable_until = verdict.restorable_until.map(|time| Timestamp::from(time).to_string());
-    json!({
-        "isHealthy": verdict.defects.is_empty(),
-        "defects": verdict.reasons(),
-        "hasArchive": verdict.has_archive,
-        "restorableUntil": restorable_until,
-    })
+    Health {
+        is_healthy: verdict.defects.is_empty(),
+        defects: verdict.reasons(),
+        has_archive: verdict.has_archive,
+        restorable_until,
+    }
 }
 
 /// Like [`statuses`]. If the node has neither a replica nor a leader of a partition, the members and the

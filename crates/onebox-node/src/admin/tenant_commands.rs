@@ -3,30 +3,34 @@
 use onebox_client::home_partition;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timers::{TimerAction, TimerCommand};
-use onebox_service::{Schema, WRONG_PARTITION};
+use onebox_service::WRONG_PARTITION;
+use prost::Message;
 
-use crate::admin::Address;
 use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
+use crate::admin::{Address, Operator};
 use crate::peers::wire::{ReplyMessage, RequestBody};
-use crate::settings::Settings;
 
-/// Sends a command to the leader of the tenant's partition. Returns the response.
-///
-/// # Errors
-/// The leader refused the command, or no leader answered.
-///
-/// # Panics
-/// The command concerns the whole partition. [`command`](super::command) sends those.
-pub fn command_tenant(
-    schema: &Schema,
-    settings: &Settings,
+impl Operator<'_> {
+    /// Sends a command to the leader of the tenant's partition. Returns the response.
+    ///
+    /// # Errors
+    /// The leader refused the command, or no leader answered.
+    ///
+    /// # Panics
+    /// The command concerns the whole partition. [`command`](super::command) sends those.
+    pub fn command<R: Message + Default>(&self, command: PartitionCommand) -> Result<R, String> {
+        let response = send(self.client(), &self.at, self.tenant, command.into())?;
+        R::decode(&response[..]).map_err(|error| format!("invalid response of the leader: {error}"))
+    }
+}
+
+fn send(
+    client: AdminClient<'_>,
     address: &Address,
     tenant: &str,
-    command: PartitionCommand,
+    body: RequestBody,
 ) -> Result<Vec<u8>, String> {
-    let body = RequestBody::from(command);
     block_on(async {
-        let client = AdminClient { settings, schema, partition: 0 };
         let status = client.status(address).await?;
         let mut partition = home_partition(tenant, status.homes);
         // Every partition would accept the default tenant, which never leaves its home.

@@ -1,88 +1,79 @@
 //! Decides whether a command for a member is safe.
 
-use serde::{Deserialize, Serialize};
+use onebox_admin::MemberChangeAction as Action;
 
 use super::limits::{CLOCK_SKEW_MICROS_MAX, LAG_ENTRIES_MAX};
 use super::report::{Cluster, Member};
 use crate::admin::{Command, SameHost};
 use crate::partitions::node_report::Replica;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Action {
-    Transfer,
-    Promote,
-    Drain,
-    Remove,
+/// Returns the actions that fit the role of a member.
+pub(super) fn offered(cluster: &Cluster, member: &Member) -> impl Iterator<Item = Action> {
+    let leads = cluster.partitions.iter().all(|it| it.leader.as_ref() == Some(&member.id));
+    let first = if cluster.is_voter(member) { Action::Transfer } else { Action::Promote };
+    let is_placed = cluster.is_placed();
+    let all = [first, Action::Drain, Action::Remove].into_iter().skip(usize::from(leads));
+    all.filter(move |action| !is_placed || *action == Action::Drain)
 }
 
-impl Action {
-    /// Returns the actions that fit the role of a member.
-    pub(super) fn offered(cluster: &Cluster, member: &Member) -> impl Iterator<Item = Action> {
-        let leads = cluster.partitions.iter().all(|it| it.leader.as_ref() == Some(&member.id));
-        let first = if cluster.is_voter(member) { Action::Transfer } else { Action::Promote };
-        let is_placed = cluster.is_placed();
-        let all = [first, Action::Drain, Action::Remove].into_iter().skip(usize::from(leads));
-        all.filter(move |action| !is_placed || *action == Action::Drain)
+pub(super) fn command(action: Action, node: u64) -> Command {
+    match action {
+        Action::Transfer => Command::Transfer(node),
+        Action::Promote => Command::Promote(node, SameHost::Refused),
+        Action::Drain => Command::Drain(node),
+        Action::Remove => Command::Remove(node),
     }
+}
 
-    pub(super) fn command(self, node: u64) -> Command {
-        match self {
-            Action::Transfer => Command::Transfer(node),
-            Action::Promote => Command::Promote(node, SameHost::Refused),
-            Action::Drain => Command::Drain(node),
-            Action::Remove => Command::Remove(node),
-        }
-    }
-
-    /// Returns the reason if the action is not safe.
-    pub(super) fn check(self, cluster: &Cluster, member: &Member) -> Result<(), &'static str> {
-        let mut others = cluster.members.iter().filter(|other| other.id != member.id);
-        let keeps_majority = |removed: usize| {
-            let mut own = cluster.partitions.iter().filter(|it| it.voters.contains(&member.id));
-            own.all(|partition| {
-                let voters = partition.voters.iter().filter_map(|id| cluster.member(id));
-                let fit = voters.filter(|it| it.id != member.id && is_fit(cluster, it));
-                let can_be_elected = |candidate| {
-                    let votes =
-                        fit.clone().filter(|it| reaches(it, candidate) && reaches(candidate, it));
-                    2 * votes.count() > partition.voters.len() - removed
-                };
-                fit.clone().any(can_be_elected)
-            })
-        };
-        let shares_host = |other: &Member| {
-            !member.host.is_empty() && other.host == member.host && cluster.is_voter(other)
-        };
-        Err(match self {
-            Action::Promote | Action::Remove if cluster.is_placed() => {
-                "the cluster places its replicas itself; use `cluster remove`, which waits for the moves"
-            }
-            Action::Transfer | Action::Promote if !is_fit(cluster, member) => {
-                "the node is behind or not ready; wait until it has caught up"
-            }
-            Action::Transfer
-                if cluster.clock_skew(member).unsigned_abs() > CLOCK_SKEW_MICROS_MAX =>
-            {
-                "the clock of the node is wrong; correct it first"
-            }
-            Action::Promote if others.clone().any(shares_host) => {
-                "another voter is on the same host; run the node on another host"
-            }
-            Action::Drain if member.report.is_none() => {
-                "the node does not respond; stop it on its machine"
-            }
-            Action::Drain | Action::Remove
-                if !keeps_majority(usize::from(self == Action::Remove)) =>
-            {
-                "the other ready voters would not be a majority; repair or add a node first"
-            }
-            Action::Remove if has_all_events(member) && !others.any(has_all_events) => {
-                "only this node has all events; wait until another node has fetched them"
-            }
-            Action::Transfer | Action::Promote | Action::Drain | Action::Remove => return Ok(()),
+/// Returns the reason if the action is not safe.
+pub(super) fn check(
+    action: Action,
+    cluster: &Cluster,
+    member: &Member,
+) -> Result<(), &'static str> {
+    let mut others = cluster.members.iter().filter(|other| other.id != member.id);
+    let keeps_majority = |removed: usize| {
+        let mut own = cluster.partitions.iter().filter(|it| it.voters.contains(&member.id));
+        own.all(|partition| {
+            let voters = partition.voters.iter().filter_map(|id| cluster.member(id));
+            let fit = voters.filter(|it| it.id != member.id && is_fit(cluster, it));
+            let can_be_elected = |candidate| {
+                let votes =
+                    fit.clone().filter(|it| reaches(it, candidate) && reaches(candidate, it));
+                2 * votes.count() > partition.voters.len() - removed
+            };
+            fit.clone().any(can_be_elected)
         })
-    }
+    };
+    let shares_host = |other: &Member| {
+        !member.host.is_empty() && other.host == member.host && cluster.is_voter(other)
+    };
+    Err(match action {
+        Action::Promote | Action::Remove if cluster.is_placed() => {
+            "the cluster places its replicas itself; use `cluster remove`, which waits for the moves"
+        }
+        Action::Transfer | Action::Promote if !is_fit(cluster, member) => {
+            "the node is behind or not ready; wait until it has caught up"
+        }
+        Action::Transfer if cluster.clock_skew(member).unsigned_abs() > CLOCK_SKEW_MICROS_MAX => {
+            "the clock of the node is wrong; correct it first"
+        }
+        Action::Promote if others.clone().any(shares_host) => {
+            "another voter is on the same host; run the node on another host"
+        }
+        Action::Drain if member.report.is_none() => {
+            "the node does not respond; stop it on its machine"
+        }
+        Action::Drain | Action::Remove
+            if !keeps_majority(usize::from(action == Action::Remove)) =>
+        {
+            "the other ready voters would not be a majority; repair or add a node first"
+        }
+        Action::Remove if has_all_events(member) && !others.any(has_all_events) => {
+            "only this node has all events; wait until another node has fetched them"
+        }
+        Action::Transfer | Action::Promote | Action::Drain | Action::Remove => return Ok(()),
+    })
 }
 
 /// Returns the reason if another node drains or removes a member.
@@ -126,7 +117,7 @@ mod tests {
         let mut cluster = Cluster::example();
         change(&mut cluster);
         let mut refused = vec![Transfer, Promote, Drain, Remove];
-        refused.retain(|action| action.check(&cluster, &cluster.members[1]).is_err());
+        refused.retain(|action| super::check(*action, &cluster, &cluster.members[1]).is_err());
         assert_eq!(refused, refused_for_b);
     }
 

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_admin::{BatchStatus, NewBatch};
 use onebox_gateway::AdminRequest;
 use onebox_service::function::{self, Batch, Output};
 use onebox_service::{Code, Outcome, Refusal};
-use serde_json::{Value, json};
 
 use super::limits::{BATCH_FUEL_MAX, BATCH_OUTPUT_BYTES_MAX, BATCH_POLL_INTERVAL_MAX};
 use super::{AdminApi, invalid, rejected};
@@ -36,38 +36,37 @@ pub(super) struct Run {
 }
 
 impl AdminApi {
-    pub(super) async fn batch(&self, request: &AdminRequest) -> Outcome<Value> {
-        if request.is_command {
-            self.start_batch(request).await?;
-        }
+    pub(super) async fn poll_batch(
+        &self,
+        request: &AdminRequest,
+        name: &str,
+        from: u64,
+    ) -> Outcome<BatchStatus> {
         self.partitions.check_not_erased(&request.tenant).await?;
         let mut run = lock(&self.batch);
-        let run = run.as_mut().filter(|run| run.name == run_name(request)).ok_or_else(|| {
-            let message = "this node has no such run; use the node that has started the run";
-            Refusal::platform(Code::NotFound, message)
-        })?;
+        let run =
+            run.as_mut().filter(|run| run.name == run_name(request, name)).ok_or_else(|| {
+                let message = "this node has no such run; use the node that has started the run";
+                Refusal::platform(Code::NotFound, message)
+            })?;
         run.polled_at = Instant::now();
-        let from = request.get("from").parse().unwrap_or(0);
-        Ok(json!({
-            "node": node_report::name(self.peers.local_node()),
-            "rows": run.rows,
-            "output": STANDARD.encode(run.output.get(from..).unwrap_or_default()),
-            "hasEnded": run.result.is_some(),
-            "error": run.result.clone().and_then(Result::err),
-        }))
+        Ok(BatchStatus {
+            node: node_report::name(self.peers.local_node()),
+            rows: run.rows,
+            output: STANDARD.encode(run.output.get(from as usize..).unwrap_or_default()),
+            has_ended: run.result.is_some(),
+            error: run.result.clone().and_then(Result::err),
+        })
     }
 
-    async fn start_batch(&self, request: &AdminRequest) -> Outcome<()> {
-        let fuel = match request.get("fuel") {
-            "" => Some(BATCH_FUEL_MAX),
-            fuel => fuel.parse().ok().filter(|fuel| *fuel <= BATCH_FUEL_MAX),
-        };
+    pub(super) async fn start_batch(&self, request: &AdminRequest, new: &NewBatch) -> Outcome<()> {
+        let fuel = new.fuel.or(Some(BATCH_FUEL_MAX)).filter(|fuel| *fuel <= BATCH_FUEL_MAX);
         let fuel = fuel.ok_or_else(|| {
             invalid(format!("a node grants up to {BATCH_FUEL_MAX} units of fuel; use --offline"))
         })?;
-        let (_, program) = self.compile(request).await?;
+        let (_, program) = self.compile(&new.code).await?;
         let (handle, tenant) = find_tenant(&self.partitions, &request.tenant).await?;
-        let (view, name) = (view_of(&handle)?, run_name(request));
+        let (view, name) = (view_of(&handle)?, run_name(request, &new.run));
         let mut current = lock(&self.batch);
         match &*current {
             Some(run) if run.name == name => return Ok(()),
@@ -76,7 +75,7 @@ impl AdminApi {
             }
             Some(_) | None => {}
         }
-        let (service, input) = (Arc::clone(handle.service()), request.get("input").to_owned());
+        let (service, input) = (Arc::clone(handle.service()), new.input.clone());
         let has_replica = Box::new(move || handle.has_view());
         let mut progress = Progress { run: Arc::clone(&self.batch), rows: 0, has_replica };
         let thread = std::thread::Builder::new().name("batch".to_owned()).spawn(move || {
@@ -98,8 +97,8 @@ impl AdminApi {
 }
 
 /// Returns the full name of a run. Requests of different callers or tenants never share a run.
-fn run_name(request: &AdminRequest) -> String {
-    format!("{:?}", (&request.caller, &request.tenant, request.get("run")))
+fn run_name(request: &AdminRequest, name: &str) -> String {
+    format!("{:?}", (&request.caller, &request.tenant, name))
 }
 
 /// Drops the output of a run that has ended, because it contains data of a tenant.

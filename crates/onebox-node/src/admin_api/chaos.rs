@@ -4,13 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use onebox_gateway::{AdminRequest, erased};
+use onebox_admin::{Empty, Fault, FaultKind};
+use onebox_gateway::erased;
 use onebox_service::Refusal;
-use tokio::sync::OwnedSemaphorePermit;
 
-use super::invalid;
-use crate::partitions::Partitions;
-use crate::peers::Peers;
+use super::{AdminApi, invalid, rejected};
 
 const FAULT_SECONDS_MAX: u64 = 600;
 
@@ -21,24 +19,24 @@ enum Injected {
     CutLink(u64),
 }
 
-/// Begins a fault, and keeps the permit until the fault ends.
-pub(super) fn inject(
-    partitions: &Arc<Partitions>,
-    peers: &Arc<Peers>,
-    request: &AdminRequest,
-    permit: OwnedSemaphorePermit,
-) -> Result<(), Refusal> {
-    let fault = match (request.get("fault"), u64::from_str_radix(request.get("node"), 16)) {
-        ("fullDisk", _) => Injected::FullDisk,
-        ("slowDisk", _) => Injected::SlowDisk,
-        ("cutLink", Ok(node)) => Injected::CutLink(node),
-        _ => return Err(invalid("field fault: use fullDisk, slowDisk, or cutLink with a node")),
+/// Begins a fault, unless another one is active.
+pub(super) fn inject(api: &AdminApi, caller: &str, request: &Fault) -> Result<Empty, Refusal> {
+    if !api.settings.chaos {
+        return Err(rejected("only the nodes of `demo` accept faults"));
+    }
+    let permit = Arc::clone(&api.faults).try_acquire_owned();
+    let permit = permit.map_err(|_| rejected("another fault is active; retry later"))?;
+    let fault = match (request.fault, u64::from_str_radix(&request.node, 16)) {
+        (FaultKind::FullDisk, _) => Injected::FullDisk,
+        (FaultKind::SlowDisk, _) => Injected::SlowDisk,
+        (FaultKind::CutLink, Ok(node)) => Injected::CutLink(node),
+        (FaultKind::CutLink, Err(_)) => return Err(invalid("field node: use the id of a node")),
     };
-    let Ok(seconds @ 1..=FAULT_SECONDS_MAX) = request.get("seconds").parse::<u64>() else {
+    let seconds @ 1..=FAULT_SECONDS_MAX = request.seconds else {
         return Err(invalid(format!("field seconds: use 1 to {FAULT_SECONDS_MAX}")));
     };
-    tracing::warn!(?fault, seconds, caller = request.caller, "injecting a fault");
-    let (partitions, peers) = (Arc::clone(partitions), Arc::clone(peers));
+    tracing::warn!(?fault, seconds, caller, "injecting a fault");
+    let (partitions, peers) = (Arc::clone(&api.partitions), Arc::clone(&api.peers));
     let set = move |is_active: bool| {
         let disks = partitions.all().map(|handle| &handle.disk_faults);
         match fault {
@@ -57,5 +55,5 @@ pub(super) fn inject(
         set(false);
         drop(permit);
     });
-    Ok(())
+    Ok(Empty {})
 }

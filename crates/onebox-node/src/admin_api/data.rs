@@ -2,12 +2,14 @@
 
 use std::ops::ControlFlow;
 
-use onebox_gateway::AdminRequest;
+use onebox_admin::{
+    ChangePage, ChangeQuery, Event, Index, SchemaSummary, Table, Timer, TimerPage, TimerQuery,
+};
 use onebox_service::service::FieldInfo;
 use onebox_service::timer::{self, TimerId};
 use onebox_service::workflow::Wake;
 use onebox_service::{Bytes, EventId, Refusal, Schema, TableInfo, Time, Timestamp, keyspace};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::limits::{PAGE_ITEMS_MAX, SEARCHED_BYTES_MAX, SEARCHED_ITEMS_MAX};
 use super::overlay::RowChange;
@@ -15,15 +17,15 @@ use super::recorder::RecordedRequest;
 use super::{Formats, TenantRead, invalid, unreadable};
 
 #[derive(Default)]
-pub(super) struct Page {
-    pub(super) items: Vec<Value>,
+pub(super) struct Page<T> {
+    pub(super) items: Vec<T>,
     pub(super) searched: usize,
     bytes: usize,
     /// The first key that the page has not searched.
     pub(super) next: Option<String>,
 }
 
-impl Page {
+impl<T> Page<T> {
     /// Counts an item as searched, or ends the page before it.
     pub(super) fn admit(&mut self, key: &[u8], bytes: usize) -> ControlFlow<()> {
         if self.items.len() >= PAGE_ITEMS_MAX
@@ -39,16 +41,18 @@ impl Page {
     }
 }
 
-pub(super) fn schema(schema: &Schema) -> Value {
-    let names = |fields: &[FieldInfo]| Value::from_iter(fields.iter().map(|field| field.name));
+pub(super) fn schema(schema: &Schema) -> SchemaSummary {
+    let names = |fields: &[FieldInfo]| fields.iter().map(|field| field.name.into()).collect();
     let tables = schema.tables.iter().map(|table| {
-        let indexes = table.indexes.iter().map(|index| {
-            json!({ "name": index.name, "fields": names(index.fields), "isUnique": index.unique })
+        let indexes = table.indexes.iter().map(|index| Index {
+            name: index.name.into(),
+            fields: names(index.fields),
+            is_unique: index.unique,
         });
-        json!({ "name": table.name, "key": names(table.key), "indexes": Value::from_iter(indexes) })
+        Table { name: table.name.into(), key: names(table.key), indexes: Vec::from_iter(indexes) }
     });
-    let events = Value::from_iter(schema.events.iter().map(|event| event.name));
-    json!({ "service": schema.name, "tables": Value::from_iter(tables), "events": events })
+    let events = schema.events.iter().map(|event| event.name.into()).collect();
+    SchemaSummary { service: schema.name.into(), tables: Vec::from_iter(tables), events }
 }
 
 /// Returns true if a row matches a term in lower case: `field=value`, or a part of any value.
@@ -62,43 +66,43 @@ pub(super) fn matches(row: &Value, term: &str) -> bool {
     })
 }
 
-pub(super) fn timers(read: &TenantRead) -> Result<Value, Refusal> {
-    let from = parse_hex(&read.request, "from")?.try_into().map_or(0, u128::from_be_bytes);
+pub(super) fn timers(read: &TenantRead, query: TimerQuery) -> Result<TimerPage, Refusal> {
+    let from = parse_hex(&query.from, "from")?.try_into().map_or(0, u128::from_be_bytes);
     let mut page = Page::default();
     let listed = timer::list(&read.view, read.tenant, TimerId(from), &mut |timer| {
         let request = timer.request.unwrap_or_default();
         let id = TimerId::of(&request).0.to_be_bytes();
         page.admit(&id, request.value.len() + timer.message.len())?;
-        if timer.failures > 0 || read.request.get("failed") != "true" {
+        if timer.failures > 0 || !query.failed {
             let wake = Wake::of(&request.value);
             let data = || (read.formats.message)(request.name(), &request.value);
-            page.items.push(json!({
-                "id": hex(&id),
-                "due": (timer.due > 0).then(|| timestamp(Time(timer.due))),
-                "everyMicros": timer.every_micros,
-                "type": request.name(),
-                "data": wake.is_none().then(data),
-                "run": wake.as_ref().map(|wake| wake.run.to_string()),
-                "purpose": wake.as_ref().map(Wake::purpose_of_timer),
-                "failures": timer.failures,
-                "error": timer.message,
-            }));
+            page.items.push(Timer {
+                id: hex(&id),
+                due: (timer.due > 0).then(|| timestamp(Time(timer.due))),
+                every_micros: timer.every_micros,
+                r#type: request.name().into(),
+                data: wake.is_none().then(data).into(),
+                run: wake.as_ref().map(|wake| wake.run.to_string()),
+                purpose: wake.as_ref().map(|wake| wake.purpose_of_timer().into()),
+                failures: timer.failures,
+                error: timer.message,
+            });
         }
         ControlFlow::Continue(())
     });
     listed.map_err(unreadable)?;
-    Ok(json!({ "timers": page.items, "searched": page.searched, "next": page.next }))
+    Ok(TimerPage { timers: page.items, searched: page.searched as u64, next: page.next })
 }
 
 /// Returns the newest recorded requests: all, those that changed a row, or one by its id.
-pub(super) fn changes(read: &TenantRead) -> Result<Value, Refusal> {
-    let key = match read.request.get("table") {
+pub(super) fn changes(read: &TenantRead, query: ChangeQuery) -> Result<ChangePage, Refusal> {
+    let key = match &query.table[..] {
         "" => None,
-        _ => {
-            Some([head_of(read, requested_table(read)?), parse_hex(&read.request, "key")?].concat())
-        }
+        table => Some(
+            [head_of(read, requested_table(read, table)?), parse_hex(&query.key, "key")?].concat(),
+        ),
     };
-    let (id, recording) = (read.request.get("request"), read.recorder.recording());
+    let (id, recording) = (&query.request[..], read.recorder.recording());
     let mut page = Page::default();
     let requests = recording.iter().flat_map(|recording| &recording.requests);
     for recorded in
@@ -116,43 +120,51 @@ pub(super) fn changes(read: &TenantRead) -> Result<Value, Refusal> {
         page.items.push(describe(read, recorded, &rows));
     }
     let since = recording.map(|recording| timestamp(recording.complete_since));
-    Ok(json!({ "requests": page.items, "hasMore": page.next.is_some(), "completeSince": since }))
+    Ok(ChangePage { requests: page.items, has_more: page.next.is_some(), complete_since: since })
 }
 
-fn describe(read: &TenantRead, recorded: &RecordedRequest, rows: &[&RowChange]) -> Value {
+fn describe(
+    read: &TenantRead,
+    recorded: &RecordedRequest,
+    rows: &[&RowChange],
+) -> onebox_admin::RecordedRequest {
     let events = recorded.events.iter().filter_map(|(id, data)| event(&read.formats, *id, data));
     let mut changes = Vec::new();
     for table in read.schema.tables {
         let head = head_of(read, table);
-        let format =
-            |row: &Option<Bytes>| row.as_ref().map(|it| (read.formats.message)(table.row, it));
+        let format = |row: &Option<Bytes>| {
+            row.as_ref().map(|it| (read.formats.message)(table.row, it)).into()
+        };
         for row in rows.iter().filter(|row| row.key.starts_with(&head)) {
-            changes.push(json!({
-                "table": table.name,
-                "key": hex(&row.key[head.len()..]),
-                "before": format(&row.before),
-                "after": format(&row.after),
-            }));
+            changes.push(onebox_admin::RowChange {
+                table: table.name.into(),
+                key: hex(&row.key[head.len()..]),
+                before: format(&row.before),
+                after: format(&row.after),
+            });
         }
     }
-    json!({
-        "request": recorded.request,
-        "position": recorded.position,
-        "time": timestamp(recorded.time),
-        "method": recorded.method,
-        "caller": recorded.caller,
-        "events": Value::from_iter(events),
-        "rows": changes,
-    })
+    onebox_admin::RecordedRequest {
+        request: recorded.request.clone(),
+        position: recorded.position.clone(),
+        time: timestamp(recorded.time),
+        method: recorded.method.clone(),
+        caller: recorded.caller.clone(),
+        events: Vec::from_iter(events),
+        rows: changes,
+    }
 }
 
-pub(super) fn event(formats: &Formats, id: EventId, data: &[u8]) -> Option<Value> {
+pub(super) fn event(formats: &Formats, id: EventId, data: &[u8]) -> Option<Event> {
     let (name, data) = (formats.event)(id, data)?;
-    Some(json!({ "type": name, "data": serde_json::from_str::<Value>(&data).ok() }))
+    Some(Event { r#type: name, data: serde_json::from_str(&data).unwrap_or_default() })
 }
 
-pub(super) fn requested_table(read: &TenantRead) -> Result<&'static TableInfo, Refusal> {
-    let table = read.schema.tables.iter().find(|table| table.name == read.request.get("table"));
+pub(super) fn requested_table(
+    read: &TenantRead,
+    name: &str,
+) -> Result<&'static TableInfo, Refusal> {
+    let table = read.schema.tables.iter().find(|table| table.name == name);
     table.ok_or_else(|| invalid("parameter table: use a name from /onebox/v1/admin/schema"))
 }
 
@@ -171,8 +183,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(super) fn parse_hex(request: &AdminRequest, name: &str) -> Result<Vec<u8>, Refusal> {
-    let text = request.get(name);
+pub(super) fn parse_hex(text: &str, name: &str) -> Result<Vec<u8>, Refusal> {
     let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
     let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
     bytes.ok_or_else(|| invalid(format!("parameter {name}: use the value from a response")))
@@ -185,7 +196,7 @@ mod tests {
     #[test]
     fn a_search_without_results_is_bounded() {
         for (bytes, searched) in [(1, SEARCHED_ITEMS_MAX), (SEARCHED_BYTES_MAX / 2, 2)] {
-            let mut page = Page::default();
+            let mut page = Page::<Value>::default();
             while page.admit(&[7], bytes).is_continue() {}
             assert_eq!((page.searched, page.next.as_deref()), (searched, Some("07")));
         }

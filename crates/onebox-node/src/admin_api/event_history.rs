@@ -7,7 +7,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 use std::time::Instant;
 
-use onebox_gateway::AdminRequest;
+use onebox_admin::{EventPage, EventQuery, LoggedEvent};
 use onebox_replica::capabilities::events::{EventCursor, EventPosition, empty_until};
 use onebox_service::{Outcome, TenantId};
 use onebox_store::LogIndex;
@@ -44,7 +44,7 @@ struct Search {
     terms: String,
     format: EventFormat,
     ids: ClientIds,
-    page: Page,
+    page: Page<LoggedEvent>,
 }
 
 #[derive(PartialEq)]
@@ -58,17 +58,21 @@ enum End {
 }
 
 impl AdminApi {
-    pub(super) async fn event_history(&self, request: &AdminRequest) -> Outcome<Value> {
-        let stays = self.stays(&request.tenant).await?;
+    pub(super) async fn event_history(
+        &self,
+        tenant: &str,
+        query: EventQuery,
+    ) -> Outcome<EventPage> {
+        let stays = self.stays(tenant).await?;
         let current = stays.len() - 1;
         let newest = (current, EventPosition::after(LogIndex(*stays[current].entries.end())));
         let oldest = (0, EventPosition::after(LogIndex(0)));
         let ids = self.partitions.first().client_ids;
         let search = Search {
-            after: requested_place(request, "after", &stays)?.unwrap_or(oldest),
-            before: requested_place(request, "before", &stays)?.unwrap_or(newest),
-            type_name: request.get("type").to_owned(),
-            terms: request.get("search").to_lowercase(),
+            after: requested_place(&query.after, "after", &stays)?.unwrap_or(oldest),
+            before: requested_place(&query.before, "before", &stays)?.unwrap_or(newest),
+            type_name: query.r#type,
+            terms: query.search.to_lowercase(),
             format: Arc::clone(&self.formats.event),
             ids,
             page: Page::default(),
@@ -77,12 +81,12 @@ impl AdminApi {
         let id = |(stay, position): Place| {
             ids.write_event(stays[stay].handle.partition, stays[stay].tenant, position)
         };
-        Ok(json!({
-            "events": search.page.items,
-            "next": (end == End::Page).then(|| id(search.before)),
-            "newest": id(newest),
-            "lacksOlder": end == End::Gap,
-        }))
+        Ok(EventPage {
+            events: search.page.items,
+            next: (end == End::Page).then(|| id(search.before)),
+            newest: id(newest),
+            lacks_older: end == End::Gap,
+        })
     }
 
     async fn search_events(&self, mut search: Search, stays: &[Stay]) -> Outcome<(Search, End)> {
@@ -174,22 +178,22 @@ impl Search {
         let Logged { record, partition, .. } = logged;
         let cause = json!({ "method": record.method, "caller": record.caller });
         if self.terms.split_whitespace().all(|term| matches(&data, term) || matches(&cause, term)) {
-            self.page.items.push(json!({
-                "id": self.ids.write_event(*partition, record.tenant, at),
-                "sequence": at.number.to_string(),
-                "time": timestamp(logged.time),
-                "type": name,
-                "data": data,
-                "method": record.method,
-                "caller": record.caller,
-                "request": logged.request(),
-                "position": self.ids.write(*partition, at.entry),
-            }));
+            self.page.items.push(LoggedEvent {
+                id: self.ids.write_event(*partition, record.tenant, at),
+                sequence: at.number.to_string(),
+                time: timestamp(logged.time),
+                r#type: name.into(),
+                data,
+                method: record.method.into(),
+                caller: record.caller.into(),
+                request: logged.request(),
+                position: self.ids.write(*partition, at.entry),
+            });
         }
     }
 }
 
-fn requested_place(request: &AdminRequest, name: &str, stays: &[Stay]) -> Outcome<Option<Place>> {
+fn requested_place(text: &str, name: &str, stays: &[Stay]) -> Outcome<Option<Place>> {
     let find = |EventCursor { timeline, partition, tenant, position }| {
         let is_named = |Stay { handle, tenant: id, .. }: &Stay| {
             (handle.client_ids.timeline, handle.partition, *id) == (timeline, partition, tenant)
@@ -201,5 +205,5 @@ fn requested_place(request: &AdminRequest, name: &str, stays: &[Stay]) -> Outcom
             invalid(format!("parameter {name}: use the id of an event of this tenant"))
         })
     };
-    Some(request.get(name)).filter(|text| !text.is_empty()).map(parse).transpose()
+    Some(text).filter(|text| !text.is_empty()).map(parse).transpose()
 }

@@ -1,46 +1,43 @@
-//! The operations that need partitions which this node does not hold.
+//! Takes an operation to the node on which it runs, and collects the problems of the partitions that
+//! this node does not hold.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use onebox_admin::{Declaration, Plan, Problem, RunsOn};
 use onebox_gateway::AdminRequest;
 use onebox_service::Outcome;
 use onebox_service::attempt::Reply;
-use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::limits::REPORT_TIME_MAX;
-use super::{AdminApi, problems, relay, sql};
+use super::{AdminApi, problems, relay};
 use crate::machine::mutex::lock;
 use crate::partitions::node_report::name;
 use crate::partitions::tenant_search::remote_partition;
-use crate::peers::placement_wire::Plan;
 use crate::peers::wire::RequestBody;
 
 impl AdminApi {
-    /// Executes an operation about a tenant on the node that leads its partition. Returns `None` if this
-    /// node executes the operation.
-    pub(super) async fn forward_to_holder(
+    /// Executes an operation on another node. Returns `None` if this node executes it.
+    pub(super) async fn forward(
         &self,
+        operation: &Declaration,
         request: &AdminRequest,
     ) -> Outcome<Option<Vec<u8>>> {
-        if !self.partitions.first().is_placed() {
-            return Ok(None);
-        }
-        // A request that names its node has been forwarded already.
-        let is_forwarded = relay::named_node(request)?.is_some();
-        let reads_tenant = match (request.is_command, &request.name[..]) {
-            (false, "rows" | "count" | "events" | "changes" | "timers" | "workflows")
-            | (true, "batch") => true,
-            (false, "request") => request.get("trace").is_empty(),
-            (true, "sql") if request.get("cancel").is_empty() => true,
-            (true, "sql" | "recording") if !is_forwarded => {
-                self.relay.broadcast(request);
-                false
-            }
-            _ => false,
+        use RunsOn::*;
+        // A request that names this node has been forwarded already.
+        let named = match operation.runs_on {
+            NamedNode | TenantReplica | AllPartitions => relay::named_node(request)?,
+            ThisNode | AnyNode | TenantLeader | FirstLeader | AllLeaders => return Ok(None),
         };
-        if !reads_tenant {
+        if named.is_some_and(|node| node != self.peers.local_node()) {
+            return self.relay.pass_on(operation, request.clone()).await.map(Some);
+        }
+        let (is_placed, is_forwarded) = (self.partitions.first().is_placed(), named.is_some());
+        if is_placed && operation.runs_on == AllPartitions && !is_forwarded {
+            self.relay.broadcast(request);
+        }
+        if !is_placed || operation.runs_on != TenantReplica {
             return Ok(None);
         }
         let Some(handle) = remote_partition(&self.partitions, &request.tenant).await else {
@@ -50,25 +47,19 @@ impl AdminApi {
             handle.overview().leader.filter(|_| !is_forwarded).ok_or_else(|| handle.no_holder())?;
         let mut request = request.clone();
         request.parameters.insert("node".to_owned(), name(leader));
-        Ok(Some(match request.name == "sql" {
-            true => sql::forwarding::forward(&self.relay, request).await?,
-            false => self.relay.forward(request).await?,
-        }))
+        self.relay.pass_on(operation, request).await.map(Some)
     }
 
     /// Returns the problems with the deliveries, timers and runs of some local partitions.
-    pub(super) fn stuck_work(&self, partitions: impl Iterator<Item = u32>) -> Vec<Value> {
-        let handles = partitions.filter_map(|partition| self.partitions.get(partition));
+    pub(super) fn stuck_work(&self, partitions: &[u32]) -> Vec<Problem> {
+        let handles = partitions.iter().filter_map(|&partition| self.partitions.get(partition));
         let stuck = Vec::from_iter(handles.map(|it| lock(&it.stuck).clone()));
         let addresses = (&self.settings.listen.to_string()[..], &self.address()[..]);
         problems::of_census(&stuck, self.schema().name, addresses)
-            .iter()
-            .map(|it| json!(it))
-            .collect()
     }
 
     /// Returns those problems of all partitions.
-    pub(super) async fn all_stuck_work(&self, request: &AdminRequest) -> Vec<Value> {
+    pub(super) async fn all_stuck_work(&self, request: &AdminRequest) -> Vec<Problem> {
         let (mut local, mut by_leader) = (Vec::new(), BTreeMap::<u64, Vec<String>>::new());
         for handle in self.partitions.all() {
             if !handle.is_remote() {
@@ -84,10 +75,10 @@ impl AdminApi {
             let relay = Arc::clone(&self.relay);
             async move { (leader, relay.forward_within(request, REPORT_TIME_MAX).await) }
         }));
-        let mut problems = self.stuck_work(local.into_iter());
+        let mut problems = self.stuck_work(&local);
         // A node without a response has a problem of its own in the list.
         for response in BTreeMap::from_iter(fetches.join_all().await).into_values().flatten() {
-            problems.extend(serde_json::from_slice::<Vec<Value>>(&response).unwrap_or_default());
+            problems.extend(serde_json::from_slice::<Vec<Problem>>(&response).unwrap_or_default());
         }
         problems
     }

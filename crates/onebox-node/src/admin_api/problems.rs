@@ -1,38 +1,18 @@
 //! Turns the reports of the members into problems: a cause in words, and the command that helps.
 
+use onebox_admin::{Partition, Problem};
 use onebox_replica::capabilities::census::{self, Findings};
 use onebox_replica::capabilities::monitor::Remedy;
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
-use serde::Serialize;
 
 use super::actions::is_fit;
 use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
-use super::report::{Cluster, Member, Partition};
+use super::report::{Cluster, Member};
 use crate::partitions::node_report::Replica;
 
-#[derive(Debug, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Problem {
-    kind: &'static str,
-    /// True if a partition cannot write.
-    is_critical: bool,
-    /// The id of the affected node, or empty.
-    node: String,
-    title: String,
-    advice: String,
-    command: String,
-}
-
-impl Problem {
-    pub(super) fn new(kind: &'static str, title: String, advice: &str, command: &str) -> Problem {
-        Problem {
-            kind,
-            title,
-            advice: advice.into(),
-            command: command.into(),
-            ..Problem::default()
-        }
-    }
+fn new(kind: &str, title: String, advice: &str, command: &str) -> Problem {
+    let [kind, advice, command] = [kind, advice, command].map(str::to_owned);
+    Problem { kind, title, advice, command, ..Problem::default() }
 }
 
 /// Returns the problems, the critical ones first. `listen` and `at` are the addresses of this node
@@ -63,13 +43,13 @@ pub(super) fn find(cluster: &Cluster, program: &str, (listen, at): (&str, &str))
     if cluster.partitions.iter().any(|partition| partition.voters.len() == 2) {
         let title = "Two voters tolerate no failure".to_owned();
         let join = format!("{program} serve --peer-listen ADDRESS --peers {at}");
-        problems.push(Problem::new("twoVoters", title, "Start a third node:", &join));
+        problems.push(new("twoVoters", title, "Start a third node:", &join));
     }
     if cluster.members.iter().flat_map(Member::replicas).any(|replica| replica.is_paused) {
         let title = "Timers, webhooks and messages are paused".to_owned();
         let advice = "An operator ran `pause`, or this cluster was restored. After a restore, check that the \
              original cluster has stopped. Then resume:";
-        problems.push(Problem::new("paused", title, advice, &command("resume")));
+        problems.push(new("paused", title, advice, &command("resume")));
     }
     problems
 }
@@ -88,14 +68,14 @@ pub(super) fn of_census(
             }
         };
         let command = format!("{program} {verb} --tenant {tenant} --at {at}");
-        Problem::new(problem.kind, problem.title.clone(), &problem.advice, &command)
+        new(problem.kind, problem.title.clone(), &problem.advice, &command)
     });
     problems.collect()
 }
 
 pub(super) fn of_placement(obstacle: &str, program: &str, at: &str) -> Problem {
     let (title, advice) = ("Replicas cannot be placed".to_owned(), format!("Reason: {obstacle}."));
-    Problem::new("placement", title, &advice, &format!("{program} cluster plan --at {at}"))
+    new("placement", title, &advice, &format!("{program} cluster plan --at {at}"))
 }
 
 type Command<'c> = &'c dyn Fn(&str) -> String;
@@ -103,7 +83,7 @@ type Command<'c> = &'c dyn Fn(&str) -> String;
 fn of_defect(partition: usize, defect: &Defect, command: Command<'_>) -> Option<Problem> {
     let title = format!("In partition {partition}, {defect}");
     let problem = |kind: &'static str, advice: &str, verb: &str| {
-        Some(Problem::new(kind, title, advice, &command(verb)))
+        Some(new(kind, title, advice, &command(verb)))
     };
     match defect {
         Defect::VotersMissing(_) => problem(
@@ -140,7 +120,7 @@ fn of_leaders(cluster: &Cluster, program: &str, command: Command<'_>) -> Option<
     let (number, Partition { voters, .. }) = partitions.find(|(_, it)| it.leader.is_none())?;
     let responding = voters.iter().filter_map(|id| cluster.member(id)?.report.as_ref()).count();
     let problem = if 2 * responding <= voters.len() && !voters.is_empty() {
-        Problem::new(
+        new(
             "quorumLost",
             format!("The quorum is lost: {responding} of {} voters respond", voters.len()),
             "Writes stop, unless only this node is cut off. Start the missing nodes, or repair the \
@@ -150,7 +130,7 @@ fn of_leaders(cluster: &Cluster, program: &str, command: Command<'_>) -> Option<
     } else {
         let title = format!("Partition {number} has no leader");
         let advice = "Writes wait for an election. If it takes several seconds, compare the nodes:";
-        Problem::new("noLeader", title, advice, &command("cluster status"))
+        new("noLeader", title, advice, &command("cluster status"))
     };
     Some(Problem { is_critical: true, ..problem })
 }
@@ -177,7 +157,7 @@ fn of_load(cluster: &Cluster, number: usize, busiest: &str, command: Command<'_>
         let title = format!("Partition {number} is overloaded: {shed} recent calls were refused");
         let advice =
             format!("{costliest}Give a busy tenant a quota, or move it. Compare the tenants:");
-        problems.push(Problem::new("overloaded", title, &advice, busiest));
+        problems.push(new("overloaded", title, &advice, busiest));
     }
     if let Some(count) =
         loads.iter().map(|load| load.elections).max().filter(|it| *it > ELECTIONS_MAX)
@@ -186,7 +166,7 @@ fn of_load(cluster: &Cluster, number: usize, busiest: &str, command: Command<'_>
         let advice = format!(
             "{costliest}Check the network, the disks and the processor quotas. Compare the nodes:"
         );
-        problems.push(Problem::new("elections", title, &advice, &command("cluster status")));
+        problems.push(new("elections", title, &advice, &command("cluster status")));
     }
     problems
 }
@@ -201,9 +181,9 @@ fn of_silent_member(cluster: &Cluster, member: &Member, command: Command<'_>) ->
     if cluster.is_placed() {
         let advice =
             "Start the node again. Other nodes get its replicas after node_lost_after_seconds:";
-        return Problem::new("nodeDown", title, advice, &command("cluster plan"));
+        return new("nodeDown", title, advice, &command("cluster plan"));
     }
-    Problem::new(
+    new(
         "nodeDown",
         title,
         "Start the node again. If its machine is lost, start a new node, and run:",
@@ -213,7 +193,7 @@ fn of_silent_member(cluster: &Cluster, member: &Member, command: Command<'_>) ->
 
 fn of_link(title: String, command: Command<'_>) -> Problem {
     let advice = "Check the network, the firewall and the certificates. Then compare the nodes:";
-    Problem::new("linkDown", title, advice, &command("cluster status"))
+    new("linkDown", title, advice, &command("cluster status"))
 }
 
 fn of_member(
@@ -231,10 +211,10 @@ fn of_member(
                   and its network. This command shows the progress:";
     if let Some(replica) = unready.filter(|_| has_leaders) {
         let title = format!("A replica on {node} is not ready: {}", replica.health);
-        problems.push(Problem::new("notReady", title, advice, &command("cluster status")));
+        problems.push(new("notReady", title, advice, &command("cluster status")));
     } else if lag > LAG_ENTRIES_MAX {
         let title = format!("A replica on {node} is {lag} entries behind");
-        problems.push(Problem::new("lag", title, advice, &command("cluster status")));
+        problems.push(new("lag", title, advice, &command("cluster status")));
     }
     if skew.unsigned_abs() > CLOCK_SKEW_MICROS_MAX {
         let direction = if skew > 0 { "ahead" } else { "behind" };
@@ -242,10 +222,10 @@ fn of_member(
             format!("The clock of {node} is {:.1} s {direction}", (skew as f64 / 1e6).abs());
         let advice =
             "A node with a wrong clock does not lead. Synchronize the clock on its machine:";
-        problems.push(Problem::new("clockSkewed", title, advice, "timedatectl set-ntp true"));
+        problems.push(new("clockSkewed", title, advice, "timedatectl set-ntp true"));
     }
     if let failures @ 1.. = largest(member, |replica| replica.archive_failures.into()) {
-        problems.push(Problem::new(
+        problems.push(new(
             "archiveFailing",
             format!("The archive fails on {node} (attempts: {failures})"),
             "New writes have no backup, and the disk grows. The log of the node has the reason. \
@@ -305,7 +285,7 @@ fn of_disk(
     } else {
         return None;
     };
-    Some(Problem::new(kind, format!("The disk of {node} {condition}"), remedy.0, &remedy.1))
+    Some(new(kind, format!("The disk of {node} {condition}"), remedy.0, &remedy.1))
 }
 
 fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {

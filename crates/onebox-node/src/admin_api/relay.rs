@@ -10,6 +10,9 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_admin::{
+    Declaration, Operation, QuerySql, RelayPacket, RelayedPacket, RelayedReply, RunsOn,
+};
 use onebox_gateway::{AdminRequest, erased};
 use onebox_replica::capabilities::migrations::Verb;
 use onebox_replica::capabilities::timers::TimerAction;
@@ -20,8 +23,8 @@ use prost::Message;
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use super::invalid;
 use super::limits::{FORWARD_TIME_MAX, RELAYED_PACKETS_MAX};
+use super::{declaration_of, fields_of, invalid};
 use crate::partitions::Partitions;
 use crate::peers::gateway_wire::AdminOperation;
 use crate::peers::wire::{Body, Packet, RequestBody};
@@ -54,18 +57,32 @@ impl Relay {
 
     /// The admin API of a gateway node.
     pub(crate) async fn handle(self: Arc<Self>, request: AdminRequest) -> Outcome<Vec<u8>> {
-        if request.is_command && request.name == "relay" {
-            self.relay(&request).await
-        } else if request.name == "sql" {
-            self.require_tokens()?;
-            super::sql::forwarding::forward(&self, request).await
-        } else if AdminOperation::NAMES.contains(&&request.name[..]) {
-            self.require_tokens()?;
-            self.forward(request).await
+        let operation = declaration_of(&request)?;
+        if operation.name == RelayPacket::NAME {
+            return self.relay(&request).await;
+        }
+        if operation.runs_on == RunsOn::ThisNode {
+            let message = "this operation concerns the node that receives it; use the address of a \
+                           data node";
+            return Err(Refusal::platform(Code::NotFound, message));
+        }
+        self.require_tokens()?;
+        self.pass_on(operation, request).await
+    }
+
+    /// Executes an operation on other nodes.
+    pub(super) async fn pass_on(
+        self: &Arc<Self>,
+        operation: &Declaration,
+        request: AdminRequest,
+    ) -> Outcome<Vec<u8>> {
+        if operation.runs_on == RunsOn::AllPartitions {
+            self.broadcast(&request);
+            Ok(b"{}".to_vec())
+        } else if operation.name == QuerySql::NAME {
+            super::sql::forwarding::forward(self, request).await
         } else {
-            let message = "a gateway node has only the operations of the command line; use the \
-                           address of a data node";
-            Err(Refusal::platform(Code::NotFound, message))
+            self.forward(request).await
         }
     }
 
@@ -77,8 +94,9 @@ impl Relay {
             Reason::Overloaded.refusal(message)
         })?;
         let node = named_node(request)?.unwrap_or_else(|| self.default_node());
-        let hello = decode(request, "hello")?.ok_or_else(|| invalid("field hello is missing"))?;
-        let packet: Option<Packet> = decode(request, "packet")?;
+        let RelayedPacket { hello, packet, .. } = fields_of(RelayPacket, request)?;
+        let hello = decode(&hello, "hello")?.ok_or_else(|| invalid("field hello is missing"))?;
+        let packet: Option<Packet> = decode(&packet, "packet")?;
         if let Some(command) = packet.as_ref().and_then(describe) {
             let (caller, node) = (&request.caller, format!("{node:x}"));
             tracing::info!(caller, node, command, "relaying an admin command");
@@ -86,10 +104,10 @@ impl Relay {
         let (hello, reply) = self.peers.relay(node, hello, packet).await?;
         let reply = reply.map(|it| it.encode_to_vec()).unwrap_or_default();
         let (hello, reply) = (STANDARD.encode(hello.encode_to_vec()), STANDARD.encode(reply));
-        Ok(json!({ "hello": hello, "packet": reply }).to_string().into_bytes())
+        Ok(json!(RelayedReply { hello, packet: reply }).to_string().into_bytes())
     }
 
-    fn require_tokens(&self) -> Outcome<()> {
+    pub(super) fn require_tokens(&self) -> Outcome<()> {
         if self.ignores_tokens {
             let message = "this command needs the token of an administrator, and the node ignores \
                            tokens (gateway.authentication = \"none\"); use --at with a peer \
@@ -166,12 +184,12 @@ pub(super) fn named_node(request: &AdminRequest) -> Outcome<Option<u64>> {
 }
 
 /// Decodes the message in a field. An empty field has none.
-fn decode<M: Message + Default>(request: &AdminRequest, field: &str) -> Outcome<Option<M>> {
+fn decode<M: Message + Default>(text: &str, field: &str) -> Outcome<Option<M>> {
     let decode = |text| {
         let message = STANDARD.decode(text).ok().and_then(|bytes| M::decode(&bytes[..]).ok());
         message.ok_or_else(|| invalid(format!("field {field}: use an encoded message in base64")))
     };
-    Some(request.get(field)).filter(|text| !text.is_empty()).map(decode).transpose()
+    Some(text).filter(|text| !text.is_empty()).map(decode).transpose()
 }
 
 /// Describes a packet for the log, if it changes the cluster or begins a copy of its data. The

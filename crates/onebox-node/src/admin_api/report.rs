@@ -3,19 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use onebox_admin::Partition;
 use onebox_gateway::erased;
 use onebox_replica::verdict::{PartitionFacts, Verdict};
-use serde::Serialize;
 
 use super::limits::REPORT_TIME_MAX;
 use crate::partitions::Partitions;
 use crate::partitions::node_report::{Replica, Report, name, wall_clock};
 use crate::peers::Peers;
 
-#[derive(Debug, Clone, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Member {
-    #[serde(skip)]
     pub(super) number: u64,
     pub(super) id: String,
     pub(super) address: String,
@@ -24,17 +22,6 @@ pub(super) struct Member {
     pub(super) clock_ahead_micros: i64,
     /// `None` if the node did not respond.
     pub(super) report: Option<Report>,
-}
-
-#[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Partition {
-    pub(super) leader: Option<String>,
-    pub(super) term: u64,
-    pub(super) committed: u64,
-    pub(super) voters: Vec<String>,
-    pub(super) learners: Vec<String>,
-    #[serde(skip)]
-    pub(super) is_changing: bool,
 }
 
 #[derive(Debug, Clone)]

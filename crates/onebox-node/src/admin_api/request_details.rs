@@ -6,10 +6,10 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use onebox_gateway::{AdminRequest, refusal_to_json};
+use onebox_admin::{LoggedRequestId, RequestDetails};
+use onebox_gateway::refusal_to_json;
 use onebox_replica::entry::RecordKind;
 use onebox_service::{Code, Outcome, Refusal, Service};
-use serde_json::{Value, json};
 
 use super::backward_log::{BackwardLog, Logged};
 use super::data::{event, timestamp};
@@ -19,38 +19,32 @@ use crate::access::client_ids::ClientIds;
 use crate::telemetry::bodies::Bodies;
 
 impl AdminApi {
-    pub(super) async fn request_details(&self, request: &AdminRequest) -> Outcome<Value> {
-        let found = match request.get("trace") {
-            "" => self.logged_request(request).await?,
-            id => self.traced_request(id).await?,
-        };
-        let message = "this node has no such request; the log has only writes that took effect, \
-                       and a node keeps only its own recent traces";
-        found.ok_or_else(|| Refusal::platform(Code::NotFound, message))
-    }
-
-    async fn traced_request(&self, id: &str) -> Outcome<Option<Value>> {
+    pub(super) async fn traced_request(&self, id: &str) -> Outcome<RequestDetails> {
         let id = u64::from_str_radix(id, 16)
             .map_err(|_| invalid("parameter trace: use an id from /onebox/v1/traces"))?;
-        let Some(trace) = self.partitions.first().tracer().find(id) else { return Ok(None) };
+        let trace = self.partitions.first().tracer().find(id).ok_or_else(not_found)?;
         self.partitions.check_not_erased(&trace.tenant).await?;
         let service = &**self.partitions.service();
         let mut found = describe(service, &self.formats, trace.method, &trace.bodies);
-        found["time"] = json!(timestamp(trace.time));
-        found["caller"] = json!(trace.caller);
-        Ok(Some(found))
+        found.time = timestamp(trace.time);
+        found.caller.clone_from(&trace.caller);
+        Ok(found)
     }
 
-    async fn logged_request(&self, request: &AdminRequest) -> Outcome<Option<Value>> {
-        let id = request.get("request");
-        let position = ClientIds::read(request.get("position")).filter(|_| !id.is_empty());
+    pub(super) async fn logged_request(
+        &self,
+        tenant: &str,
+        request: &LoggedRequestId,
+    ) -> Outcome<RequestDetails> {
+        let id = &request.request;
+        let position = ClientIds::read(&request.position).filter(|_| !id.is_empty());
         let position = position.ok_or_else(|| {
             invalid("use the parameter trace, or both request and position from a response")
         })?;
         // A client has the whole id, which continues with a deadline and a MAC.
         let id = Vec::from_iter(id.split('-').take(3)).join("-");
         let last = position.index.0;
-        for stay in self.stays(&request.tenant).await? {
+        for stay in self.stays(tenant).await? {
             let (handle, tenant) = (stay.handle, stay.tenant);
             if (handle.client_ids.timeline, handle.partition)
                 != (position.timeline, position.partition)
@@ -69,12 +63,18 @@ impl AdminApi {
                     })
                 };
                 if let Some(found) = self.read(search).await? {
-                    return Ok(Some(found));
+                    return Ok(found);
                 }
             }
         }
-        Ok(None)
+        Err(not_found())
     }
+}
+
+fn not_found() -> Refusal {
+    let message = "this node has no such request; the log has only writes that took effect, and a \
+                   node keeps only its own recent traces";
+    Refusal::platform(Code::NotFound, message)
 }
 
 /// Other kinds of records can have the same id, but contain no response of the method.
@@ -82,34 +82,43 @@ fn is_call(logged: &Logged<'_>, id: &str) -> bool {
     logged.record.kind == RecordKind::Call && logged.request() == id
 }
 
-fn describe_logged(service: &dyn Service, formats: &Formats, logged: &Logged<'_>) -> Value {
+fn describe_logged(
+    service: &dyn Service,
+    formats: &Formats,
+    logged: &Logged<'_>,
+) -> RequestDetails {
     let Logged { record, private, .. } = logged;
     let shown = |body: &[u8]| (body.len() <= SHOWN_BODY_BYTES_MAX).then(|| body.to_vec());
     let bodies =
         Bodies { request: shown(private.request), outcome: shown(private.response).map(Ok) };
     let events = private.events().take(PAGE_ITEMS_MAX);
     let mut found = describe(service, formats, record.method, &bodies);
-    found["time"] = json!(timestamp(logged.time));
-    found["caller"] = json!(record.caller);
-    found["events"] = events.filter_map(|it| event(formats, it.id, it.data)).collect();
-    found["eventCount"] = json!(record.event_count);
+    found.time = timestamp(logged.time);
+    found.caller = record.caller.into();
+    found.events = Some(events.filter_map(|it| event(formats, it.id, it.data)).collect());
+    found.event_count = Some(record.event_count);
     found
 }
 
-fn describe(service: &dyn Service, formats: &Formats, method: &str, bodies: &Bodies) -> Value {
-    let mut found = json!({ "method": method, "request": null, "response": null, "error": null });
+fn describe(
+    service: &dyn Service,
+    formats: &Formats,
+    method: &str,
+    bodies: &Bodies,
+) -> RequestDetails {
+    let mut found = RequestDetails { method: method.into(), ..RequestDetails::default() };
     // Another build can have other methods.
     let Some(info) = service.schema().methods.iter().find(|info| info.name == method) else {
         return found;
     };
     if let Some(request) = &bodies.request {
-        found["request"] = (formats.body)(info.request, request);
+        found.request = (formats.body)(info.request, request);
     }
     match &bodies.outcome {
-        Some(Ok(response)) => found["response"] = (formats.body)(info.response, response),
+        Some(Ok(response)) => found.response = (formats.body)(info.response, response),
         Some(Err(refusal)) => {
             let problem = refusal_to_json(refusal, service);
-            found["error"] = serde_json::from_slice(&problem).unwrap_or_default();
+            found.error = serde_json::from_slice(&problem).unwrap_or_default();
         }
         None => {}
     }

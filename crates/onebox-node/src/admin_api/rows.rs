@@ -2,17 +2,14 @@
 
 use std::ops::ControlFlow;
 
+use onebox_admin::{Row, RowCount, RowPage, RowQuery, RowQueryOrder as Order};
 use onebox_service::keyspace::{self, EachRow};
 use onebox_service::service::FieldInfo;
 use onebox_service::{Keyspace, Outcome, TableInfo, added_index};
-use serde_json::{Value, json};
 
 use super::data::{Page, head_of, hex, matches, parse_hex, requested_table};
 use super::limits::{COUNTED_BYTES_MAX, COUNTED_ROWS_MAX};
 use super::{TenantRead, invalid, rejected, unreadable};
-
-/// The beginning of the parameters that hold the values of a lookup, like `where.sku`.
-const LOOKUP_PREFIX: &str = "where.";
 
 /// The keys that a request selects.
 struct Selection {
@@ -23,12 +20,12 @@ struct Selection {
     prefix: Vec<u8>,
 }
 
-pub(super) fn list(read: &TenantRead) -> Outcome<Value> {
-    let selection = Selection::of(read)?;
+pub(super) fn list(read: &TenantRead, query: RowQuery) -> Outcome<RowPage> {
+    let selection = Selection::of(read, &query)?;
     let (table, head) = (selection.table, head_of(read, selection.table));
-    let search = read.request.get("search").to_lowercase();
+    let search = query.search.to_lowercase();
     let (mut page, mut fault) = (Page::default(), None);
-    selection.scan(read, &mut |key, value| {
+    selection.scan(read, &query, &mut |key, value| {
         // The value of an index entry is the primary key.
         let (primary, row) = match selection.index {
             0 => (&key[head.len()..], Ok(Some(value.into()))),
@@ -41,21 +38,21 @@ pub(super) fn list(read: &TenantRead) -> Outcome<Value> {
         page.admit(&key[selection.prefix.len()..], row.len())?;
         let row = (read.formats.message)(table.row, &row);
         if search.split_whitespace().all(|term| matches(&row, term)) {
-            page.items.push(json!({ "key": hex(primary), "row": row }));
+            page.items.push(Row { key: hex(primary), row });
         }
         ControlFlow::Continue(())
     })?;
     fault.map_or(Ok(()), Err).map_err(unreadable)?;
-    Ok(json!({ "rows": page.items, "searched": page.searched, "next": page.next }))
+    Ok(RowPage { rows: page.items, searched: page.searched as u64, next: page.next })
 }
 
-pub(super) fn count(read: &TenantRead) -> Outcome<Value> {
-    if !read.request.get("search").is_empty() {
+pub(super) fn count(read: &TenantRead, query: RowQuery) -> Outcome<RowCount> {
+    if !query.search.is_empty() {
         return Err(invalid("parameter search: a count cannot search; use where.FIELD, or SQL"));
     }
-    let selection = Selection::of(read)?;
+    let selection = Selection::of(read, &query)?;
     let (mut count, mut bytes, mut next) = (0, 0, None);
-    selection.scan(read, &mut |key, value| {
+    selection.scan(read, &query, &mut |key, value| {
         if count >= COUNTED_ROWS_MAX || bytes >= COUNTED_BYTES_MAX {
             next = Some(hex(&key[selection.prefix.len()..]));
             return ControlFlow::Break(());
@@ -64,20 +61,17 @@ pub(super) fn count(read: &TenantRead) -> Outcome<Value> {
         bytes += key.len() + value.len();
         ControlFlow::Continue(())
     })?;
-    Ok(json!({ "count": count, "next": next }))
+    Ok(RowCount { count: count as u64, next })
 }
 
 impl Selection {
-    fn of(read: &TenantRead) -> Outcome<Selection> {
-        let table = requested_table(read)?;
-        let (index, fields) = requested_index(read, table)?;
+    fn of(read: &TenantRead, query: &RowQuery) -> Outcome<Selection> {
+        let table = requested_table(read, &query.table)?;
+        let (index, fields) = requested_index(read, table, &query.index)?;
         let mut prefix = keyspace::key(read.tenant, table.id, index, &());
-        let parameters = &read.request.parameters;
-        let wanted = parameters.keys().filter(|name| name.starts_with(LOOKUP_PREFIX)).count();
-        let values = Vec::from_iter(fields.iter().map_while(|FieldInfo { name }| {
-            Some((name, parameters.get(&format!("{LOOKUP_PREFIX}{name}"))?))
-        }));
-        if values.len() < wanted {
+        let values =
+            Vec::from_iter(fields.iter().map_while(|it| query.r#where.get_key_value(it.name)));
+        if values.len() < query.r#where.len() {
             let names = Vec::from_iter(fields.iter().map(|field| field.name)).join(", ");
             return Err(invalid(format!(
                 "a lookup needs the first fields of its key, without a gap; this key has: {names}"
@@ -91,26 +85,30 @@ impl Selection {
     }
 
     /// Scans in the requested order, beginning with the key `from`.
-    fn scan(&self, read: &TenantRead, each: &mut EachRow<'_>) -> Outcome<()> {
+    fn scan(&self, read: &TenantRead, query: &RowQuery, each: &mut EachRow<'_>) -> Outcome<()> {
         let end = keyspace::end_of_prefix(self.prefix.clone());
-        let rest = parse_hex(&read.request, "from")?;
+        let rest = parse_hex(&query.from, "from")?;
         let first = [&self.prefix[..], &rest].concat();
-        let scanned = match read.request.get("order") {
-            "" | "ascending" => read.view.scan(&first.min(end.clone()), &end, each),
-            "descending" if rest.is_empty() => read.view.scan_backward(&self.prefix, &end, each),
-            "descending" => {
+        let scanned = match query.order.unwrap_or_default() {
+            Order::Ascending => read.view.scan(&first.min(end.clone()), &end, each),
+            Order::Descending if rest.is_empty() => {
+                read.view.scan_backward(&self.prefix, &end, each)
+            }
+            Order::Descending => {
                 let after_first = [&first[..], &[0]].concat();
                 read.view.scan_backward(&self.prefix, &after_first.min(end), each)
             }
-            _ => return Err(invalid("parameter order: use ascending or descending")),
         };
         scanned.map_err(unreadable)
     }
 }
 
 /// Returns the number and the fields of an index, or of the primary key.
-fn requested_index(read: &TenantRead, table: &TableInfo) -> Outcome<(u32, &'static [FieldInfo])> {
-    let name = read.request.get("index");
+fn requested_index(
+    read: &TenantRead,
+    table: &TableInfo,
+    name: &str,
+) -> Outcome<(u32, &'static [FieldInfo])> {
     if name.is_empty() {
         return Ok((0, table.key));
     }

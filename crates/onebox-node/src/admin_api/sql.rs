@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use onebox_admin::{Empty, SqlTables};
 use onebox_gateway::AdminRequest;
 use onebox_service::{Code, Outcome, Reason, Refusal, Schema, migration};
 use onebox_sql::limits::{SQL_MEMORY_BYTES_MAX, SQL_QUERIES_MAX};
@@ -81,10 +82,11 @@ impl SqlQueries {
         CancelOnDrop(run)
     }
 
-    fn cancel(&self, name: &str) {
+    pub(super) fn cancel(&self, name: &str) -> Empty {
         for run in lock(&self.runs).iter().filter_map(Weak::upgrade) {
             run.is_cancelled.fetch_or(run.options.run == name, Ordering::Relaxed);
         }
+        Empty {}
     }
 
     async fn permit(&self) -> Outcome<OwnedSemaphorePermit> {
@@ -108,14 +110,11 @@ impl AdminApi {
         self.sql.metrics.register(registry);
     }
 
-    pub(super) async fn sql(self: &Arc<Self>, request: &AdminRequest) -> Outcome<Vec<u8>> {
-        if !request.is_command {
-            return Ok(self.sql_engine().describe()?.to_string().into_bytes());
-        }
-        if !request.get("cancel").is_empty() {
-            self.sql.cancel(request.get("cancel"));
-            return Ok(b"{}".to_vec());
-        }
+    pub(super) fn sql_tables(&self) -> Outcome<SqlTables> {
+        Ok(serde_json::from_value(self.sql_engine().describe()?).expect("the tables are a list"))
+    }
+
+    pub(super) async fn query_sql(self: &Arc<Self>, request: &AdminRequest) -> Outcome<Vec<u8>> {
         let run = self.sql.begin(Options::parse(request)?);
         // The text can contain data of the tenant, which an erasure could not remove from the log.
         tracing::info!(caller = request.caller, tenant = request.tenant, "running a SQL query");

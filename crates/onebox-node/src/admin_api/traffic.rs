@@ -2,27 +2,27 @@
 
 use std::sync::Arc;
 
+use onebox_admin::{TrafficInterval, TrafficSeries};
 use onebox_gateway::{AdminRequest, erased};
 use onebox_service::{Outcome, Time};
-use serde_json::{Value, json};
 
 use super::data::timestamp;
 use super::limits::REPORT_TIME_MAX;
-use super::relay::{Relay, named_node};
+use super::relay::Relay;
 use super::{AdminApi, internal};
 use crate::machine::mutex::lock;
 use crate::partitions::node_report::{name, wall_clock};
 use crate::telemetry::traffic::{INTERVAL_MICROS, Traffic};
 
 impl AdminApi {
-    pub(super) async fn traffic(&self, request: &AdminRequest) -> Outcome<Value> {
-        let (handle, own) = (self.partitions.first(), self.peers.local_node());
+    pub(super) fn own_traffic(&self) -> Traffic {
+        lock(&self.partitions.first().tracer().traffic).clone()
+    }
+
+    pub(super) async fn traffic(&self, request: &AdminRequest) -> Outcome<TrafficSeries> {
+        let own = self.peers.local_node();
         let now = Time(wall_clock());
-        let mut sum = lock(&handle.tracer().traffic).clone();
-        if named_node(request)? == Some(own) {
-            // Another node computes the sum.
-            return Ok(json!(sum));
-        }
+        let mut sum = self.own_traffic();
         let others = self.partitions.nodes().into_iter().filter(|node| *node != own);
         let start = |node| erased::spawn(fetch(Arc::clone(&self.relay), request.clone(), node));
         let tasks: Vec<_> = others.map(|node| (node, start(node))).collect();
@@ -33,21 +33,19 @@ impl AdminApi {
                 None => missing.push(name(node)),
             }
         }
-        let intervals = sum.into_series(now).map(|(time, interval)| {
-            json!({
-                "time": timestamp(time),
-                "calls": interval.calls.total(),
-                "refused": interval.calls.refused,
-                "failed": interval.calls.failed,
-                "p50Micros": interval.percentile(50),
-                "p99Micros": interval.percentile(99),
-            })
+        let intervals = sum.into_series(now).map(|(time, interval)| TrafficInterval {
+            time: timestamp(time),
+            calls: interval.calls.total(),
+            refused: interval.calls.refused,
+            failed: interval.calls.failed,
+            p50_micros: interval.percentile(50),
+            p99_micros: interval.percentile(99),
         });
-        Ok(json!({
-            "intervalMicros": INTERVAL_MICROS,
-            "intervals": Value::from_iter(intervals),
-            "missingNodes": missing,
-        }))
+        Ok(TrafficSeries {
+            interval_micros: INTERVAL_MICROS,
+            intervals: Vec::from_iter(intervals),
+            missing_nodes: missing,
+        })
     }
 }
 

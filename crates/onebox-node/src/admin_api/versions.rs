@@ -5,12 +5,16 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onebox_gateway::{AdminRequest, check_tenant_name};
+use onebox_admin::{
+    Bundle, ChangedVersion, Version, VersionChange, VersionChangeAction as Action, VersionList,
+    VersionNode,
+};
+use onebox_gateway::check_tenant_name;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{Module, Registry};
 use onebox_service::{Format, Outcome, Time, Timestamp};
 use prost::Message;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::Instant;
 
 use super::functions::{code_of, name_of, revisions_of};
@@ -24,61 +28,64 @@ use crate::partitions::version_check::{Check, Progress, Switch};
 const CHECK_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl AdminApi {
-    pub(super) async fn versions(&self, request: &AdminRequest) -> Outcome<Value> {
-        let (partitions, caller) = (&self.partitions, &request.caller[..]);
-        let mut registries = pushes::registries(partitions).await?;
-        if !request.is_command {
-            if request.get("version").is_empty() {
-                return Ok(self.list_versions(&registries).await);
-            }
-            let code = pushes::fetch(partitions.first(), named(request, &registries)?).await?;
-            return Ok(json!({ "code": STANDARD.encode(code) }));
-        }
+    pub(super) async fn bundle(&self, version: &str) -> Outcome<Bundle> {
+        let module = named(version, &pushes::registries(&self.partitions).await?)?;
+        Ok(Bundle { code: STANDARD.encode(pushes::fetch(self.partitions.first(), module).await?) })
+    }
+
+    pub(super) async fn change_version(
+        &self,
+        caller: &str,
+        request: &VersionChange,
+    ) -> Outcome<ChangedVersion> {
+        let mut registries = pushes::registries(&self.partitions).await?;
         let _one_at_a_time = self.compilations.acquire().await;
-        let (action, tenants) = (request.get("action"), request.get("tenants"));
-        let module = match action {
-            "store" => {
-                pushes::store(partitions, code_of(request)?, (name_of(request)?, caller)).await?
+        let module = match request.action {
+            Action::Store => {
+                let code = code_of(&request.code)?;
+                pushes::store(&self.partitions, code, (name_of(&request.name)?, caller)).await?
             }
-            "activate" | "rollback" => {
+            Action::Activate | Action::Rollback => {
                 let module = self.prepare_switch(request, &mut registries).await?;
                 let switch = Switch {
                     module,
-                    is_rollback: action == "rollback",
-                    tenants: self.trial_tenants(tenants).await?,
-                    accepts_loss: request.get("acceptLoss") == "true",
-                    may_park_runs: request.get("unchecked") == "true",
+                    is_rollback: request.action == Action::Rollback,
+                    tenants: self.trial_tenants(&request.tenants).await?,
+                    accepts_loss: request.accept_loss,
+                    may_park_runs: request.unchecked,
                 };
-                if let Some(progress) = self.check_and_switch(request, &registries, &switch).await?
-                {
-                    let cursor = STANDARD.encode(progress.encode_to_vec());
-                    return Ok(json!({ "checkedRuns": progress.runs, "cursor": cursor }));
+                let check = self.check_and_switch(caller, &request.cursor, &registries, &switch);
+                if let Some(progress) = check.await? {
+                    let cursor = Some(STANDARD.encode(progress.encode_to_vec()));
+                    let checked_runs = Some(progress.runs);
+                    return Ok(ChangedVersion { version: None, checked_runs, cursor });
                 }
                 module
             }
-            _ => return Err(invalid("field action: use store, activate or rollback")),
         };
+        let action = format!("{:?}", request.action).to_lowercase();
+        let tenants = request.tenants.join(",");
         tracing::info!(caller, action, version = %module, tenants, "changed the pushed service");
-        Ok(json!({ "version": module.to_string() }))
+        Ok(ChangedVersion { version: Some(module.to_string()), ..ChangedVersion::default() })
     }
 
     /// Returns the progress of an unfinished check. Without a cursor, it takes as long as it needs.
     async fn check_and_switch(
         &self,
-        request: &AdminRequest,
+        caller: &str,
+        cursor: &str,
         registries: &[Registry],
         switch: &Switch,
     ) -> Outcome<Option<Progress>> {
         if switch.is_rollback {
             registries.iter().try_for_each(|it| it.check_rollback(switch.module))?;
         }
-        let cursor = request.get("cursor");
         let bytes = STANDARD.decode(cursor.strip_prefix("start").unwrap_or(cursor)).ok();
         let progress = bytes.and_then(|it| Progress::decode(&it[..]).ok());
         let progress =
             progress.ok_or_else(|| invalid("field cursor: use start, or the last cursor"))?;
         let until = (!cursor.is_empty()).then(|| Instant::now() + CHECK_TIME_MAX);
-        let (partitions, module, caller) = (&*self.partitions, switch.module, &request.caller[..]);
+        let (partitions, module) = (&*self.partitions, switch.module);
         let mut check = Check::new(partitions, registries, switch, progress);
         if !check.run(until).await? {
             return Ok(Some(check.progress));
@@ -96,11 +103,11 @@ impl AdminApi {
     /// Returns the module of a request, and gives the registries the revisions that it expects.
     async fn prepare_switch(
         &self,
-        request: &AdminRequest,
+        request: &VersionChange,
         registries: &mut [Registry],
     ) -> Outcome<ModuleId> {
         for (revision, registry) in
-            revisions_of(request, registries)?.into_iter().zip(&mut *registries)
+            revisions_of(&request.revisions, registries)?.into_iter().zip(&mut *registries)
         {
             registry.revision = revision;
         }
@@ -109,57 +116,61 @@ impl AdminApi {
         };
         match Cluster::collect(&self.partitions, &self.peers).await.members.iter().find(is_rust) {
             Some(member) => Err(rejected(format!("{}: {RUST_BUILD}", member.address))),
-            None => named(request, registries),
+            None => named(&request.version, registries),
         }
     }
 
-    async fn trial_tenants(&self, list: &str) -> Outcome<Vec<String>> {
-        let names = Vec::from_iter(list.split_terminator(',').map(str::to_owned));
-        for name in &names {
+    async fn trial_tenants(&self, names: &[String]) -> Outcome<Vec<String>> {
+        for name in names {
             check_tenant_name(name).map_err(invalid)?;
             find_tenant(&self.partitions, name).await?;
         }
-        Ok(names)
+        Ok(names.to_vec())
     }
 
-    async fn list_versions(&self, registries: &[Registry]) -> Value {
+    pub(super) async fn list_versions(&self) -> Outcome<VersionList> {
+        let registries = pushes::registries(&self.partitions).await?;
         let is_top =
             |registry: &Registry, id| registry.stack().last().is_some_and(|it| it.0.id() == id);
         let describe = |module: &Module| {
             let copies = || {
                 registries.iter().flat_map(Registry::stack).filter(|it| it.0.hash == module.hash)
             };
-            json!({
-                "id": module.id().to_string(),
-                "name": module.name,
-                "caller": module.caller,
-                "activatedAt": module.activated_at.map(|at| Timestamp::from(Time(at)).to_string()),
-                "tenants": module.trial_tenants(),
-                "dependentData": copies().map(|it| &it.1.dependent_data).find(|it| !it.is_empty()),
-                "latestInPartitions": registries.iter().filter(|it| is_top(it, module.id())).count(),
-            })
+            Version {
+                id: module.id().to_string(),
+                name: module.name.clone(),
+                caller: module.caller.clone(),
+                activated_at: module.activated_at.map(|at| Timestamp::from(Time(at)).to_string()),
+                tenants: module.trial_tenants().to_vec(),
+                dependent_data: copies()
+                    .map(|it| &it.1.dependent_data)
+                    .find(|it| !it.is_empty())
+                    .cloned(),
+                latest_in_partitions: registries.iter().filter(|it| is_top(it, module.id())).count()
+                    as u32,
+            }
         };
         let cluster = Cluster::collect(&self.partitions, &self.peers).await;
         let nodes = cluster.members.iter().map(|member| {
             let is_ready =
                 member.replicas().next().is_some() && member.replicas().all(|it| it.is_ready);
-            let versions = member.report.as_ref().map(|report| &report.modules);
-            json!({ "address": member.address, "isReady": is_ready, "versions": versions })
+            let versions = json!(member.report.as_ref().map(|report| &report.modules));
+            VersionNode { address: member.address.clone(), is_ready, versions }
         });
         let modules = registries[0].modules.iter().filter(|it| it.service.is_some());
-        json!({
-            "partitions": registries.len(),
-            "checksRuns": self.partitions.first().format() >= Format::V5,
-            "revisions": Vec::from_iter(registries.iter().map(|it| it.revision.to_string())).join(","),
-            "serving": registries[0].serving_module().map(|it| it.id().to_string()),
-            "versions": Value::from_iter(modules.map(describe)),
-            "nodes": Value::from_iter(nodes),
+        Ok(VersionList {
+            partitions: registries.len() as u32,
+            checks_runs: self.partitions.first().format() >= Format::V5,
+            revisions: Vec::from_iter(registries.iter().map(|it| it.revision.to_string()))
+                .join(","),
+            serving: registries[0].serving_module().map(|it| it.id().to_string()),
+            versions: Vec::from_iter(modules.map(describe)),
+            nodes: Vec::from_iter(nodes),
         })
     }
 }
 
-fn named(request: &AdminRequest, registries: &[Registry]) -> Outcome<ModuleId> {
-    let wanted = request.get("version");
+fn named(wanted: &str, registries: &[Registry]) -> Outcome<ModuleId> {
     let mut ids = registries[0].modules.iter().filter(|it| it.service.is_some()).map(Module::id);
     ids.find(|id| id.to_string() == wanted)
         .ok_or_else(|| invalid(format!("there is no version {wanted:?}; see `onebox versions`")))

@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use onebox_admin::{Declaration, RunsOn};
 use onebox_gateway::{AdminRequest, Backend, EventsQuery};
 use onebox_service::attempt::{Reply, WatchId};
 use onebox_service::{Outcome, TenantId};
@@ -62,11 +63,11 @@ impl ForwardedRequests {
 
     pub(crate) fn execute_operation(&self, responder: Responder, operation: AdminOperation) {
         self.serve(responder, |backend| async move {
-            let mut names = AdminOperation::NAMES.iter().chain(&AdminOperation::FOR_HOLDERS);
-            if !names.any(|name| *name == operation.name) {
+            let AdminOperation { name, is_command, caller, tenant, parameters } = operation;
+            let declaration = Declaration::find(is_command, &name, &parameters);
+            if declaration.is_none_or(|it| it.runs_on == RunsOn::ThisNode) {
                 return unsupported();
             }
-            let AdminOperation { name, is_command, caller, tenant, parameters } = operation;
             let request = AdminRequest { name, is_command, caller, tenant, parameters };
             let done = |response| Reply::Done { response, repeated: false };
             backend.admin(request).await.map_or_else(Reply::Refused, done)

@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
+use onebox_admin::Plan;
 use onebox_service::Code;
 use onebox_service::attempt::Reply;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use crate::directory::small_files;
 use crate::machine::mutex::lock;
 use crate::partitions::copy_throttle::CopyThrottle;
 use crate::peers::gateway_wire::done;
-use crate::peers::placement_wire::{Plan, SetLeaving};
+use crate::peers::placement_wire::SetLeaving;
 use crate::settings::{PARTITIONS_MAX, Settings};
 
 /// The file that exists from `cluster remove` to `cluster add`.

@@ -115,25 +115,6 @@ pub(crate) struct AdminOperation {
     pub(crate) parameters: BTreeMap<String, String>,
 }
 
-impl AdminOperation {
-    /// The operations that nodes forward: those of the command line, and `traffic`. The others
-    /// show or disturb the node that receives them.
-    pub(crate) const NAMES: [&str; 6] =
-        ["move", "functions", "versions", "batch", "sql", "traffic"];
-    /// The further operations that a data node forwards to the holders of other partitions.
-    pub(crate) const FOR_HOLDERS: [&str; 9] = [
-        "rows",
-        "count",
-        "events",
-        "request",
-        "changes",
-        "timers",
-        "workflows",
-        "recording",
-        "stuck",
-    ];
-}
-
 /// Returns the reply to a successful request of a gateway node.
 pub(crate) fn done(response: impl Message) -> Reply {
     Reply::Done { response: response.encode_to_vec(), repeated: false }

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::Duration;
 
 use onebox_replica::peer::PeerBody;
 use onebox_service::Backoff;
@@ -21,8 +20,6 @@ const OBSERVERS_MAX: usize = 8;
 /// The milliseconds after which an observer repeats a request. The node may have dropped the
 /// request, or may be writing a new checkpoint first.
 pub(crate) const REQUEST_RETRY_MS: Backoff = Backoff { first: 50, max: 2_000 };
-pub(crate) const REQUEST_RETRY: (Duration, Duration) =
-    (Duration::from_millis(REQUEST_RETRY_MS.first), Duration::from_millis(REQUEST_RETRY_MS.max));
 
 /// Set in the ids of observers. The ids of nodes have 63 bits.
 const OBSERVER_BIT: u64 = 1 << 63;

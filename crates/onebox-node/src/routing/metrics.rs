@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, fs};
 
+use onebox_admin::Plan;
 use onebox_replica::Status;
 use onebox_replica::capabilities::census;
 use onebox_service::Format;
@@ -19,7 +20,6 @@ use crate::directory::partition_count::folder_of;
 use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::Partitions;
-use crate::peers::placement_wire::Plan;
 
 /// A value of a partition, with its name and its description.
 type StatusGauge = (&'static str, &'static str, fn(&Status) -> u64);

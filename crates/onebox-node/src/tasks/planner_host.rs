@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_admin::{Plan, PlannedMove, PlannedNode};
 use onebox_gateway::erased;
 use onebox_replica::capabilities::placement::layout::{Condition, Layout, Node, Partition};
 use onebox_replica::capabilities::placement::planner::{Planner, PlannerConfig, progress_of};
@@ -20,7 +21,6 @@ use crate::partitions::Partitions;
 use crate::partitions::node_report::{Report, name};
 use crate::partitions::placement::NodePlacement;
 use crate::peers::Peers;
-use crate::peers::placement_wire::{Plan, PlannedMove, PlannedNode};
 use crate::peers::wire::NodeAddress;
 
 /// The interval between two rounds, without and with moves.
@@ -225,7 +225,7 @@ impl PlannerHost {
 fn describe(layout: &Layout, reports: &Reports, mut obstacles: Vec<String>) -> Plan {
     let (moves, end) = layout.forecast();
     let numbers = |layout: &Layout, holds: &dyn Fn(&Partition) -> bool| {
-        Vec::from_iter((0..layout.partitions.len()).filter(|it| holds(&layout.partitions[*it])))
+        Vec::from_iter((0_u32..).zip(&layout.partitions).filter(|it| holds(it.1)).map(|it| it.0))
     };
     let leaderless = numbers(layout, &|it| it.leader.is_none());
     if !leaderless.is_empty() {
@@ -250,7 +250,7 @@ fn describe(layout: &Layout, reports: &Reports, mut obstacles: Vec<String>) -> P
     }));
     nodes.sort_by(|one, other| one.address.cmp(&other.address));
     let moves = moves.into_iter().map(|it| PlannedMove {
-        partition: it.partition,
+        partition: it.partition as u32,
         from: it.from.map(name),
         to: it.to.map(name),
     });

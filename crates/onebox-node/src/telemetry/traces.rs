@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use foldhash::fast::FixedState;
+use onebox_admin::TraceList;
 use onebox_gateway::{Rejection, TraceContext, span_id};
 use onebox_service::{Code, Time, Timestamp};
 use serde_json::{Value, json};
@@ -149,11 +150,11 @@ impl Tracer {
         let mut traces: Vec<_> = lock(&self.rings).iter().flatten().cloned().collect();
         traces.retain(|trace| trace.code != OK || trace.micros >= micros(slow));
         traces.sort_by_key(|trace| std::cmp::Reverse(trace.time));
-        json!({
-            "running": running.take(RUNNING_SHOWN_MAX).collect::<Value>(),
-            "traces": traces.iter().map(|trace| trace.to_json()).collect::<Value>(),
-            "slowMs": self.slow_micros / 1_000,
-            "exportDropped": self.export.as_ref().map_or(0, ExportQueue::dropped),
+        json!(TraceList {
+            running: running.take(RUNNING_SHOWN_MAX).collect(),
+            traces: traces.iter().map(|trace| trace.to_json()).collect(),
+            slow_ms: self.slow_micros / 1_000,
+            export_dropped: self.export.as_ref().map_or(0, ExportQueue::dropped),
         })
     }
 

@@ -2,7 +2,6 @@
 //! and the replica share these types. Features never see them.
 
 use prost::Message;
-use serde::{Deserialize, Serialize};
 
 use crate::storage::keyspace::PLATFORM_TABLE;
 use crate::storage::row_numbers::{SCRIPT, TIMER, WORKFLOW_ENTRY, WORKFLOW_RUN};
@@ -11,8 +10,7 @@ use crate::storage::row_numbers::{SCRIPT, TIMER, WORKFLOW_ENTRY, WORKFLOW_RUN};
 pub const REPORTED_TENANTS_MAX: usize = 100;
 
 /// The limits of a tenant. A limit of 0 means unlimited. A missing limit inherits the default.
-#[derive(Clone, Copy, PartialEq, Eq, Message, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Quota {
     /// Reads and writes per second.
     #[prost(uint64, optional, tag = "1")]
@@ -55,8 +53,7 @@ impl Quota {
 }
 
 /// Changes a quota. The response is the [`Quota`] in effect.
-#[derive(Clone, PartialEq, Eq, Message, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct QuotaChange {
     /// The name of the tenant. `None` changes the default of all tenants.
     #[prost(string, optional, tag = "1")]
@@ -81,7 +78,7 @@ pub struct UsageQuery {
 }
 
 /// The usage of at most [`REPORTED_TENANTS_MAX`] tenants.
-#[derive(Clone, PartialEq, Message, Serialize)]
+#[derive(Clone, PartialEq, Message)]
 pub struct UsageReport {
     /// The tenants, in the order of the query.
     #[prost(message, repeated, tag = "1")]
@@ -89,8 +86,7 @@ pub struct UsageReport {
 }
 
 /// The usage of a tenant at the leader of its partition.
-#[derive(Clone, PartialEq, Message, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, PartialEq, Message)]
 pub struct TenantUsage {
     /// The name of the tenant.
     #[prost(string, tag = "1")]

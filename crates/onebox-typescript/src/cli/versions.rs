@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox::generic_server::{Admin, print_line};
-use serde_json::{Value, json};
+use onebox_admin::{
+    ChangeVersion, Empty, GetBundle, ListVersions, VersionChange, VersionChangeAction as Action,
+    VersionId, VersionList,
+};
 
-pub(super) const PATH: &str = "/onebox/v1/admin/versions";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The wait for all ready nodes.
 const LOAD_TIME_MAX: Duration = Duration::from_secs(60);
@@ -29,13 +31,13 @@ pub(super) fn push(
     tenants: &[String],
     waivers: Waivers,
 ) -> Result<(), String> {
-    let stored = admin
-        .post(PATH, json!({ "action": "store", "name": name, "code": STANDARD.encode(code) }))?;
-    let (version, tenants) = (text(&stored["version"]), tenants.join(","));
-    let revisions = &await_nodes(admin, Some(version))?["revisions"];
-    let activation = json!({
-        "action": "activate", "version": version, "revisions": revisions, "tenants": tenants,
-    });
+    let (name, code) = (name.to_owned(), STANDARD.encode(code));
+    let store = VersionChange { action: Action::Store, name, code, ..Default::default() };
+    let version = admin.call(ChangeVersion, &store)?.version.unwrap_or_default();
+    let loaded = await_nodes(admin, Some(&version))?;
+    let activation =
+        VersionChange { tenants: tenants.to_vec(), ..change(Action::Activate, &version, &loaded) };
+    let tenants = tenants.join(",");
     switch(admin, activation, waivers)?;
     await_nodes(admin, None)?;
     print_line(&match &tenants[..] {
@@ -52,88 +54,81 @@ pub(super) fn roll_back(
     named: Option<&str>,
     waivers: Waivers,
 ) -> Result<(), String> {
-    let list = admin.get(PATH)?;
+    let list = fetch(admin)?;
     // After an interrupted push or rollback, the partitions differ.
-    let latest = items(&list["versions"]).rfind(|version| version["latestInPartitions"] != 0);
-    let version = named.or(latest.map(|it| text(&it["id"]))).ok_or("no version was pushed")?;
-    let rollback =
-        json!({ "action": "rollback", "version": version, "revisions": list["revisions"] });
-    switch(admin, rollback, waivers)?;
-    let list = await_nodes(admin, None)?;
-    print_line(&format!("rolled back {version}; version {} is active", text(&list["serving"])))
+    let latest = list.versions.iter().rfind(|version| version.latest_in_partitions != 0);
+    let version = named.or(latest.map(|it| &it.id[..])).ok_or("no version was pushed")?;
+    switch(admin, change(Action::Rollback, version, &list), waivers)?;
+    let serving = await_nodes(admin, None)?.serving.unwrap_or_default();
+    print_line(&format!("rolled back {version}; version {serving} is active"))
+}
+
+fn change(action: Action, version: &str, seen: &VersionList) -> VersionChange {
+    let revisions = seen.revisions.clone();
+    VersionChange { action, version: version.into(), revisions, ..Default::default() }
 }
 
 /// Repeats a command until the cluster has checked all runs, and has changed the version.
-fn switch(admin: &Admin, mut command: Value, waivers: Waivers) -> Result<(), String> {
-    command["unchecked"] = waivers.unchecked.to_string().into();
-    command["acceptLoss"] = waivers.accept_loss.to_string().into();
-    command["cursor"] = "start".into();
+fn switch(admin: &Admin, command: VersionChange, waivers: Waivers) -> Result<(), String> {
+    let Waivers { unchecked, accept_loss } = waivers;
+    let mut command = VersionChange { unchecked, accept_loss, cursor: "start".into(), ..command };
     loop {
-        let mut response = admin.post(PATH, command.clone())?;
-        if response["cursor"].is_null() {
-            return Ok(());
+        let response = admin.call(ChangeVersion, &command)?;
+        let Some(cursor) = response.cursor else { return Ok(()) };
+        if let Some(runs @ 1..) = response.checked_runs {
+            eprintln!("checked {runs} runs");
         }
-        if response["checkedRuns"] != 0 {
-            eprintln!("checked {} runs", response["checkedRuns"]);
-        }
-        command["cursor"] = response["cursor"].take();
+        command.cursor = cursor;
     }
 }
 
+pub(super) fn fetch(admin: &Admin) -> Result<VersionList, String> {
+    admin.call(ListVersions, &Empty {})
+}
+
 pub(super) fn list(admin: &Admin) -> Result<(), String> {
-    let list = admin.get(PATH)?;
-    items(&list["versions"]).rev().try_for_each(|version| {
-        let (tenants, count) = (
-            Vec::from_iter(items(&version["tenants"]).map(text)).join(","),
-            &version["latestInPartitions"],
-        );
+    let list = fetch(admin)?;
+    list.versions.into_iter().rev().try_for_each(|version| {
+        let (tenants, count) = (version.tenants.join(","), version.latest_in_partitions);
         let state = match () {
-            () if *count != 0 && *count != list["partitions"] => &format!(
+            () if count != 0 && count != list.partitions => &format!(
                 "active in {count} of {} partitions; repeat the last command",
-                list["partitions"]
+                list.partitions
             ),
-            () if version["activatedAt"].is_null() => "inactive",
-            () if version["id"] == list["serving"] => "active",
+            () if version.activated_at.is_none() => "inactive",
+            () if Some(&version.id) == list.serving.as_ref() => "active",
             () if tenants.is_empty() => "replaced",
             () => &format!("active for {tenants}"),
         };
         let details = [
-            ("", "activatedAt"),
-            ("by ", "caller"),
-            ("", "name"),
-            ("no rollback because of ", "dependentData"),
+            ("", version.activated_at.unwrap_or_default()),
+            ("by ", version.caller),
+            ("", version.name),
+            ("no rollback because of ", version.dependent_data.unwrap_or_default()),
         ];
-        let details = details.iter().filter(|(_, name)| !text(&version[name]).is_empty());
-        let details = String::from_iter(
-            details.map(|(words, name)| format!("  {words}{}", text(&version[name]))),
-        );
-        print_line(&format!("{}  {state:8}{details}", text(&version["id"])))
+        let details = details.iter().filter(|(_, text)| !text.is_empty());
+        let details = String::from_iter(details.map(|(words, text)| format!("  {words}{text}")));
+        print_line(&format!("{}  {state:8}{details}", version.id))
     })
 }
 
 pub(super) fn pull(admin: &Admin) -> Result<Vec<u8>, String> {
-    let list = admin.get(PATH)?;
-    let found = admin.get(&format!(
-        "{PATH}?version={}",
-        list["serving"].as_str().ok_or("no version was pushed")?
-    ))?;
-    STANDARD
-        .decode(text(&found["code"]))
-        .map_err(|error| format!("the response is invalid: {error}"))
+    let version = fetch(admin)?.serving.ok_or("no version was pushed")?;
+    let found = admin.call(GetBundle, &VersionId { version })?;
+    STANDARD.decode(found.code).map_err(|error| format!("the response is invalid: {error}"))
 }
 
 /// Waits until each ready node has loaded a version, or else has published the serving one.
-fn await_nodes(admin: &Admin, loaded: Option<&str>) -> Result<Value, String> {
+fn await_nodes(admin: &Admin, loaded: Option<&str>) -> Result<VersionList, String> {
     let began = Instant::now();
     loop {
-        let list = admin.get(PATH)?;
-        let (version, mut waiting) = (loaded.unwrap_or(text(&list["serving"])), None);
+        let list = fetch(admin)?;
+        let (version, mut waiting) = (loaded.or(list.serving.as_deref()).unwrap_or(""), None);
         // The nodes load a replaced version only when it serves again.
         let was_active = loaded.is_some()
-            && items(&list["versions"])
-                .any(|it| it["id"] == version && !it["activatedAt"].is_null());
-        for node in items(&list["nodes"]).filter(|node| node["isReady"] == true && !was_active) {
-            match (text(&node["versions"][version]), text(&node["address"])) {
+            && list.versions.iter().any(|it| it.id == version && it.activated_at.is_some());
+        for node in list.nodes.iter().filter(|node| node.is_ready && !was_active) {
+            match (node.versions[version].as_str().unwrap_or(""), &node.address) {
                 ("published", _) => {}
                 ("loaded", _) if loaded.is_some() => {}
                 ("" | "loaded", address) => waiting = Some(address),
@@ -153,12 +148,4 @@ fn await_nodes(admin: &Admin, loaded: Option<&str>) -> Result<Value, String> {
             Some(_) => thread::sleep(POLL_INTERVAL),
         }
     }
-}
-
-fn items(list: &Value) -> impl DoubleEndedIterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

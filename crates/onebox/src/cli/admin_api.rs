@@ -1,15 +1,16 @@
 //! Sends the request of a subcommand to a JSON route of the platform.
 
 use bytes::Bytes;
-use http::Method;
+use onebox_admin::{Declaration, Operation};
 use onebox_node::erased;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use super::context::Context;
 use super::process::runtime;
 use super::target::TenantTarget;
-use crate::api::http_client::{HttpClient, HttpError, HttpRequest, HttpResponse};
+use crate::api::http_client::{HttpClient, HttpError, HttpRequest, HttpResponse, percent_encoded};
 
 /// A blocking client of the HTTP API, for one tenant and one token.
 pub(super) struct AdminApi {
@@ -38,25 +39,22 @@ impl AdminApi {
         self
     }
 
-    pub(super) fn get(&self, path: &str) -> Result<Value, String> {
-        self.send(Method::GET, path, None)
-    }
-
-    pub(super) fn post(&self, path: &str, body: Value) -> Result<Value, String> {
-        self.send(Method::POST, path, Some(body))
-    }
-
-    /// Sends a request, and returns the JSON of its response.
-    pub(super) fn send(
+    pub(super) fn call<O: Operation>(
         &self,
-        method: Method,
-        path: &str,
-        body: Option<Value>,
-    ) -> Result<Value, String> {
-        let body = body.map(|body| body.to_string()).unwrap_or_default().into();
-        let request = HttpRequest { method, body, ..HttpRequest::get(path.to_owned()) };
-        serde_json::from_slice(&self.exchange(request, None)?)
-            .map_err(|error| format!("the response of the node is not JSON: {error}"))
+        operation: O,
+        request: &O::Request,
+    ) -> Result<O::Response, String> {
+        self.call_for("", operation, request)
+    }
+
+    /// Like [`Self::call`], for a route with the variable `name`.
+    pub(super) fn call_for<O: Operation>(
+        &self,
+        name: &str,
+        _: O,
+        request: &O::Request,
+    ) -> Result<O::Response, String> {
+        decode(&self.exchange(encode(O::DECLARATION, name, &json!(request)), None)?)
     }
 
     /// Sends a request with an idempotency key or without one, and returns the body of its
@@ -79,6 +77,25 @@ impl AdminApi {
             HttpRequest { tenant: self.tenant.clone(), token: self.token.clone(), ..request };
         erased::block_on(&self.runtime, self.client.try_send(&request, key, &mut 0))
     }
+}
+
+pub(super) fn encode(operation: &Declaration, name: &str, fields: &Value) -> HttpRequest {
+    let mut request = HttpRequest::get(operation.path.replace("{name}", &percent_encoded(name)));
+    request.method = operation.verb.parse().expect("a route begins with an HTTP method");
+    let texts = onebox_admin::to_text(fields);
+    if operation.is_command() {
+        let body = if operation.admin_name().is_some() { &json!(texts) } else { fields };
+        request.body = body.to_string().into();
+    } else if !texts.is_empty() {
+        let pairs = texts.iter().map(|(name, text)| format!("{name}={}", percent_encoded(text)));
+        request.path += &format!("?{}", Vec::from_iter(pairs).join("&"));
+    }
+    request
+}
+
+pub(super) fn decode<T: DeserializeOwned>(response: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(response)
+        .map_err(|error| format!("the response of the node is invalid: {error}"))
 }
 
 pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::ArgMatches;
+use onebox_admin::Operation;
 pub use onebox_harness::this_program::restore_name;
 pub use onebox_node::KNOWN_FIELDS;
 use onebox_service::Service;
-use serde_json::Value;
 
 use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
@@ -49,12 +49,12 @@ impl Cluster {
 }
 
 impl Admin {
-    pub fn get(&self, path: &str) -> Result<Value, String> {
-        self.0.get(path)
-    }
-
-    pub fn post(&self, path: &str, body: Value) -> Result<Value, String> {
-        self.0.post(path, body)
+    pub fn call<O: Operation>(
+        &self,
+        operation: O,
+        request: &O::Request,
+    ) -> Result<O::Response, String> {
+        self.0.call(operation, request)
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction};
 use onebox_node::Settings;
-use onebox_node::admin::{Address, UrlAccess};
+use onebox_node::admin::{Address, Operator, UrlAccess};
 
 use super::context::Context;
 use super::values;
@@ -89,6 +89,16 @@ impl Target {
     /// Returns the address for the admin client. The last default is the setting `data`.
     pub(crate) fn admin_address(&self, context: &Context<'_>) -> Result<Address, String> {
         self.admin_address_or(context, &context.settings()?.data.to_string_lossy())
+    }
+
+    /// Returns the executor of the operations that consist of commands to leaders.
+    pub(crate) fn operator<'o>(
+        &self,
+        context: &'o Context<'_>,
+        tenant: &'o str,
+    ) -> Result<Operator<'o>, String> {
+        let at = self.admin_address(context)?;
+        Ok(Operator { schema: context.schema(), settings: context.settings()?, at, tenant })
     }
 
     /// Like [`Self::admin_address`], with another last default.

@@ -5,7 +5,7 @@ mod progress;
 
 use std::io::{IsTerminal, Write};
 
-pub(crate) use self::listing::{Form, table};
+pub(crate) use self::listing::{Form, table, with_details};
 pub(crate) use self::progress::{ProgressBar, Step};
 pub(crate) use crate::api::terminal_text::{escaped, escaped_except_colours};
 

@@ -1,5 +1,7 @@
 // Calls the admin API. In the demo, reads continue at another node if a node is dead.
 
+import { ROUTES } from "./routes.js";
+
 export const TOKEN = "onebox-token";
 export const isDemo = "demo" in document.body.dataset;
 const READ_MS_MAX = 10_000;
@@ -14,11 +16,24 @@ export async function demo(path = "/timeline", method = "GET") {
   return (await fetch(path, { method })).json();
 }
 
-/** Returns the JSON of a route below /onebox/v1/. Empty parameters are omitted. */
+/**
+ * Executes an operation of the contract. `name` is the variable of its path. A command is sent
+ * only once.
+ * @type {(operation: string, fields?: any) => Promise<any>}
+ */
+export function operate(operation, { name, signal, ...request } = {}) {
+  const [method, route] = ROUTES[operation].split(" ");
+  const path = route.replace("{name}", encodeURIComponent(name));
+  if (method === "GET") return get(path, request);
+  const { tenant, origin = origins[0], ...fields } = request;
+  return send(origin, path, tenant, { method, body: JSON.stringify(fields), signal });
+}
+
+/** Returns the JSON of a route below /onebox/v1/. Empty parameters are omitted, except in a map. */
 export async function get(path, { tenant, origin, ...parameters } = {}) {
   const query = new URLSearchParams();
   for (const [name, values] of Object.entries(parameters)) {
-    for (const value of [values].flat().filter(Boolean)) query.append(name, value);
+    for (const value of [values].flat()) if (value || name.includes(".")) query.append(name, value);
   }
   if (query.size) path += `?${query}`;
   for (let attempt = 1; ; attempt++) {
@@ -30,11 +45,6 @@ export async function get(path, { tenant, origin, ...parameters } = {}) {
       if (origins[0] === tried) origins.push(origins.shift());
     }
   }
-}
-
-/** Sends a command, once. */
-export function post(path, { tenant, origin = origins[0], signal, ...fields } = {}) {
-  return send(origin, path, tenant, { method: "POST", body: JSON.stringify(fields), signal });
 }
 
 /** Returns the results of all nodes that the page can reach. Fails if all fail. */

@@ -1,6 +1,6 @@
 // The page Chaos of the demo: causes faults under load, and shows their effect on the clients.
 
-import { demo, get, post } from "./api.js";
+import { demo, operate } from "./api.js";
 import { problem } from "./cluster.js";
 import { action, badge, card, count, duration, h, note, terms, toolbar } from "./view.js";
 
@@ -18,7 +18,7 @@ export async function render() {
   }
   const isRunning = run.phase === "running";
   if (isRunning) {
-    pendingProblems ??= get("admin/cluster")
+    pendingProblems ??= operate("GetCluster")
       .then(cluster => (problems = cluster.problems), () => (problems = []))
       .finally(() => (pendingProblems = null));
   }
@@ -68,12 +68,12 @@ async function inject(kind, text) {
     if (!node) throw new Error(`there is no ${role} at the moment; try again`);
     return `http://${node.address}`;
   });
-  const idOf = async origin => (await get("admin/cluster", { origin })).node;
+  const idOf = async origin => (await operate("GetCluster", { origin })).node;
   const targets = kind === "cutLink"
     ? [[leader, await idOf(follower)], [follower, await idOf(leader)]]
     : [[leader]];
   await Promise.all(targets.map(([origin, node]) =>
-    post("admin/faults", { origin, node, fault: kind, seconds: String(FAULT_SECONDS) })));
+    operate("InjectFault", { origin, node, fault: kind, seconds: String(FAULT_SECONDS) })));
   fault = { text, until: Date.now() + 1_000 * FAULT_SECONDS };
 }
 

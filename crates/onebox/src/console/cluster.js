@@ -1,6 +1,6 @@
 // The page Cluster: problems, the traffic, the map of the nodes, and their replicas.
 
-import { get, isDemo, post } from "./api.js";
+import { isDemo, operate } from "./api.js";
 import { hotTenants } from "./tenants.js";
 import { charts } from "./traffic.js";
 import {
@@ -19,12 +19,12 @@ let usage = [];
 let pendingUsage;
 
 export async function render(_, schema) {
-  pendingUsage ??= get("usage")
+  pendingUsage ??= operate("GetUsage")
     .then(({ tenants }) => (usage = tenants), () => (usage = []))
     .finally(() => (pendingUsage = null));
   const [cluster, traffic] = await Promise.all([
-    get("admin/cluster"),
-    get("admin/traffic").then(charts, error => note(`The charts are missing: ${error.message}`)),
+    operate("GetCluster"),
+    operate("GetTraffic").then(charts, error => note(`The charts are missing: ${error.message}`)),
   ]);
   const problems = [...cluster.problems, ...hotTenants(usage, schema.service)];
   const { nodes, partitions, health } = cluster;
@@ -150,7 +150,7 @@ function nodeCard(cluster, node) {
     const [text, effect] = ACTIONS[name];
     if (isDemo && name !== "transfer") refusal ??= "the demo needs all nodes; use the page Chaos";
     return action(text, { question: `The node ${nameOf(node)} ${effect}`, refusal },
-      () => post("admin/cluster", { action: name, node: id }));
+      () => operate("ChangeMember", { action: name, node: id }));
   };
   return card([nameOf(node), id === cluster.node && badge("this node")],
     terms("facts", {

@@ -2,7 +2,7 @@
 // Counts rows in the background. The node counts a bounded step per request, and this module sends
 // one request at a time. Only a refresh of the page starts a step, so a closed page costs nothing.
 
-import { get } from "./api.js";
+import { operate } from "./api.js";
 import { count } from "./view.js";
 
 /**
@@ -53,8 +53,7 @@ async function step(tally, tenant, selection) {
   const [began, shown] = [performance.now(), tally.text];
   if (!tally.next) [tally.sum, tally.workMs] = [0, 0];
   try {
-    const query = new URLSearchParams({ ...selection, from: tally.next });
-    const page = await get(`admin/count?${query}`, { tenant });
+    const page = await operate("CountRows", { ...selection, tenant, from: tally.next });
     [tally.sum, tally.next] = [tally.sum + page.count, page.next ?? ""];
     // A complete result stays until the next one is complete.
     if (!tally.next || !/\d$/.test(shown)) tally.text = count(tally.sum) + (tally.next ? "+" : "");

@@ -1,6 +1,6 @@
 // The page Data: the tables of a tenant, and the history of one row.
 
-import { get } from "./api.js";
+import { operate } from "./api.js";
 import { difference, recorded, recordingNote } from "./changes.js";
 import { rowCount } from "./counts.js";
 import { jsonName, lookupControls, selectionOf } from "./lookup.js";
@@ -33,8 +33,8 @@ export async function render(route, { tables }) {
 async function list(info, route) {
   const { tenant, search = "", order = "", from = "" } = route;
   const selection = selectionOf(info, route);
-  const query = new URLSearchParams({ ...selection, search, order, from });
-  const { rows, searched, next } = await get(`admin/rows?${query}`, { tenant });
+  const query = { ...selection, tenant, search, order, from };
+  const { rows, searched, next } = await operate("ListRows", query);
   const isLookup = Object.keys(selection).some(name => name.startsWith("where."));
   const names = [...info.key.map(jsonName), ...rows.flatMap(({ row }) => Object.keys(row ?? {}))];
   const empty = isLookup ? "No row has these values." : "The table is empty.";
@@ -51,7 +51,7 @@ async function list(info, route) {
 
 async function history(source, key) {
   const [{ rows: [current] }, changes] = await Promise.all([
-    get("admin/rows", { ...source, from: key }), get("admin/changes", { ...source, key }),
+    operate("ListRows", { ...source, from: key }), operate("ListChanges", { ...source, key }),
   ]);
   return [
     card(["Row of", link(source.table, { page: "data", ...source })],

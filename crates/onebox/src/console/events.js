@@ -1,6 +1,6 @@
 // The page Events: the events of a tenant, the newest first. The first page follows new events.
 
-import { get } from "./api.js";
+import { operate } from "./api.js";
 import {
   card, count, fields, input, link, note, pager, shortName, shown, table, tabs, time, toolbar,
 } from "./view.js";
@@ -12,7 +12,7 @@ let listed;
 
 export async function render({ tenant, type = "", search = "", from }, schema) {
   const source = JSON.stringify([tenant, type, search, from]);
-  const read = range => get("admin/events", { tenant, type, search, ...range });
+  const read = range => operate("SearchEvents", { tenant, type, search, ...range });
   const known = listed?.source === source && listed;
   // After an error, such as an unknown position after a restore, the page begins again.
   listed = null;

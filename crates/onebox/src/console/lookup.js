@@ -13,7 +13,7 @@ import { h, input, tabs, toolbar, url } from "./view.js";
 export const jsonName = field => field.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 
 /**
- * Returns the parameters of `admin/rows` and `admin/count` that select the rows.
+ * Returns the parameters of `ListRows` and `CountRows` that select the rows.
  * @param {Table} table
  * @param {Route} route
  * @returns {Record<string, string>}

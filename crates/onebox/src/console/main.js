@@ -2,7 +2,7 @@
 //
 // A page is a module with `render(parameters, schema)`, which fetches data and returns elements.
 
-import { TOKEN, get, isDemo, post } from "./api.js";
+import { TOKEN, isDemo, operate } from "./api.js";
 import { action, card, h, note, route, toolbar, update, url } from "./view.js";
 
 /** The pages, with the paths of their icons. The first one is the start page. */
@@ -35,9 +35,9 @@ async function refresh() {
   try {
     page = await import(`./${name.toLowerCase()}.js`);
     // The page Chaos also works while the nodes start.
-    if (name !== "Chaos") schema ??= await get("admin/schema");
+    if (name !== "Chaos") schema ??= await operate("GetSchema");
     if (page.showsChanges && Date.now() > renewedAt + RECORDING_RENEWAL_MS) {
-      await post("admin/recording").then(() => (renewedAt = Date.now()), () => {});
+      await operate("StartRecording").then(() => (renewedAt = Date.now()), () => {});
     }
     content = await page.render(route(), schema);
   } catch (thrown) {

@@ -1,6 +1,6 @@
 // The page Requests: running, slow, failed and recent requests, and the details of one.
 
-import { atEachNode, get, isDemo } from "./api.js";
+import { atEachNode, isDemo, operate } from "./api.js";
 import { difference, recorded, recordingNote } from "./changes.js";
 import {
   badge, bar, card, count, duration, fields, h, input, link, note, shortName, shown, table, tabs,
@@ -21,7 +21,7 @@ export async function render({ list = "slowest", tenant, trace, request, positio
   const controls = toolbar(
     input("tenant", "Tenant", list === "recent" ? "default" : "all"), tabs("list", list, choices));
   if (list === "recent") {
-    const changes = await get("admin/changes", { tenant });
+    const changes = await operate("ListChanges", { tenant });
     return [controls, recordingNote(changes), card(null, recorded(changes, {
       Events: ({ events }) => [...new Set(events.map(({ type }) => shortName(type)))].join(", "),
       Rows: ({ rows }) => count(rows.length),
@@ -52,7 +52,8 @@ export async function render({ list = "slowest", tenant, trace, request, positio
 
 /** Updates the traces, and returns the running requests. */
 async function fetchTraces() {
-  const nodes = await atEachNode(async origin => ({ ...await get("traces", { origin }), origin }));
+  const nodes = await atEachNode(async origin =>
+    ({ ...await operate("ListTraces", { origin }), origin }));
   traces = nodes.flatMap(({ traces, origin }) => traces.map(trace => ({ ...trace, origin })));
   return nodes.flatMap(node => node.running);
 }
@@ -65,7 +66,7 @@ async function details(tenant, id, request, position) {
   const trace = find();
   ({ tenant = "default", request, position } = trace ?? { tenant, request, position });
   const changes = request
-    ? await get("admin/changes", { tenant, request }).catch(ignoreNotFound)
+    ? await operate("ListChanges", { tenant, request }).catch(ignoreNotFound)
     : null;
   const change = changes?.requests[0];
   const source = JSON.stringify([tenant, id, request]);
@@ -109,10 +110,11 @@ async function details(tenant, id, request, position) {
 
 /** The log has the writes that took effect. Only the node of its trace has any other call. */
 async function fetchCall(trace, logged) {
-  const read = parameters =>
-    get("admin/request", { origin: trace?.origin, ...parameters }).catch(ignoreNotFound);
+  const read = (operation, parameters) =>
+    operate(operation, { origin: trace?.origin, ...parameters }).catch(ignoreNotFound);
   const mayBeLogged = logged.request && logged.position && (!trace || trace.code === "OK");
-  return (mayBeLogged && await read(logged)) || (trace && read({ trace: trace.id }));
+  return (mayBeLogged && await read("GetLoggedRequest", logged))
+    || (trace && read("GetTracedRequest", { trace: trace.id }));
 }
 
 function body(title, message) {

@@ -2,7 +2,7 @@
 // The page SQL: a query over the tables and events of a tenant, and its result.
 // Only the user starts a query. A link or a refresh never does.
 
-import { get, post } from "./api.js";
+import { operate } from "./api.js";
 import { card, count, duration, h, input, note, route, shown, table, toolbar } from "./view.js";
 
 /** @typedef {string | number | null} Cell */
@@ -36,7 +36,7 @@ addEventListener("hashchange", () => {
 /** @param {{ tenant?: string }} parameters */
 export async function render({ tenant }) {
   /** @type {{ tables: Table[] }} */
-  const { tables } = await get("admin/sql");
+  const { tables } = await operate("ListSqlTables");
   const own = last?.tenant === tenant ? last : undefined;
   return [
     toolbar(input("tenant", "Tenant", "default")),
@@ -71,7 +71,7 @@ async function run() {
   last = own;
   refresh();
   try {
-    own.result = await post("admin/sql", request);
+    own.result = await operate("QuerySql", request);
   } catch (error) {
     own.error = signal.aborted ? "The query is cancelled." : /** @type {Error} */ (error).message;
   }

@@ -1,6 +1,6 @@
 // The page Subscriptions: webhooks and workers, with their lag and their parked events.
 
-import { get, post } from "./api.js";
+import { get, operate } from "./api.js";
 import {
   action, badge, card, count, duration, input, link, note, pager, shortName, shown, table, toolbar,
 } from "./view.js";
@@ -9,17 +9,17 @@ import {
 const PAGE_SIZE = 10;
 export const refreshMs = 2_000;
 
-const pathOf = name => `subscriptions/${encodeURIComponent(name)}`;
+const BUTTONS =
+  { Pause: "PauseSubscription", Resume: "ResumeSubscription", Resend: "ResendEvents" };
 
 export async function render({ tenant, from = "", parked, failing }) {
-  const { subscriptions } = await get("subscriptions", { tenant });
+  const { subscriptions } = await operate("ListSubscriptions", { tenant });
   const rest = subscriptions.filter(({ name }) => name >= from);
   const rows = await Promise.all(rest.slice(0, PAGE_SIZE).map(async row =>
     ({ ...row, lag: await lag(tenant, row) })));
-  const opened = parked && await get(pathOf(parked), { tenant });
-  const stuck = failing && await get(pathOf(failing), { tenant });
-  const button = (text, name) =>
-    action(text, {}, () => post(`${pathOf(name)}:${text.toLowerCase()}`, { tenant }));
+  const opened = parked && await operate("GetSubscription", { tenant, name: parked });
+  const stuck = failing && await operate("GetSubscription", { tenant, name: failing });
+  const button = (text, name) => action(text, {}, () => operate(BUTTONS[text], { tenant, name }));
   return [
     toolbar(input("tenant", "Tenant", "default")),
     card(null, table(rows, {

@@ -1,6 +1,6 @@
 // The page Tenants: their usage and their quotas.
 
-import { NODE, get } from "./api.js";
+import { NODE, operate } from "./api.js";
 import {
   badge, bar, bytes, card, count, h, input, link, note, pager, table, toolbar,
 } from "./view.js";
@@ -11,7 +11,7 @@ const PAGE_SIZE = 100;
 const HOT = { busyShare: 0.75, requestsPerSecond: 50, queued: 16 };
 
 export async function render({ from }) {
-  const { tenants } = await get("usage", { after: from });
+  const { tenants } = await operate("GetUsage", { after: from });
   const used = (field, format = count) => ({ [field]: value, quota: { [field]: limit } }) =>
     [format(value), limit > 0 && [h("small", {}, ` of ${format(limit)}`), bar(value / limit)]];
   return [

@@ -1,14 +1,14 @@
 // The page Timers: the requests that the service will execute later.
 
-import { get, post } from "./api.js";
+import { operate } from "./api.js";
 import {
   action, badge, card, duration, fields, input, link, note, pager, shortName, shown, table, tabs,
   time, toolbar,
 } from "./view.js";
 
 export async function render({ tenant, failed = "", from }) {
-  const { timers, next } = await get("admin/timers", { tenant, failed, from });
-  const send = (action, id) => () => post("admin/timers", { tenant, action, id });
+  const { timers, next } = await operate("ListTimers", { tenant, failed, from });
+  const send = (action, id) => () => operate("ChangeTimer", { tenant, action, id });
   return [
     toolbar(input("tenant", "Tenant", "default"),
       tabs("failed", failed, [["", "All"], ["true", "Failed"]])),

@@ -1,7 +1,7 @@
 // @ts-check
 // The page Workflows: the runs of a tenant, and the journal of one run.
 
-import { get, post } from "./api.js";
+import { operate } from "./api.js";
 import {
   action, badge, card, fields, h, input, link, note, pager, shown, table, tabs, terms, time,
   toolbar,
@@ -36,7 +36,7 @@ const failure = ({ refusal, reason }) => refusal ? [shown(refusal), note(shown(r
 
 /** @param {{ tenant?: string, state?: string, from?: string, run?: string }} parameters */
 export async function render({ tenant, state = "", from, run }) {
-  const found = await get("admin/workflows", { tenant, state, from, run });
+  const found = await operate(run ? "GetRun" : "ListRuns", { tenant, state, from, run });
   const states = Object.keys(TONES).map(name => [name, capitalized(name)]);
   return [
     toolbar(input("tenant", "Tenant", "default"), input("run", "Run", "id"),
@@ -102,6 +102,6 @@ function buttons({ run, workflow, nextEntry }, tenant, names) {
     const question = ACTIONS[name] && `Run ${run} of ${workflow} ${ACTIONS[name]}`;
     const decision = { tenant, action: name, run, nextEntry };
     return action(capitalized(name), { question, refusal: null, tone: null },
-      () => post("admin/workflows", /** @type {object} */ (decision)));
+      () => operate("DecideRun", decision));
   }));
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_admin::JournalEntry;
 use onebox_node::MessageFormat;
 use onebox_node::admin::capabilities::workflows::{Decision, check_decision};
 use onebox_service::journal::{Entry, EntryKind, Run, RunState};
@@ -22,53 +23,54 @@ pub(super) struct RunFormat {
 
 impl RunFormat {
     /// Without entries, returns the short form for lists.
-    pub(super) fn describe(&self, run: &Run, entries: &[Entry]) -> Value {
+    pub(super) fn describe(&self, run: &Run, entries: &[Entry]) -> onebox_admin::Run {
         let method = self.method(&run.workflow);
         let actions = Decision::ACTIONS.into_iter().filter(|it| check_decision(run, it.1).is_ok());
-        let mut described = json!({
-            "run": run.id.to_string(),
-            "workflow": method.as_ref().map_or(&run.workflow[..], MethodDescriptor::name),
-            "state": format!("{:?}", run.state()).to_lowercase(),
-            "startedAt": time(run.started_at),
-            "caller": run.caller,
-            "refusal": run.refusal,
-            "reason": run.reason,
-            "problem": run.problem,
-            "nextEntry": run.next.to_string(),
-            "actions": Value::from_iter(actions.map(|(name, _)| name)),
-        });
+        let mut described = onebox_admin::Run {
+            run: run.id.to_string(),
+            workflow: method.as_ref().map_or(&run.workflow[..], MethodDescriptor::name).into(),
+            state: format!("{:?}", run.state()).to_lowercase(),
+            started_at: time(run.started_at),
+            caller: run.caller.clone(),
+            refusal: run.refusal.clone(),
+            reason: run.reason.clone(),
+            problem: run.problem.clone(),
+            next_entry: run.next.to_string(),
+            actions: Vec::from_iter(actions.map(|(name, _)| name.into())),
+            ..Default::default()
+        };
         if entries.is_empty() {
             return described;
         }
-        described["entries"] = self.entries(run, entries);
+        described.entries = Some(self.entries(run, entries));
         if run.state() == RunState::Completed {
             let field = method.and_then(|it| it.output().get_field_by_name("response"));
             let message = field.and_then(|field| field.kind().as_message().cloned());
-            described["response"] = self.decode(message, &run.response);
+            described.response = Some(self.decode(message, &run.response));
         }
         described
     }
 
-    fn entries(&self, run: &Run, entries: &[Entry]) -> Value {
+    fn entries(&self, run: &Run, entries: &[Entry]) -> Vec<JournalEntry> {
         let step_of = |entry: &Entry| (entry.kind() == EntryKind::Result).then_some(entry.step);
         let ended = BTreeSet::from_iter(entries.iter().filter_map(step_of));
-        Value::from_iter(entries.iter().map(|entry| {
+        Vec::from_iter(entries.iter().map(|entry| {
             let step =
                 step_of(entry).and_then(|it| entries.get(it.checked_sub(run.first)? as usize));
             let name = &step.unwrap_or(entry).name;
             let has_result = matches!(entry.kind(), EntryKind::Call | EntryKind::Sleep);
-            json!({
-                "number": entry.number,
-                "time": time(entry.time),
-                "kind": format!("{:?}", entry.kind()).to_lowercase(),
-                "name": name,
-                "step": step_of(entry),
-                "tenant": entry.tenant,
-                "data": entry.refusal.is_empty().then(|| self.data(run, entry, name)),
-                "refusal": entry.refusal,
-                "reason": entry.reason,
-                "isPending": has_result && !run.has_ended() && !ended.contains(&entry.number),
-            })
+            JournalEntry {
+                number: entry.number,
+                time: time(entry.time),
+                kind: format!("{:?}", entry.kind()).to_lowercase(),
+                name: name.clone(),
+                step: step_of(entry),
+                tenant: entry.tenant.clone(),
+                data: entry.refusal.is_empty().then(|| self.data(run, entry, name)).into(),
+                refusal: entry.refusal.clone(),
+                reason: entry.reason.clone(),
+                is_pending: has_result && !run.has_ended() && !ended.contains(&entry.number),
+            }
         }))
     }
 

@@ -1,7 +1,6 @@
 //! Forwards a SQL query from a gateway node. The data node cannot see the caller's connection, so
 //! the gateway node names the query, and cancels it by that name when the caller disconnects.
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use onebox_gateway::AdminRequest;
@@ -15,16 +14,9 @@ pub(in crate::admin_api) async fn forward(
     relay: &Arc<Relay>,
     mut request: AdminRequest,
 ) -> Outcome<Vec<u8>> {
-    if !request.is_command {
-        return relay.forward(request).await;
-    }
-    if !request.get("cancel").is_empty() {
-        relay.broadcast(&request);
-        return Ok(b"{}".to_vec());
-    }
     let Options { timeout, mut run, .. } = Options::parse(&request)?;
     if run.is_empty() {
-        run = format!("{:x}", RandomState::new().hash_one(0));
+        run = format!("{:x}", fastrand::u64(..));
         request.parameters.insert("run".to_owned(), run.clone());
     }
     let cancel =

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
+use onebox_admin::QuerySql;
 use onebox_gateway::AdminRequest;
 use onebox_service::Outcome;
 use onebox_sql::limits::{SQL_TIME_DEFAULT, SQL_TIME_MAX};
 
-use crate::admin_api::invalid;
-
-const FIELDS: [&str; 5] = ["query", "timeout", "limit", "stale", "run"];
+use crate::admin_api::{fields_of, invalid};
 
 pub(super) struct Options {
     pub(super) tenant: String,
@@ -23,34 +22,17 @@ pub(super) struct Options {
 
 impl Options {
     pub(super) fn parse(request: &AdminRequest) -> Outcome<Options> {
-        // A node adds `node` when it forwards the query.
-        if let Some(unknown) =
-            request.parameters.keys().find(|it| *it != "node" && !FIELDS.contains(&&it[..]))
-        {
-            return Err(invalid(format!(
-                "unknown field {unknown:.40}: use {}; the header Onebox-Tenant selects the tenant",
-                FIELDS.join(", ")
-            )));
-        }
-        let rows = |text: &str| text.parse().map_err(|_| "use a number of rows".to_owned());
+        let query = fields_of(QuerySql, request)?;
+        let time = query.timeout.as_deref().map_or(Ok(SQL_TIME_DEFAULT), timeout);
         Ok(Options {
             tenant: request.tenant.clone(),
-            query: request.get("query").to_owned(),
-            timeout: field(request, "timeout", timeout)?.unwrap_or(SQL_TIME_DEFAULT),
-            rows_max: field(request, "limit", rows)?.unwrap_or(usize::MAX),
-            is_stale: field(request, "stale", onebox_input::switch)?.unwrap_or(false),
-            run: request.get("run").to_owned(),
+            query: query.query,
+            timeout: time.map_err(|error| invalid(format!("field timeout: {error}")))?,
+            rows_max: query.limit.map_or(usize::MAX, |rows| rows as usize),
+            is_stale: query.stale,
+            run: query.run,
         })
     }
-}
-
-fn field<T>(
-    request: &AdminRequest,
-    name: &str,
-    parse: fn(&str) -> Result<T, String>,
-) -> Outcome<Option<T>> {
-    let value = Some(request.get(name)).filter(|text| !text.is_empty()).map(parse);
-    value.transpose().map_err(|error| invalid(format!("field {name}: {error}")))
 }
 
 fn timeout(text: &str) -> Result<Duration, String> {

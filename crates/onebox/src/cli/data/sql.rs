@@ -9,22 +9,21 @@ use std::io::{IsTerminal, Read};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use http::Method;
+use onebox_admin::{Empty, ListSqlTables, Operation, QuerySql, SqlQuery, SqlResult};
 use onebox_node::erased;
 use onebox_sql::limits::SQL_TIME_DEFAULT;
 use onebox_sql::{is_blank, split_statement};
-use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use self::output::{Format, Rows};
 use crate::api::http_client::{HttpClient, HttpRequest};
+use crate::cli::admin_api::{decode, encode};
 use crate::cli::context::Context;
 use crate::cli::process::runtime;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::print;
 use crate::cli::values;
 
-const PATH: &str = "/onebox/v1/admin/sql";
 /// The wait for a response, in addition to the timeout of the query.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(30);
 /// The statements on standard input.
@@ -123,7 +122,7 @@ impl Session<'_> {
             _ if is_blank(command) => {}
             [".help"] => print(HELP)?,
             [".tables" | ".schema"] => {
-                let tables = self.send(Method::GET, String::new()).await?;
+                let tables = self.send(ListSqlTables, Empty {}).await?.tables;
                 Rows::of_tables(&tables).print(self.format, &self.arguments.separator)?;
             }
             [".mode", "table"] => self.format = Format::Table,
@@ -138,24 +137,23 @@ impl Session<'_> {
     }
 
     async fn query(&self, query: &str) -> Result<Rows, String> {
-        let (timeout, stale) =
-            (format!("{}ms", self.timeout().as_millis()), self.arguments.stale.to_string());
-        let body = json!({ "query": query, "timeout": timeout, "stale": stale });
-        self.send(Method::POST, body.to_string()).await
+        let timeout = Some(format!("{}ms", self.timeout().as_millis()));
+        let stale = self.arguments.stale;
+        let query = SqlQuery { query: query.into(), timeout, stale, ..SqlQuery::default() };
+        let SqlResult { columns, rows, .. } = self.send(QuerySql, query).await?;
+        Ok(Rows { columns, rows })
     }
 
     fn timeout(&self) -> Duration {
         self.arguments.timeout.unwrap_or(SQL_TIME_DEFAULT)
     }
 
-    async fn send<T: DeserializeOwned>(&self, method: Method, body: String) -> Result<T, String> {
+    async fn send<O: Operation>(&self, _: O, fields: O::Request) -> Result<O::Response, String> {
         let (tenant, token) = (self.arguments.target.tenant.clone(), self.token.clone());
-        let request =
-            HttpRequest { method, path: PATH.to_owned(), body: body.into(), tenant, token };
+        let request = HttpRequest { tenant, token, ..encode(O::DECLARATION, "", &json!(fields)) };
         let time_max = self.timeout().saturating_add(RESPONSE_TIME_MAX);
         let response = tokio::time::timeout(time_max, self.client.send_once(&request)).await;
         let response = response.map_err(|_| "the node does not respond; use another node")??;
-        serde_json::from_slice(&response.body)
-            .map_err(|error| format!("the response of the node is no result of SQL: {error}"))
+        decode(&response.body)
     }
 }

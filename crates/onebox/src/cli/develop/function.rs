@@ -10,16 +10,18 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_admin::{
+    ChangeModule, Empty, ListModules, Module, ModuleChange, ModuleChangeAction as Change,
+    ModuleList,
+};
 use onebox_service::Schema;
 use onebox_service::function::registry::check_size;
-use serde_json::{Value, json};
 
-use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::{Form, ProgressBar, Step, print};
 
-const PATH: &str = "/onebox/v1/admin/functions";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The wait for the compilation on all ready nodes.
 const COMPILATION_TIME_MAX: Duration = Duration::from_secs(60);
@@ -75,7 +77,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Init(arguments) => init::run(context.schema(), arguments),
         Action::Push { file, target } => cluster(target)?.push(file),
         Action::List { form, target } => {
-            let list = AdminApi::new(context, target)?.get(PATH)?;
+            let list = AdminApi::new(context, target)?.call(ListModules, &Empty {})?;
             form.print(&list, || describe(&list))
         }
         Action::Rollback { module, target } => cluster(target)?.roll_back(module.as_deref()),
@@ -102,16 +104,21 @@ impl Cluster {
     fn push(&self, file: &Path) -> Result<(), String> {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let code = STANDARD.encode(read_module(file)?);
-        let stored =
-            self.api.post(PATH, json!({ "action": "store", "name": name, "code": code }))?;
-        print(&format!("stored {name} as module {}\n", text(&stored["module"])))?;
-        self.activate(text(&stored["module"]))
+        let store = ModuleChange {
+            action: Change::Store,
+            name: name.to_string(),
+            code,
+            ..Default::default()
+        };
+        let stored = self.api.call(ChangeModule, &store)?;
+        print(&format!("stored {name} as module {}\n", stored.module))?;
+        self.activate(&stored.module)
     }
 
     fn activate_again(&self, wanted: &str) -> Result<(), String> {
         let list = self.list()?;
-        let ids = items(&list["modules"]).filter(|module| is_called(module, wanted));
-        match Vec::from_iter(ids.map(|module| text(&module["id"])))[..] {
+        let ids = list.modules.iter().filter(|module| is_called(module, wanted));
+        match Vec::from_iter(ids.map(|module| &module.id[..]))[..] {
             [] => Err(format!("no stored module has the id or name {wanted}; see `function list`")),
             [id] => self.activate(id),
             ref ids => {
@@ -123,34 +130,33 @@ impl Cluster {
     fn activate(&self, id: &str) -> Result<(), String> {
         let list = self.await_compilation(id);
         let list = list.map_err(|why| format!("{why}; module {id} was not activated"))?;
-        self.change("activate", id, &list)
+        self.change(Change::Activate, id, &list)
     }
 
     fn roll_back(&self, wanted: Option<&str>) -> Result<(), String> {
         let list = self.list()?;
-        let active = items(&list["modules"]).filter(|module| !module["activatedAt"].is_null());
-        match (active.filter(|module| wanted.is_none_or(|it| is_called(module, it))).last(), wanted)
-        {
-            (Some(module), _) => self.change("deactivate", text(&module["id"]), &list),
+        let mut active = list.modules.iter().filter(|module| module.activated_at.is_some());
+        match (active.rfind(|module| wanted.is_none_or(|it| is_called(module, it))), wanted) {
+            (Some(module), _) => self.change(Change::Deactivate, &module.id, &list),
             (None, Some(wanted)) => Err(format!("no active module has the id or name {wanted}")),
             (None, None) => Err("no module is active".to_owned()),
         }
     }
 
     /// Returns the last list of modules. A node that is not ready compiles the module later.
-    fn await_compilation(&self, id: &str) -> Result<Value, String> {
+    fn await_compilation(&self, id: &str) -> Result<ModuleList, String> {
         let (began, mut bar) = (Instant::now(), ProgressBar::begin());
         loop {
             let list = self.list()?;
             let module = find(&list, id).ok_or("another push has replaced the stored module")?;
-            let nodes = || items(&module["nodes"]).filter(|node| !node["state"].is_null());
-            let Some(node) = nodes().find(|node| node["state"] != "compiled") else {
+            let nodes = || module.nodes.iter().filter(|node| node.state.is_some());
+            let Some(node) = nodes().find(|node| node.state.as_deref() != Some("compiled")) else {
                 drop(bar);
-                let (count, all) = (nodes().count(), items(&module["nodes"]).count());
+                let (count, all) = (nodes().count(), module.nodes.len());
                 return print(&format!("compiled on {count} of {all} nodes\n"))
                     .map(|()| list.clone());
             };
-            let (address, state) = (text(&node["address"]), text(&node["state"]));
+            let (address, state) = (&node.address, node.state.as_deref().unwrap_or_default());
             if state != "compiling" {
                 return Err(format!("the node {address} cannot run the module: {state}"));
             } else if began.elapsed() > COMPILATION_TIME_MAX {
@@ -162,73 +168,72 @@ impl Cluster {
     }
 
     /// Sends a command, and prints the new implementation of each method of the module.
-    fn change(&self, action: &str, id: &str, seen: &Value) -> Result<(), String> {
-        self.api
-            .post(PATH, json!({ "action": action, "module": id, "revisions": seen["revisions"] }))
-            .map_err(|error| {
-                let verb = if action == "activate" { action } else { "rollback" };
-                format!(
-                    "{error}. If only some partitions have switched, run `function {verb} {id}`"
-                )
-            })?;
-        let mut out = format!("{action}d module {id}\n");
+    fn change(&self, action: Change, id: &str, seen: &ModuleList) -> Result<(), String> {
+        let (verb, done) = match action == Change::Activate {
+            true => ("activate", "activated"),
+            false => ("rollback", "deactivated"),
+        };
+        let revisions = seen.revisions.clone();
+        let change = ModuleChange { action, module: id.into(), revisions, ..Default::default() };
+        self.api.call(ChangeModule, &change).map_err(|error| {
+            format!("{error}. If only some partitions have switched, run `function {verb} {id}`")
+        })?;
+        let mut out = format!("{done} module {id}\n");
         let list = self.list().unwrap_or_default();
-        let has_builtin = |name: &Value| {
+        let has_builtin = |name: &str| {
             let method = self.schema.methods.iter().find(|method| name == method.name);
             method.and_then(|method| method.function).is_some_and(|it| it.has_builtin)
         };
-        for method in find(&list, id).into_iter().flat_map(|module| items(&module["methods"])) {
-            let serves = |module: &&Value| items(&module["serves"]).any(|it| it == method);
-            let _ = match items(&list["modules"]).filter(serves).last() {
-                Some(it) => writeln!(out, "  {} runs {}", text(method), title(it)),
+        for method in find(&list, id).into_iter().flat_map(|module| module.methods.iter()) {
+            let _ = match list.modules.iter().rfind(|module| module.serves.contains(method)) {
+                Some(it) => writeln!(out, "  {method} runs {}", title(it)),
                 None if has_builtin(method) => {
-                    writeln!(out, "  {} runs its code in Rust", text(method))
+                    writeln!(out, "  {method} runs its code in Rust")
                 }
-                None => writeln!(out, "  {} returns UNIMPLEMENTED", text(method)),
+                None => writeln!(out, "  {method} returns UNIMPLEMENTED"),
             };
         }
         print(&out)
     }
 
-    fn list(&self) -> Result<Value, String> {
-        self.api.get(PATH)
+    fn list(&self) -> Result<ModuleList, String> {
+        self.api.call(ListModules, &Empty {})
     }
 }
 
-fn is_called(module: &Value, id_or_name: &str) -> bool {
-    module["id"] == id_or_name || module["name"] == id_or_name
+fn is_called(module: &Module, id_or_name: &str) -> bool {
+    module.id == id_or_name || module.name == id_or_name
 }
 
-fn find<'l>(list: &'l Value, id: &str) -> Option<&'l Value> {
-    items(&list["modules"]).find(|module| module["id"] == id)
+fn find<'l>(list: &'l ModuleList, id: &str) -> Option<&'l Module> {
+    list.modules.iter().find(|module| module.id == id)
 }
 
-fn title(module: &Value) -> String {
-    format!("{} ({})", text(&module["id"]), text(&module["name"]))
+fn title(module: &Module) -> String {
+    format!("{} ({})", module.id, module.name)
 }
 
 /// Describes all modules, the last activated one first.
-fn describe(list: &Value) -> String {
-    let join = |names: &Value| Vec::from_iter(items(names).map(text)).join(", ");
+fn describe(list: &ModuleList) -> String {
     let mut out = String::new();
-    for module in Vec::from_iter(items(&list["modules"])).into_iter().rev() {
-        let role = match (join(&module["serves"]), module["activatedAt"].as_str()) {
-            (_, None) => format!("is not active; exports {}", join(&module["methods"])),
+    for module in list.modules.iter().rev() {
+        let role = match (module.serves.join(", "), module.activated_at.as_deref()) {
+            (_, None) => format!("is not active; exports {}", module.methods.join(", ")),
             (none, Some(_)) if none.is_empty() => {
-                format!("is superseded; a rollback can return {} to it", join(&module["methods"]))
+                format!("is superseded; a rollback can return {} to it", module.methods.join(", "))
             }
             (methods, Some(since)) => format!("serves {methods}; activated at {since}"),
         };
-        let by = Some(text(&module["caller"])).filter(|caller| !caller.is_empty());
+        let by = Some(&module.caller).filter(|caller| !caller.is_empty());
         let by = by.map(|caller| format!("; pushed by {caller}")).unwrap_or_default();
         let _ = writeln!(out, "{} {role}{by}", title(module));
-        let (active, all) = (&module["activePartitions"], &list["partitions"]);
+        let (active, all) = (module.active_partitions, list.partitions);
         if active != 0 && active != all {
             let _ = writeln!(out, "  active in only {active} of {all} partitions");
         }
-        for node in items(&module["nodes"]).filter(|node| node["state"] != "compiled") {
-            let state = node["state"].as_str().unwrap_or("is not ready");
-            let _ = writeln!(out, "  node {}: {state}", text(&node["address"]));
+        for node in module.nodes.iter().filter(|node| node.state.as_deref() != Some("compiled")) {
+            let state = node.state.as_deref().unwrap_or("is not ready");
+            let _ = writeln!(out, "  node {}: {state}", node.address);
         }
     }
     if out.is_empty() {

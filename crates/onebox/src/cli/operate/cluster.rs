@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use clap::value_parser;
 use onebox_node::Settings;
-use onebox_node::admin::{self, Address, ClusterStatus, Command, NewCluster, SameHost};
+use onebox_node::admin::{self, Address, ClusterStatus, Command, NewCluster, Operator, SameHost};
 use onebox_node::backup::{Inconsistency, RecoveryReason};
 use onebox_service::Schema;
 
@@ -105,6 +105,11 @@ struct Cluster {
 impl Cluster {
     fn address(&self, context: &Context<'_>) -> Result<Address, String> {
         self.target.admin_address_or(context, LOCAL_PEER)
+    }
+
+    fn operator<'o>(&self, context: &'o Context<'_>) -> Result<Operator<'o>, String> {
+        let at = self.address(context)?;
+        Ok(Operator { schema: context.schema(), settings: context.settings()?, at, tenant: "" })
     }
 }
 

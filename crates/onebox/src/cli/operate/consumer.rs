@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use http::Method;
+use onebox_admin::{
+    Consumer, CreateConsumer, DeleteConsumer, DiscardRecords, Empty, GetConsumer, ListConsumers,
+    NewConsumer, NewConsumerStart, Offset, PauseConsumer, ResumeConsumer, RetryRecords,
+    SeekConsumer,
+};
 use onebox_service::kafka::ANY_TYPE;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::api::http_client::percent_encoded;
-use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
 use crate::cli::target::TenantTarget;
-use crate::cli::terminal::{Form, print, table};
-
-const PATH: &str = "/onebox/v1/consumers";
+use crate::cli::terminal::{Form, print, table, with_details};
 
 /// Manages the consumers of Kafka topics
 #[derive(clap::Args)]
@@ -78,57 +79,46 @@ struct Name {
     name: String,
 }
 
-impl Name {
-    fn path(&self) -> String {
-        format!("{PATH}/{}", percent_encoded(&self.name))
-    }
-}
-
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let api = AdminApi::new(context, &arguments.target)?;
-    let change = |name: &Name, action: &str, body| {
-        print(&describe(&api.send(Method::POST, &format!("{}:{action}", name.path()), body)?))
-    };
+    let show = |consumer| print(&describe(&consumer));
     match &arguments.action {
         Action::Create { name, topic, methods, start } => {
-            let body = json!({ "topic": topic, "methods": by_type(methods)?, "start": start });
-            print(&describe(&api.send(Method::PUT, &name.path(), Some(body))?))
+            let start = (start == "end").then_some(NewConsumerStart::End);
+            let new = NewConsumer { topic: topic.clone(), methods: by_type(methods)?, start };
+            show(api.call_for(&name.name, CreateConsumer, &new)?)
         }
         Action::List(form) => {
-            let all = api.get(PATH)?;
-            let described: String = items(&all["consumers"]).map(describe).collect();
-            form.print(
-                &all,
-                || if described.is_empty() { "no consumers\n".into() } else { described },
-            )
+            let all = api.call(ListConsumers, &Empty {})?;
+            let text: String = all.consumers.iter().map(describe).collect();
+            form.print(&all, || if text.is_empty() { "no consumers\n".into() } else { text })
         }
         Action::Parked { name, form } => {
-            let records = api.get(&name.path())?["parkedRecords"].take();
-            let rows = items(&records).map(|it| {
-                [it["partition"].to_string(), it["offset"].to_string(), text(&it["error"]).into()]
-            });
+            let records = api.call_for(&name.name, GetConsumer, &Empty {})?.parked_records;
+            let rows = records.iter().flatten().cloned();
+            let rows = rows.map(|it| [it.partition.to_string(), it.offset.to_string(), it.error]);
             let titles = ["partition", "offset", "error"];
             form.print(&json!({ "parkedRecords": records }), || table(titles, rows))
         }
-        Action::Pause(name) => change(name, "pause", None),
-        Action::Resume(name) => change(name, "resume", None),
-        Action::Retry(name) => change(name, "retry", None),
-        Action::Discard(name) => change(name, "discard", None),
-        Action::Seek { name, partition, offset } => {
-            change(name, "seek", Some(json!({ "partition": partition, "offset": offset })))
+        Action::Pause(it) => show(api.call_for(&it.name, PauseConsumer, &Empty {})?),
+        Action::Resume(it) => show(api.call_for(&it.name, ResumeConsumer, &Empty {})?),
+        Action::Retry(it) => show(api.call_for(&it.name, RetryRecords, &Empty {})?),
+        Action::Discard(it) => show(api.call_for(&it.name, DiscardRecords, &Empty {})?),
+        &Action::Seek { ref name, partition, offset } => {
+            show(api.call_for(&name.name, SeekConsumer, &Offset { partition, offset })?)
         }
-        Action::Delete(name) => {
-            api.send(Method::DELETE, &name.path(), None).and_then(|_| print("deleted\n"))
+        Action::Delete(it) => {
+            api.call_for(&it.name, DeleteConsumer, &Empty {}).and_then(|_| print("deleted\n"))
         }
     }
     .map(|()| ExitCode::SUCCESS)
 }
 
-fn by_type(arguments: &[String]) -> Result<BTreeMap<&str, &str>, String> {
+fn by_type(arguments: &[String]) -> Result<BTreeMap<String, String>, String> {
     let mut methods = BTreeMap::new();
     for argument in arguments {
         let (kind, method) = argument.rsplit_once('=').unwrap_or((ANY_TYPE, argument));
-        if let Some(other) = methods.insert(kind.trim(), method.trim()) {
+        if let Some(other) = methods.insert(kind.trim().into(), method.trim().into()) {
             return Err(format!(
                 "--method names {other} and {method} for the same records; give each its own type, \
                  as in TYPE={method}"
@@ -138,26 +128,24 @@ fn by_type(arguments: &[String]) -> Result<BTreeMap<&str, &str>, String> {
     Ok(methods)
 }
 
-fn describe(consumer: &Value) -> String {
-    let field = |name: &str| text(&consumer[name]);
-    let pairs = |name: &str| consumer[name].as_object().into_iter().flatten();
-    let methods = pairs("methods").map(|(kind, method)| match kind.as_str() {
-        ANY_TYPE => text(method).to_owned(),
-        kind => format!("{} ({kind})", text(method)),
+fn describe(consumer: &Consumer) -> String {
+    let Consumer { name, topic, executed, repeated, ignored, parked, lag, .. } = consumer;
+    let methods = consumer.methods.iter().map(|(kind, method)| match kind.as_str() {
+        ANY_TYPE => method.clone(),
+        kind => format!("{method} ({kind})"),
     });
-    let offsets = pairs("offsets").map(|(partition, offset)| format!("{partition}:{offset}"));
-    let counts = ["executed", "repeated", "ignored", "parked", "lag"];
+    let offsets =
+        consumer.offsets.iter().map(|(partition, offset)| format!("{partition}:{offset}"));
+    let records = format!(
+        "executed {executed}, repeated {repeated}, ignored {ignored}, parked {parked}, lag {lag}"
+    );
     let details = [
         ("offsets", Vec::from_iter(offsets).join(" ")),
-        ("records", counts.map(|name| format!("{name} {}", consumer[name])).join(", ")),
-        ("error", field("error").to_owned()),
+        ("records", records),
+        ("error", consumer.error.clone()),
     ];
-    let states = [("isPaused", " (paused)"), ("isRetrying", " (retrying)")];
-    let state = states.iter().find(|(name, _)| consumer[*name] == true).map_or("", |it| it.1);
+    let states = [(consumer.is_paused, " (paused)"), (consumer.is_retrying, " (retrying)")];
+    let state = states.iter().find(|(holds, _)| *holds).map_or("", |it| it.1);
     let methods = Vec::from_iter(methods).join(", ");
-    let mut lines = format!("{}: {} to {methods}{state}\n", field("name"), field("topic"));
-    for (name, detail) in details.iter().filter(|(_, detail)| !detail.is_empty()) {
-        lines.push_str(&format!("    {name}: {detail}\n"));
-    }
-    lines
+    with_details(format!("{name}: {topic} to {methods}{state}"), &details)
 }

@@ -2,14 +2,8 @@
 
 use std::process::ExitCode;
 
-use onebox_node::admin::capabilities::imports::{
-    FORGOTTEN_MARKS_MAX, ForgetImport, Import, ImportList, ListImports,
-};
-use onebox_node::admin::{self, Address, PartitionCommand};
-use onebox_service::Time;
-use onebox_spec::text::timestamp;
-use prost::Message;
-use serde_json::json;
+use onebox_admin::{ForgetImport, ImportName, ImportQuery, ListImports};
+use onebox_node::admin::Operator;
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
@@ -38,68 +32,39 @@ enum Action {
     },
 }
 
-struct Tenant<'t> {
-    context: &'t Context<'t>,
-    at: Address,
-    name: &'t str,
-}
-
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let at = arguments.target.admin_address(context)?;
-    let tenant = Tenant { context, at, name: &arguments.tenant };
+    let operator = arguments.target.operator(context, &arguments.tenant)?;
     match &arguments.action {
-        None => tenant.list(arguments.form)?,
-        Some(Action::Forget { name }) => tenant.forget(name)?,
+        None => list(&operator, arguments.form)?,
+        Some(Action::Forget { name }) => forget(&operator, name)?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-impl Tenant<'_> {
-    fn list(&self, form: Form) -> Result<(), String> {
-        let (mut imports, mut next) = (Vec::new(), Some(String::new()));
-        while let Some(from) = next {
-            let page = self.page(from)?;
-            imports.extend(page.imports);
-            next = page.next;
-        }
-        let json = imports.iter().map(|(name, import)| {
-            json!({
-                "name": name, "rows": import.rows, "key": import.column, "caller": import.caller,
-                "lastRowAt": timestamp(Time(import.last_row_at)),
-                "partlyForgotten": import.forgets_from.is_some(),
-            })
-        });
-        let rows = imports.iter().cloned().map(|(name, import)| {
-            let state = import.forgets_from.map_or("", |_| ", partly forgotten");
-            let time = timestamp(Time(import.last_row_at));
-            [name, grouped(import.rows) + state, time, import.column, import.caller]
-        });
-        form.print(&json.collect(), || table(["name", "rows", "last row", "key", "caller"], rows))
+fn list(operator: &Operator<'_>, form: Form) -> Result<(), String> {
+    let (mut imports, mut next) = (Vec::new(), Some(String::new()));
+    while let Some(from) = next {
+        let page = operator.call(ListImports, ImportQuery { from })?;
+        imports.extend(page.imports);
+        next = page.next;
     }
+    let rows = imports.iter().cloned().map(|import| {
+        let state = if import.partly_forgotten { ", partly forgotten" } else { "" };
+        [import.name, grouped(import.rows) + state, import.last_row_at, import.key, import.caller]
+    });
+    form.print(&imports, || table(["name", "rows", "last row", "key", "caller"], rows))
+}
 
-    fn forget(&self, name: &str) -> Result<(), String> {
-        let import = self.page(name.to_owned())?.imports.remove(name).ok_or_else(|| {
-            format!("tenant {:?} has no import {name:?}; `imports` lists the names", self.name)
-        })?;
-        let (tenant, marks) = (self.name.to_owned(), FORGOTTEN_MARKS_MAX);
-        let step =
-            PartitionCommand::ForgetImport(ForgetImport { tenant, name: name.into(), marks });
-        let mut progress = ProgressBar::begin();
-        while let Import { rows: left @ 1.., .. } = self.send(step.clone())? {
-            let text = format!("{} rows left", grouped(left));
-            progress.show(|| Step::of(import.rows.saturating_sub(left), import.rows, text));
-        }
-        drop(progress);
-        print(&format!("forgot {} rows of {name}; their data stays\n", grouped(import.rows)))
+fn forget(operator: &Operator<'_>, name: &str) -> Result<(), String> {
+    let page = operator.call(ListImports, ImportQuery { from: name.into() })?;
+    let import = page.imports.iter().find(|import| import.name == name).ok_or_else(|| {
+        format!("tenant {:?} has no import {name:?}; `imports` lists the names", operator.tenant)
+    })?;
+    let mut progress = ProgressBar::begin();
+    while let left @ 1.. = operator.call(ForgetImport, ImportName { name: name.into() })?.rows {
+        let text = format!("{} rows left", grouped(left));
+        progress.show(|| Step::of(import.rows.saturating_sub(left), import.rows, text));
     }
-
-    fn page(&self, from: String) -> Result<ImportList, String> {
-        self.send(PartitionCommand::ListImports(ListImports { tenant: self.name.into(), from }))
-    }
-
-    fn send<M: Message + Default>(&self, command: PartitionCommand) -> Result<M, String> {
-        let (schema, settings) = (self.context.schema(), self.context.settings()?);
-        let response = admin::command_tenant(schema, settings, &self.at, self.name, command)?;
-        M::decode(&response[..]).map_err(|error| error.to_string())
-    }
+    drop(progress);
+    print(&format!("forgot {} rows of {name}; their data stays\n", grouped(import.rows)))
 }

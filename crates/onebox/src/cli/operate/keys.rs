@@ -1,18 +1,13 @@
 //! `keys`: creates, lists and revokes API keys.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
-use onebox_node::admin::{self, ApiKey, NewApiKey};
-use onebox_service::Timestamp;
-use serde_json::{Value, json};
+use onebox_admin::{ApiKey, ApiKeyId, CreateApiKey, Empty, ListApiKeys, NewApiKey, RevokeApiKey};
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
 use crate::cli::terminal::{Form, print, table};
 use crate::cli::values;
-
-const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Creates, lists and revokes the API keys of clients
 #[derive(clap::Args)]
@@ -49,56 +44,32 @@ enum Action {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
-    let at = arguments.target.admin_address(context)?;
+    let operator = arguments.target.operator(context, "")?;
     match &arguments.action {
         Action::Create { name, tenant, role, days } => {
             let new = NewApiKey {
                 name: name.clone(),
                 tenants: tenant.clone(),
                 roles: role.clone(),
-                lifetime: days.map(|days| days * DAY),
+                days: *days,
             };
-            print(&format!("{}\n", admin::create_api_key(schema, settings, &at, new)?))?;
+            print(&format!("{}\n", operator.call(CreateApiKey, new)?.token))?;
         }
         Action::List(form) => {
-            let keys = admin::api_keys(schema, settings, &at)?;
-            form.print(&to_json(&keys), || to_text(&keys))?;
+            let list = operator.call(ListApiKeys, Empty {})?;
+            form.print(&list, || to_text(&list.keys))?;
         }
         Action::Revoke { id } => {
-            admin::revoke_api_key(schema, settings, &at, id)?;
+            operator.call(RevokeApiKey, ApiKeyId { id: id.clone() })?;
             print("revoked\n")?;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Formats a time of a key. 0 means never.
-fn time(seconds: u64) -> Option<String> {
-    (seconds > 0).then(|| Timestamp { seconds: seconds.cast_signed(), nanos: 0 }.to_string())
-}
-
-fn to_json(keys: &[ApiKey]) -> Value {
-    let keys = keys.iter().map(|key| {
-        json!({
-            "id": key.id,
-            "name": key.name,
-            "tenants": key.tenants,
-            "roles": key.roles,
-            "createdAt": time(key.created_at),
-            "expiresAt": time(key.expires_at),
-        })
-    });
-    json!({ "keys": Value::from_iter(keys) })
-}
-
 fn to_text(keys: &[ApiKey]) -> String {
-    let day = |seconds| {
-        time(seconds)
-            .as_deref()
-            .and_then(|time| time.split('T').next())
-            .unwrap_or("never")
-            .to_owned()
+    let day = |time: &Option<String>| {
+        time.as_deref().and_then(|time| time.split('T').next()).unwrap_or("never").to_owned()
     };
     let all = |names: &[String], none: &str| match names {
         [] => none.to_owned(),
@@ -106,7 +77,14 @@ fn to_text(keys: &[ApiKey]) -> String {
     };
     let rows = keys.iter().map(|key| {
         let (tenants, roles) = (all(&key.tenants, "all"), all(&key.roles, "none"));
-        [key.id.clone(), key.name.clone(), tenants, roles, day(key.created_at), day(key.expires_at)]
+        [
+            key.id.clone(),
+            key.name.clone(),
+            tenants,
+            roles,
+            day(&key.created_at),
+            day(&key.expires_at),
+        ]
     });
     table(["id", "name", "tenants", "roles", "created", "expires"], rows)
 }

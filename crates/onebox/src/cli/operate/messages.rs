@@ -2,16 +2,16 @@
 
 use std::process::ExitCode;
 
-use http::Method;
-use serde_json::{Value, json};
+use onebox_admin::{
+    Empty, ListMessages, MessageStatus, Operation, Outbox, ResetOutbox, RetryOutbox, RetrySource,
+    ReturnMessages, Seek, SeekSource, Skip, SkipMessages, Source,
+};
 
-use crate::api::http_client::percent_encoded;
-use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
 use crate::cli::target::TenantTarget;
-use crate::cli::terminal::{Form, print};
+use crate::cli::terminal::{Form, print, with_details};
 
-const PATH: &str = "/onebox/v1/messages";
 const DESTINATION: &str = "SERVICE or SERVICE/TENANT, as listed";
 
 /// Lists and repairs waiting messages and followed services
@@ -70,41 +70,38 @@ enum Action {
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let api = &AdminApi::new(context, &arguments.target)?;
     let status = match &arguments.action {
-        None => api.get(PATH),
-        Some(Action::Skip { destination, number }) => refuse(api, "skip", destination, *number),
+        None => api.call(ListMessages, &Empty {}),
+        Some(Action::Skip { destination, number }) => {
+            refuse(api, SkipMessages, destination, *number)
+        }
         Some(Action::Return { destination: Some(destination), number: Some(number), .. }) => {
-            refuse(api, "return", destination, *number)
+            refuse(api, ReturnMessages, destination, *number)
         }
         Some(Action::Return { .. }) => return return_missing(api),
-        Some(Action::Retry { destination, source }) => {
-            post(api, if *source { "sources" } else { "outboxes" }, destination, "retry", None)
+        Some(Action::Retry { destination, source: true }) => {
+            api.call_for(destination, RetrySource, &Empty {})
         }
-        Some(Action::Reset { destination }) => post(api, "outboxes", destination, "reset", None),
+        Some(Action::Retry { destination, .. }) => {
+            api.call_for(destination, RetryOutbox, &Empty {})
+        }
+        Some(Action::Reset { destination }) => api.call_for(destination, ResetOutbox, &Empty {}),
         Some(Action::Seek { service, position }) => {
-            post(api, "sources", service, "seek", Some(json!({ "to": position })))
+            api.call_for(service, SeekSource, &Seek { to: position.clone() })
         }
     }?;
     arguments.form.print(&status, || describe(&status)).map(|()| ExitCode::SUCCESS)
 }
 
-fn post(
-    api: &AdminApi,
-    collection: &str,
-    name: &str,
-    verb: &str,
-    body: Option<Value>,
-) -> Result<Value, String> {
-    let path = format!("/onebox/v1/{collection}/{}:{verb}", percent_encoded(name));
-    api.send(Method::POST, &path, body)
-}
-
 /// Skips or returns messages. One request returns only some of them.
-fn refuse(api: &AdminApi, verb: &str, name: &str, through: u64) -> Result<Value, String> {
+fn refuse<O>(api: &AdminApi, operation: O, name: &str, through: u64) -> Result<O::Response, String>
+where
+    O: Operation<Request = Skip, Response = MessageStatus>,
+{
+    let is_returning = |row: &Outbox| O::NAME == ReturnMessages::NAME || row.is_tenant_missing;
     loop {
-        let status = post(api, "outboxes", name, verb, Some(json!({ "through": through })))?;
-        let row = &status["outboxes"][0];
-        let is_returning = verb == "return" || row["isTenantMissing"] == true;
-        if !is_returning || row["delivered"].as_u64().is_none_or(|last| last >= through) {
+        let status = api.call_for(name, operation, &Skip { through })?;
+        if status.outboxes.first().is_none_or(|row| !is_returning(row) || row.delivered >= through)
+        {
             return Ok(status);
         }
     }
@@ -112,33 +109,26 @@ fn refuse(api: &AdminApi, verb: &str, name: &str, through: u64) -> Result<Value,
 
 /// Returns all messages to tenants that do not exist. Prints each outbox when it is done.
 fn return_missing(api: &AdminApi) -> Result<ExitCode, String> {
-    let (list, mut total) = (api.get(PATH)?, 0);
-    for row in items(&list["outboxes"]).filter(|row| row["isTenantMissing"] == true) {
-        let [delivered, waiting] = ["delivered", "waiting"].map(|it| row[it].as_u64());
-        let (name, waiting) = (text(&row["to"]), waiting.unwrap_or(0));
-        refuse(api, "return", name, delivered.unwrap_or(0) + waiting)?;
-        print(&format!("to {name}: {waiting} returned\n"))?;
+    let (all, mut total) = (api.call(ListMessages, &Empty {})?.outboxes, 0);
+    for Outbox { to, delivered, waiting, .. } in all.iter().filter(|row| row.is_tenant_missing) {
+        refuse(api, ReturnMessages, to, delivered + waiting)?;
+        print(&format!("to {to}: {waiting} returned\n"))?;
         total += waiting;
     }
     print(&format!("returned messages: {total}\n")).map(|()| ExitCode::SUCCESS)
 }
 
-fn describe(status: &Value) -> String {
-    let outboxes = items(&status["outboxes"]).map(|row| {
-        let (to, delivered, waiting) = (text(&row["to"]), &row["delivered"], &row["waiting"]);
-        format!("to {to}: {delivered} delivered, {waiting} waiting\n{}", error(row))
+fn describe(status: &MessageStatus) -> String {
+    let outboxes =
+        status.outboxes.iter().map(|Outbox { to, delivered, waiting, error, .. }| {
+            (format!("to {to}: {delivered} delivered, {waiting} waiting"), error)
+        });
+    let sources = status.sources.iter().map(|Source { service, position, error }| {
+        let position = if position.is_empty() { "the beginning" } else { position };
+        (format!("from {service}: at {position}"), error)
     });
-    let sources = items(&status["sources"]).map(|row| {
-        let position = if row["position"] == "" { "the beginning" } else { text(&row["position"]) };
-        format!("from {}: at {position}\n{}", text(&row["service"]), error(row))
-    });
-    let output: String = outboxes.chain(sources).collect();
+    let all = outboxes.chain(sources);
+    let output: String =
+        all.map(|(it, error)| with_details(it, &[("error", error.clone())])).collect();
     if output.is_empty() { "none\n".to_owned() } else { output }
-}
-
-fn error(row: &Value) -> String {
-    match text(&row["error"]) {
-        "" => String::new(),
-        error => format!("    error: {error}\n"),
-    }
 }

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use onebox_node::admin::{self, Command};
+use onebox_admin::{Empty, PauseOutgoing, ResumeOutgoing};
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
@@ -27,16 +27,11 @@ pub(crate) struct Resume {
 }
 
 pub(super) fn pause(context: &Context<'_>, arguments: &Pause) -> Result<ExitCode, String> {
-    send(context, &arguments.target, Command::Pause)?;
+    arguments.target.operator(context, "")?.call(PauseOutgoing, Empty {})?;
     print(PAUSED).map(|()| ExitCode::SUCCESS)
 }
 
 pub(super) fn resume(context: &Context<'_>, arguments: &Resume) -> Result<ExitCode, String> {
-    send(context, &arguments.target, Command::Resume)?;
+    arguments.target.operator(context, "")?.call(ResumeOutgoing, Empty {})?;
     print(RESUMED).map(|()| ExitCode::SUCCESS)
-}
-
-fn send(context: &Context<'_>, target: &Target, command: Command) -> Result<(), String> {
-    let settings = context.settings()?;
-    admin::command(context.schema(), settings, &target.admin_address(context)?, command).map(drop)
 }

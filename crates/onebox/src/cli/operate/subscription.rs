@@ -3,18 +3,20 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use http::Method;
+use onebox_admin::{
+    CreateSubscription, DeleteSubscription, Empty, GetSubscription, ListSubscriptions,
+    NewSubscription, PauseSubscription, ResendEvents, ResumeSubscription, Seek, SeekSubscription,
+    Subscription, UpdateWebhook, WebhookUpdate,
+};
 use onebox_node::outgoing_http::new_secret;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::api::http_client::percent_encoded;
-use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
 use crate::cli::target::TenantTarget;
-use crate::cli::terminal::{Form, print, table};
+use crate::cli::terminal::{Form, print, table, with_details};
 use crate::cli::values;
 
-const PATH: &str = "/onebox/v1/subscriptions";
 const POSITIONS: &str = "now, beginning, a time like 2026-11-27T00:00:00Z, or the id of an event";
 
 /// Manages webhooks, and subscriptions that workers pull
@@ -27,7 +29,7 @@ pub(crate) struct Args {
     action: Action,
 }
 
-#[derive(clap::Subcommand)]
+#[derive(clap::Subcommand, Clone)]
 enum Action {
     /// Creates a subscription, and prints the secret of its webhook
     Create {
@@ -66,7 +68,7 @@ enum Action {
         new_secret: bool,
         /// Time for which the old secret signs, too [default: 1d]
         #[arg(long, value_name = "D", value_parser = whole_seconds, requires = "new_secret")]
-        overlap: Option<u64>,
+        overlap: Option<u32>,
         /// Requests that a webhook with --order-by receives at the same time
         #[arg(long, value_name = "N")]
         parallel: Option<u32>,
@@ -107,7 +109,7 @@ enum Action {
 }
 
 /// The reactions to a receiver that rejects events.
-#[derive(clap::Args)]
+#[derive(clap::Args, Clone)]
 #[command(about = None, long_about = None)]
 struct Failures {
     /// Parks an event after N rejections, and continues [default: the event blocks the
@@ -116,161 +118,124 @@ struct Failures {
     park_after: Option<u32>,
     /// Parks an event only if the receiver has rejected it for this time, like 10m
     #[arg(long, value_name = "D", value_parser = whole_seconds)]
-    park_after_time: Option<u64>,
+    park_after_time: Option<u32>,
     /// Pauses the subscription if the receiver returns 410 Gone
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", value_parser = onebox_input::switch)]
     pause_if_gone: Option<bool>,
 }
 
-impl Failures {
-    /// Adds the options to a request. Omits absent fields, which an older node would reject.
-    fn add_to(&self, mut body: Value) -> Option<Value> {
-        body["parkAfter"] = json!(self.park_after);
-        body["parkAfterSeconds"] = json!(self.park_after_time);
-        body["pauseIfGone"] = json!(self.pause_if_gone);
-        body.as_object_mut()?.retain(|_, value| !value.is_null());
-        Some(body)
-    }
-}
-
 /// Parses a duration with its unit, or 0 for none.
-fn whole_seconds(text: &str) -> Result<u64, String> {
+fn whole_seconds(text: &str) -> Result<u32, String> {
     match onebox_input::duration(text)? {
         Duration::ZERO => Ok(0),
-        _ => values::duration_with_unit(text).map(|duration| duration.as_secs()),
+        _ => values::duration_with_unit(text)?.as_secs().try_into().map_err(|_| "too long".into()),
     }
 }
 
-#[derive(clap::Args)]
+#[derive(clap::Args, Clone)]
 struct Name {
     /// The subscription
     name: String,
 }
 
-impl Name {
-    fn path(&self) -> String {
-        format!("{PATH}/{}", percent_encoded(&self.name))
-    }
-}
-
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let api = AdminApi::new(context, &arguments.target)?;
-    let change = |name: &Name, action: &str, body| {
-        api.send(Method::POST, &format!("{}:{action}", name.path()), body).map(|it| describe(&it))
-    };
-    let output: String = match &arguments.action {
-        Action::List(form) => return list(&api, *form).map(|()| ExitCode::SUCCESS),
-        Action::Parked { name, form } => {
-            return parked(&api, name, *form).map(|()| ExitCode::SUCCESS);
-        }
-        Action::Failing { name, form } => {
-            return failing(&api, name, *form).map(|()| ExitCode::SUCCESS);
-        }
+    let get = |it: Name| api.call_for(&it.name, GetSubscription, &Empty {});
+    match arguments.action.clone() {
+        Action::List(form) => list(&api, form),
+        Action::Parked { name, form } => parked(get(name)?, form),
+        Action::Failing { name, form } => failing(get(name)?, form),
         Action::Create { name, url, topic, types, start, order_by, parallel, failures } => {
-            let body = failures.add_to(json!({
-                "url": url,
-                "topic": topic,
-                "types": types,
-                "start": start,
-                "orderBy": order_by,
-                "parallel": parallel,
-            }));
-            describe(&api.send(Method::PUT, &name.path(), body)?)
+            let new = NewSubscription {
+                types,
+                start: Some(start),
+                url,
+                topic,
+                park_after: failures.park_after,
+                park_after_seconds: failures.park_after_time,
+                pause_if_gone: failures.pause_if_gone,
+                order_by,
+                parallel,
+            };
+            show(api.call_for(&name.name, CreateSubscription, &new)?)
         }
         Action::Update { name, url, new_secret: rotates, overlap, parallel, failures } => {
-            // With a secret from the node, a repeated request would replace the secret again.
-            let secret = rotates.then(new_secret).transpose()?;
-            let body = json!({
-                "url": url,
-                "secret": secret,
-                "overlapSeconds": overlap,
-                "parallel": parallel,
-            });
-            let mut updated = api.send(Method::PATCH, &name.path(), failures.add_to(body))?;
-            updated["secret"] = json!(secret);
-            describe(&updated)
+            let update = WebhookUpdate {
+                url,
+                // With a secret from the node, a repeated request would replace the secret again.
+                secret: rotates.then(new_secret).transpose()?,
+                overlap_seconds: overlap,
+                park_after: failures.park_after,
+                park_after_seconds: failures.park_after_time,
+                pause_if_gone: failures.pause_if_gone,
+                parallel,
+            };
+            let updated = api.call_for(&name.name, UpdateWebhook, &update)?;
+            show(Subscription { secret: update.secret, ..updated })
         }
-        Action::Delete(name) => {
-            api.send(Method::DELETE, &name.path(), None).map(|_| "deleted\n".to_owned())?
+        Action::Delete(it) => {
+            api.call_for(&it.name, DeleteSubscription, &Empty {}).and_then(|_| print("deleted\n"))
         }
-        Action::Pause(name) => change(name, "pause", None)?,
-        Action::Resume(name) => change(name, "resume", None)?,
-        Action::Resend(name) => change(name, "resend", None)?,
-        Action::Seek { name, position } => change(name, "seek", Some(json!({ "to": position })))?,
-    };
-    print(&output).map(|()| ExitCode::SUCCESS)
+        Action::Pause(it) => show(api.call_for(&it.name, PauseSubscription, &Empty {})?),
+        Action::Resume(it) => show(api.call_for(&it.name, ResumeSubscription, &Empty {})?),
+        Action::Resend(it) => show(api.call_for(&it.name, ResendEvents, &Empty {})?),
+        Action::Seek { name, position } => {
+            show(api.call_for(&name.name, SeekSubscription, &Seek { to: position })?)
+        }
+    }
+    .map(|()| ExitCode::SUCCESS)
 }
 
 fn list(api: &AdminApi, form: Form) -> Result<(), String> {
-    let all = api.get(PATH)?;
-    let rows = items(&all["subscriptions"]).map(|it| {
-        let [name, position, error] =
-            ["name", "position", "error"].map(|field| text(&it[field]).to_owned());
-        let state = if it["isPaused"] == true { "paused" } else { "active" }.to_owned();
-        [name, types(it), receiver(it).to_owned(), state, it["parked"].to_string(), position, error]
+    let all = api.call(ListSubscriptions, &Empty {})?;
+    let rows = all.subscriptions.iter().map(|it| {
+        let Subscription { name, parked, position, error, .. } = it.clone();
+        let state = if it.is_paused { "paused" } else { "active" }.to_owned();
+        [name, types(it), receiver(it).to_owned(), state, parked.to_string(), position, error]
     });
     form.print(&all, || {
         table(["name", "events", "to", "state", "parked", "position", "error"], rows)
     })
 }
 
-fn parked(api: &AdminApi, name: &Name, form: Form) -> Result<(), String> {
-    let subscription = api.get(&name.path())?;
-    let events = Vec::from_iter(items(&subscription["parkedEvents"]));
-    let rows =
-        events.iter().map(|event| ["id", "error"].map(|field| text(&event[field]).to_owned()));
+fn parked(subscription: Subscription, form: Form) -> Result<(), String> {
+    let events = subscription.parked_events.unwrap_or_default();
+    let rows = events.iter().cloned().map(|event| [event.id, event.error]);
     form.print(&json!({ "parkedEvents": events }), || table(["event", "error"], rows))
 }
 
-fn failing(api: &AdminApi, name: &Name, form: Form) -> Result<(), String> {
-    let subscription = api.get(&name.path())?;
-    let values = subscription.get("failingValues").ok_or_else(|| {
-        format!("{:?} is not parallel; `subscription list` shows its error", name.name)
-    })?;
-    let rows = items(values).map(|it| {
-        [it["value"].to_string(), text(&it["position"]).to_owned(), text(&it["error"]).to_owned()]
-    });
+fn failing(
+    Subscription { name, failing_values, .. }: Subscription,
+    form: Form,
+) -> Result<(), String> {
+    let values = failing_values
+        .ok_or_else(|| format!("{name:?} is not parallel; `subscription list` shows its error"))?;
+    let rows =
+        values.iter().cloned().map(|it| [json!(it.value).to_string(), it.position, it.error]);
     form.print(&json!({ "failingValues": values }), || table(["value", "position", "error"], rows))
 }
 
-fn types(subscription: &Value) -> String {
-    let types = Vec::from_iter(items(&subscription["types"]).map(text));
+fn types(Subscription { types, order_by, .. }: &Subscription) -> String {
     let types = if types.is_empty() { "all events".to_owned() } else { types.join(", ") };
-    match text(&subscription["orderBy"]) {
-        "" => types,
-        field => format!("{types} by {field}"),
-    }
+    order_by.as_ref().map(|field| format!("{types} by {field}")).unwrap_or(types)
 }
 
-fn receiver(subscription: &Value) -> &str {
-    match text(&subscription["url"]) {
-        "" => "workers that pull",
-        url => url,
-    }
+fn receiver(subscription: &Subscription) -> &str {
+    if subscription.url.is_empty() { "workers that pull" } else { &subscription.url }
 }
 
-fn describe(subscription: &Value) -> String {
-    let field = |name: &str| text(&subscription[name]);
-    let mut lines = format!(
-        "{}: {} to {}{}\n",
-        field("name"),
-        types(subscription),
-        receiver(subscription),
-        if subscription["isPaused"] == true { " (paused)" } else { "" },
-    );
-    if let Some(requests @ 1..) = subscription["parallel"].as_u64() {
-        lines.push_str(&format!("    parallel requests: {requests}\n"));
-    }
-    let without = Vec::from_iter(items(&subscription["typesWithoutField"]).map(text));
-    if !without.is_empty() {
-        lines.push_str(&format!("    without the field: {}\n", without.join(", ")));
-    }
-    for name in ["position", "error", "secret"].into_iter().filter(|name| !field(name).is_empty()) {
-        lines.push_str(&format!("    {name}: {}\n", field(name)));
-    }
-    if subscription["parked"] != 0 {
-        lines.push_str(&format!("    parked events: {}\n", subscription["parked"]));
-    }
-    lines
+fn show(it: Subscription) -> Result<(), String> {
+    let state = if it.is_paused { " (paused)" } else { "" };
+    let title = format!("{}: {} to {}{state}", it.name, types(&it), receiver(&it));
+    let count = |number: u32| if number == 0 { String::new() } else { number.to_string() };
+    let details = [
+        ("parallel requests", count(it.parallel.unwrap_or(0))),
+        ("without the field", it.types_without_field.unwrap_or_default().join(", ")),
+        ("position", it.position),
+        ("error", it.error),
+        ("secret", it.secret.unwrap_or_default()),
+        ("parked events", count(it.parked)),
+    ];
+    print(&with_details(title, &details))
 }

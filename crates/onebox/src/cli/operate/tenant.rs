@@ -6,10 +6,10 @@ mod rebalance;
 
 use std::process::ExitCode;
 
+use onebox_admin::{ChangeQuota, GetUsage, QuotaChange, TenantUsage, UsageQuery, UsageReport};
 use onebox_service::usage::REPORTED_TENANTS_MAX;
-use serde_json::{Value, json};
 
-use crate::cli::admin_api::{AdminApi, items, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::{Form, table};
@@ -24,14 +24,6 @@ const HEADER: [&str; 9] = [
     "bytes",
     "keys",
     "subscriptions",
-];
-/// The flag and the JSON field of each limit.
-const LIMITS: [(&str, &str); 5] = [
-    ("requests-per-second", "requestsPerSecond"),
-    ("bytes", "bytes"),
-    ("keys", "keys"),
-    ("subscriptions", "subscriptions"),
-    ("messages", "messages"),
 ];
 
 /// Lists tenants, changes their quotas, and moves them
@@ -107,50 +99,58 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 }
 
 fn list(api: &AdminApi, arguments: &List) -> Result<(), String> {
-    let tenants = match arguments.busiest {
-        true => items(&api.get("/onebox/v1/usage")?["tenants"]).cloned().collect(),
-        false => all_tenants(api)?,
+    let report = match arguments.busiest {
+        true => api.call(GetUsage, &UsageQuery { after: None })?,
+        false => UsageReport { tenants: all_tenants(api)? },
     };
-    arguments.form.print(&json!({ "tenants": tenants }), || table(HEADER, tenants.iter().map(row)))
+    arguments.form.print(&report, || table(HEADER, report.tenants.iter().map(row)))
 }
 
 /// Returns the usage of each tenant.
-fn all_tenants(api: &AdminApi) -> Result<Vec<Value>, String> {
-    let mut query = "?after=".to_owned();
-    let mut tenants = Vec::new();
-    loop {
-        let report = api.get(&format!("/onebox/v1/usage{query}"))?;
-        tenants.extend(items(&report["tenants"]).cloned());
-        match items(&report["tenants"]).nth(REPORTED_TENANTS_MAX - 1) {
-            Some(last) => query = format!("?after={}", text(&last["name"])),
-            None => return Ok(tenants),
-        }
+fn all_tenants(api: &AdminApi) -> Result<Vec<TenantUsage>, String> {
+    let (mut tenants, mut after) = (Vec::new(), Some(String::new()));
+    while after.is_some() {
+        let page = api.call(GetUsage, &UsageQuery { after })?.tenants;
+        after = page.get(REPORTED_TENANTS_MAX - 1).map(|last| last.name.clone());
+        tenants.extend(page);
     }
+    Ok(tenants)
 }
 
-fn row(tenant: &Value) -> [String; 9] {
-    let [partition, queued, rejected] =
-        ["partition", "queued", "rejected"].map(|field| tenant[field].to_string());
-    let busy = format!("{:.0}%", 100.0 * tenant["busyShare"].as_f64().unwrap_or(0.0));
-    // The command `messages` lists the waiting messages.
-    let [rate, bytes, keys, subscriptions, _messages] =
-        LIMITS.map(|(_, field)| match &tenant["quota"][field] {
-            max if *max == 0 => tenant[field].to_string(),
-            max => format!("{}/{max}", tenant[field]),
-        });
-    let name = text(&tenant["name"]).to_owned();
-    [name, partition, busy, queued, rejected, rate, bytes, keys, subscriptions]
+/// The command `messages` lists the waiting messages.
+fn row(tenant: &TenantUsage) -> [String; 9] {
+    let of = |used: u64, max: Option<u64>| match max {
+        None | Some(0) => used.to_string(),
+        Some(max) => format!("{used}/{max}"),
+    };
+    [
+        tenant.name.clone(),
+        tenant.partition.to_string(),
+        format!("{:.0}%", 100.0 * tenant.busy_share),
+        tenant.queued.to_string(),
+        tenant.rejected.to_string(),
+        of(tenant.requests_per_second, tenant.quota.requests_per_second),
+        of(tenant.bytes, tenant.quota.bytes),
+        of(tenant.keys, tenant.quota.keys),
+        of(tenant.subscriptions, tenant.quota.subscriptions),
+    ]
 }
 
 fn change_quota(api: &AdminApi, arguments: &Quota) -> Result<(), String> {
-    let Quota { requests_per_second, bytes, keys, subscriptions, messages, .. } = *arguments;
-    let given = LIMITS.into_iter().zip([requests_per_second, bytes, keys, subscriptions, messages]);
-    let limits = Value::from_iter(given.filter_map(|((_, field), max)| Some((field, max?))));
-    let body = json!({ "tenant": arguments.name, "quota": limits, "reset": arguments.reset });
-    let quota = api.post("/onebox/v1/quotas", body)?;
-    let lines = LIMITS.map(|(option, field)| match &quota[field] {
-        max if *max == 0 || max.is_null() => format!("{option}: no limit\n"),
-        max => format!("{option}: {max}\n"),
+    let Quota { requests_per_second, bytes, keys, subscriptions, messages, reset, .. } = *arguments;
+    let quota = onebox_admin::Quota { requests_per_second, bytes, keys, subscriptions, messages };
+    let quota =
+        api.call(ChangeQuota, &QuotaChange { tenant: arguments.name.clone(), quota, reset })?;
+    let limits = [
+        ("requests-per-second", quota.requests_per_second),
+        ("bytes", quota.bytes),
+        ("keys", quota.keys),
+        ("subscriptions", quota.subscriptions),
+        ("messages", quota.messages),
+    ];
+    let lines = limits.map(|(option, max)| match max {
+        None | Some(0) => format!("{option}: no limit\n"),
+        Some(max) => format!("{option}: {max}\n"),
     });
     arguments.form.print(&quota, || lines.concat())
 }

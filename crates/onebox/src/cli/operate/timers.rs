@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use onebox_node::admin::{self, TimerAction, TimerCommand, TimerList};
+use onebox_admin::{ChangeTimer, TimerChange, TimerChangeAction};
+use onebox_node::admin::{Operator, PartitionCommand, TimerCommand, TimerList};
 use onebox_service::timer::{AnyRequest, Timer, TimerId};
 use onebox_service::workflow::Wake;
 use onebox_service::{Code, Time};
 use onebox_spec::{Catalogue, text};
-use prost::Message;
 use serde_json::{Value, json};
 
 use crate::cli::context::Context;
@@ -50,37 +50,26 @@ enum Action {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
+    let operator = arguments.target.operator(context, &arguments.tenant)?;
     let (action, id) = match &arguments.action {
-        Some(Action::Retry { id }) => (TimerAction::Retry, Some(id)),
-        Some(Action::Cancel { id }) => (TimerAction::Cancel, Some(id)),
-        None => (TimerAction::List, None),
+        Some(Action::Retry { id }) => (TimerChangeAction::Retry, id.clone()),
+        Some(Action::Cancel { id }) => (TimerChangeAction::Cancel, id.clone()),
+        None => return list(&operator, Catalogue::new(context.schema()), arguments),
     };
-    let (at, tenant) = (arguments.target.admin_address(context)?, arguments.tenant.clone());
-    let mut command = TimerCommand { tenant, action: action as i32, ..TimerCommand::default() };
-    if let Some(id) = id {
-        let number = u128::from_str_radix(id, 16).map_err(|_| format!("{id:?} is not an id"))?;
-        command.id = number.to_be_bytes().to_vec();
-        admin::command_tenant(
-            schema,
-            settings,
-            &at,
-            &command.tenant,
-            admin::PartitionCommand::Timers(command.clone()),
-        )?;
-        return print("done\n").map(|()| ExitCode::SUCCESS);
-    }
-    command.only_failed = arguments.refused;
-    let catalogue = Catalogue::new(schema);
+    operator.call(ChangeTimer, TimerChange { action, id })?;
+    print("done\n").map(|()| ExitCode::SUCCESS)
+}
+
+/// Reads at the leader, unlike `ListTimers`, so that the list shows the last change.
+fn list(
+    operator: &Operator<'_>,
+    catalogue: Catalogue,
+    arguments: &Args,
+) -> Result<ExitCode, String> {
+    let tenant = arguments.tenant.clone();
+    let mut command = TimerCommand { tenant, only_failed: arguments.refused, ..Default::default() };
     loop {
-        let response = admin::command_tenant(
-            schema,
-            settings,
-            &at,
-            &command.tenant,
-            admin::PartitionCommand::Timers(command.clone()),
-        )?;
-        let list = TimerList::decode(&response[..]).map_err(|error| error.to_string())?;
+        let list: TimerList = operator.command(PartitionCommand::Timers(command.clone()))?;
         let mut lines = String::new();
         for timer in &list.timers {
             match arguments.json {

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use onebox_admin::{ListTraces, TraceList, TraceQuery};
 use onebox_node::Settings;
 use onebox_service::Timestamp;
 use serde_json::{Value, json};
@@ -69,14 +70,13 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 fn fetch(settings: &Settings, arguments: &Args, node: &str) -> Result<Vec<Value>, String> {
     let slow_ms = arguments.slow;
     let api = AdminApi::with_client(client_at(settings, node)?, arguments.target.token()?)?;
-    let report = api.get(&format!("/onebox/v1/traces?slow_ms={}", slow_ms.unwrap_or(0)))?;
-    let kept_ms = number(&report["slowMs"]);
+    let TraceList { mut traces, slow_ms: kept_ms, .. } =
+        api.call(ListTraces, &TraceQuery { slow_ms: slow_ms.unwrap_or(0) })?;
     if slow_ms.is_some_and(|wanted| wanted < kept_ms) {
         eprintln!(
             "{node} counts requests as slow from {kept_ms} ms; see the setting trace_slow_ms"
         );
     }
-    let mut traces: Vec<Value> = items(&report["traces"]).cloned().collect();
     traces.reverse();
     Ok(traces)
 }

@@ -5,12 +5,13 @@ mod upgrade;
 
 use std::process::ExitCode;
 
+use onebox_admin::{DecideRun, Decision, DecisionAction};
 use onebox_node::admin::capabilities::workflows::{
-    Decision, Journal, RunFilter, RunList, RunOperation, WorkflowCommand,
+    Journal, RunFilter, RunList, RunOperation, WorkflowCommand,
 };
-use onebox_node::admin::{self, PartitionCommand};
-use onebox_service::workflow::WakeAction;
+use onebox_node::admin::{Operator, PartitionCommand};
 use prost::Message;
+use serde_json::json;
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
@@ -93,10 +94,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Some(Action::List(listing)) => runs.list(listing),
         Some(Action::Show { run, form }) => runs.show(*run, *form),
         Some(Action::Retry { run: None, all: _ }) => runs.retry_all(),
-        Some(Action::Retry { run: Some(run), .. }) => runs.decide(*run, WakeAction::Retry),
-        Some(Action::Cancel(one)) => runs.decide(one.run, WakeAction::Cancel),
-        Some(Action::Skip(one)) => runs.decide(one.run, WakeAction::Skip),
-        Some(Action::Abandon(one)) => runs.decide(one.run, WakeAction::Abandon),
+        Some(Action::Retry { run: Some(run), .. }) => runs.decide(*run, DecisionAction::Retry),
+        Some(Action::Cancel(one)) => runs.decide(one.run, DecisionAction::Cancel),
+        Some(Action::Skip(one)) => runs.decide(one.run, DecisionAction::Skip),
+        Some(Action::Abandon(one)) => runs.decide(one.run, DecisionAction::Abandon),
         Some(Action::Check(check)) => upgrade::check(&runs, check),
         Some(Action::Save(save)) => upgrade::save(&runs, save),
     }?;
@@ -126,7 +127,7 @@ impl Runs<'_, '_> {
             rows.extend(runs.iter().take(left).map(|run| describe(run, &[])));
             (is_cut, left) = (runs.len() > left, left.saturating_sub(runs.len()));
             if *json {
-                print(&String::from_iter(rows.drain(..).map(|run| format!("{run}\n"))))?;
+                print(&String::from_iter(rows.drain(..).map(|run| format!("{}\n", json!(run)))))?;
             }
             next_page = next.map(|before| RunFilter { before, ..filter });
         }
@@ -145,9 +146,9 @@ impl Runs<'_, '_> {
         form.print(&described, || display::details(&described))
     }
 
-    fn decide(&self, run: u64, action: WakeAction) -> Result<(), String> {
-        let next = Some(self.send::<Journal>(RunOperation::Read(run))?.run.next);
-        self.send::<()>(RunOperation::Decide(Decision { run, action: action.into(), next }))?;
+    fn decide(&self, run: u64, action: DecisionAction) -> Result<(), String> {
+        let next_entry = Some(self.send::<Journal>(RunOperation::Read(run))?.run.next);
+        self.operator()?.call(DecideRun, Decision { action, run, next_entry })?;
         print(&format!("accepted; `workflows show {run}` shows the effect\n"))
     }
 
@@ -161,11 +162,12 @@ impl Runs<'_, '_> {
     }
 
     fn send<R: Message + Default>(&self, operation: RunOperation) -> Result<R, String> {
-        let (schema, settings) = (self.context.schema(), self.context.settings()?);
-        let (at, tenant) =
-            (self.target.admin_address(self.context)?, self.tenant.unwrap_or("default"));
-        let command = PartitionCommand::Workflows(WorkflowCommand::new(tenant, operation));
-        let response = admin::command_tenant(schema, settings, &at, tenant, command)?;
-        R::decode(&response[..]).map_err(|error| format!("invalid response of the leader: {error}"))
+        let operator = self.operator()?;
+        operator
+            .command(PartitionCommand::Workflows(WorkflowCommand::new(operator.tenant, operation)))
+    }
+
+    fn operator(&self) -> Result<Operator<'_>, String> {
+        self.target.operator(self.context, self.tenant.unwrap_or("default"))
     }
 }

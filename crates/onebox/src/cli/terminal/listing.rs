@@ -2,7 +2,8 @@
 //!
 //! Invariant: the fields of the JSON are public. A release may add fields, and never removes one.
 
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::json;
 
 use super::{escaped, print};
 
@@ -15,9 +16,19 @@ pub(crate) struct Form {
 
 impl Form {
     /// Prints one of the two forms.
-    pub(crate) fn print(self, json: &Value, text: impl FnOnce() -> String) -> Result<(), String> {
-        print(&if self.json { format!("{json:#}\n") } else { text() })
+    pub(crate) fn print(
+        self,
+        result: &impl Serialize,
+        text: impl FnOnce() -> String,
+    ) -> Result<(), String> {
+        print(&if self.json { format!("{:#}\n", json!(result)) } else { text() })
     }
+}
+
+/// Returns a line, and below it each detail that is not empty.
+pub(crate) fn with_details(title: String, details: &[(&str, String)]) -> String {
+    let details = details.iter().filter(|(_, detail)| !detail.is_empty());
+    details.fold(title + "\n", |lines, (name, detail)| format!("{lines}    {name}: {detail}\n"))
 }
 
 /// Aligns the cells of rows below a header. A table without rows is the line `none`.

@@ -19,15 +19,14 @@ pub(super) enum Format {
     Csv,
 }
 
-#[derive(serde::Deserialize)]
 pub(super) struct Rows {
-    columns: Vec<String>,
-    rows: Vec<Vec<Value>>,
+    pub(super) columns: Vec<String>,
+    pub(super) rows: Vec<Vec<Value>>,
 }
 
 impl Rows {
     /// Lists the tables that a node has described.
-    pub(super) fn of_tables(response: &Value) -> Rows {
+    pub(super) fn of_tables(tables: &[Value]) -> Rows {
         let list =
             |names: &Value| format!("({})", Vec::from_iter(items(names).map(text)).join(", "));
         let row = |table: &Value| {
@@ -41,7 +40,7 @@ impl Rows {
             ]
         };
         let columns = ["table", "key", "indexes", "columns"].map(str::to_owned).into();
-        Rows { columns, rows: items(&response["tables"]).map(row).collect() }
+        Rows { columns, rows: tables.iter().map(row).collect() }
     }
 
     pub(super) fn print(&self, format: Format, separator: &str) -> Result<(), String> {

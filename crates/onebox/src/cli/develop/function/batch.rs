@@ -8,20 +8,19 @@ use std::time::{Duration, Instant, SystemTime};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::value_parser;
+use onebox_admin::{BatchQuery, NewBatch, PollBatch, StartBatch};
 use onebox_node::backup;
 use onebox_service::TenantId;
 use onebox_service::function::{self, Batch, Output};
-use serde_json::json;
 
 use super::{POLL_INTERVAL, read_module};
 use crate::api::terminal_text::escaped;
-use crate::cli::admin_api::{AdminApi, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
 use crate::cli::data::backup::describe_progress;
 use crate::cli::target::TenantTarget;
 use crate::cli::terminal::grouped;
 
-const PATH: &str = "/onebox/v1/admin/batch";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs a read-only batch function on a frozen view of a tenant's rows
@@ -66,26 +65,26 @@ fn run_on_node(
 ) -> Result<(), String> {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let run = format!("{}-{}", std::process::id(), now.as_nanos());
-    let start = json!({
-        "run": run,
-        "code": STANDARD.encode(read_module(&arguments.file)?),
-        "input": input(arguments),
-        "fuel": arguments.fuel.map(|fuel| fuel.to_string()).unwrap_or_default(),
-    });
+    let start = NewBatch {
+        run,
+        code: STANDARD.encode(read_module(&arguments.file)?),
+        input: input(arguments).into(),
+        fuel: arguments.fuel,
+    };
     let api = AdminApi::new(context, &arguments.target)?;
-    let (mut status, mut received) = (api.post(PATH, start)?, 0);
+    let (mut status, mut received) = (api.call(StartBatch, &start)?, 0);
     loop {
-        let output = STANDARD.decode(text(&status["output"])).map_err(|it| it.to_string())?;
+        let output = STANDARD.decode(&status.output).map_err(|it| it.to_string())?;
         printer.write(&output)?;
         received += output.len();
-        if status["hasEnded"] == true {
-            return status["error"].as_str().map_or(Ok(()), |error| Err(error.to_owned()));
+        if status.has_ended {
+            return status.error.map_or(Ok(()), Err);
         }
-        printer.show(|| rows_read(status["rows"].as_u64().unwrap_or(0)));
+        printer.show(|| rows_read(status.rows));
         std::thread::sleep(POLL_INTERVAL);
         // Behind a load balancer, the poll must name the node that runs the function.
-        let node = text(&status["node"]);
-        status = api.get(&format!("{PATH}?run={run}&from={received}&node={node}"))?;
+        let query = BatchQuery { run: start.run.clone(), from: received as u64, node: status.node };
+        status = api.call(PollBatch, &query)?;
     }
 }
 

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::value_parser;
+use onebox_admin::{AddPartitions, PartitionTotal};
 use onebox_node::admin::capabilities::growth::PARTITIONS_MAX;
 use onebox_node::admin::{self, ClusterStatus};
 
@@ -30,9 +31,9 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (at, total) = (&arguments.cluster.address(context)?, arguments.total);
+    let (operator, total) = (arguments.cluster.operator(context)?, arguments.total);
     let ClusterStatus { partitions, homes, .. } =
-        admin::status(context.schema(), context.settings()?, at, 0)?;
+        admin::status(context.schema(), context.settings()?, &operator.at, 0)?;
     if total > partitions {
         print(&format!(
             "The cluster grows from {partitions} to {total} partitions, which cannot be undone.\n\
@@ -47,7 +48,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     let mut retries = Retries::within(arguments.timeout);
     loop {
-        let open = admin::add_partitions(context.schema(), context.settings()?, at, total)?;
+        let open = operator.call(AddPartitions, PartitionTotal { total })?.open;
         if open == total {
             break;
         }

@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::value_parser;
+use onebox_admin::{Empty, GetPlan};
 use onebox_harness::{LocalNode, Process};
 use onebox_node::{Settings, admin, erased};
 use onebox_service::Schema;
@@ -186,7 +187,8 @@ fn check_ready(
         }
     }
     if settings.replicas > 0 && !is_overdue {
-        let plan = admin::plan(schema, settings, &at)?;
+        let operator = admin::Operator { schema, settings, at, tenant: "" };
+        let plan = operator.call(GetPlan, Empty {})?;
         if plan.nodes.len() < running.len() || !plan.moves.is_empty() {
             return Err(format!("{} replicas still have to move", plan.moves.len()));
         }

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use onebox_node::admin::{self, Address, Plan};
-use serde_json::json;
+use onebox_admin::{Empty, GetPlan, Plan};
+use onebox_node::admin::{self, Address};
 
 use super::Cluster;
 use crate::cli::context::Context;
@@ -19,9 +19,8 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let at = &arguments.cluster.address(context)?;
-    let plan = admin::plan(context.schema(), context.settings()?, at)?;
-    arguments.form.print(&json!(plan), || to_text(&plan))?;
+    let plan = arguments.cluster.operator(context)?.call(GetPlan, Empty {})?;
+    arguments.form.print(&plan, || to_text(&plan))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -37,7 +36,7 @@ pub(super) fn remove(context: &Context<'_>, at: &Address, node: u64) -> Result<(
 
 fn to_text(Plan { nodes, moves, obstacles }: &Plan) -> String {
     let shown = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
-    let list = |all: &[usize]| Vec::from_iter(all.iter().map(usize::to_string)).join(",");
+    let list = |all: &[u32]| Vec::from_iter(all.iter().map(u32::to_string)).join(",");
     let rows = nodes.iter().map(|it| {
         let (held, led) = (list(&it.partitions), list(&it.leads));
         [&it.id, &it.address, &it.host, &it.zone, &it.condition, &held, &led].map(|it| shown(it))

@@ -54,7 +54,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         let moment = restorable_until.as_deref().unwrap_or("none is known");
         text += &format!("\nlast moment that the archive can restore: {moment}\n");
     }
-    let health = admin::health_json(&verdict);
+    let health = admin::health_of(&verdict);
     arguments.form.print(&json!({ "partitions": partitions, "health": health }), || text)?;
     Ok(ExitCode::SUCCESS)
 }

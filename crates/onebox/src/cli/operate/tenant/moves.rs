@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use onebox_admin::{ChangeMove, GetMove, MoveChange, MoveChangeAction, MoveQuery, MoveStatus};
 
-use crate::cli::admin_api::{AdminApi, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::terminal::print;
 
-const PATH: &str = "/onebox/v1/admin/move";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -29,27 +28,30 @@ pub(super) fn run(api: &AdminApi, arguments: &Args) -> Result<(), String> {
     let name = &arguments.name;
     match arguments.to_partition {
         Some(to) => move_to(api, name, to),
-        None if arguments.cancel => {
-            show(name, &api.post(PATH, json!({ "tenant": name, "action": "cancel" }))?)
-        }
+        None if arguments.cancel => show(name, &change(api, name, None)?),
         None => show(name, &status_of(api, name)?),
     }
 }
 
-pub(super) fn status_of(api: &AdminApi, name: &str) -> Result<Value, String> {
-    api.get(&format!("{PATH}?tenant={name}"))
+pub(super) fn status_of(api: &AdminApi, name: &str) -> Result<MoveStatus, String> {
+    api.call(GetMove, &MoveQuery { tenant: name.into() })
 }
 
-fn show(name: &str, status: &Value) -> Result<(), String> {
+/// Starts a move to a partition, or else cancels the move.
+fn change(api: &AdminApi, name: &str, partition: Option<u32>) -> Result<MoveStatus, String> {
+    let action = partition.map_or(MoveChangeAction::Cancel, |_| MoveChangeAction::Start);
+    api.call(ChangeMove, &MoveChange { action, tenant: name.into(), partition })
+}
+
+fn show(name: &str, status: &MoveStatus) -> Result<(), String> {
     print(&format!("{}\n", describe(name, status)))
 }
 
 /// Starts a move unless it is running, and waits for its end.
 pub(super) fn move_to(api: &AdminApi, name: &str, to: u32) -> Result<(), String> {
-    let mut status =
-        api.post(PATH, json!({ "tenant": name, "action": "start", "partition": to.to_string() }))?;
+    let mut status = change(api, name, Some(to))?;
     let mut show_at = Instant::now();
-    while status["movingTo"] == to {
+    while status.moving_to == Some(to) {
         if Instant::now() >= show_at {
             show(name, &status)?;
             show_at = Instant::now() + PROGRESS_INTERVAL;
@@ -57,12 +59,12 @@ pub(super) fn move_to(api: &AdminApi, name: &str, to: u32) -> Result<(), String>
         std::thread::sleep(POLL_INTERVAL);
         status = status_of(api, name).map_err(|error| format!("{error}; the move continues"))?;
     }
-    if status["partition"] == to { show(name, &status) } else { Err(describe(name, &status)) }
+    if status.partition == to { show(name, &status) } else { Err(describe(name, &status)) }
 }
 
-fn describe(name: &str, status: &Value) -> String {
-    let [from, percent, rows] = ["partition", "percent", "rows"].map(|field| &status[field]);
-    match (status["movingTo"].as_u64(), text(&status["error"])) {
+fn describe(name: &str, status: &MoveStatus) -> String {
+    let MoveStatus { partition: from, percent, rows, .. } = status;
+    match (status.moving_to, &status.error[..]) {
         (Some(to), _) => {
             format!(
                 "{name} is moving from partition {from} to {to}: {percent}%, {rows} rows copied"

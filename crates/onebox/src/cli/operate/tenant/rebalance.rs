@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use onebox_admin::TenantUsage;
 use serde::Serialize;
 use serde_json::json;
 
 use super::{all_tenants, moves};
-use crate::cli::admin_api::{AdminApi, text};
+use crate::cli::admin_api::AdminApi;
 use crate::cli::terminal::{Form, ProgressBar, Step, print, table};
 
 /// The number of measurements of the load. Each covers one second.
@@ -54,14 +55,14 @@ struct Move {
 }
 
 pub(super) fn run(api: &AdminApi, arguments: &Args) -> Result<(), String> {
-    let count = moves::status_of(api, "default")?["partitions"].as_u64();
-    let count = count.ok_or("the node runs an older release; upgrade it first")? as u32;
+    let count = Some(moves::status_of(api, "default")?.partitions).filter(|count| *count > 0);
+    let count = count.ok_or("the node runs an older release; upgrade it first")?;
     if let Some(unknown) = arguments.except.iter().find(|it| **it >= count) {
         return Err(format!("--except {unknown}: the partitions are 0 to {}", count - 1));
     }
     let (tenants, unit) = match arguments.by {
-        Measure::Load => (measure(api, "requestsPerSecond", LOAD_SAMPLES)?, "requests"),
-        Measure::Size => (measure(api, "bytes", 1)?, "bytes"),
+        Measure::Load => (measure(api, |it| it.requests_per_second, LOAD_SAMPLES)?, "requests"),
+        Measure::Size => (measure(api, |it| it.bytes, 1)?, "bytes"),
     };
     let total: u64 = tenants.values().map(|(_, weight)| weight).sum();
     if matches!(arguments.by, Measure::Load) && total < REQUESTS_MIN {
@@ -89,7 +90,11 @@ pub(super) fn run(api: &AdminApi, arguments: &Args) -> Result<(), String> {
 }
 
 /// Returns the sums of a field of the usage.
-fn measure(api: &AdminApi, field: &str, samples: u64) -> Result<Tenants, String> {
+fn measure(
+    api: &AdminApi,
+    field: fn(&TenantUsage) -> u64,
+    samples: u64,
+) -> Result<Tenants, String> {
     let (mut tenants, mut bar) = (Tenants::new(), ProgressBar::begin());
     for sample in 0..samples {
         if sample > 0 {
@@ -97,10 +102,8 @@ fn measure(api: &AdminApi, field: &str, samples: u64) -> Result<Tenants, String>
             std::thread::sleep(Duration::from_secs(1));
         }
         for usage in all_tenants(api)? {
-            let number =
-                |field: &str| usage[field].as_u64().ok_or(format!("the usage lacks {field}"));
-            let (partition, sum) = tenants.entry(text(&usage["name"]).to_owned()).or_default();
-            (*partition, *sum) = (number("partition")? as u32, *sum + number(field)?);
+            let (partition, sum) = tenants.entry(usage.name.clone()).or_default();
+            (*partition, *sum) = (usage.partition, *sum + field(&usage));
         }
     }
     Ok(tenants)

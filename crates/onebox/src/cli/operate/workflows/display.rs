@@ -1,48 +1,52 @@
-//! Formats the JSON of runs for people.
+//! Formats runs for people.
 
+use onebox_admin::{JournalEntry, Run};
 use serde_json::Value;
 
-use crate::cli::admin_api::{items, text};
+use crate::cli::admin_api::text;
 use crate::cli::terminal::table;
 
-pub(super) fn list(runs: &[Value]) -> String {
-    let rows = runs.iter().map(|run| {
-        let cause = if run["problem"] == "" { "refusal" } else { "problem" };
-        ["run", "workflow", "state", "startedAt", cause].map(|name| cell(&run[name]))
+pub(super) fn list(runs: &[Run]) -> String {
+    let rows = runs.iter().cloned().map(|run| {
+        let cause = if run.problem.is_empty() { run.refusal } else { run.problem };
+        [run.run, run.workflow, run.state, run.started_at, cause]
     });
     table(["run", "workflow", "state", "started", "cause"], rows)
 }
 
-pub(super) fn details(run: &Value) -> String {
-    let names = ["run", "workflow", "state", "caller", "response", "refusal", "reason", "problem"];
-    let actions = Vec::from_iter(items(&run["actions"]).map(text)).join(", ");
-    let facts =
-        names.map(|name| (name, cell(&run[name]))).into_iter().chain([("actions", actions)]);
-    let is_reason_in_journal = items(&run["entries"]).any(|it| it["reason"] == run["reason"]);
-    let lines = facts
-        .filter(|(name, _)| !(*name == "reason" && is_reason_in_journal))
-        .filter(|(_, value)| !value.is_empty())
-        .map(|(name, value)| format!("{name:10}{}\n", value.replace('\n', "\\n")));
-    let entries = table(["entry", "time", "kind", "name", "data"], items(&run["entries"]).map(row));
+pub(super) fn details(run: &Run) -> String {
+    let entries = run.entries.clone().unwrap_or_default();
+    let is_reason_in_journal = entries.iter().any(|entry| entry.reason == run.reason);
+    let facts: [(&str, &str); _] = [
+        ("run", &run.run),
+        ("workflow", &run.workflow),
+        ("state", &run.state),
+        ("caller", &run.caller),
+        ("response", &run.response.as_ref().map(cell).unwrap_or_default()),
+        ("refusal", &run.refusal),
+        ("reason", if is_reason_in_journal { "" } else { &run.reason }),
+        ("problem", &run.problem),
+        ("actions", &run.actions.join(", ")),
+    ];
+    let facts = facts.iter().filter(|(_, value)| !value.is_empty());
+    let lines = facts.map(|(name, value)| format!("{name:10}{}\n", value.replace('\n', "\\n")));
+    let entries = table(["entry", "time", "kind", "name", "data"], entries.into_iter().map(row));
     format!("{}\n{entries}", String::from_iter(lines))
 }
 
-fn row(entry: &Value) -> [String; 5] {
-    let [number, time, mut kind, mut name, mut data] =
-        ["number", "time", "kind", "name", "data"].map(|name| cell(&entry[name]));
-    if let Some(step) = entry["step"].as_u64() {
+fn row(entry: JournalEntry) -> [String; 5] {
+    let JournalEntry { mut kind, mut name, refusal, reason, .. } = entry;
+    if let Some(step) = entry.step {
         kind += &format!(" of {step}");
     }
-    if entry["isPending"] == true {
+    if entry.is_pending {
         kind += " (pending)";
     }
-    if entry["tenant"] != "" {
-        name += &format!(" to {}", text(&entry["tenant"]));
+    if !entry.tenant.is_empty() {
+        name += &format!(" to {}", entry.tenant);
     }
-    if entry["refusal"] != "" {
-        data = format!("{}: {}", text(&entry["refusal"]), text(&entry["reason"]));
-    }
-    [number, time, kind, name, data]
+    let data = if refusal.is_empty() { cell(&entry.data) } else { format!("{refusal}: {reason}") };
+    [entry.number.to_string(), entry.time, kind, name, data]
 }
 
 fn cell(value: &Value) -> String {

@@ -1,0 +1,74 @@
+//! Creates, lists and revokes API keys.
+
+use onebox_admin::{
+    ApiKeyId, ApiKeyList, CreateApiKey, Empty, ListApiKeys, NewApiKey, RevokeApiKey, Token,
+};
+use onebox_gateway::check_tenant_name;
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
+use onebox_service::Timestamp;
+
+use super::{Execute, Operator, Route};
+use crate::access::authentication::{create_api_key, seconds_since_1970};
+use crate::admin::client::block_on;
+use crate::admin::placement::response_of;
+use crate::peers::wire::{ReplyMessage, RequestBody};
+
+pub(super) const ROUTES: &[Route] =
+    &[Route::of(ListApiKeys), Route::of(CreateApiKey), Route::of(RevokeApiKey)];
+
+const DAY_SECONDS: u64 = 24 * 3_600;
+
+impl Execute for ListApiKeys {
+    fn execute(operator: &Operator<'_>, _: Empty) -> Result<ApiKeyList, String> {
+        let at = &operator.at;
+        match block_on(operator.client().request(at, RequestBody::ApiKeys(())))?.response.reply {
+            Some(ReplyMessage::ApiKeys(it)) => {
+                Ok(ApiKeyList { keys: it.keys.into_iter().map(describe).collect() })
+            }
+            other => Err(format!("the node at {at} did not return its API keys: {other:?}")),
+        }
+    }
+}
+
+impl Execute for CreateApiKey {
+    fn check(new: &NewApiKey) -> Result<(), String> {
+        new.tenants.iter().try_for_each(|tenant| check_tenant_name(tenant))
+    }
+
+    fn execute(operator: &Operator<'_>, new: NewApiKey) -> Result<Token, String> {
+        let expires_at =
+            new.days.map_or(0, |days| seconds_since_1970() + u64::from(days) * DAY_SECONDS);
+        let (key, token) = create_api_key(new.name, new.tenants, new.roles, expires_at)?;
+        if operator.call(ListApiKeys, Empty {})?.keys.len() >= API_KEYS_MAX {
+            return Err(format!("there are {API_KEYS_MAX} API keys already; revoke unused ones"));
+        }
+        set(operator, key).map(|_| Token { token })
+    }
+}
+
+impl Execute for RevokeApiKey {
+    fn execute(operator: &Operator<'_>, ApiKeyId { id }: ApiKeyId) -> Result<Empty, String> {
+        if !operator.call(ListApiKeys, Empty {})?.keys.iter().any(|key| key.id == id) {
+            return Err(format!("there is no API key {id}; `keys list` prints all"));
+        }
+        // The nodes reject the token from their next heartbeat on.
+        set(operator, ApiKey { id, ..ApiKey::default() })
+    }
+}
+
+fn set(operator: &Operator<'_>, key: ApiKey) -> Result<Empty, String> {
+    // To write the same key again changes nothing.
+    let body = PartitionCommand::SetApiKey(key).into();
+    response_of(Some(block_on(operator.client().ask_leader(&operator.at, &body))?))
+        .map(|_| Empty {})
+}
+
+fn describe(key: ApiKey) -> onebox_admin::ApiKey {
+    // 0 means never.
+    let [created_at, expires_at] = [key.created_at, key.expires_at].map(|seconds| {
+        (seconds > 0).then(|| Timestamp { seconds: seconds.cast_signed(), nanos: 0 }.to_string())
+    });
+    let ApiKey { id, name, tenants, roles, .. } = key;
+    onebox_admin::ApiKey { id, name, tenants, roles, created_at, expires_at }
+}
