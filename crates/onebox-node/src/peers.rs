@@ -9,6 +9,7 @@ pub(crate) mod admin_socket;
 mod connection;
 pub(crate) mod gateway_wire;
 mod incoming;
+pub(crate) mod legacy;
 pub(crate) mod network_threads;
 pub(crate) mod observers;
 mod outdated;

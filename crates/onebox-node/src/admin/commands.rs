@@ -15,8 +15,9 @@ use crate::admin::client::{
 };
 use crate::admin::status::ClusterStatus;
 use crate::peers::AdminResponse;
+use crate::peers::legacy::{AdminCommand, AdminCommandKind};
 use crate::peers::placement_wire::SetLeaving;
-use crate::peers::wire::{AdminCommand, AdminCommandKind, RequestBody};
+use crate::peers::wire::RequestBody;
 use crate::settings::Settings;
 
 /// Attempts to transfer leadership. A transfer fails while the other node lacks log entries.

@@ -21,8 +21,9 @@ use crate::admin::observer::ObserverConnection;
 use crate::admin::status::cluster_status;
 use crate::admin::{Address, ClusterStatus};
 use crate::directory::identity;
+use crate::peers::legacy::{AdminCommand, AdminCommandKind};
 use crate::peers::network_threads::network_runtime;
-use crate::peers::wire::{AdminCommand, AdminCommandKind, ReplyMessage, RequestBody};
+use crate::peers::wire::{ReplyMessage, RequestBody};
 
 /// The time limit of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

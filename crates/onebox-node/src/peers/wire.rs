@@ -4,15 +4,15 @@
 //! Methods and refusals are identified by their names, because two builds may number them
 //! differently.
 
+use onebox_replica::capabilities::EncodedCommand;
 use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_replica::capabilities::erasure::ErasureCommand;
 use onebox_replica::capabilities::migrations::MigrationCommand;
 use onebox_replica::capabilities::moves::MoveCommand;
 use onebox_replica::capabilities::timers::TimerCommand;
-use onebox_replica::capabilities::{EncodedCommand, PartitionCommand};
 use onebox_replica::refusal_message::RefusalMessage;
 use onebox_replica::succession::Testimony;
-use onebox_replica::{MembershipChange, PeerId, PeerMessage, SlowRequest};
+use onebox_replica::{PeerMessage, SlowRequest};
 use onebox_service::attempt::{
     Attempt, Command, ImportRow, Reply, RequestId, RequestStatus, Sequence, SessionId,
 };
@@ -23,6 +23,7 @@ use onebox_service::{Caller, Code, Format, MethodId, Schema, Service, Time};
 use onebox_store::LogIndex;
 
 use crate::peers::gateway_wire::{AdminOperation, EventRequest, LeaderStatusRequest};
+use crate::peers::legacy::AdminCommand;
 use crate::peers::placement_wire::{HolderRequest, SetLeaving};
 use crate::telemetry::traces::phases::Phases;
 
@@ -205,41 +206,6 @@ pub(crate) enum RequestBody {
     SetLeaving(SetLeaving),
 }
 
-impl From<PartitionCommand> for RequestBody {
-    /// Released commands keep their forms, because the receiver may run an older build.
-    fn from(command: PartitionCommand) -> RequestBody {
-        match command {
-            PartitionCommand::SetApiKey(it) => RequestBody::SetApiKey(it),
-            PartitionCommand::Timers(it) => RequestBody::Timers(it),
-            PartitionCommand::Move(it) => RequestBody::Move(it),
-            PartitionCommand::Migrate(it) => RequestBody::Migrate(it),
-            PartitionCommand::Function(it) => RequestBody::Function(it),
-            PartitionCommand::ChangeQuota(it) => RequestBody::ChangeQuota(it),
-            PartitionCommand::Usage(it) => RequestBody::Usage(it),
-            PartitionCommand::Erasure(it) => RequestBody::Erasure(it),
-            other => RequestBody::Command(other.encode().expect("the command can be sent")),
-        }
-    }
-}
-
-impl RequestBody {
-    /// Returns the command of a capability, if the request is one that this build has.
-    pub(crate) fn command(self) -> Option<PartitionCommand> {
-        match self {
-            RequestBody::SetApiKey(it) => Some(PartitionCommand::SetApiKey(it)),
-            RequestBody::Timers(it) => Some(PartitionCommand::Timers(it)),
-            RequestBody::Move(it) => Some(PartitionCommand::Move(it)),
-            RequestBody::Migrate(it) => Some(PartitionCommand::Migrate(it)),
-            RequestBody::Function(it) => Some(PartitionCommand::Function(it)),
-            RequestBody::ChangeQuota(it) => Some(PartitionCommand::ChangeQuota(it)),
-            RequestBody::Usage(it) => Some(PartitionCommand::Usage(it)),
-            RequestBody::Erasure(it) => Some(PartitionCommand::Erasure(it)),
-            RequestBody::Command(encoded) => PartitionCommand::decode(&encoded),
-            _ => None,
-        }
-    }
-}
-
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(crate) struct CreateClusterMessage {
     /// The number of partitions. 0 selects the setting of the node.
@@ -376,59 +342,6 @@ impl From<Caller> for CallerMessage {
 impl From<CallerMessage> for Caller {
     fn from(CallerMessage { name, roles, has_all_roles }: CallerMessage) -> Caller {
         Caller { name, roles, has_all_roles }
-    }
-}
-
-/// An admin command. `Drain` goes to the node itself, the others go to the leader.
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(crate) struct AdminCommand {
-    #[prost(enumeration = "AdminCommandKind", tag = "1")]
-    pub(crate) kind: i32,
-    /// The node to which the command applies, or 0.
-    #[prost(uint64, tag = "2")]
-    pub(crate) node: u64,
-    /// Allows `Promote` although another voter is on the same host.
-    #[prost(bool, tag = "3")]
-    pub(crate) allow_same_host: bool,
-    /// The current timeline, for `Fence`.
-    #[prost(uint32, tag = "4")]
-    pub(crate) timeline: u32,
-    /// The format, for `ActivateFormat`.
-    #[prost(uint32, tag = "5")]
-    pub(crate) format: u32,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
-#[repr(i32)]
-pub(crate) enum AdminCommandKind {
-    Unspecified = 0,
-    AddLearner = 1,
-    Promote = 2,
-    Remove = 3,
-    Transfer = 4,
-    Activate = 5,
-    Drain = 6,
-    Resume = 7,
-    Fence = 8,
-    ActivateFormat = 9,
-}
-
-impl AdminCommand {
-    /// Returns the membership change, if the command is one.
-    pub(crate) fn change(self) -> Option<MembershipChange> {
-        let peer = PeerId(self.node);
-        match self.kind() {
-            AdminCommandKind::AddLearner => Some(MembershipChange::AddLearner(peer)),
-            AdminCommandKind::Promote => Some(MembershipChange::Promote(peer)),
-            AdminCommandKind::Remove => Some(MembershipChange::Remove(peer)),
-            AdminCommandKind::Transfer
-            | AdminCommandKind::Activate
-            | AdminCommandKind::Drain
-            | AdminCommandKind::Resume
-            | AdminCommandKind::Fence
-            | AdminCommandKind::ActivateFormat
-            | AdminCommandKind::Unspecified => None,
-        }
     }
 }
 

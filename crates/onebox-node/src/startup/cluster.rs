@@ -21,7 +21,8 @@ use crate::directory::identity::{is_initialized, parse_cluster_name, write_durab
 use crate::directory::partition_count;
 use crate::partition::handle::PartitionHandle;
 use crate::peers::PeerRegistry;
-use crate::peers::wire::{AdminCommand, AdminCommandKind, Hello, NodeAddress};
+use crate::peers::legacy::{AdminCommand, AdminCommandKind};
+use crate::peers::wire::{Hello, NodeAddress};
 
 /// Timeout for a membership change.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,10 +5,11 @@ use onebox_service::attempt::{Reply, RequestId, RequestStatus};
 use onebox_store::LogIndex;
 use tokio::sync::oneshot;
 
+use super::PartitionHandle;
 use super::requests::{ReplyTo, Sent};
-use super::{PartitionHandle, peer_requests};
 use crate::machine::mutex::lock;
-use crate::peers::wire::{AdminCommand, RequestBody, RequestIdMessage};
+use crate::peers::legacy::{AdminCommand, admin_input};
+use crate::peers::wire::{RequestBody, RequestIdMessage};
 
 impl PartitionHandle {
     /// Queries the status of a request. Sends the query to the last known leader.
@@ -34,7 +35,7 @@ impl PartitionHandle {
         let (sender, receiver) = oneshot::channel();
         self.send_to_leader(
             ReplyTo::Task(sender),
-            |token| peer_requests::admin_input(token, command),
+            |token| admin_input(token, command),
             RequestBody::AdminCommand(command),
         );
         receiver

@@ -3,11 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use onebox_replica::capabilities::moves::residences_version;
-use onebox_replica::capabilities::timelines::{Fence, ResumeOutgoing};
-use onebox_replica::capabilities::versions::{ActivateFormat, ActivateVersion};
-use onebox_replica::{
-    Consistency, Input, PartitionCommand, PeerId, PeerMessage, Read, TimelineId, Token,
-};
+use onebox_replica::{Consistency, Input, PeerMessage, Read, Token};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Format, Time};
 use onebox_store::LogIndex;
@@ -17,9 +13,10 @@ use super::requests::{ReplyTo, Sent};
 use super::{PartitionHandle, PartitionStatus};
 use crate::machine::mutex::lock;
 use crate::peers::Responder;
+use crate::peers::legacy::{AdminCommand, AdminCommandKind, admin_input};
 use crate::peers::wire::{
-    self, AdminCommand, AdminCommandKind, ApiKeysMessage, PeerRequest, PeerResponse, ReadMessage,
-    ReplyMessage, RequestBody, StatusMessage,
+    self, ApiKeysMessage, PeerRequest, PeerResponse, ReadMessage, ReplyMessage, RequestBody,
+    StatusMessage,
 };
 
 impl PartitionHandle {
@@ -292,32 +289,4 @@ impl PartitionHandle {
         self.fail_requests_to(node, &Reply::Unknown(why.to_owned()));
         self.scheduler.schedule_turn();
     }
-}
-
-/// Converts an admin command to an input of the replica. Returns the reply if this build does not
-/// support the command.
-pub(super) fn admin_input(token: Token, command: AdminCommand) -> Result<Input, Reply> {
-    match command.kind() {
-        AdminCommandKind::AddLearner | AdminCommandKind::Promote | AdminCommandKind::Remove => {
-            command.change().map(|change| Input::ChangeMembership(token, change))
-        }
-        AdminCommandKind::Transfer => Some(Input::TransferLeadership(token, PeerId(command.node))),
-        AdminCommandKind::Activate => {
-            Some(Input::command(token, PartitionCommand::ActivateVersion(ActivateVersion)))
-        }
-        AdminCommandKind::Resume => {
-            Some(Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing)))
-        }
-        AdminCommandKind::ActivateFormat => Some(Input::command(
-            token,
-            PartitionCommand::ActivateFormat(ActivateFormat(Format(command.format))),
-        )),
-        AdminCommandKind::Fence => {
-            let fence =
-                Fence { timeline: TimelineId(command.timeline), site: PeerId(command.node) };
-            Some(Input::command(token, PartitionCommand::Fence(fence)))
-        }
-        AdminCommandKind::Drain | AdminCommandKind::Unspecified => None,
-    }
-    .ok_or_else(wire::unsupported)
 }
