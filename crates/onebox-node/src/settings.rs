@@ -258,13 +258,8 @@ impl SettingDoc {
 
 /// All settings, in the order of `--help`.
 pub const SETTINGS: &[SettingDoc] = &{
-    let mut all = [SettingDoc { name: "", about: "" };
-        Settings::DECLARED.len()
-            + PeerTls::DECLARED.len()
-            + GatewaySettings::DECLARED.len()
-            + KafkaSettings::DECLARED.len()];
-    let tables =
-        [Settings::DECLARED, PeerTls::DECLARED, GatewaySettings::DECLARED, KafkaSettings::DECLARED];
+    let mut all = [SettingDoc { name: "", about: "" }; Settings::COUNT];
+    let tables = Settings::TABLES;
     let (mut table, mut field, mut position) = (0, 0, 0);
     while position < all.len() {
         let (name, about) = tables[table][field];

@@ -2,14 +2,15 @@
 //!
 //! A capability has its rows, commands, records and background step in one module. `seam.rs`
 //! defines these parts, and `simulated.rs` its part in the simulator. The lists are static, because
-//! the numbers of records and the order of steps are part of the log. They are exhaustive, so a
-//! forgotten command or record does not compile.
+//! the numbers of records and the order of steps are part of the log. A forgotten record does not
+//! compile.
 //!
 //! Calls and sessions are not capabilities. They are the hot path, and the executor runs them
 //! directly.
 
 pub mod api_keys;
 pub mod census;
+mod command_list;
 pub mod deliveries;
 pub mod erasure;
 pub mod events;
@@ -36,153 +37,82 @@ use onebox_service::mutant::mutant;
 use onebox_service::usage::{Quota, QuotaChange, UsageQuery};
 use prost::Message;
 
-use self::seam::{Admission, EntryContext, LeaderContext, Logged};
+use self::seam::{EntryContext, LeaderContext, Logged};
 use self::simulated::Simulated;
 use crate::log::entry::RecordKind;
 use crate::protocol::stop_reason::StopReason;
 use crate::tenants::tenant_removal;
 
-/// A request of an operator or a node to one partition.
-#[derive(Debug, Clone)]
-pub enum PartitionCommand {
-    /// Activates the newest version of `apply` that the leader's build supports.
-    ActivateVersion(versions::ActivateVersion),
-    /// Activates a format, if the builds of all members support it.
-    ActivateFormat(versions::ActivateFormat),
-    /// Begins a timeline that continues this one, with outgoing work paused. Sent once, to the only
-    /// member of a restored or recovered cluster.
-    BeginTimeline(timelines::EndedTimeline),
-    /// Executes a step that sets log time back. [`timelines::reset_time`] sends all steps.
-    ResetTime(timelines::ResetTime),
-    /// Ends all writes of the current timeline.
-    Fence(timelines::Fence),
-    /// Pauses outgoing work.
-    PauseOutgoing(timelines::PauseOutgoing),
-    /// Resumes outgoing work.
-    ResumeOutgoing(timelines::ResumeOutgoing),
-    /// Creates or removes an API key.
-    SetApiKey(api_keys::ApiKey),
-    /// Lists, retries or cancels timers.
-    Timers(timers::TimerCommand),
-    /// A command about the move of a tenant.
-    Move(Box<moves::MoveCommand>),
-    /// A command about a migration.
-    Migrate(migrations::MigrationCommand),
-    /// A command about the modules of functions.
-    Function(Box<FunctionCommand>),
-    /// Changes a quota.
-    ChangeQuota(QuotaChange),
-    /// Queries the usage of tenants.
-    Usage(UsageQuery),
-    /// Erases a tenant, or queries the status of its erasure.
-    Erasure(erasure::ErasureCommand),
-    /// Lists the imports of a tenant.
-    ListImports(imports::ListImports),
-    /// Deletes some marks of an import.
-    ForgetImport(imports::ForgetImport),
-    /// Lists the outside calls of a tenant.
-    ListCalls(deliveries::calls::ListCalls),
-    /// Reads or repairs the runs of workflows.
-    Workflows(workflows::WorkflowCommand),
-    /// Adds, promotes or removes the replica of a node, or confirms its absence.
-    Placement(placement::PlacementCommand),
-    /// Reads or changes the list of the nodes that have the keyring.
-    Roster(placement::roster::RosterChange),
-    /// Adds or opens partitions.
-    Growth(growth::GrowthCommand),
-    /// Counts the tenants.
-    CountTenants(growth::CountTenants),
-    /// Removes the outboxes and inboxes for an erased tenant.
-    ForgetErased(erasure::peers::ForgetErased),
-    /// Inspects a replica without a leader, or continues its log.
-    Recovery(recovery::RecoveryCommand),
+// Any administrator can send a command that has a number. A number is never used again.
+command_list::declare! {
+    numbered {
+        /// Lists the imports of a tenant.
+        ListImports(imports::ListImports) = 2,
+        /// Deletes some marks of an import.
+        ForgetImport(imports::ForgetImport) = 3,
+        /// Reads or repairs the runs of workflows.
+        Workflows(workflows::WorkflowCommand) = 4,
+        /// Lists the outside calls of a tenant.
+        ListCalls(deliveries::calls::ListCalls) = 5,
+        /// Adds, promotes or removes the replica of a node, or confirms its absence.
+        Placement(placement::PlacementCommand) = 6,
+        /// Adds or opens partitions.
+        Growth(growth::GrowthCommand) = 7,
+        /// Removes the outboxes and inboxes for an erased tenant.
+        ForgetErased(erasure::peers::ForgetErased) = 9,
+        /// Inspects a replica without a leader, or continues its log.
+        Recovery(recovery::RecoveryCommand) = 10,
+        /// Reads or changes the list of the nodes that have the keyring.
+        Roster(placement::roster::RosterChange) = 14,
+    }
+    without_fields {
+        /// Pauses outgoing work.
+        PauseOutgoing(timelines::PauseOutgoing) = 1,
+        /// Counts the tenants.
+        CountTenants(growth::CountTenants) = 8,
+    }
+    unnumbered {
+        /// Activates the newest version of `apply` that the leader's build supports.
+        ActivateVersion(versions::ActivateVersion),
+        /// Activates a format, if the builds of all members support it.
+        ActivateFormat(versions::ActivateFormat),
+        /// Begins a timeline that continues this one, with outgoing work paused. Sent once, to the
+        /// only member of a restored or recovered cluster.
+        BeginTimeline(timelines::EndedTimeline),
+        /// Executes a step that sets log time back. [`timelines::reset_time`] sends all steps.
+        ResetTime(timelines::ResetTime),
+        /// Ends all writes of the current timeline.
+        Fence(timelines::Fence),
+        /// Resumes outgoing work.
+        ResumeOutgoing(timelines::ResumeOutgoing),
+        /// Creates or removes an API key.
+        SetApiKey(api_keys::ApiKey),
+        /// Lists, retries or cancels timers.
+        Timers(timers::TimerCommand),
+        /// A command about the move of a tenant.
+        Move(Box<moves::MoveCommand>),
+        /// A command about a migration.
+        Migrate(migrations::MigrationCommand),
+        /// A command about the modules of functions.
+        Function(Box<FunctionCommand>),
+        /// Changes a quota.
+        ChangeQuota(QuotaChange),
+        /// Queries the usage of tenants.
+        Usage(UsageQuery),
+        /// Erases a tenant, or queries the status of its erasure.
+        Erasure(erasure::ErasureCommand),
+    }
 }
 
 /// A command on its way to another node.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct EncodedCommand {
-    /// Selects the command. A number is never used again.
+    /// Selects the command.
     #[prost(uint32, tag = "1")]
     pub number: u32,
     /// The fields of the command.
     #[prost(bytes = "vec", tag = "2")]
     pub request: Vec<u8>,
-}
-
-impl PartitionCommand {
-    /// Encodes the command for another node. Returns `None` if the protocol between nodes has an
-    /// older form for it, or if it never leaves its node.
-    #[must_use]
-    pub fn encode(&self) -> Option<EncodedCommand> {
-        use PartitionCommand::*;
-        let (number, request) = match self {
-            PauseOutgoing(_) => (1, Vec::new()),
-            ListImports(command) => (2, command.encode_to_vec()),
-            ForgetImport(command) => (3, command.encode_to_vec()),
-            Workflows(command) => (4, command.encode_to_vec()),
-            ListCalls(command) => (5, command.encode_to_vec()),
-            Placement(command) => (6, command.encode_to_vec()),
-            Growth(command) => (7, command.encode_to_vec()),
-            CountTenants(_) => (8, Vec::new()),
-            ForgetErased(command) => (9, command.encode_to_vec()),
-            Roster(command) => (14, command.encode_to_vec()),
-            Recovery(command) => (10, command.encode_to_vec()),
-            ActivateVersion(_) | ActivateFormat(_) | BeginTimeline(_) | ResetTime(_) | Fence(_)
-            | ResumeOutgoing(_) | SetApiKey(_) | Timers(_) | Move(_) | Migrate(_) | Function(_)
-            | ChangeQuota(_) | Usage(_) | Erasure(_) => return None,
-        };
-        Some(EncodedCommand { number, request })
-    }
-
-    /// Decodes a command. Returns `None` if this build does not have it.
-    #[must_use]
-    pub fn decode(encoded: &EncodedCommand) -> Option<PartitionCommand> {
-        match (encoded.number, &encoded.request[..]) {
-            (1, []) => Some(PartitionCommand::PauseOutgoing(timelines::PauseOutgoing)),
-            (2, request) => Message::decode(request).ok().map(PartitionCommand::ListImports),
-            (3, request) => Message::decode(request).ok().map(PartitionCommand::ForgetImport),
-            (4, request) => Message::decode(request).ok().map(PartitionCommand::Workflows),
-            (5, request) => Message::decode(request).ok().map(PartitionCommand::ListCalls),
-            (6, request) => Message::decode(request).ok().map(PartitionCommand::Placement),
-            (7, request) => Message::decode(request).ok().map(PartitionCommand::Growth),
-            (8, []) => Some(PartitionCommand::CountTenants(growth::CountTenants)),
-            (9, request) => Message::decode(request).ok().map(PartitionCommand::ForgetErased),
-            (14, request) => Message::decode(request).ok().map(PartitionCommand::Roster),
-            (10, request) => Message::decode(request).ok().map(PartitionCommand::Recovery),
-            _ => None,
-        }
-    }
-
-    /// Passes the command to the admission, as its own type.
-    pub(crate) fn submit(self, admission: impl Admission) {
-        match self {
-            PartitionCommand::ActivateVersion(command) => admission.admit(command),
-            PartitionCommand::ActivateFormat(command) => admission.admit(command),
-            PartitionCommand::BeginTimeline(command) => admission.admit(command),
-            PartitionCommand::ResetTime(command) => admission.admit(command),
-            PartitionCommand::Fence(command) => admission.admit(command),
-            PartitionCommand::PauseOutgoing(command) => admission.admit(command),
-            PartitionCommand::ResumeOutgoing(command) => admission.admit(command),
-            PartitionCommand::SetApiKey(command) => admission.admit(command),
-            PartitionCommand::Timers(command) => admission.admit(command),
-            PartitionCommand::Move(command) => admission.admit(*command),
-            PartitionCommand::Migrate(command) => admission.admit(command),
-            PartitionCommand::Function(command) => admission.admit(*command),
-            PartitionCommand::ChangeQuota(command) => admission.admit(command),
-            PartitionCommand::Usage(command) => admission.admit(command),
-            PartitionCommand::Erasure(command) => admission.admit(command),
-            PartitionCommand::ListCalls(command) => admission.admit(command),
-            PartitionCommand::ListImports(command) => admission.admit(command),
-            PartitionCommand::ForgetImport(command) => admission.admit(command),
-            PartitionCommand::Workflows(command) => admission.admit(command),
-            PartitionCommand::Placement(command) => admission.admit(command),
-            PartitionCommand::Roster(command) => admission.admit(command),
-            PartitionCommand::Growth(command) => admission.admit(command),
-            PartitionCommand::CountTenants(command) => admission.admit(command),
-            PartitionCommand::ForgetErased(command) => admission.admit(command),
-            PartitionCommand::Recovery(command) => admission.admit(command),
-        }
-    }
 }
 
 /// Writes the rows that a capability has logged in a record of a committed entry.

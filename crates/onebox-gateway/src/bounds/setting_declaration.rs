@@ -28,6 +28,10 @@ macro_rules! declare_settings {
             /// The full name and the description of each setting, without those of its tables.
             pub const DECLARED: &[(&str, &str)] =
                 &[$((concat!($prefix, stringify!($setting)), concat!($($about),+).trim_ascii())),+];
+            /// [`Self::DECLARED`], and the same for each table.
+            pub const TABLES: &[&[(&str, &str)]] = &[Self::DECLARED, $($(<$table_type>::DECLARED,)+)?];
+            /// The number of settings in [`Self::TABLES`].
+            pub const COUNT: usize = Self::DECLARED.len() $($(+ <$table_type>::DECLARED.len())+)?;
         }
 
         impl Default for $name {

@@ -36,6 +36,16 @@ pub(crate) trait Command {
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError>;
 }
 
+impl<C: Command> Command for Box<C> {
+    fn policy(&self) -> Policy {
+        C::policy(self)
+    }
+
+    fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        C::execute(*self, leader)
+    }
+}
+
 /// The conditions of a command. No field has a default, so each command decides on all of them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Policy {
