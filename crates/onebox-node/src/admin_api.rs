@@ -206,8 +206,7 @@ impl AdminApi {
             self.all_stuck_work(request)
         );
         let (program, at) = (self.schema().name, self.address());
-        let mut problems =
-            problems::find(&cluster, program, (&self.settings.listen.to_string(), &at));
+        let mut problems = problems::find(&cluster, program, &at);
         let views = self.views();
         let stored = self.read(move || {
             let versions = views?.into_iter().map(|view| version::active(&view));

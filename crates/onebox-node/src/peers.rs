@@ -14,6 +14,7 @@ pub(crate) mod network_threads;
 pub(crate) mod observers;
 mod outdated;
 pub(crate) mod placement_wire;
+pub(crate) mod probe;
 mod rediscovery;
 mod registry;
 mod relay;
@@ -120,6 +121,7 @@ pub(crate) struct Peers {
     observers: Observers,
     outdated: OutdatedClients,
     relay_channels: RelayChannels,
+    pub(crate) client_url: std::sync::OnceLock<String>,
     /// An injected fault: the node to which nothing is sent.
     cut: Mutex<Option<u64>>,
     /// The nodes with a connecting task, and a signal that the node has connected to this one.
@@ -150,6 +152,7 @@ impl Peers {
             observers: Observers::default(),
             outdated: OutdatedClients::default(),
             relay_channels: RelayChannels::default(),
+            client_url: Default::default(),
             connecting: Mutex::default(),
             last_rejection: Mutex::default(),
             handler,

@@ -160,7 +160,7 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
         Ok(version) => version,
         Err(error) => {
             let cluster =
-                Cluster::url_of(matches).filter(|_| !needs_project(matches)).ok_or(error)?;
+                Cluster::named_in(matches).filter(|_| !needs_project(matches)).ok_or(error)?;
             Version::load(&versions::pull(&cluster.connect()?)?)?
         }
     };

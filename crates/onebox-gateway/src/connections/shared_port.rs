@@ -101,7 +101,8 @@ impl SharedPort {
         match self.find(&request) {
             Ok(served) => served.answer(request).await,
             Err(_) if request.uri().path().starts_with("/health/") => {
-                self.answer_health(request.uri().path()).await
+                self.answer_health(request.uri().path_and_query().map_or("", |it| it.as_str()))
+                    .await
             }
             Err(candidates) => self.list(&candidates, request.uri().path()),
         }

@@ -42,7 +42,7 @@ pub(crate) async fn handle(
             let index = Content { status: StatusCode::OK, bytes: gateway.index.to_vec() };
             Ok(Reply { replaceable: true, ..gateway.local_reply(template, Ok(index)) })
         }
-        Target::Live => Ok(gateway.local_reply(template, Ok(basic::live()))),
+        Target::Live => Ok(gateway.local_reply(template, Ok(basic::live(parts.uri.query())))),
         Target::Traces => traces::list(gateway, &request),
         Target::Ready => {
             Ok(gateway.local_reply(template, Ok(basic::ready(&gateway.backend.health()))))

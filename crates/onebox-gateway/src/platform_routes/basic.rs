@@ -5,6 +5,7 @@ use onebox_admin::{NewTenant, TenantName};
 use onebox_service::BadRequest;
 use onebox_service::identifiers::check_tenant_name;
 
+use crate::backend::trace_context::span_id;
 use crate::backend::{Health, RequestOutcome};
 use crate::bounds::limits::REQUEST_ID_CHARS_MAX;
 use crate::protocols::json::{self, RoutedRequest, parse_json};
@@ -13,8 +14,18 @@ use crate::request::problem::{Problem, json_string};
 use crate::state::gateway::{Content, Gateway, LOCAL_ID_PREFIX, Reply, time_until};
 
 /// The response to `GET /health/live`: the process is running.
-pub(crate) fn live() -> Content {
-    Content { status: StatusCode::OK, bytes: b"{\"live\":true}".to_vec() }
+pub(crate) fn live(query: Option<&str>) -> Content {
+    let body = match query {
+        Some("process") => format!("{{\"live\":true,\"process\":\"{}\"}}", process_name()),
+        Some(_) | None => "{\"live\":true}".to_owned(),
+    };
+    Content { status: StatusCode::OK, bytes: body.into() }
+}
+
+/// Returns the random name of this process, which `GET /health/live?process` shows.
+#[must_use]
+pub fn process_name() -> String {
+    format!("{:x}", span_id(""))
 }
 
 /// The response to `GET /health/ready`: whether the node accepts requests, and the reason.

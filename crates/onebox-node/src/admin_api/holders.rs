@@ -54,8 +54,7 @@ impl AdminApi {
     pub(super) fn stuck_work(&self, partitions: &[u32]) -> Vec<Problem> {
         let handles = partitions.iter().filter_map(|&partition| self.partitions.get(partition));
         let stuck = Vec::from_iter(handles.map(|it| lock(&it.stuck).clone()));
-        let addresses = (&self.settings.listen.to_string()[..], &self.address()[..]);
-        problems::of_census(&stuck, self.schema().name, addresses)
+        problems::of_census(&stuck, self.schema().name, &self.address())
     }
 
     /// Returns those problems of all partitions.

@@ -2,7 +2,6 @@
 
 use onebox_admin::{Partition, Problem};
 use onebox_replica::capabilities::census::{self, Findings};
-use onebox_replica::capabilities::monitor::Remedy;
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 
 use super::actions::is_fit;
@@ -15,9 +14,8 @@ fn new(kind: &str, title: String, advice: &str, command: &str) -> Problem {
     Problem { kind, title, advice, command, ..Problem::default() }
 }
 
-/// Returns the problems, the critical ones first. `listen` and `at` are the addresses of this node
-/// for clients and for operators.
-pub(super) fn find(cluster: &Cluster, program: &str, (listen, at): (&str, &str)) -> Vec<Problem> {
+/// Returns the problems, the critical ones first. `at` is the peer address of this node.
+pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
     let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
     let command = |words: &str| format!("{program} {words} --at {at}");
     let mut problems = Vec::from_iter(of_leaders(cluster, program, &command));
@@ -36,7 +34,7 @@ pub(super) fn find(cluster: &Cluster, program: &str, (listen, at): (&str, &str))
             problems.push(problem);
         }
     }
-    let busiest = format!("{program} tenant list --busiest --at {listen}");
+    let busiest = command("tenant list --busiest");
     problems.extend(
         (0..cluster.partitions.len()).flat_map(|it| of_load(cluster, it, &busiest, &command)),
     );
@@ -55,18 +53,10 @@ pub(super) fn find(cluster: &Cluster, program: &str, (listen, at): (&str, &str))
 }
 
 /// Returns the stuck work of some partitions.
-pub(super) fn of_census(
-    all: &[Findings],
-    program: &str,
-    (listen, at): (&str, &str),
-) -> Vec<Problem> {
+pub(super) fn of_census(all: &[Findings], program: &str, at: &str) -> Vec<Problem> {
+    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
     let problems = census::problems(all).map(|(tenant, problem)| {
-        let (verb, at) = match &problem.remedy {
-            Remedy::ClientVerb(verb) => (verb, listen),
-            Remedy::AdminVerb(verb) => {
-                (verb, crate::peers::admin_socket::directory(at).unwrap_or(at))
-            }
-        };
+        let verb = &problem.remedy;
         let command = format!("{program} {verb} --tenant {tenant} --at {at}");
         new(problem.kind, problem.title.clone(), &problem.advice, &command)
     });
@@ -300,7 +290,7 @@ mod tests {
     fn check(change: fn(&mut Cluster), expected: &[&str]) -> Vec<Problem> {
         let mut cluster = Cluster::example();
         change(&mut cluster);
-        let problems = find(&cluster, "shop", ("a:2", "a:1"));
+        let problems = find(&cluster, "shop", "a:1");
         assert_eq!(problems.iter().map(|it| &it.title[..]).collect::<Vec<_>>(), expected);
         problems
     }

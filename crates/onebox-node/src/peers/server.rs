@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use tokio_stream::{Stream, StreamExt};
 use tonic::body::Body;
 use tonic::codegen::{Service, tokio_stream};
-use tonic::server::{Grpc, NamedService, StreamingService};
+use tonic::server::{Grpc, StreamingService};
 use tonic::transport::Server;
 use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 use tonic::{Request, Response, Status, Streaming};
@@ -25,7 +25,7 @@ use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
     CONNECT_TIMEOUT, GATEWAY_NODE, KEEPALIVE_INTERVAL, Outbox, Peers, RECEIVED_BYTES_MAX,
-    Responder, check, observers,
+    Responder, check, observers, probe,
 };
 use crate::machine::mutex::lock;
 use crate::peers::admin_socket::AdminListener;
@@ -47,6 +47,11 @@ pub(crate) struct Sender {
 pub(crate) trait Acceptor: Send + Sync + 'static {
     /// Returns the addresses of all known nodes, including this one.
     fn addresses(&self) -> Vec<String>;
+
+    /// Returns the URL at which this node listens for clients.
+    fn client_url(&self) -> Option<&str> {
+        None
+    }
 
     /// Checks the hello of a new connection. Returns the reply, and whether the sender is a node of
     /// the same cluster.
@@ -84,9 +89,9 @@ pub(crate) async fn serve(
             .map_err(|error| format!("invalid files in peer_tls: {error}"))?;
     }
     let handshakes = Handshakes::default();
+    let service = PeerService { acceptor, security, configured, handshakes: handshakes.clone() };
     server
-        .add_service(PeerService { acceptor, security, configured, handshakes: handshakes.clone() })
-        .serve_with_incoming(Incoming::new(listener, handshakes))
+        .serve_with_incoming(service, Incoming::new(listener, handshakes))
         .await
         .map_err(|error| error.to_string())
 }
@@ -106,7 +111,7 @@ pub(crate) async fn serve_admin_socket(
         configured: Vec::new(),
         handshakes: Handshakes::default(),
     };
-    let serving = server().add_service(service).serve_with_incoming(listener);
+    let serving = server().serve_with_incoming(service, listener);
     serving.await.map_err(|error| error.to_string())
 }
 
@@ -124,10 +129,6 @@ struct PeerService {
     security: Security,
     configured: Vec<String>,
     handshakes: Handshakes,
-}
-
-impl NamedService for PeerService {
-    const NAME: &'static str = "onebox.peer.v1.Peers";
 }
 
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -150,9 +151,9 @@ impl Service<http::Request<Body>> for PeerService {
         let exchange = Exchange { service: self.clone(), proof };
         Box::pin(async move {
             if request.uri().path() != EXCHANGE {
-                return Ok(
-                    Status::unimplemented("this port accepts only the method Exchange").into_http()
-                );
+                return Ok(probe::respond(
+                    exchange.proof.ok().and(exchange.service.acceptor.client_url()),
+                ));
             }
             let codec: ProstCodec<Batch, Batch> = ProstCodec::default();
             let mut grpc = Grpc::new(codec).max_decoding_message_size(bytes_max);
@@ -239,6 +240,10 @@ pub(super) fn admit(
 }
 
 impl Acceptor for Peers {
+    fn client_url(&self) -> Option<&str> {
+        self.client_url.get().map(String::as_str)
+    }
+
     fn addresses(&self) -> Vec<String> {
         lock(&self.registry).all().map(|(_, address)| address.to_owned()).collect()
     }

@@ -145,6 +145,9 @@ pub fn serve(
         }
         None => start_alone(&settings.data, &runtime, &partitions, node, schema.service)?,
     };
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let listens_at = if port.is_some() { settings.listen.to_string() } else { address.clone() };
+    peers.client_url.get_or_init(|| format!("{scheme}://{listens_at}"));
     let admin = AdminApi::new(&partitions, &peers, settings, formats.clone());
     start_planner(settings, &partitions, &peers, &runtime);
     let reads = EventReads::new(Arc::clone(&partitions), Arc::clone(&peers));

@@ -40,17 +40,8 @@ pub struct Problem {
     pub title: String,
     /// States the cause, and introduces the remedy.
     pub advice: String,
-    /// The command that helps.
-    pub remedy: Remedy,
-}
-
-/// A verb with its arguments. The node adds `--tenant` and `--at`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Remedy {
-    /// The verb needs the address for clients.
-    ClientVerb(String),
-    /// The verb uses the admin client.
-    AdminVerb(String),
+    /// The verb that helps, with its arguments. The node adds `--tenant` and `--at`.
+    pub remedy: String,
 }
 
 /// A [`Monitor`] of any type of row.

@@ -33,18 +33,18 @@ pub struct Admin(AdminApi);
 impl Cluster {
     pub fn connect(&self) -> Result<Admin, String> {
         let settings = read_settings(None)?;
-        let client = client_at(&settings, &self.node.client_addresses(&settings)[0])?;
+        let client = client_at(&settings, &self.node.client_addresses(&settings).remove(0)?)?;
         AdminApi::with_client(client, self.node.token()?).map(Admin)
     }
 
     pub fn check_runs(&self, service: Arc<dyn Service>) -> Result<(), String> {
         let context = context(service, None);
-        super::operate::workflows::check(&context, &self.node.as_url(context.settings()?))
+        super::operate::workflows::check(&context, &self.node.as_url(context.settings()?)?)
     }
 
-    /// Returns the cluster of a verb, if the verb has one and a URL names it.
-    pub fn url_of(matches: &ArgMatches) -> Option<Cluster> {
-        Target::url_of(matches).map(|node| Cluster { node })
+    /// Returns the cluster of a verb, if the verb has one and the user names it.
+    pub fn named_in(matches: &ArgMatches) -> Option<Cluster> {
+        Target::named_in(matches).map(|node| Cluster { node })
     }
 }
 

@@ -1,6 +1,6 @@
 //! The flags that name a running cluster. Every verb that addresses one flattens [`Target`].
 //!
-//! Each such verb accepts the URL of a node and a token. `ONEBOX_URL` is the default of `--at`.
+//! Each such verb accepts any address of a node, and a token. `ONEBOX_URL` is the default of `--at`.
 
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction};
 use onebox_node::Settings;
-use onebox_node::admin::{Address, Operator, UrlAccess};
+use onebox_node::admin::{Address, Operator, UrlAccess, client_address};
 
 use super::context::Context;
 use super::values;
@@ -25,11 +25,10 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 #[derive(clap::Args)]
 #[command(about = None, long_about = None)]
 pub(crate) struct Target {
-    /// URL of any node or gateway node, data directory of a node on this machine, or peer address
-    /// [default: ONEBOX_URL, or the setting data]
+    /// URL, address or data directory of a node [default: ONEBOX_URL, or the setting data]
     #[arg(long, value_name = "URL|DIR|ADDR", action = ArgAction::Set, global = true)]
     pub(crate) at: Vec<String>,
-    /// API key or JWT, for a URL or an address for clients
+    /// API key or JWT, for requests to the port for clients
     #[arg(long, env = "ONEBOX_TOKEN", hide_env_values = true, global = true)]
     token: Option<String>,
 }
@@ -47,14 +46,13 @@ pub(crate) struct TenantTarget {
 
 /// Adapts `--at` for a verb that uses the HTTP API.
 pub(crate) fn for_clients(at: Arg) -> Arg {
-    at.value_name("URL|ADDR")
-        .help("URL or address of a node for clients [default: ONEBOX_URL, or the setting listen]")
+    at.help("URL, address or data directory of a node [default: ONEBOX_URL, or the setting listen]")
 }
 
 /// Adapts `--at` for a verb that uses the HTTP API of several nodes.
 pub(crate) fn for_clients_of_several(at: Arg) -> Arg {
     at.value_name("ADDRS").value_delimiter(',').action(ArgAction::Append).help(
-        "URLs or addresses for clients, separated by commas [default: ONEBOX_URL, or the \
+        "URLs, addresses or data directories, separated by commas [default: ONEBOX_URL, or the \
          setting listen]",
     )
 }
@@ -112,39 +110,39 @@ impl Target {
 
     /// Parses an address for the admin client. A URL gets the token.
     pub(crate) fn parse(&self, context: &Context<'_>, at: &str) -> Result<Address, String> {
-        Address::parse(at, &url_access(context, self.token.as_deref())?)
+        Address::resolve(at, &url_access(context, self.token.as_deref())?)
     }
 
     /// Returns the addresses for clients. There is at least one.
-    pub(crate) fn client_addresses(&self, settings: &Settings) -> Vec<String> {
+    pub(crate) fn client_addresses(&self, settings: &Settings) -> Vec<Result<String, String>> {
         match &self.at[..] {
-            [] => vec![default_url().unwrap_or_else(|| settings.listen.to_string())],
-            given => given.to_vec(),
+            [] => vec![Ok(default_url().unwrap_or_else(|| settings.listen.to_string()))],
+            given => given.iter().map(|at| client_address(at.trim(), settings)).collect(),
         }
     }
 
     /// Returns the node of [`Self::client`] as a URL, which the admin client accepts, too.
-    pub(crate) fn as_url(&self, settings: &Settings) -> Target {
-        let at = self.client_addresses(settings).remove(0);
+    pub(crate) fn as_url(&self, settings: &Settings) -> Result<Target, String> {
+        let at = self.client_addresses(settings).remove(0)?;
         let url =
             if at.contains("://") { at } else { format!("{}://{at}", default_scheme(settings)) };
-        Target { at: vec![url], token: self.token.clone() }
+        Ok(Target { at: vec![url], token: self.token.clone() })
     }
 
-    /// Returns the target of any verb, if it is a URL.
-    pub(crate) fn url_of(verb: &clap::ArgMatches) -> Option<Target> {
+    /// Returns the target of any verb, if `--at` or `ONEBOX_URL` names one.
+    pub(crate) fn named_in(verb: &clap::ArgMatches) -> Option<Target> {
         if let Some((_, inner)) = verb.subcommand() {
-            return Target::url_of(inner);
+            return Target::named_in(inner);
         }
         let text = |name| verb.try_get_one::<String>(name).ok().flatten().cloned();
-        let at = text("at").or_else(|| std::env::var("ONEBOX_URL").ok())?;
-        at.contains("://").then(|| Target { at: vec![at], token: text("token") })
+        let at = text("at").or_else(default_url)?;
+        Some(Target { at: vec![at], token: text("token") })
     }
 
     /// Returns a client for the HTTP API of the node.
     pub(crate) fn client(&self, context: &Context<'_>) -> Result<HttpClient, String> {
         let settings = context.settings()?;
-        let at = &self.client_addresses(settings)[0];
+        let at = &self.client_addresses(settings).remove(0)?;
         let client = client_at(settings, at)?;
         // Any other host may name the service itself, and a proxy may need it.
         let host = at.split_once("://").map_or(&at[..], |(_, host)| host).trim_end_matches('/');

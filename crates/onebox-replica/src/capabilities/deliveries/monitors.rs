@@ -8,7 +8,7 @@ use onebox_service::message::Outbox;
 use onebox_service::ordering::Parallel;
 use onebox_service::outside_call::{CallQueue, DueCall};
 
-use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem, Remedy};
+use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem};
 use crate::log::rows;
 
 /// An outside call is stuck after so many failures. Single failures are normal.
@@ -57,7 +57,7 @@ fn of_outbox(row @ Outbox { to, error, delivered, .. }: &Outbox, tenant: &str) -
         kind: "outboxStuck",
         title: format!("Messages of the tenant {tenant} to {to} wait: {}", row.waiting()),
         advice: format!("Last error: {error}. {advice}"),
-        remedy: Remedy::ClientVerb(format!("messages {words}")),
+        remedy: format!("messages {words}"),
     }
 }
 
@@ -83,7 +83,7 @@ fn of_source(row @ Source { service, error, .. }: &Source, tenant: &str) -> Prob
         kind: "followerStuck",
         title: format!("The tenant {tenant} cannot follow {service}"),
         advice: format!("Last error: {error}. {advice}"),
-        remedy: Remedy::ClientVerb(format!("messages{words}")),
+        remedy: format!("messages{words}"),
     }
 }
 
@@ -127,7 +127,7 @@ fn of_webhook(row: &Subscription, tenant: &str) -> Problem {
             kind: "eventsParked",
             title: format!("{webhook} has parked events: {parked}"),
             advice: "Correct the receiver, then send the events again:".into(),
-            remedy: Remedy::ClientVerb(format!("subscription resend {name}")),
+            remedy: format!("subscription resend {name}"),
         };
     }
     Problem {
@@ -137,7 +137,7 @@ fn of_webhook(row: &Subscription, tenant: &str) -> Problem {
             "Last error: {error}. Repair the receiver. Its events wait, and onebox retries. This \
              command stops the retries until `subscription resume`:"
         ),
-        remedy: Remedy::ClientVerb(format!("subscription pause {name}")),
+        remedy: format!("subscription pause {name}"),
     }
 }
 
@@ -177,7 +177,7 @@ fn of_call(DueCall { endpoint, error, .. }: &DueCall, tenant: &str) -> Problem {
         advice: format!(
             "Last error: {error}. onebox retries until the deadline. This lists the calls:"
         ),
-        remedy: Remedy::AdminVerb("outside-calls".into()),
+        remedy: "outside-calls".into(),
     }
 }
 
@@ -216,7 +216,7 @@ fn of_consumer(row @ Consumer { name, error, parked, .. }: &Consumer, tenant: &s
             title: format!("{consumer} has parked records: {parked}"),
             advice: "Use `consumer retry` or `consumer discard`. This command shows the reasons:"
                 .into(),
-            remedy: Remedy::ClientVerb(format!("consumer parked {name}")),
+            remedy: format!("consumer parked {name}"),
         };
     }
     let (advice, words) = match row.is_parked() {
@@ -227,6 +227,6 @@ fn of_consumer(row @ Consumer { name, error, parked, .. }: &Consumer, tenant: &s
         kind: "consumerStuck",
         title: format!("{consumer} fails"),
         advice: format!("Last error: {error}. {advice}"),
-        remedy: Remedy::ClientVerb(format!("consumer {words}")),
+        remedy: format!("consumer {words}"),
     }
 }

@@ -3,7 +3,7 @@
 use onebox_service::timer::{TIMER, Timer, TimerId};
 use onebox_service::workflow::Wake;
 
-use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem, Remedy};
+use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem};
 use crate::log::rows;
 
 pub(crate) const TIMERS: Monitor<Timer> = Monitor {
@@ -35,6 +35,6 @@ fn problem(row: &Timer, tenant: &str) -> Problem {
         kind: "timerStuck",
         title: format!("The timer {} of the tenant {tenant} {state}", request.name()),
         advice: format!("Last error: {}. {advice}", row.message),
-        remedy: Remedy::AdminVerb(format!("timers retry {:032x}", TimerId::of(&request).0)),
+        remedy: format!("timers retry {:032x}", TimerId::of(&request).0),
     }
 }

@@ -3,7 +3,7 @@
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::OpenRun;
 
-use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem, Remedy};
+use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem};
 use crate::log::rows;
 
 pub(crate) const PARKED_RUNS: Monitor<OpenRun> = Monitor {
@@ -20,6 +20,6 @@ fn problem(run: u64, tenant: &str) -> Problem {
         advice: "The page Workflows and `workflows --state parked` show the causes. Correct them, \
                  and retry:"
             .into(),
-        remedy: Remedy::AdminVerb("workflows retry --all".into()),
+        remedy: "workflows retry --all".into(),
     }
 }

@@ -85,7 +85,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let check_at = check_address(context, arguments)?;
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
     let tenants = Tenant::all(seed, arguments.tenants as usize, workload);
-    let urls = urls(settings, arguments);
+    let urls = urls(settings, arguments)?;
     let connection = Connection::new(service.schema(), arguments.target.token()?);
     let runtime = crate::cli::process::runtime()?;
     for tenant in &tenants {
@@ -117,13 +117,13 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     total.check().map(|()| ExitCode::SUCCESS)
 }
 
-fn urls(settings: &Settings, arguments: &Args) -> Vec<String> {
+fn urls(settings: &Settings, arguments: &Args) -> Result<Vec<String>, String> {
     let default = if settings.gateway.tls_certificate.is_empty() { "http" } else { "https" };
     let url = |at: &str| {
         let (scheme, host) = at.split_once("://").unwrap_or((default, at));
         format!("{scheme}://{}", host.trim_end_matches('/'))
     };
-    arguments.target.client_addresses(settings).iter().map(|at| at.trim()).map(url).collect()
+    arguments.target.client_addresses(settings).into_iter().map(|at| Ok(url(&at?))).collect()
 }
 
 /// Returns the address of the node whose rows are checked. A wrong address fails before the run.

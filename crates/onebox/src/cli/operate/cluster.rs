@@ -94,8 +94,7 @@ enum Action {
 
 #[derive(clap::Args)]
 #[command(mut_arg("at", |at| at.help(format!(
-    "URL of any node or gateway node, data directory of a node on this machine, or peer address \
-     [default: ONEBOX_URL, or {LOCAL_PEER}]"
+    "URL, address or data directory of a node [default: ONEBOX_URL, or {LOCAL_PEER}]"
 ))))]
 struct Cluster {
     #[command(flatten)]

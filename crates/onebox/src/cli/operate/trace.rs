@@ -34,7 +34,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let settings = context.settings()?;
     let nodes = arguments.target.client_addresses(settings);
     let mut reports = Vec::new();
-    for node in &nodes {
+    for node in nodes.iter().flat_map(|it| it.as_ref().inspect_err(|error| eprintln!("{error}"))) {
         // During an incident, the traces of the remaining nodes are still useful.
         match fetch(settings, arguments, node) {
             Ok(traces) => reports.push((&node[..], traces)),

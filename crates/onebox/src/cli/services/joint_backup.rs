@@ -78,7 +78,11 @@ fn of(service: &Arc<dyn Service>) -> impl Fn(String) -> String {
 /// Returns the address of each service. `--at` names the URL or the directory of all, or the first
 /// peer port.
 fn addresses(members: &[Member<'_>], target: &target::Target) -> Result<Vec<Address>, String> {
-    let named = target.named()?;
+    let resolve = |at: String| match Path::new(&at).is_dir() {
+        true => Ok(at),
+        false => Address::resolve(&at, &UrlAccess::default()).map(|it| it.to_string()),
+    };
+    let named = target.named()?.map(resolve).transpose()?;
     let address = |(position, (service, settings)): (usize, &Member<'_>)| {
         let name = service.schema().name;
         let access = UrlAccess { token: target.token()?, service: Some(name.to_owned()) };
@@ -86,7 +90,7 @@ fn addresses(members: &[Member<'_>], target: &target::Target) -> Result<Vec<Addr
             None => settings.data.clone(),
             Some(at) if Address::is_url(at) => at.into(),
             Some(at) if Path::new(at).is_dir() => Path::new(at).join(name),
-            Some(at) => shift_port(&Address::parse(at, &access)?.to_string(), position)?.into(),
+            Some(at) => shift_port(at, position)?.into(),
         };
         Address::parse(&at.to_string_lossy(), &access)
     };

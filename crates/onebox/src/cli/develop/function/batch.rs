@@ -26,8 +26,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs a read-only batch function on a frozen view of a tenant's rows
 #[derive(clap::Args)]
 #[command(mut_arg("at", |at| at.help(
-    "URL or address of a node for clients [default: ONEBOX_URL, or the setting listen]. With \
-     --offline: URL, data directory or peer address [default: ONEBOX_URL, or the setting data]"
+    "URL, address or data directory of a node [default: ONEBOX_URL, or the setting listen; with \
+     --offline, the setting data]"
 )))]
 pub(super) struct Args {
     /// The module, for example pricing.wasm
