@@ -13,7 +13,6 @@ mod calls;
 mod consumer;
 mod follow;
 mod outbox;
-mod parallel_webhook;
 mod producer;
 mod resend;
 mod retry;
@@ -490,9 +489,8 @@ impl Dispatcher {
             TaskKind::Call => return self.calls.add(now, id, false),
             TaskKind::Consumer => Box::<consumer::ConsumerTask>::default(),
             TaskKind::Outbox => Box::<outbox::OutboxTask>::default(),
-            TaskKind::Webhook => Box::<webhook::WebhookTask>::default(),
-            TaskKind::ParallelWebhook => {
-                Box::new(parallel_webhook::ParallelWebhookTask::new(self.config))
+            TaskKind::Webhook | TaskKind::ParallelWebhook => {
+                Box::new(webhook::WebhookTask::new(id.kind, self.config))
             }
             TaskKind::Follow => Box::new(follow::FollowTask::new(now)),
         };

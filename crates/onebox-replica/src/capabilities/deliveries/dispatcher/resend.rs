@@ -62,11 +62,6 @@ impl Resend {
         failure.code == Some(Code::OutOfRange) && !std::mem::take(&mut parked.after).is_empty()
     }
 
-    pub(super) fn event(&self) -> Option<&CommittedEvent> {
-        let Resend::Posting(_, event, _) = self else { return None };
-        Some(event)
-    }
-
     pub(super) fn due_event(&self, context: &TaskContext<'_>) -> Option<&CommittedEvent> {
         let Resend::Posting(_, event, backoff) = self else { return None };
         backoff

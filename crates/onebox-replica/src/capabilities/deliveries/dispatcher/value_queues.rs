@@ -1,12 +1,12 @@
-//! Keeps the next events of each open value of a parallel webhook in memory.
+//! Keeps the next events of each open value of a subscription in memory.
 //!
 //! Invariant: a queue has the first unfinished events of its value, without a gap. Events that do
 //! not fit are read again later, so a slow value neither fills the memory nor stops the reading.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use onebox_service::delivery::{CommittedEvent, ParkedEvent, Subscription};
-use onebox_service::ordering::{Mark, PageSummary, ValueProgress};
+use onebox_service::delivery::{Advance, CommittedEvent, EventsPage, ParkedEvent, Subscription};
+use onebox_service::ordering::{Mark, OpenValue, PageSummary, ValueProgress};
 
 use super::retry::{Backoff, Failure, Patience};
 use crate::capabilities::deliveries::open_values::OpenValues;
@@ -19,6 +19,9 @@ pub(super) struct ValueQueues {
     queues: BTreeMap<String, Queue>,
     /// The size of all queued events.
     bytes: usize,
+    /// Unless the subscription is parallel: the failures that the next read event had under an
+    /// earlier lease.
+    only_value: Option<OpenValue>,
 }
 
 #[derive(Default)]
@@ -32,9 +35,14 @@ pub(super) struct Queue {
 }
 
 impl ValueQueues {
-    pub(super) fn new(open: OpenValues) -> ValueQueues {
+    pub(super) fn new(row: &Subscription, stored: Vec<OpenValue>) -> ValueQueues {
+        let Subscription { position, rejections, error, parallel, .. } = row.clone();
+        let only_value =
+            parallel.is_none().then(|| OpenValue { rejections, error, ..OpenValue::default() });
+        let open =
+            if parallel.is_some() { OpenValues::of(row, stored) } else { OpenValues::at(position) };
         let queues = open.values.iter().map(|(value, it)| (value.clone(), Queue::at(&it.finished)));
-        ValueQueues { queues: queues.collect(), open, bytes: 0 }
+        ValueQueues { queues: queues.collect(), open, bytes: 0, only_value }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&String, &Queue)> {
@@ -43,12 +51,47 @@ impl ValueQueues {
 
     /// Returns the end of the read events, unless no further value can be opened.
     pub(super) fn read_after(&self) -> Option<&Mark> {
-        (!self.open.is_full()).then_some(&self.open.read)
+        let has_room =
+            if self.only_value.is_some() { self.is_empty() } else { !self.open.is_full() };
+        has_room.then_some(&self.open.read)
     }
 
-    pub(super) fn progress(&self) -> ValueProgress {
-        let values = self.open.values.values().cloned().collect();
-        ValueProgress { read: self.open.read.clone(), values }
+    pub(super) fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    /// Adds the progress to a command.
+    pub(super) fn report(&self, advance: &mut Advance) {
+        let OpenValues { read, values } = self.open.clone();
+        let Some(next) = &self.only_value else {
+            advance.progress = Some(ValueProgress { read, values: values.into_values().collect() });
+            return;
+        };
+        let open = values.into_values().next();
+        let open = open.unwrap_or_else(|| OpenValue { finished: read, ..next.clone() });
+        (advance.position, advance.rejections) = (open.finished.position, open.rejections);
+        if advance.error.is_empty() {
+            advance.error = open.error;
+        }
+    }
+
+    /// Queues the page after all finished events as one value. The marks count within the page.
+    pub(super) fn add_in_order(&mut self, page: EventsPage) {
+        let inherited = self.only_value.replace(OpenValue::default()).expect("there is one value");
+        if page.events.is_empty() {
+            self.open.read.position = page.next;
+            return;
+        }
+        let finished = Mark { sequence: 0, ..self.open.read.clone() };
+        let queue = self.queues.entry(String::new()).or_insert(Queue::at(&finished));
+        for (sequence, event) in (1..).zip(page.events) {
+            self.bytes += size(&event);
+            let after = Mark { position: event.position(), sequence };
+            queue.events.push_back((std::mem::replace(&mut queue.loaded, after), event));
+        }
+        let last = queue.loaded.sequence;
+        self.open.values.insert(String::new(), OpenValue { finished, last, ..inherited });
+        self.open.read.clone_from(&queue.loaded);
     }
 
     /// Queues the events of a page, up to `queue_max` for each value.
@@ -114,6 +157,7 @@ impl ValueQueues {
     /// Frees the memory of a failing value for the other values, if it is scarce.
     pub(super) fn unload(&mut self, value: &str) {
         if self.bytes >= QUEUED_EVENT_BYTES_MAX / 2
+            && self.only_value.is_none()
             && let Some(queue) = self.queues.get_mut(value)
         {
             queue.loaded = queue.finished().clone();
@@ -129,7 +173,11 @@ impl Queue {
 
     /// Returns `None` if the next event must be read again.
     pub(super) fn next_event(&self) -> Option<&CommittedEvent> {
-        self.events.front().map(|(_, event)| event)
+        self.events().next()
+    }
+
+    pub(super) fn events(&self) -> impl Iterator<Item = &CommittedEvent> {
+        self.events.iter().map(|(_, event)| event)
     }
 
     pub(super) fn finished(&self) -> &Mark {
