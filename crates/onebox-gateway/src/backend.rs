@@ -120,6 +120,14 @@ pub trait Backend: Send + Sync + 'static {
         not_ready(self.health())
     }
 
+    /// Checks that the node has a transport for the URL of a subscription.
+    ///
+    /// # Errors
+    /// Describes the valid URLs.
+    fn check_receiver(&self, _url: &str) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Executes a request of the admin API, and returns JSON.
     fn admin(&self, _request: AdminRequest) -> Pending<Result<Vec<u8>, Refusal>> {
         not_ready(self.health())

@@ -14,6 +14,7 @@
 //! | `directory` | the data directory: its files, its lock, its identity and its keys |
 //! | `archive_store` | the object stores of an archive |
 //! | [`outgoing_http`] | requests to webhooks, collectors and other services |
+//! | `transports` | the kinds of receivers of subscriptions |
 //! | `kafka` | the producers and consumers of Kafka topics |
 //! | `telemetry` | the traces of requests |
 //! | `access` | the authentication of callers, and the ids that they receive |
@@ -54,6 +55,7 @@ mod startup;
 mod tasks;
 mod telemetry;
 mod tools;
+mod transports;
 
 #[doc(hidden)]
 pub use machine::huge_pages;

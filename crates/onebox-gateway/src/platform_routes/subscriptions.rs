@@ -8,7 +8,6 @@ mod parallel_pull;
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use http::Uri;
 use onebox_admin::{
     Ack, FailingValue, NewSubscription, ParkedEvent, Seek, SubscriptionList, Subscriptions,
 };
@@ -167,7 +166,7 @@ async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, B
         [park_after, park_after_seconds].map(Option::unwrap_or_default);
     let pause_if_gone = pause_if_gone.unwrap_or_default();
     let types = events::full_names(request.gateway, &types)?;
-    url.as_deref().map_or(Ok(()), check_url)?;
+    url.as_deref().map_or(Ok(()), |url| check_url(request.gateway, url))?;
     let options = [
         ("parkAfter", park_after > 0),
         ("parkAfterSeconds", park_after_seconds > 0),
@@ -219,7 +218,7 @@ fn update(request: &TenantRequest<'_>) -> Result<WebhookUpdate, Box<Problem>> {
         park_after_seconds,
         pause_if_gone,
     } = request.json()?;
-    url.as_deref().map_or(Ok(()), check_url)?;
+    url.as_deref().map_or(Ok(()), |url| check_url(request.gateway, url))?;
     let key = |secret: &str| BASE64_STANDARD.decode(secret.strip_prefix("whsec_")?).ok();
     let is_valid = |secret: &str| key(secret).is_some_and(|key| (24..=64).contains(&key.len()));
     if !secret.as_deref().map_or(overlap_seconds.is_none(), is_valid) {
@@ -237,18 +236,12 @@ fn update(request: &TenantRequest<'_>) -> Result<WebhookUpdate, Box<Problem>> {
     })
 }
 
-fn check_url(url: &str) -> Result<(), Box<Problem>> {
-    let is_valid = |uri: Uri| {
-        matches!(uri.scheme_str(), Some("http" | "https"))
-            && uri.authority().is_some_and(|authority| !authority.as_str().contains('@'))
+fn check_url(gateway: &Gateway, url: &str) -> Result<(), Box<Problem>> {
+    let checked = match url.len() {
+        ..=WEBHOOK_URL_BYTES_MAX => gateway.backend.check_receiver(url),
+        _ => Err(format!("use at most {WEBHOOK_URL_BYTES_MAX} bytes")),
     };
-    if url.len() <= WEBHOOK_URL_BYTES_MAX && url.parse().is_ok_and(is_valid) {
-        return Ok(());
-    }
-    Err(Problem::invalid(format!(
-        "field url: use a URL like https://example.com/hook, with at most \
-         {WEBHOOK_URL_BYTES_MAX} bytes and without a user or a password"
-    )))
+    checked.map_err(|advice| Problem::invalid(format!("field url: {advice}")))
 }
 
 fn check_parallel(requests: Option<u32>) -> Result<(), Box<Problem>> {

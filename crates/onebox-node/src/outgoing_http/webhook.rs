@@ -10,9 +10,9 @@ use base64::Engine;
 use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 use onebox_gateway::erased;
-use onebox_replica::capabilities::deliveries::dispatcher::{Completion, Failure, FailureKind};
-use onebox_service::Time;
-use onebox_service::delivery::CommittedEvent;
+use onebox_replica::capabilities::deliveries::dispatcher::{
+    Completion, Failure, FailureKind, Post,
+};
 use standardwebhooks::Webhook;
 use tokio::time::timeout;
 
@@ -36,15 +36,10 @@ pub fn new_secret() -> Result<String, String> {
 
 impl OutgoingHttp {
     /// Sends an event. `old_secret` adds a second signature until its time.
-    pub(crate) async fn post(
-        &self,
-        url: &str,
-        secret: &str,
-        (old_secret, until): (String, Time),
-        event: CommittedEvent,
-    ) -> Completion {
+    pub(crate) async fn post_event(&self, post: Post) -> Completion {
+        let Post { url, secret, old_secret: (old_secret, until), event } = post;
         let (id, now) = (event.position(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
-        let secrets = [secret].into_iter().chain((micros(now) < until.0).then_some(&*old_secret));
+        let secrets = [&*secret].into_iter().chain((micros(now) < until.0).then_some(&*old_secret));
         let sign = |secret| Webhook::new(secret)?.sign(&id, now.as_secs() as i64, &event.json);
         let signatures = match secrets.map(sign).collect::<Result<Vec<_>, _>>() {
             Ok(signatures) => signatures.join(" "),

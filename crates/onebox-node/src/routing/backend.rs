@@ -252,6 +252,10 @@ impl Backend for NodeBackend {
         })
     }
 
+    fn check_receiver(&self, url: &str) -> Result<(), String> {
+        crate::transports::check(url)
+    }
+
     fn admin(&self, request: AdminRequest) -> Pending<Result<Vec<u8>, Refusal>> {
         match &self.replicas {
             Replicas::Local { admin, .. } => Box::pin(Arc::clone(admin).handle(request)),

@@ -41,6 +41,7 @@ use crate::startup::shutdown::{run, stop_signal_or_command};
 use crate::tasks::dispatcher_host::Destinations;
 use crate::tasks::planner_host::{PlannerHost, STALL_MAX};
 use crate::telemetry::traces::Tracer;
+use crate::transports::Transports;
 
 /// Serves until `stop` completes or the node fails. `specs` runs the specs that clients send. If it
 /// is `None`, the node rejects specs. `pages` are served besides the routes of the service.
@@ -60,6 +61,7 @@ pub fn serve(
 ) -> Result<Exit, StartError> {
     settings.check()?;
     let http = OutgoingHttp::new(settings)?;
+    let transports = Transports::open(settings)?;
     let kafka = Kafka::new(&settings.kafka)?;
     let url = Some(&settings.archive).filter(|url| !url.is_empty());
     let store = url.map(|url| crate::archive_store::open_store(url)).transpose()?;
@@ -174,7 +176,13 @@ pub fn serve(
         partitions: Arc::clone(&partitions),
         peers,
         joining: opener.cluster.as_ref().map(|cluster| Joining::new(cluster, settings)),
-        destinations: Arc::new(Destinations { own: Arc::clone(&backend), port, http, kafka }),
+        destinations: Arc::new(Destinations {
+            own: Arc::clone(&backend),
+            port,
+            http,
+            kafka,
+            transports,
+        }),
         reports,
         runtime: runtime.handle().clone(),
     };

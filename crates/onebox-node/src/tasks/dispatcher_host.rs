@@ -18,6 +18,7 @@ use crate::kafka::Kafka;
 use crate::outgoing_http::OutgoingHttp;
 use crate::partition::handle::PartitionHandle;
 use crate::tasks::census::CensusTaker;
+use crate::transports::Transports;
 
 /// The interval between two searches for new work. Polling costs a write nothing, unlike a wake-up.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -36,6 +37,7 @@ pub(crate) struct Destinations {
     pub(crate) port: Option<Arc<SharedPort>>,
     pub(crate) http: OutgoingHttp,
     pub(crate) kafka: Kafka,
+    pub(crate) transports: Transports,
 }
 
 /// Dispatches until the node stops, or has deleted its replica.
@@ -135,9 +137,7 @@ impl Destinations {
             Action::Fetch(fetch) => {
                 return self.kafka.fetch(Arc::clone(self.own.service()), fetch).await;
             }
-            Action::Post { url, secret, old_secret, event } => {
-                return self.http.post(&url, &secret, old_secret, event).await;
-            }
+            Action::Post(post) => return self.transports.post(post).await,
             Action::Execute(to, command) => match (self.local(&to.service), command) {
                 (Some(local), command) => local.deliver(to.tenant, command, COMMAND_TIME_MAX).await,
                 (None, DeliveryCommand { operation: Some(Operation::Receive(batch)), .. }) => {

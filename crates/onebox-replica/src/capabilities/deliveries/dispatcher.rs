@@ -138,21 +138,25 @@ pub enum Action {
         /// The time until its deadline, at which the host ends the attempt.
         micros_left: u64,
     },
-    /// Sends an event to a webhook.
-    Post {
-        /// The URL.
-        url: String,
-        /// The key for the signature.
-        secret: String,
-        /// The key for a second signature, and the time until which it signs.
-        old_secret: (String, Time),
-        /// The event.
-        event: CommittedEvent,
-    },
+    /// Sends an event to the receiver of a subscription.
+    Post(Post),
     /// Writes events to a Kafka topic.
     Produce(Produce),
     /// Reads records of a Kafka topic.
     Fetch(Fetch),
+}
+
+/// An event for the receiver of a subscription.
+#[derive(Debug, Clone)]
+pub struct Post {
+    /// The URL.
+    pub url: String,
+    /// The key for the signature.
+    pub secret: String,
+    /// The key for a second signature, and the time until which it signs.
+    pub old_secret: (String, Time),
+    /// The event.
+    pub event: CommittedEvent,
 }
 
 /// The result of an [`Action`].

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use onebox_replica::Limits;
 use onebox_replica::capabilities::census::{self, Census, Findings};
 use onebox_replica::capabilities::deliveries::dispatcher::{
-    Action, Completion, Dispatcher, DispatcherConfig, Failure, FailureKind, TaskKind,
+    Action, Completion, Dispatcher, DispatcherConfig, Failure, FailureKind, Post, TaskKind,
 };
 use onebox_replica::capabilities::monitor::Part;
 use onebox_replica::limits::{CENSUS_ROWS_PER_STEP_MAX, RETURNED_MESSAGES_MAX};
@@ -101,10 +101,12 @@ impl Courier {
             Action::Call { .. } => unreachable!("these tests make no outside calls"),
             Action::Produce(_) | Action::Fetch(_) => unreachable!("these tests have no topics"),
             Action::Read(_, read) => self.read(&read.after).map(Completion::Read),
-            Action::Post { event, .. } if self.events[event.sequence as usize - 1] == REFUSED => {
+            Action::Post(Post { event, .. })
+                if self.events[event.sequence as usize - 1] == REFUSED =>
+            {
                 Ok(Completion::Failed(Failure::new(FailureKind::Rejected, "422")))
             }
-            Action::Post { event, .. } => {
+            Action::Post(Post { event, .. }) => {
                 self.posted.push(event.sequence);
                 Ok(Completion::Posted)
             }

@@ -2,7 +2,7 @@
 
 use onebox_replica::Limits;
 use onebox_replica::capabilities::deliveries::dispatcher::{
-    Action, Completion, Dispatcher, DispatcherConfig, Failure, FailureKind, TaskKind,
+    Action, Completion, Dispatcher, DispatcherConfig, Failure, FailureKind, Post, TaskKind,
 };
 use onebox_replica::limits::{OPEN_VALUES_MAX, PARALLEL_ACTIONS_MAX, QUEUED_EVENT_BYTES_MAX};
 use onebox_service::delivery::{
@@ -78,7 +78,7 @@ fn dispatch(
                     let page = page(values, read.after.parse().unwrap_or(0), read.limit as usize);
                     (!page.events.is_empty()).then_some(Completion::Read(page))
                 }
-                Action::Post { event, .. } => receive(event.sequence),
+                Action::Post(Post { event, .. }) => receive(event.sequence),
                 other => panic!("{other:?}"),
             };
             if let Some(completion) = completion {

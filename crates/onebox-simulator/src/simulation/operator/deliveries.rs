@@ -5,7 +5,7 @@
 //! injected, any action can also fail, or time out and take effect later.
 
 use onebox_replica::capabilities::deliveries::dispatcher::{
-    Action, Completion, Failure, FailureKind,
+    Action, Completion, Failure, FailureKind, Post,
 };
 use onebox_replica::{Clock, Input};
 use onebox_service::attempt::Command;
@@ -108,7 +108,7 @@ impl Simulation {
             Action::Call { call, .. } => return self.receive_call(origin, sender, &call),
             Action::Produce(batch) => self.receive_batch(sender, &batch),
             Action::Fetch(fetch) => self.serve_fetch(sender, &fetch),
-            Action::Post { event, .. } => self.receive_post(sender, event.sequence),
+            Action::Post(Post { event, .. }) => self.receive_post(sender, event.sequence),
         };
         self.schedule_completion(origin, completion);
     }

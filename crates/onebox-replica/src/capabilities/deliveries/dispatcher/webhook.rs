@@ -23,7 +23,7 @@ use super::resend::Resend;
 use super::retry::{Failure, FailureKind, has_room_to_park};
 use super::value_queues::{Queue, ValueQueues};
 use super::{
-    Action, Backoff, CHECK_INTERVAL, Completion, DispatcherConfig, Step, Task, TaskContext,
+    Action, Backoff, CHECK_INTERVAL, Completion, DispatcherConfig, Post, Step, Task, TaskContext,
     TaskKind, producer,
 };
 use crate::capabilities::deliveries::open_values::OpenValues;
@@ -456,10 +456,10 @@ fn command(context: &TaskContext<'_>, action: SubscriptionAction) -> Step {
 }
 
 fn post(row: &Subscription, event: &CommittedEvent) -> Step {
-    Step::Perform(Box::new(Action::Post {
+    Step::Perform(Box::new(Action::Post(Post {
         url: row.url.clone(),
         secret: row.secret.clone(),
         old_secret: (row.old_secret.clone(), Time(row.old_secret_until)),
         event: event.clone(),
-    }))
+    })))
 }
