@@ -148,7 +148,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A promotion of {{ $labels.instance }} could lose the writes of {{ $value | humanizeDuration }}."
-          remedy: docs/operate/recovery.md#watch-the-lag
+          remedy: docs/reference/second-site.md#watch-the-lag
       - alert: OneboxFormatNotActive
         expr: max by (job) (onebox_format_active) < min by (job) (onebox_format_max)
         for: 7d

@@ -1,5 +1,5 @@
 //! Reads CSV and JSON Lines as spreadsheets and databases save them, and converts each row to the
-//! JSON of a request. docs/build/imports.md lists the spellings.
+//! JSON of a request. docs/reference/imports.md lists the spellings.
 //!
 //! ```text
 //! file ── source ──► UTF-8 ── delimited, json_lines ──► Row ── mapping, cells ──► request

@@ -10,7 +10,7 @@ use crate::difference::{self, Difference};
 use crate::modes;
 use crate::{Catalogue, InvalidSpec, Sandbox};
 
-/// A way to run a spec. `docs/build/specs.md` describes the errors that each mode finds.
+/// A way to run a spec. `docs/reference/testing.md` describes the errors that each mode finds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
     /// Runs the spec as written.

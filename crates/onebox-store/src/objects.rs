@@ -73,7 +73,7 @@ pub fn decode(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Fault> {
 
 /// Returns the fault for an object that is damaged or missing.
 pub fn corruption(name: &str, what: &str) -> Fault {
-    let detail = format!("{what} (see docs/operate/recovery.md#a-damaged-archive)");
+    let detail = format!("{what} (see docs/reference/disasters.md#a-damaged-archive)");
     Fault::new(FaultKind::Corruption, "read the archived object", name, detail)
 }
 

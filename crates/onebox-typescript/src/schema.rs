@@ -171,9 +171,7 @@ impl RefusalType {
 
 fn check_is_supported(model: &Model) -> Result<(), String> {
     let refuse = |what: String| {
-        Err(format!(
-            "{what}, which only a Rust service can have; see docs/build/typescript.md#limits"
-        ))
+        Err(format!("{what}, which only a Rust service can have; see docs/concepts/languages.md"))
     };
     for table in &model.tables {
         if table.is_canvas {

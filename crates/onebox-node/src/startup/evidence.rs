@@ -158,7 +158,7 @@ fn retire(data: &Path, reason: &str) -> String {
 fn advice(data: &Path, reason: &str) -> String {
     format!(
         "the data directory {} is obsolete, because {reason}; start the node with an empty --data \
-         (see docs/operate/recovery.md#when-old-machines-return)",
+         (see docs/reference/disasters.md#when-old-machines-return)",
         data.display()
     )
 }

@@ -131,7 +131,7 @@ impl EntriesUpload {
 pub(crate) fn other_log(archive: &Archive, at: LogIndex) -> Fault {
     let detail = format!(
         "the archive differs from the node's log at or before entry {at}; a copy of a data \
-         directory has run as a second cluster (see docs/operate/recovery.md#a-damaged-archive)"
+         directory has run as a second cluster (see docs/reference/disasters.md#a-damaged-archive)"
     );
     archive.fault("continue", detail)
 }

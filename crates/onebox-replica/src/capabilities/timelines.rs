@@ -153,7 +153,7 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, ended: EndedTimeline) -> Result
 
 /// The reason for which a fenced cluster rejects a request.
 pub const FENCED: &str = "this cluster is fenced, because a second site was promoted; use that \
-                          site (see docs/operate/recovery.md#the-old-primary); a recovery and \
+                          site (see docs/reference/second-site.md#the-old-primary); a recovery and \
                           `restore --fence` have the same effect";
 
 /// Ends the writes of a timeline.

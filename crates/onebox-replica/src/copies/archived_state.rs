@@ -172,7 +172,7 @@ impl ArchivedState {
             for entry in &entries {
                 if let Some(what) = self.apply(entry)?.filter(|_| !self.options.events_only) {
                     let detail = format!(
-                        "entry {}: {what} (see docs/operate/recovery.md#rows-that-differ)",
+                        "entry {}: {what} (see docs/reference/disasters.md#rows-that-differ)",
                         entry.index
                     );
                     return Err(self.archive.fault("apply", detail));

@@ -108,7 +108,7 @@ fn compare(
         return Ok(());
     };
     let detail = format!(
-        "the checkpoint of entry {} {difference} (see docs/operate/recovery.md#a-damaged-archive)",
+        "the checkpoint of entry {} {difference} (see docs/reference/disasters.md#a-damaged-archive)",
         name.index
     );
     Err(state.archive.fault("verify", detail))

@@ -111,7 +111,7 @@ impl Replica {
 
     pub(super) fn stop_as_left_behind(&mut self) {
         let detail = "the partition was recovered without this node; start it with an empty --data \
-                      (see docs/operate/recovery.md#when-old-machines-return)";
+                      (see docs/reference/disasters.md#when-old-machines-return)";
         self.stop(StopReason::Fault(Fault::new(FaultKind::Corruption, "continue", "log/", detail)));
     }
 

@@ -80,7 +80,7 @@ pub(super) fn log(
                 "log time is ahead of this machine's clock, and stands still until the clock \
                  reaches it: sessions and idempotency keys do not expire, and `now()` is wrong; \
                  correct the clock; if the clock is right, run `cluster reset-time` (see \
-                 docs/operate/recovery.md#set-log-time-back)"
+                 docs/reference/disasters.md#set-log-time-back)"
             );
         }
         Notice::ClockSkewed { ahead } => {

@@ -1,4 +1,4 @@
-//! Waits for the request to stop this process. docs/operate/cluster.md lists the signals.
+//! Waits for the request to stop this process. docs/reference/deployment.md#signals lists the signals.
 
 use std::io::IsTerminal;
 use std::sync::Arc;
