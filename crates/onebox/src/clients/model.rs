@@ -110,6 +110,13 @@ impl Method {
     pub(super) fn client_route(&self) -> &'static Route {
         self.info.routes.first().expect("methods without a route are left out")
     }
+
+    /// Returns the path of that route, with the JSON names of its variables.
+    pub(super) fn client_path(&self) -> String {
+        self.request.fields.iter().fold(self.client_route().path.to_owned(), |path, field| {
+            path.replace(&format!("{{{}}}", field.name), &format!("{{{}}}", field.json_name))
+        })
+    }
 }
 
 /// How a method returns a list in pages, as in Google's AIP-158.

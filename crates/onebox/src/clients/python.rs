@@ -127,9 +127,7 @@ fn values(request: &Message) -> String {
 /// Returns the tuple that describes a method.
 fn method_row(method: &Method) -> String {
     let (request, route) = (&method.request, method.client_route());
-    let path = request.fields.iter().fold(route.path.to_owned(), |path, field| {
-        path.replace(&format!("{{{}}}", field.name), &format!("{{{}}}", field.json_name))
-    });
+    let path = method.client_path();
     format!(
         "({rpc:?}, {verb:?}, {path:?}, {body}, {read}, {request}._FIELDS, {result})",
         result = class_name(&method.response.name),

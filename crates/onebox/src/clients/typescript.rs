@@ -7,7 +7,7 @@ use onebox_service::Schema;
 use onebox_spec::Catalogue;
 
 use super::model::{Api, Field, Method, Shape, Type, Types};
-use super::names::{camel, lower_first, name_helpers, name_service};
+use super::names::{lower_first, name_helpers, name_service};
 
 const HELPERS: [&str; 5] = ["pages", "items", "watch", "watchPages", "watchEvents"];
 /// The modules that become a part of the client, so that it stays one file.
@@ -43,7 +43,7 @@ pub(crate) fn files(schema: &'static Schema) -> [(String, String); 2] {
             table,
             "  {name}: [{:?}, {:?}, {}, {}, {:?}{paging}],",
             route.verb.name(),
-            camel_variables(route.path),
+            method.client_path(),
             route.body,
             method.info.read_only,
             method.info.name
@@ -230,17 +230,6 @@ impl Generator<'_> {
             Shape::Single | Shape::Optional => value.to_owned(),
         }
     }
-}
-
-/// Renames the variables of a path to their JSON names.
-fn camel_variables(path: &str) -> String {
-    let mut pieces = path.split('{');
-    let mut renamed = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let (name, rest) = piece.split_once('}').unwrap_or((piece, ""));
-        let _ = write!(renamed, "{{{}}}{rest}", camel(name));
-    }
-    renamed
 }
 
 fn documentation(about: &str, indent: &str) -> String {
