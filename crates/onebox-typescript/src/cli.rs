@@ -82,7 +82,7 @@ enum Verb {
 /// Runs the generic server.
 pub fn main() -> ExitCode {
     generic_server::restore_name();
-    let own = Verb::augment_subcommands(Command::new("onebox"));
+    let own = own_verbs();
     let lines = own
         .get_subcommands()
         .map(|it| format!("  {:14}{}\n", it.get_name(), it.get_about().unwrap_or_default()));
@@ -102,6 +102,11 @@ pub fn main() -> ExitCode {
         }
         name => run_shared(name, &matches),
     })
+}
+
+/// Returns the verbs that only a TypeScript service has.
+pub fn own_verbs() -> Command {
+    Verb::augment_subcommands(Command::new("onebox"))
 }
 
 fn run(verb: Verb) -> Result<(), String> {

@@ -26,7 +26,7 @@ mod workload;
 #[doc(hidden)]
 pub use {
     bundle::{Bundle, SchemaSource},
-    cli::main,
+    cli::{main, own_verbs},
     pushed::PushedService,
     version::Version,
 };

@@ -1,4 +1,4 @@
-//! The examples in the README and in `docs/build` are code of tested services.
+//! The examples in the README and in the manual are code of tested services.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,8 @@ fn each_excerpt_is_in_its_file() {
     let read = |path: &Path| {
         fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
     };
-    let folder = fs::read_dir(root.join("docs/build")).expect("the manual exists");
+    let list = |name| fs::read_dir(root.join("docs").join(name)).expect("the manual exists");
+    let folder = ["build", "operate", "reference"].into_iter().flat_map(list);
     let pages = folder.map(|entry| entry.expect("the folder is readable").path());
     let pages = pages.filter(|path| path.extension().is_some_and(|it| it == "md"));
     let mut count = 0;

@@ -1,5 +1,6 @@
 //! The tools for developers and operators, and the commands that the manual shows.
 
+mod admin_api;
 mod command_line;
 pub(crate) mod console;
 pub(crate) mod demo;

@@ -3,6 +3,7 @@
 
 mod limits;
 mod metrics;
+mod operations;
 mod verbs;
 
 use std::path::{Path, PathBuf};

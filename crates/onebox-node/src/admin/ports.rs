@@ -76,3 +76,29 @@ async fn process_at(url: &str) -> Option<Value> {
     let body = Limited::new(response.into_body(), CHECKED_BYTES_MAX).collect().await.ok()?;
     serde_json::from_slice::<Value>(&body.to_bytes()).ok()?.get("process").cloned()
 }
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Resolves a peer address whose URL leads to the process with this name.
+    fn resolve(process_at_url: &'static str) -> (String, Result<String, String>) {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        let address = listener.local_addr().unwrap();
+        let header = ("onebox-clients", format!("http://0.0.0.0:{} named", address.port()));
+        let response = ([header], format!(r#"{{"process": "{process_at_url}"}}"#));
+        runtime.spawn(axum::serve(listener, Router::new().fallback(response)).into_future());
+        (format!("http://{address}"), client_address(&address.to_string(), &Settings::default()))
+    }
+
+    #[test]
+    fn a_url_must_lead_to_the_named_process() {
+        let (url, found) = resolve("named");
+        assert_eq!(found, Ok(url));
+        assert!(resolve("another").1.is_err());
+    }
+}

@@ -90,7 +90,8 @@ fn the_page_of_limits_is_current() {
     let mut page = wrapped(
         "",
         "These are the built-in values, under their names in the source. [Settings](settings.md) \
-         lists the limits that an operator can change.",
+         lists the limits that an operator can change. A service in TypeScript has \
+         [further ones](../build/typescript.md#limits).",
     );
     page += &budget();
     for (heading, groups) in SECTIONS {

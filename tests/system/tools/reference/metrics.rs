@@ -46,7 +46,8 @@ fn the_page_of_metrics_is_current() {
         "",
         "`GET /metrics` returns these metrics in the OpenMetrics format. The column `from` names \
          the processes that report a metric: a node with data, a gateway node, or a second site. \
-         A node reports the metrics `onebox_archive_*` only if it has an archive.",
+         A node reports the metrics `onebox_archive_*` only if it has an archive. A node of a \
+         TypeScript service also has `onebox_pushed_version`, whose label `version` it serves.",
     );
     page += &format!("\n{}", header(&["metric", "type", "labels", "from", "meaning"]));
     for (name, Metric { kind, help, labels, processes }) in metrics {

@@ -13,12 +13,22 @@ fn the_page_of_verbs_is_current() {
     let mut page = wrapped(
         "",
         "The binary of every service has these commands. A TypeScript service runs them with \
-         `onebox`, and has [further ones](../operate/pushes.md). The exit code is 0 for success, 1 for a \
+         `onebox`. In both languages, `onebox new NAME` creates a project, and `onebox dev` runs it \
+         after each change. The exit code is 0 for success, 1 for a \
          failure that standard error explains, and 2 for a wrong command line. A flag that several \
          subcommands share is described at the first one. `--at`, `--token` and `--tenant` of a \
          command also apply to its subcommands. `[CLUSTER]` stands for these flags:",
     ) + "\n";
     page.extend(shared.iter().map(|flag| wrapped("- ", flag)));
+    let connected = binary.find_subcommand("events").expect("the verb exists").get_arguments();
+    let for_clients = connected.filter(|it| it.get_id() == "at").map(describe);
+    let shared = Vec::from_iter(shared.into_iter().chain(for_clients));
+    page +=
+        "\n`[CLIENT]` stands for the same flags, with the setting `listen` as the last default.\n";
+    page += "\n## Change a TypeScript service\n\n";
+    for verb in visible_subcommands(&onebox_typescript::own_verbs()) {
+        add(&mut page, verb, "", &shared, &mut Vec::new());
+    }
     for (heading, has) in onebox::VERB_GROUPS {
         page += &format!("\n## {heading}\n");
         for verb in visible_subcommands(&binary).filter(|verb| has(verb.get_name())) {
@@ -53,7 +63,9 @@ fn add(
         }
     }
     let described = Vec::from_iter(arguments.into_iter().map(describe));
-    if described.iter().any(|argument| shared.contains(argument)) {
+    if shared.last().is_some_and(|for_clients| described.contains(for_clients)) {
+        usage += "[CLIENT]";
+    } else if described.iter().any(|argument| shared.contains(argument)) {
         usage += "[CLUSTER]";
     }
     let about = command.get_about().expect("each command has a description");

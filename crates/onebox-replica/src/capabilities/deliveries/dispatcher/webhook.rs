@@ -26,7 +26,6 @@ use super::{
     Action, Backoff, CHECK_INTERVAL, Completion, DispatcherConfig, Post, Step, Task, TaskContext,
     TaskKind, producer,
 };
-use crate::capabilities::deliveries::open_values::OpenValues;
 
 /// Microseconds after which the progress is stored although more events wait. It limits the
 /// duplicates after a failover.
@@ -435,7 +434,7 @@ impl Lease {
                 }
             }
             Some(it) if self.queues.fail(now, &value, it, &self.row) => {
-                drop(self.parking.insert(value))
+                self.parking.insert(value);
             }
             Some(_) => self.queues.unload(&value),
         }

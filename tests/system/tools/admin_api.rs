@@ -1,0 +1,110 @@
+//! The operations of the admin API's contract, and the addresses at which verbs reach them.
+
+use onebox_admin::{Declaration, OPERATIONS, RunsOn};
+use serde_json::{Value, json};
+
+use crate::copies::backup::run;
+use crate::setup::client::{Request, text};
+use crate::setup::server::{Server, await_condition, command};
+use crate::setup::test_folder::TestFolder;
+
+fn start(settings: &[(&str, &str)], words: &[&str]) -> Server {
+    let mut command = command(settings);
+    command.args(words).args(["--listen", "127.0.0.1:0"]);
+    Server::run(command)
+}
+
+fn cluster(data: &str, settings: &[(&str, &str)]) -> Server {
+    let node = start(settings, &["serve", "--data", data, "--peer-listen", "127.0.0.1:0"]);
+    node.create_cluster(&[]);
+    ready(node)
+}
+
+fn ready(server: Server) -> Server {
+    server.await_line("serving ");
+    await_condition("the process is ready", || server.is_ready());
+    server
+}
+
+/// Returns the code of a request that has only the field that selects the operation.
+fn code_of(server: &Server, operation: &Declaration) -> String {
+    let Declaration { path, selected_by, .. } = *operation;
+    let request = match (operation.is_command(), selected_by) {
+        (true, "") => Request::post(path, &json!({})),
+        (true, field) => Request::post(path, &json!({ field: "1" })),
+        (false, "") => Request::get(path),
+        (false, field) => Request::get(format!("{path}?{field}=1")),
+    };
+    let body: Value = serde_json::from_slice(&server.connect().request(&request).body).unwrap();
+    body["code"].as_str().unwrap_or("OK").to_owned()
+}
+
+#[test]
+fn each_operation_has_a_handler_and_passes_a_gateway_node() {
+    let folder = TestFolder::new("operations");
+    let node = cluster(folder.join("data").to_str().unwrap(), &[]);
+    let gateway = ready(start(&[], &["gateway", "--peers", &node.peer_address().to_string()]));
+    for operation in OPERATIONS.iter().filter(|it| it.admin_name().is_some()) {
+        let (name, code) = (operation.name, &code_of(&node, operation)[..]);
+        let is_common = ["OK", "INVALID_ARGUMENT", "UNAVAILABLE"].contains(&code);
+        assert!(is_common || operation.refusals.contains(&code), "{name}: {code}");
+        let is_local = operation.runs_on == RunsOn::ThisNode && name != "RelayPacket";
+        let expected = if is_local { "NOT_FOUND" } else { code };
+        assert_eq!(code_of(&gateway, operation), expected, "{name}");
+    }
+}
+
+#[test]
+fn a_route_and_its_verb_have_the_same_json() {
+    let folder = TestFolder::new("route-and-verb");
+    let data = folder.join("data");
+    let node = Server::start(&data, &[]);
+    let (mut client, path) = (node.connect(), "/onebox/v1/admin/keys");
+    let new = json!({ "name": "shop", "tenants": "a,b", "roles": "clerk", "days": "2" });
+    assert_ne!(text(&client.succeed(&Request::post(path, &new))["token"]), "");
+    // Without its tenants, the key would be valid for all.
+    let misspelled = json!({ "name": "shop", "tenant": "a" });
+    assert_eq!(client.request(&Request::post(path, &misspelled)).status, 400);
+    let listed = client.succeed(&Request::get(path));
+    assert_eq!(listed["keys"][0]["tenants"], json!(["a", "b"]));
+    let printed = run(&["keys", "list", "--json", "--at", data.to_str().unwrap()]).unwrap();
+    assert_eq!(printed.parse::<Value>().unwrap(), listed);
+}
+
+#[test]
+fn a_node_that_ignores_tokens_creates_no_key_and_does_not_pause() {
+    let folder = TestFolder::new("no-tokens");
+    let node = Server::start(&folder.join("data"), &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")]);
+    for (name, body) in [("keys", json!({ "name": "thief" })), ("pause", json!({}))] {
+        let request = Request::post(format!("/onebox/v1/admin/{name}"), &body);
+        assert_eq!(node.connect().request(&request).status, 403, "{name}");
+    }
+}
+
+#[test]
+fn each_kind_of_verb_accepts_each_address() {
+    let folder = TestFolder::new("addresses");
+    let data = folder.join("data").display().to_string();
+    let node = cluster(&data, &[]);
+    let clients = node.address();
+    for at in
+        [format!("http://{clients}"), clients.to_string(), node.peer_address().to_string(), data]
+    {
+        let verbs = [
+            ("cluster status", "leader"),
+            ("timers", ""),
+            ("tenant list", "default"),
+            ("subscription list", "none"),
+            ("sql .tables", "products"),
+            ("call ListLocations", "locations"),
+            ("trace", ""),
+        ];
+        for (verb, expected) in verbs {
+            let output = run(&Vec::from_iter(verb.split(' ').chain(["--at", &at])));
+            assert!(
+                output.as_ref().is_ok_and(|it| it.contains(expected)),
+                "{verb} at {at}: {output:?}"
+            );
+        }
+    }
+}
