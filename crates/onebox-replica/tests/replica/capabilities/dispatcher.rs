@@ -46,6 +46,8 @@ pub(crate) struct Courier {
     commands: usize,
     /// Refusals reach the dispatcher with other words, so that only their reasons can decide.
     rewords: bool,
+    /// The next post fails, and requests a pause of so many microseconds.
+    retry_after: Option<u64>,
 }
 
 impl Courier {
@@ -60,6 +62,7 @@ impl Courier {
             batches: Vec::new(),
             commands: 0,
             rewords: false,
+            retry_after: None,
         }
     }
 
@@ -101,6 +104,12 @@ impl Courier {
             Action::Call { .. } => unreachable!("these tests make no outside calls"),
             Action::Produce(_) | Action::Fetch(_) => unreachable!("these tests have no topics"),
             Action::Read(_, read) => self.read(&read.after).map(Completion::Read),
+            Action::Post(_) if let Some(retry_after) = self.retry_after.take() => {
+                Ok(Completion::Failed(Failure {
+                    retry_after,
+                    ..Failure::new(FailureKind::Temporary, "429")
+                }))
+            }
             Action::Post(Post { event, .. })
                 if self.events[event.sequence as usize - 1] == REFUSED =>
             {
@@ -389,4 +398,36 @@ fn a_census_counts_each_row_once_although_it_needs_several_steps() {
     let others = Census::of(Part::Few).step(courier.harness.replica.view()).unwrap();
     let others = others.expect("timers do not delay the census of the other rows");
     assert_eq!(gauges.map(|name| others.gauge(name)), [None, Some(2), Some(3)]);
+}
+
+#[test]
+fn a_slow_commit_does_not_make_a_webhook_store_each_event() {
+    let mut courier = Courier { events: vec!["a"; 100], ..Courier::new() };
+    courier.add_webhook();
+    let (mut now, mut commands) = (0, 0);
+    while courier.posted.len() < 100 {
+        let mut next = None;
+        let perform = &mut |task, action| next = Some((task, action));
+        courier.dispatcher.poll(now, courier.harness.replica.view(), perform).unwrap();
+        let (task, action) = next.expect("the webhook has work");
+        let is_command = matches!(action, Action::Execute(..));
+        commands += usize::from(is_command);
+        now += if is_command { SECOND } else { SECOND / 100 };
+        let completion = courier.perform(action).unwrap();
+        courier.dispatcher.complete(now, task, completion);
+    }
+    assert_eq!(commands, 6, "the lease, and one store for 20 events");
+}
+
+#[test]
+fn a_pause_after_a_resent_event_also_delays_new_events() {
+    let mut courier = Courier { events: vec![REFUSED], ..Courier::new() };
+    courier.add_webhook();
+    courier.run(6);
+    (courier.events, courier.retry_after) = (vec!["a", "b"], Some(20 * 60 * SECOND));
+    act(&mut courier.harness, "hook", SubscriptionAction::Resend(())).unwrap();
+    courier.run(15);
+    assert_eq!((courier.retry_after, &courier.posted[..]), (None, &[][..]));
+    courier.run(20);
+    assert_eq!(courier.posted, [1, 2]);
 }

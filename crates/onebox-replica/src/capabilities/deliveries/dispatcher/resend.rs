@@ -62,6 +62,11 @@ impl Resend {
         failure.code == Some(Code::OutOfRange) && !std::mem::take(&mut parked.after).is_empty()
     }
 
+    pub(super) fn backoff(&self) -> Option<&Backoff> {
+        let Resend::Posting(_, _, backoff) = self else { return None };
+        Some(backoff)
+    }
+
     pub(super) fn due_event(&self, context: &TaskContext<'_>) -> Option<&CommittedEvent> {
         let Resend::Posting(_, event, backoff) = self else { return None };
         backoff

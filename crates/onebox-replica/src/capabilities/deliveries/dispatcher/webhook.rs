@@ -111,7 +111,8 @@ impl WebhookTask {
         {
             self.backoff = Backoff::default();
             match &mut self.lease {
-                Some(lease) => lease.row = row,
+                // A slow commit must not use up the interval.
+                Some(lease) => (lease.row, lease.stored_at) = (row, now),
                 None => {
                     self.lease = Some(Lease::new(now, ValueQueues::new(&row, open_values), row))
                 }
@@ -249,6 +250,10 @@ impl Lease {
         if self.pauses || busy.posts >= self.requests_max() {
             return Ok(None);
         }
+        // An ordered receiver gets nothing else while it delays a parked event.
+        if self.row.parallel.is_none() && !matches!(self.resend, Resend::Idle) {
+            return Ok(self.next_resend(context, busy));
+        }
         let next = self.next_resend(context, busy).or_else(|| self.next_post(context, busy));
         Ok(next.or_else(|| self.next_read(context, busy)))
     }
@@ -256,6 +261,7 @@ impl Lease {
     /// Returns the next time at which a retry or a store is due.
     fn next_time(&self, &TaskContext { now, config, .. }: &TaskContext<'_>) -> Option<u64> {
         let retries = self.queues.iter().map(|(_, queue)| queue.backoff());
+        let retries = retries.chain(self.resend.backoff());
         let retries = retries.filter_map(|it| it.waits_until(now, config.slow_retry_max));
         let store =
             Some(self.stored_at + STORE_INTERVAL).filter(|at| self.has_changed && *at > now);
@@ -395,8 +401,7 @@ impl Lease {
     fn add_in_order(&mut self, now: u64, page: EventsPage) {
         self.passed += page.passed_or_many();
         let is_due = is_idle_store_due(now - self.stored_at, self.passed);
-        let has_old_error = self.row.error != self.resend.error();
-        self.is_urgent |= page.events.is_empty() && (is_due || has_old_error);
+        self.is_urgent |= page.events.is_empty() && (is_due || !self.row.error.is_empty());
         self.queues.add_in_order(page);
     }
 
