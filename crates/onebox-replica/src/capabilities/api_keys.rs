@@ -8,8 +8,8 @@ use onebox_service::{Fault, FaultKind, Keyspace, TenantId, keyspace, row_numbers
 use prost::Message;
 
 use super::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn,
 };
 use crate::log::entry::RecordKind;
 use crate::log::rows::{delete, key, put, read_number};
@@ -62,18 +62,9 @@ impl Command for ApiKey {
     }
 }
 
-impl PlatformRecord for ApiKey {
+impl MessageRecord for ApiKey {
     const KIND: RecordKind = RecordKind::SetApiKey;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "an API key")
-    }
+    const DESCRIPTION: &'static str = "an API key";
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         let space = &mut entry.writer.state;

@@ -3,11 +3,10 @@
 
 use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
 use onebox_service::{Fault, Format, TenantId, format, version};
-use prost::Message;
 
 use super::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn,
 };
 use super::versions::Version;
 use crate::log::entry::RecordKind;
@@ -50,18 +49,9 @@ impl Command for FunctionCommand {
     }
 }
 
-impl PlatformRecord for FunctionCommand {
+impl MessageRecord for FunctionCommand {
     const KIND: RecordKind = RecordKind::Function;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a command for functions")
-    }
+    const DESCRIPTION: &'static str = "a command for functions";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         registry::apply(&mut entry.writer.state, self, place.time)?;

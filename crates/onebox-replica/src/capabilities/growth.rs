@@ -21,8 +21,8 @@ use prost::{Message, Oneof};
 use self::defaults::{Defaults, Inheritance};
 use super::moves::MoveCommand;
 use super::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message, refuse,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn, refuse,
 };
 use crate::log::entry::RecordKind;
 use crate::log::rows;
@@ -237,18 +237,9 @@ impl Command for GrowthCommand {
     }
 }
 
-impl PlatformRecord for Growth {
+impl MessageRecord for Growth {
     const KIND: RecordKind = RecordKind::Growth;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "the list of added partitions")
-    }
+    const DESCRIPTION: &'static str = "the list of added partitions";
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         self.write(&mut entry.writer.state)

@@ -13,8 +13,8 @@ use onebox_service::{Fault, Format, Keyspace, TenantId, keyspace, row_numbers};
 use prost::Message;
 
 use super::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn,
 };
 use crate::log::entry::RecordKind;
 use crate::log::rows;
@@ -122,18 +122,9 @@ impl Command for ForgetImport {
     }
 }
 
-impl PlatformRecord for ForgetImport {
+impl MessageRecord for ForgetImport {
     const KIND: RecordKind = RecordKind::ForgetImport;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a step that forgets an import")
-    }
+    const DESCRIPTION: &'static str = "a step that forgets an import";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         let import = (place.tenant, &self.name[..]);
@@ -152,18 +143,9 @@ impl AdoptedRow {
     }
 }
 
-impl PlatformRecord for AdoptedRow {
+impl MessageRecord for AdoptedRow {
     const KIND: RecordKind = RecordKind::AdoptRow;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "an adopted row")
-    }
+    const DESCRIPTION: &'static str = "an adopted row";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         let row = ImportRow { import: &self.import, row: &self.row, former_key: "" };

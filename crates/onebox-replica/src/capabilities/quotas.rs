@@ -9,11 +9,10 @@ use onebox_service::migration::progress::TenantProgress;
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::usage::{Quota, QuotaChange};
 use onebox_service::{Event, Fault, Format, Refusal, TenantId};
-use prost::Message;
 
 use super::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn,
 };
 use crate::limits::REQUEST_COST;
 use crate::log::entry::RecordKind;
@@ -51,18 +50,9 @@ impl Command for QuotaChange {
     }
 }
 
-impl PlatformRecord for Quota {
+impl MessageRecord for Quota {
     const KIND: RecordKind = RecordKind::SetQuota;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a quota")
-    }
+    const DESCRIPTION: &'static str = "a quota";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         entry.writer.requests.tenants.set_quota(&mut entry.writer.state, place.tenant, *self)

@@ -13,8 +13,8 @@ use prost::Message;
 use super::erasure::{lost_ids, removal};
 use super::growth::Growth;
 use super::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message, refuse,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn, refuse,
 };
 use super::{api_keys, timelines};
 use crate::consensus::generations::Generation;
@@ -184,18 +184,9 @@ impl Recovered {
     }
 }
 
-impl PlatformRecord for Recovered {
+impl MessageRecord for Recovered {
     const KIND: RecordKind = RecordKind::Recover;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a recovery")
-    }
+    const DESCRIPTION: &'static str = "a recovery";
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         if *self == Recovered::default() {

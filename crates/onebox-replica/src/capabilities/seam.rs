@@ -159,6 +159,36 @@ pub(crate) trait PlatformRecord: Sized {
     ) -> Result<Self::Output, Self::Error>;
 }
 
+/// The usual [`PlatformRecord`]: a protobuf message that has no result, and that every build can
+/// apply.
+pub(crate) trait MessageRecord: Message + Default {
+    /// The kind of the record in the log.
+    const KIND: RecordKind;
+    /// Names an invalid record in the error, such as "a quota".
+    const DESCRIPTION: &'static str;
+
+    /// Writes the rows. They must depend only on the record, its place and the existing rows.
+    fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault>;
+}
+
+impl<M: MessageRecord> PlatformRecord for M {
+    const KIND: RecordKind = <M as MessageRecord>::KIND;
+    type Output = ();
+    type Error = Fault;
+
+    fn to_request(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+
+    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
+        decode_message(request, M::DESCRIPTION)
+    }
+
+    fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
+        MessageRecord::apply(self, entry, place)
+    }
+}
+
 /// The service and the format with which a follower decodes a record.
 #[derive(Clone, Copy)]
 pub(crate) struct Build<'b> {

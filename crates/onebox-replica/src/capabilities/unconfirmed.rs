@@ -13,7 +13,7 @@ use onebox_service::{Fault, Format, Keyspace, TenantId, Time};
 use prost::Message;
 
 use super::moves::Residence;
-use super::seam::{Build, EntryContext, Place, PlatformRecord, decode_message};
+use super::seam::{EntryContext, MessageRecord, Place};
 use crate::log::entry::{Entry, RecordKind};
 use crate::log::rows::{self, IdempotencyRow, SessionRow};
 use crate::tenants::directory;
@@ -142,18 +142,9 @@ impl UnconfirmedCalls {
     }
 }
 
-impl PlatformRecord for Unconfirmed {
+impl MessageRecord for Unconfirmed {
     const KIND: RecordKind = RecordKind::Unconfirmed;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a list of unconfirmed calls")
-    }
+    const DESCRIPTION: &'static str = "a list of unconfirmed calls";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         let state = &mut entry.writer.state;

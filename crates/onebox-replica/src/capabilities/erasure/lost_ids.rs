@@ -7,7 +7,7 @@ use onebox_service::{Fault, TenantId, row_numbers};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::capabilities::seam::{Build, EntryContext, Place, PlatformRecord, decode_message};
+use crate::capabilities::seam::{EntryContext, MessageRecord, Place};
 use crate::log::entry::RecordKind;
 use crate::log::rows;
 use crate::tenants::directory;
@@ -27,18 +27,9 @@ pub(crate) fn skip_lost_ids(entry: &mut EntryContext<'_>) -> Result<(), Fault> {
     entry.log(TenantId::PLATFORM, &skipped)
 }
 
-impl PlatformRecord for SkippedIds {
+impl MessageRecord for SkippedIds {
     const KIND: RecordKind = RecordKind::SkipTenantIds;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a list of skipped ids")
-    }
+    const DESCRIPTION: &'static str = "a list of skipped ids";
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         let row = self.encode_to_vec();

@@ -18,8 +18,8 @@ use prost::Message;
 use super::{ErasureStatus, PLATFORM, stored};
 use crate::capabilities::moves::Residence;
 use crate::capabilities::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message, refuse,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn, refuse,
 };
 use crate::is_removed;
 use crate::log::entry::RecordKind;
@@ -98,18 +98,9 @@ impl Command for ForgetErased {
     }
 }
 
-impl PlatformRecord for ForgetErased {
+impl MessageRecord for ForgetErased {
     const KIND: RecordKind = RecordKind::ForgetErased;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "the name of an erased tenant")
-    }
+    const DESCRIPTION: &'static str = "the name of an erased tenant";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         if place.tenant == PLATFORM {

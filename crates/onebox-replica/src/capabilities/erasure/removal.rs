@@ -4,9 +4,7 @@ use onebox_service::{Fault, Keyspace, TenantId, added_index, row_numbers};
 use prost::Message;
 
 use crate::capabilities::erasure;
-use crate::capabilities::seam::{
-    Build, EntryContext, LeaderContext, Place, PlatformRecord, decode_message,
-};
+use crate::capabilities::seam::{EntryContext, LeaderContext, MessageRecord, Place};
 use crate::log::entry::{Record, RecordKind};
 use crate::log::rows;
 use crate::tenants::tenant_removal::{self, Reason, RemovedRange};
@@ -34,18 +32,9 @@ pub(crate) struct RemovalChange {
     finished: Option<u64>,
 }
 
-impl PlatformRecord for RemovalChange {
+impl MessageRecord for RemovalChange {
     const KIND: RecordKind = RecordKind::Removal;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "the removal of a tenant")
-    }
+    const DESCRIPTION: &'static str = "the removal of a tenant";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         if let Some(name) = &self.name {
@@ -68,18 +57,9 @@ impl PlatformRecord for RemovalChange {
     }
 }
 
-impl PlatformRecord for RemovedRange {
+impl MessageRecord for RemovedRange {
     const KIND: RecordKind = RecordKind::RemoveRows;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a range of rows")
-    }
+    const DESCRIPTION: &'static str = "a range of rows";
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         tenant_removal::delete_range(&mut entry.writer.state, self)

@@ -18,8 +18,8 @@ use super::export::Export;
 use super::source::Source;
 use super::{Batch, Context, MoveCommand, Residence, Step, destination, import, platform_index};
 use crate::capabilities::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn,
 };
 use crate::log::entry::{NewRecord, RecordKind};
 use crate::log::row_changes::{LoggedKeyspace, RowChanges};
@@ -201,22 +201,13 @@ fn import_batch(
 ) -> Result<(), Fault> {
     batch.apply(entry, entry.place(tenant))?;
     let record = platform_record(Batch::KIND, &entry.writer.without_session());
-    let record = NewRecord { tenant, request: &batch.to_request(), ..record };
+    let record = NewRecord { tenant, request: &batch.encode_to_vec(), ..record };
     entry.add_record(record, &RecordedEvents::default())
 }
 
-impl PlatformRecord for Batch {
+impl MessageRecord for Batch {
     const KIND: RecordKind = RecordKind::ImportRows;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a batch of a move")
-    }
+    const DESCRIPTION: &'static str = "a batch of a move";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         import::apply(

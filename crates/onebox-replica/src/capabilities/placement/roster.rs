@@ -9,8 +9,8 @@ use onebox_service::{Code, Fault, Format, Keyspace, TenantId, row_numbers};
 use prost::Message;
 
 use crate::capabilities::seam::{
-    AfterFault, Build, Command, CommandError, EntryContext, LeaderContext, Place, PlatformRecord,
-    Policy, Response, Room, RunsOn, decode_message, refuse,
+    AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
+    Response, Room, RunsOn, refuse,
 };
 use crate::log::entry::RecordKind;
 use crate::log::rows;
@@ -80,18 +80,9 @@ impl Command for RosterChange {
     }
 }
 
-impl PlatformRecord for Roster {
+impl MessageRecord for Roster {
     const KIND: RecordKind = RecordKind::Roster;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "a list of nodes")
-    }
+    const DESCRIPTION: &'static str = "a list of nodes";
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         let value = self.encode_to_vec();

@@ -7,9 +7,7 @@ use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, row_n
 use prost::Message;
 
 use super::platform_key;
-use crate::capabilities::seam::{
-    Build, EntryContext, LeaderContext, Place, PlatformRecord, decode_message,
-};
+use crate::capabilities::seam::{EntryContext, LeaderContext, MessageRecord, Place};
 use crate::log::entry::RecordKind;
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -25,18 +23,9 @@ impl BegunArchive {
     }
 }
 
-impl PlatformRecord for BegunArchive {
+impl MessageRecord for BegunArchive {
     const KIND: RecordKind = RecordKind::BeginArchive;
-    type Output = ();
-    type Error = Fault;
-
-    fn to_request(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn from_request(request: &[u8], _: Build<'_>) -> Result<Self, String> {
-        decode_message(request, "the beginning of an archive")
-    }
+    const DESCRIPTION: &'static str = "the beginning of an archive";
 
     fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
         entry.writer.state.put(&key(), &self.encode_to_vec())
