@@ -14,13 +14,12 @@ use prost::Message;
 
 use super::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
-    Response, Room, RunsOn,
+    Response, Room, RunsOn, find_tenant,
 };
 use crate::log::entry::RecordKind;
 use crate::log::rows;
 pub use crate::requests::import_marks::Import;
 use crate::requests::import_marks::{self, Mark};
-use crate::tenants::directory;
 
 /// Imports in one [`ImportList`].
 const LISTED_IMPORTS_MAX: usize = 256;
@@ -152,13 +151,6 @@ impl MessageRecord for AdoptedRow {
         let (tenant, fingerprint) = (place.tenant, self.fingerprint.into());
         Mark { tenant, row, caller: &self.caller, fingerprint }
             .write(&mut entry.writer.state, place.time)
-    }
-}
-
-fn find_tenant(space: &dyn Keyspace, name: &str) -> Result<TenantId, CommandError> {
-    match directory::tenant(space, name)? {
-        Some(tenant) => Ok(tenant),
-        None => Err(CommandError::Refused(directory::absent_tenant(space, name)?)),
     }
 }
 

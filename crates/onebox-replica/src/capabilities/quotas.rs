@@ -12,7 +12,7 @@ use onebox_service::{Event, Fault, Format, Refusal, TenantId};
 
 use super::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
-    Response, Room, RunsOn,
+    Response, Room, RunsOn, find_tenant,
 };
 use crate::limits::REQUEST_COST;
 use crate::log::entry::RecordKind;
@@ -36,10 +36,7 @@ impl Command for QuotaChange {
         let state = &leader.entry().writer.state;
         let tenant = match &self.tenant {
             None => TenantId::PLATFORM,
-            Some(name) => match directory::tenant(state, name)? {
-                Some(tenant) => tenant,
-                None => return Err(CommandError::Refused(directory::absent_tenant(state, name)?)),
-            },
+            Some(name) => find_tenant(state, name)?,
         };
         let old = quotas::own(state, tenant)?;
         let new = self.quota.or(if self.reset { Quota::default() } else { old });

@@ -10,7 +10,9 @@
 use onebox_service::attempt::{Attempt, Reply};
 use onebox_service::execute::{Failure, RecordedEvents};
 use onebox_service::function::services::first_uses;
-use onebox_service::{Code, Fault, Format, Reason, Refusal, Schema, Service, TenantId, Time};
+use onebox_service::{
+    Code, Fault, Format, Keyspace, Reason, Refusal, Schema, Service, TenantId, Time,
+};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prost::Message;
@@ -23,6 +25,7 @@ use crate::protocol::clock::Clock;
 use crate::protocol::membership::{Membership, MembershipChange};
 use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::{StopReason, cannot_apply, stop_reason};
+use crate::tenants::directory;
 use crate::writer::StateWriter;
 use crate::writer::outcome::{self, ExecutionOutcome};
 
@@ -134,6 +137,14 @@ pub(crate) fn refuse<T>(code: Code, message: impl Into<String>) -> Result<T, Com
 
 pub(crate) fn refuse_for<T>(reason: Reason, message: String) -> Result<T, CommandError> {
     Err(CommandError::Refused(reason.refusal(message)))
+}
+
+/// Returns the tenant of a command. After a move, the refusal redirects the verb.
+pub(crate) fn find_tenant(space: &dyn Keyspace, name: &str) -> Result<TenantId, CommandError> {
+    match directory::tenant(space, name)? {
+        Some(tenant) => Ok(tenant),
+        None => Err(CommandError::Refused(directory::absent_tenant(space, name)?)),
+    }
 }
 
 /// A change that the log stores, and that every replica applies.

@@ -5,7 +5,7 @@ mod decisions;
 pub(super) mod monitor;
 mod reads;
 
-use onebox_service::{Code, Format, Keyspace, TenantId};
+use onebox_service::{Code, Format};
 use prost::{Message, Oneof};
 
 pub use self::decisions::{Decision, check_decision};
@@ -13,9 +13,9 @@ pub use self::reads::{
     Journal, JournalCursor, JournalPage, RunFilter, RunList, WaitingMessage, no_such_run,
 };
 use super::seam::{
-    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, refuse,
+    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, find_tenant,
+    refuse,
 };
-use crate::tenants::directory;
 
 /// Runs that one command lists or retries.
 const LISTED_RUNS_MAX: usize = 200;
@@ -64,13 +64,6 @@ impl WorkflowCommand {
     pub fn new(tenant: &str, operation: RunOperation) -> WorkflowCommand {
         WorkflowCommand { tenant: tenant.to_owned(), operation: Some(operation) }
     }
-
-    fn find_tenant(&self, space: &dyn Keyspace) -> Result<TenantId, CommandError> {
-        match directory::tenant(space, &self.tenant)? {
-            Some(tenant) => Ok(tenant),
-            None => Err(CommandError::Refused(directory::absent_tenant(space, &self.tenant)?)),
-        }
-    }
 }
 
 impl Command for WorkflowCommand {
@@ -95,13 +88,12 @@ impl Command for WorkflowCommand {
         let time = leader.entry().writer.open.time.0;
         let state = &leader.entry().writer.state;
         match self.operation {
-            Some(RunOperation::List(filter)) => Ok(Response::done(&filter.list(
-                state,
-                self.find_tenant(state)?,
-                LISTED_RUNS_MAX,
-            )?)),
+            Some(RunOperation::List(filter)) => {
+                let tenant = find_tenant(state, &self.tenant)?;
+                Ok(Response::done(&filter.list(state, tenant, LISTED_RUNS_MAX)?))
+            }
             Some(RunOperation::Read(run)) => {
-                let journal = Journal::read(state, self.find_tenant(state)?, run)?;
+                let journal = Journal::read(state, find_tenant(state, &self.tenant)?, run)?;
                 Ok(Response::done(&journal.ok_or_else(|| CommandError::Refused(no_such_run(run)))?))
             }
             Some(RunOperation::ReadUnfinished(from)) => {
@@ -112,12 +104,12 @@ impl Command for WorkflowCommand {
                 Ok(Response::done(&()))
             }
             Some(RunOperation::Decide(decision)) => {
-                let tenant = self.find_tenant(state)?;
+                let tenant = find_tenant(state, &self.tenant)?;
                 decision.execute(&mut leader.begin_entry()?, tenant)?;
                 Ok(Response::done(&()))
             }
             Some(RunOperation::RetryParked(before)) => {
-                let tenant = self.find_tenant(state)?;
+                let tenant = find_tenant(state, &self.tenant)?;
                 let retried = decisions::retry_parked(&mut leader.begin_entry()?, tenant, before)?;
                 Ok(Response::done(&retried))
             }

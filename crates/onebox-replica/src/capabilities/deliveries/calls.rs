@@ -14,9 +14,8 @@ use prost::Message;
 use super::replies::Replies;
 use super::{Scope, shortened};
 use crate::capabilities::seam::{
-    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn,
+    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, find_tenant,
 };
-use crate::tenants::directory;
 
 /// Calls of each endpoint that the command `outside-calls` lists.
 pub const LISTED_CALLS_MAX: usize = 100;
@@ -73,9 +72,7 @@ impl Command for ListCalls {
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         let state = &leader.entry().writer.state;
-        let Some(tenant) = directory::tenant(state, &self.tenant)? else {
-            return Err(CommandError::Refused(directory::absent_tenant(state, &self.tenant)?));
-        };
+        let tenant = find_tenant(state, &self.tenant)?;
         // The schema bounds the number of endpoints.
         let (queues, mut calls) = (CallQueue::all(state, tenant, usize::MAX)?, Vec::new());
         for CallQueue { endpoint, .. } in &queues {

@@ -12,9 +12,8 @@ use super::{
     Context, ERASED, Move, MoveCommand, Phase, Residence, Step, read, redirect, retire, serve,
     write,
 };
-use crate::capabilities::seam::{CommandError, refuse};
+use crate::capabilities::seam::{CommandError, find_tenant, refuse};
 use crate::limits::MOVE_CLOCK_SKEW_MAX;
-use crate::tenants::directory;
 use crate::tenants::tenant_rows::TenantRows;
 
 const SWITCHED: &str = "`migrate switch` has selected the tenant; retry after `migrate finish`";
@@ -30,9 +29,7 @@ pub(crate) struct Source<'s> {
 impl Source<'_> {
     /// Executes `Status`, `Start` or `Cancel`.
     pub(crate) fn operate(&mut self, step: Step, mut new: Move) -> Result<Move, CommandError> {
-        let Some(tenant) = directory::tenant(self.space, &new.name)? else {
-            return Err(CommandError::Refused(directory::absent_tenant(self.space, &new.name)?));
-        };
+        let tenant = find_tenant(self.space, &new.name)?;
         new.source.tenant = tenant.0;
         let last: Move = read(self.space, row_numbers::DEPARTURE, &())?;
         let is_own = last.source.id() == tenant;
