@@ -6,7 +6,6 @@ pub(super) mod monitor;
 
 use std::ops::ControlFlow;
 
-use onebox_service::attempt::Reply;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::Run;
 use onebox_service::timer::{self, Timer, TimerCancelled, TimerId, TimerRetried};
@@ -15,7 +14,7 @@ use onebox_service::{Code, Event, EventId, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
 use super::seam::{
-    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn,
+    AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, refuse,
 };
 use crate::tenants::directory;
 
@@ -79,17 +78,12 @@ impl Command for TimerCommand {
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         let mut entry = leader.begin_entry()?;
         let state = &entry.writer.state;
-        let tenant = match self.find_tenant(state)? {
-            Ok(tenant) => tenant,
-            Err(reply) => return Ok(Response::AfterCommit(reply)),
-        };
+        let tenant = self.find_tenant(state)?;
         if self.action == TimerAction::List as i32 {
             return Ok(Response::bytes(self.list(state, tenant)?));
         }
-        match self.event(state, tenant)? {
-            Ok((id, event)) => firing::record_timer_event(&mut entry, tenant, id, &event)?,
-            Err(reply) => return Ok(Response::AfterCommit(reply)),
-        }
+        let (id, event) = self.event(state, tenant)?;
+        firing::record_timer_event(&mut entry, tenant, id, &event)?;
         Ok(Response::done(&()))
     }
 }
@@ -99,17 +93,15 @@ impl TimerCommand {
         TimerId(self.id[..].try_into().map_or(0, u128::from_be_bytes))
     }
 
-    /// Returns the tenant, or the reply if this partition does not have it.
-    fn find_tenant(&self, state: &dyn Keyspace) -> Result<Result<TenantId, Reply>, Fault> {
+    /// Returns the tenant, or the refusal if this partition does not have it.
+    fn find_tenant(&self, state: &dyn Keyspace) -> Result<TenantId, CommandError> {
         if let Some(partition) = directory::placement(state, &self.tenant)? {
-            let refusal = Refusal::wrong_partition(&self.tenant, partition);
-            return Ok(Err(Reply::Refused(refusal)));
+            return Err(CommandError::Refused(Refusal::wrong_partition(&self.tenant, partition)));
         }
-        let found = directory::tenant(state, &self.tenant)?;
-        Ok(found.ok_or_else(|| {
-            let message = format!("the tenant {:?} does not exist", self.tenant);
-            Reply::refused(Code::NotFound, message)
-        }))
+        match directory::tenant(state, &self.tenant)? {
+            Some(tenant) => Ok(tenant),
+            None => refuse(Code::NotFound, format!("the tenant {:?} does not exist", self.tenant)),
+        }
     }
 
     /// Returns the timers after the id in this command.
@@ -133,15 +125,15 @@ impl TimerCommand {
         Ok(list.encode_to_vec())
     }
 
-    /// Returns the event that executes the command, or the reply if it is not possible.
+    /// Returns the event that executes the command, or the refusal if it is not possible.
     fn event(
         &self,
         state: &dyn Keyspace,
         tenant: TenantId,
-    ) -> Result<Result<(EventId, Vec<u8>), Reply>, Fault> {
+    ) -> Result<(EventId, Vec<u8>), CommandError> {
         let Some(timer) = timer::get(state, tenant, self.timer())? else {
             let message = "there is no timer with this id; it may have fired or been cancelled";
-            return Ok(Err(Reply::refused(Code::NotFound, message)));
+            return refuse(Code::NotFound, message);
         };
         let request = timer.request;
         if self.action == TimerAction::Cancel as i32
@@ -152,15 +144,15 @@ impl TimerCommand {
         {
             let message =
                 format!("run {0} of a workflow needs this timer; see `workflows show {0}`", run.id);
-            return Ok(Err(Reply::refused(Code::FailedPrecondition, message)));
+            return refuse(Code::FailedPrecondition, message);
         }
-        Ok(if self.action == TimerAction::Cancel as i32 {
+        if self.action == TimerAction::Cancel as i32 {
             Ok((TimerCancelled::ID, TimerCancelled { request }.encode_to_vec()))
         } else if timer.failures == 0 {
             let message = "the request of this timer has not failed; it executes at its time";
-            Err(Reply::refused(Code::FailedPrecondition, message))
+            refuse(Code::FailedPrecondition, message)
         } else {
             Ok((TimerRetried::ID, TimerRetried { request }.encode_to_vec()))
-        })
+        }
     }
 }
