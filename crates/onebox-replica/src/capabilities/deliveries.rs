@@ -26,6 +26,7 @@ use crate::limits::DELIVERY_ERROR_BYTES_MAX;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Scope<'s> {
     pub(crate) tenant: TenantId,
+    pub(crate) tenant_name: &'s str,
     pub(crate) name: &'s str,
     pub(crate) now: Time,
 }

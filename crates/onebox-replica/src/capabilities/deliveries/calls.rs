@@ -93,7 +93,7 @@ impl Command for ListCalls {
 /// field of the new version, another attempt with the same key fetches it again.
 pub(crate) fn store_results(
     space: &mut dyn KeyspaceMut,
-    scope @ Scope { tenant, name, now }: Scope<'_>,
+    scope @ Scope { tenant, name, now, .. }: Scope<'_>,
     (service, replies): (&dyn Service, &mut Replies),
     CallResults { results }: CallResults,
 ) -> Result<DeliveryResponse, CommandError> {

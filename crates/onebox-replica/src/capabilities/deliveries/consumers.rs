@@ -21,7 +21,6 @@ use crate::log::row_changes::{LoggedKeyspace, RowChanges};
 pub(super) fn execute(
     entry: &mut EntryContext<'_>,
     scope @ Scope { tenant, name, .. }: Scope<'_>,
-    tenant_name: &str,
     action: ConsumerAction,
     log: &mut RowChanges,
 ) -> Result<DeliveryResponse, CommandError> {
@@ -63,7 +62,7 @@ pub(super) fn execute(
             store(space, scope, Consumer { parked: 0, retrying: None, ..row })?
         }
         (ConsumerAction::Consume(fetched), Some(row)) => {
-            records::consume(entry, scope, tenant_name, (row, fetched), log)?;
+            records::consume(entry, scope, (row, fetched), log)?;
             return Ok(DeliveryResponse::default());
         }
     };

@@ -94,11 +94,10 @@ pub(crate) fn execute_delivery(
     if let Some(refusal) = entry.check_admission(attempt, disk_is_low) {
         return Ok(refusal);
     }
-    let scope = Scope { tenant, name: &name, now: entry.writer.open.time };
+    let scope = Scope { tenant, tenant_name, name: &name, now: entry.writer.open.time };
     let mut log = RowChanges::default();
     let mut replies = Replies::default();
-    let response = match run_operation(entry, scope, tenant_name, operation, &mut log, &mut replies)
-    {
+    let response = match run_operation(entry, scope, operation, &mut log, &mut replies) {
         Ok(response) => {
             entry.writer.rows_used += (response.outboxes.len() + response.parked.len()) as u64;
             let parallel = response.subscriptions.first().and_then(|row| row.parallel.as_ref());
@@ -122,14 +121,13 @@ pub(crate) fn execute_delivery(
         ..platform_record(RecordKind::Delivery, attempt)
     };
     entry.add_record(record, &RecordedEvents::default())?;
-    replies.record(entry, tenant, tenant_name)?;
+    replies.record(entry, scope)?;
     Ok(ExecutionOutcome::TookEffect(done(response, false)))
 }
 
 fn run_operation(
     entry: &mut EntryContext<'_>,
     scope: Scope<'_>,
-    tenant_name: &str,
     operation: Option<Operation>,
     log: &mut RowChanges,
     replies: &mut Replies,
@@ -173,12 +171,10 @@ fn run_operation(
         Some(Operation::CallResults(results)) => {
             calls::store_results(space, scope, (&*entry.writer.service, replies), results)
         }
-        Some(Operation::Receive(batch)) => {
-            receive(entry, scope.tenant, tenant_name, &batch, log, replies)
-        }
-        Some(Operation::Follow(events)) => follow(entry, scope, tenant_name, events, log),
+        Some(Operation::Receive(batch)) => receive(entry, scope, &batch, log, replies),
+        Some(Operation::Follow(events)) => follow(entry, scope, events, log),
         Some(Operation::Consumer(ConsumerCommand { action: Some(action) })) => {
-            consumers::execute(entry, scope, tenant_name, action, log)
+            consumers::execute(entry, scope, action, log)
         }
         Some(Operation::Subscription(_) | Operation::Consumer(_) | Operation::Progress(_))
         | None => refuse(Code::Unimplemented, "the build of the leader does not have this command"),
@@ -188,8 +184,7 @@ fn run_operation(
 /// Executes the first messages of a batch. Fails only if not even one has a receipt.
 fn receive(
     entry: &mut EntryContext<'_>,
-    tenant: TenantId,
-    tenant_name: &str,
+    Scope { tenant, tenant_name, .. }: Scope<'_>,
     batch: &MessageBatch,
     log: &mut RowChanges,
     replies: &mut Replies,
@@ -255,7 +250,7 @@ fn receive(
     parking.close(space, tenant, now)?;
     if is_own {
         // The outbox is in this partition, so its receipts need no entry of their own.
-        let scope = Scope { tenant, name: &outbox_name, now };
+        let scope = Scope { tenant, tenant_name, name: &outbox_name, now };
         let before = batch.outbox.clone().without_error();
         outboxes::store_receipts(space, scope, (service, replies), (&before, &receipts))?;
     }
@@ -298,7 +293,6 @@ fn execute_or_park(
 fn follow(
     entry: &mut EntryContext<'_>,
     scope: Scope<'_>,
-    tenant_name: &str,
     FollowedEvents { after, page, error, reason_number }: FollowedEvents,
     log: &mut RowChanges,
 ) -> Result<DeliveryResponse, CommandError> {
@@ -307,12 +301,12 @@ fn follow(
         // Another node has delivered these events.
         return Ok(DeliveryResponse::default());
     }
-    let from = Address::new(scope.name, tenant_name);
+    let from = Address::new(scope.name, scope.tenant_name);
     let (mut executed, rows_before) = (0, entry.writer.rows_used);
     for event in page.events.iter().take(BATCH_MAX) {
         let incoming = Incoming {
             tenant: scope.tenant,
-            tenant_name,
+            tenant_name: scope.tenant_name,
             from: &from,
             number: event.sequence,
             name: &String::from_utf8_lossy(&event.name),

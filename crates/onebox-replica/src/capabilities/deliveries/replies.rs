@@ -5,7 +5,7 @@
 
 use onebox_service::message::{MessageSent, Origin};
 use onebox_service::workflow::{self, Wake};
-use onebox_service::{Address, Fault, Format, KeyspaceMut, TenantId, format};
+use onebox_service::{Address, Fault, Format, KeyspaceMut, format};
 use prost::Message;
 
 use super::Scope;
@@ -43,8 +43,7 @@ impl Replies {
     pub(super) fn record(
         self,
         entry: &mut EntryContext<'_>,
-        tenant: TenantId,
-        tenant_name: &str,
+        Scope { tenant, tenant_name, .. }: Scope<'_>,
     ) -> Result<(), Fault> {
         let now = entry.writer.open.time;
         for wake in self.0 {

@@ -25,7 +25,6 @@ use crate::log::row_changes::{LoggedKeyspace, RowChanges};
 /// last record of the command in the log.
 struct Progress<'p> {
     scope: Scope<'p>,
-    tenant_name: &'p str,
     row: Consumer,
     /// By partition and series.
     marks: BTreeMap<(u32, u64), SeriesMark>,
@@ -36,7 +35,6 @@ struct Progress<'p> {
 pub(super) fn consume(
     entry: &mut EntryContext<'_>,
     scope @ Scope { tenant, name, .. }: Scope<'_>,
-    tenant_name: &str,
     (row, fetched): (Consumer, FetchedRecords),
     log: &mut RowChanges,
 ) -> Result<(), CommandError> {
@@ -44,8 +42,7 @@ pub(super) fn consume(
         return Ok(());
     }
     let retried = row.retrying;
-    let mut progress =
-        Progress { scope, tenant_name, row, marks: BTreeMap::new(), parked: Vec::new() };
+    let mut progress = Progress { scope, row, marks: BTreeMap::new(), parked: Vec::new() };
     match retried {
         Some(id) => progress.retry(entry, id, &fetched)?,
         None => progress.advance(entry, &fetched)?,
@@ -164,7 +161,7 @@ impl Progress<'_> {
     ) -> Result<(), CommandError> {
         let incoming = Incoming {
             tenant: self.scope.tenant,
-            tenant_name: self.tenant_name,
+            tenant_name: self.scope.tenant_name,
             from: &self.row.sender(),
             number: id.offset,
             name: request.name(),
