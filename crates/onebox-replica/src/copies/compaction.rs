@@ -40,6 +40,7 @@ use super::staging::Staging;
 use crate::archive::{Archive, CheckpointName};
 use crate::capabilities::erasure::erased_key;
 use crate::capabilities::moves::Residence;
+use crate::copies::follower::run_flushes;
 use crate::limits::COMPACTION_BATCH_BYTES;
 use crate::log::encryption::decrypt_entry;
 use crate::log::entry::KIND_DATA;
@@ -599,9 +600,6 @@ impl Scratch {
     fn commit(&mut self) -> Result<(), Fault> {
         self.state.seal_entry(Chain(0));
         self.state.commit_entry(self.state.applied().index.next(), Term(0), Time(0));
-        while let Some(job) = self.state.begin_flush() {
-            drop(self.state.flushed(job.run()?));
-        }
-        Ok(())
+        run_flushes(&mut self.state).map(drop)
     }
 }

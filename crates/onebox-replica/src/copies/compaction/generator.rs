@@ -13,6 +13,7 @@ use onebox_store::{Disk, LogHash, LogIndex, Term};
 use crate::archive::objects::hash_after;
 use crate::archive::{ArchiveConfig, CheckpointUpload, EntriesUpload};
 use crate::copies::archived_state::RebuildOptions;
+use crate::copies::follower::run_flushes;
 use crate::log::entry::KIND_DATA;
 use crate::transfer::snapshot_transfer::read_chunk;
 use crate::{ExecutionOutcome, Executor};
@@ -82,7 +83,7 @@ impl Generator {
     pub fn finish(mut self) -> Result<(), Fault> {
         self.upload.append(std::mem::take(&mut self.entries))?;
         self.executor.writer.state.request_flush();
-        self.flush()?;
+        run_flushes(&mut self.executor.writer.state)?;
         let (source, mut rows) =
             (self.executor.writer.state.snapshot(), CheckpointUpload::default());
         while let Some(after) = rows.next_key() {
@@ -103,13 +104,6 @@ impl Generator {
         if self.entries.iter().map(|it| it.data.len()).sum::<usize>() >= self.config.chunk_bytes {
             self.upload.append(std::mem::take(&mut self.entries))?;
         }
-        self.flush()
-    }
-
-    fn flush(&mut self) -> Result<(), Fault> {
-        while let Some(job) = self.executor.writer.state.begin_flush() {
-            drop(self.executor.writer.state.flushed(job.run()?));
-        }
-        Ok(())
+        run_flushes(&mut self.executor.writer.state).map(drop)
     }
 }
