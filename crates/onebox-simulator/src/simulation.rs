@@ -199,6 +199,11 @@ impl Simulation {
         Some(self.machines[machine].paused_until).filter(|until| *until > self.now)
     }
 
+    /// Adds a note to the trace.
+    pub(crate) fn note(&mut self, location: Location, text: String) {
+        self.trace.add(self.now, location, TraceEventKind::Note(text));
+    }
+
     /// Ends the run if a check has failed.
     pub(crate) fn require(&mut self, checked: Result<(), Violation>) {
         if let Err((invariant, message)) = checked {

@@ -267,7 +267,6 @@ impl Simulation {
             }
             self.at(now + 1_000, Event::Start(number));
         }
-        let note = TraceEventKind::Note("all faults have ended".to_owned());
-        self.trace.add(now, Location::Cluster, note);
+        self.note(Location::Cluster, "all faults have ended".to_owned());
     }
 }

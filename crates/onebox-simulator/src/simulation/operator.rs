@@ -32,7 +32,7 @@ use crate::invariants::tenants::{NewWorkload, OTHER};
 use crate::plan::capabilities::Capability;
 use crate::plan::faults::Fault;
 use crate::report::tally::WRONG_HASHES;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::report::verdict::seconds;
 use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
@@ -112,8 +112,7 @@ impl Simulation {
         self.gateways.iter_mut().for_each(|gateway| gateway.skipped = skipped);
         // The reports about slow requests have expired meanwhile.
         self.machines.iter_mut().for_each(|it| it.received_reports = Default::default());
-        let note = TraceEventKind::Note(format!("all clocks skip {}", seconds(micros)));
-        self.trace.add(self.now, Location::Cluster, note);
+        self.note(Location::Cluster, format!("all clocks skip {}", seconds(micros)));
     }
 
     /// Sometimes sends a command about the second tenant, for each capability that brings its own.
@@ -128,8 +127,7 @@ impl Simulation {
             {
                 let command = (listed.command)(TENANTS[OTHER], &mut |max| self.random.below(max));
                 self.tally.meet(capability);
-                let note = TraceEventKind::Note(format!("operator sends {command:?}"));
-                self.trace.add(self.now, self.location(leader), note);
+                self.note(self.location(leader), format!("operator sends {command:?}"));
                 self.admin_request(leader, |token| Input::command(token, command));
             }
         }
@@ -195,8 +193,7 @@ impl Simulation {
                     .map(MembershipChange::Remove)
             });
         if let Some(change) = change {
-            let note = TraceEventKind::Note(format!("operator requests {change:?}"));
-            self.trace.add(self.now, self.location(leader), note);
+            self.note(self.location(leader), format!("operator requests {change:?}"));
             self.admin_request(leader, |token| Input::ChangeMembership(token, change));
         }
     }

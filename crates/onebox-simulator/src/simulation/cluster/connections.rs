@@ -10,7 +10,7 @@ use onebox_replica::limits::{DIAL_BACKOFF_MAX, DIAL_TIMEOUT, PING_INTERVAL, PING
 
 use crate::plan::faults::{Fault, Injection};
 use crate::random::Random;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::simulation::Simulation;
 use crate::simulation::event::Event;
 
@@ -217,7 +217,7 @@ impl Simulation {
             Some(Action::Close(reason)) => {
                 self.connections.of(link).drop_socket();
                 let note = format!("closed the connection to machine {}: {reason}", link.1);
-                self.trace.add(self.now, Location::Machine(link.0), TraceEventKind::Note(note));
+                self.note(Location::Machine(link.0), note);
             }
             None if input == Input::Dialed => self.send_segment(link, Input::Established),
             None if input == Input::Closed => self.connections.of(link).drop_socket(),

@@ -34,8 +34,7 @@ impl Simulation {
                 }
             }
             Notice::MembershipChanged { at, members } => {
-                let note = TraceEventKind::Note(format!("members at entry {at}: {members:?}"));
-                self.trace.add(self.now, location, note);
+                self.note(location, format!("members at entry {at}: {members:?}"));
                 if at > self.partitions[partition].members.0 {
                     self.check_placement(partition, &members);
                     let known = &mut self.partitions[partition];
@@ -53,7 +52,7 @@ impl Simulation {
                             || self.partitions[partition].members.1.voters.len() < 3)) =>
             {
                 self.has_diverged = true;
-                self.trace.add(self.now, location, TraceEventKind::Note(format!("{notice:?}")));
+                self.note(location, format!("{notice:?}"));
             }
             Notice::Diverged { at, what } => {
                 let message = format!("machine {machine} diverged at entry {at}: {what}");
@@ -91,14 +90,14 @@ impl Simulation {
             }
             // A fill is so short that other faults hardly ever interrupt it.
             Notice::IndexFill { next_tenant: Some(_), .. } if self.injects(Fault::PowerLoss) => {
-                self.trace.add(self.now, location, TraceEventKind::Note(format!("{notice:?}")));
+                self.note(location, format!("{notice:?}"));
                 let when = self.now + self.random.below(self.plan.tick);
                 self.at(when, Event::PowerLoss(machine, self.machines[machine].incarnation));
             }
             Notice::ServicePanicked { method, what } => {
                 self.violated("the service has no bugs", format!("{method}: {what}"))
             }
-            other => self.trace.add(self.now, location, TraceEventKind::Note(format!("{other:?}"))),
+            other => self.note(location, format!("{other:?}")),
         }
     }
 

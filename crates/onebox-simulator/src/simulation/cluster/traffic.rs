@@ -12,7 +12,6 @@ use prost::Message;
 
 use crate::invariants::checker::Checker;
 use crate::invariants::requests::wrong_results_fail;
-use crate::report::trace::TraceEventKind;
 use crate::simulation::Simulation;
 use crate::simulation::event::{Event, Packet};
 use crate::workload::CallResult;
@@ -271,8 +270,7 @@ impl Simulation {
                 self.functions_reported(replica, &reply, acts, revision)
             }
             PendingCaller::Operator => {
-                let note = TraceEventKind::Note(format!("reply to the operator: {reply:?}"));
-                self.trace.add(self.now, self.location(replica), note);
+                self.note(self.location(replica), format!("reply to the operator: {reply:?}"));
             }
         }
     }

@@ -6,7 +6,6 @@ use onebox_replica::{Input, SlowRequest};
 use onebox_service::Time;
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
 
-use crate::report::trace::TraceEventKind;
 use crate::simulation::Simulation;
 use crate::simulation::event::{Event, Packet};
 use crate::workload::endless::EndlessCall;
@@ -25,8 +24,7 @@ impl Simulation {
             true => running.begin(&tenant.history.ids[0].1.to_string(), method, &body, None),
             false => running.begin(&tenant.name, method, &body, Some(id)),
         }
-        let note = TraceEventKind::Note(format!("a call of {method} never returns"));
-        self.trace.add(self.now, self.location(replica), note);
+        self.note(self.location(replica), format!("a call of {method} never returns"));
         let machine = &mut self.machines[replica.machine];
         let request = running.describe();
         if machine.received_reports.has(self.now, &request) {

@@ -21,7 +21,7 @@ use crate::invariants::partition::Partition;
 use crate::invariants::tenants::NewWorkload;
 use crate::plan::capabilities::Capability;
 use crate::report::tally::WRONG_HASHES;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::report::verdict::Violation;
 use crate::simulation::Additions;
 use crate::simulation::Simulation;
@@ -108,10 +108,8 @@ impl Simulation {
         let plan = self.find_cut(copies).map_err(failed)?;
         let cut = plan.found().expect("the plan has a cut").clone();
         self.check_latest(&cut, &Vec::from_iter(compared.iter().map(|(last, _)| *last)))?;
-        let note = TraceEventKind::Note(format!(
-            "the cluster is lost, and continues from {way:?}: {cut:?}"
-        ));
-        self.trace.add(self.now, Location::Cluster, note);
+        let note = format!("the cluster is lost, and continues from {way:?}: {cut:?}");
+        self.note(Location::Cluster, note);
         let kept = Vec::from_iter(compared.into_iter().zip(&cut.ends).map(
             |((last, mut uncommitted), end)| {
                 uncommitted.retain(|entry| entry.index <= end.last);

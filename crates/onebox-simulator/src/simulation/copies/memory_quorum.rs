@@ -13,7 +13,7 @@ use crate::invariants::tenants::NewWorkload;
 use crate::plan::faults::{Fault, OF_STORE};
 use crate::random::Random;
 use crate::report::tally::UNFINISHED;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::report::verdict::Violation;
 use crate::simulation::copies::disaster::Way;
 use crate::simulation::{Phase, Simulation};
@@ -111,8 +111,7 @@ impl Simulation {
             return;
         }
         self.needs_recovery = true;
-        let note = TraceEventKind::Note("too few replicas can vote after unclean stops".to_owned());
-        self.trace.add(self.now, Location::Cluster, note);
+        self.note(Location::Cluster, "too few replicas can vote after unclean stops".to_owned());
         self.rehearse_recovery_now(&mut Random::stream(self.options.seed, "recovery", self.now));
         self.end_all_faults();
         if self.lose_cluster(Way::Survivors(self.machines.len()), new_workload) {

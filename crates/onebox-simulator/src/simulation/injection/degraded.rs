@@ -8,7 +8,7 @@ use onebox_store::LogIndex;
 
 use crate::plan::faults::Fault;
 use crate::random::Random;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::simulation::Simulation;
 use crate::world::machine::ReplicaId;
 
@@ -70,8 +70,7 @@ impl Simulation {
                 "without disk space"
             }
         };
-        let note = TraceEventKind::Note(format!("the machine stays {what}"));
-        self.trace.add(self.now, Location::Machine(machine), note);
+        self.note(Location::Machine(machine), format!("the machine stays {what}"));
     }
 
     /// Repairs the broken machines, and records which entries they must apply while clients

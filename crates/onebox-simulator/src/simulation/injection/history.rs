@@ -7,7 +7,7 @@ use onebox_store::history::{HistoryName, HistoryScrub};
 
 use crate::plan::faults::Fault;
 use crate::random::Random;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::simulation::Simulation;
 
 /// One in so many runs damages a file.
@@ -58,8 +58,7 @@ impl Simulation {
         for point in ["a peer sends a wrong block", "memory fails", LEADER_MEMORY_FAILS] {
             buggify::disable(point);
         }
-        let note = TraceEventKind::Note(format!("{path} is damaged at offset {offset}"));
-        self.trace.add(self.now, Location::Machine(machine), note);
+        self.note(Location::Machine(machine), format!("{path} is damaged at offset {offset}"));
         self.tally.reach("history: a damaged file");
         self.damaged_history = Some(DamagedHistory { machine, partition, name });
         true

@@ -14,7 +14,7 @@ use crate::invariants::tenants::Role;
 use crate::plan::capabilities::Capability;
 use crate::plan::faults::Fault;
 use crate::random::Random;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::report::verdict::Violation;
 use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
@@ -110,8 +110,8 @@ impl Simulation {
         if tenant.history.ids.len() > 1 {
             self.tally.reach("moves: erased tenants with former ids");
         }
-        let note = TraceEventKind::Note(format!("operator erases {}", tenant.name));
-        self.trace.add(self.now, Location::Cluster, note);
+        let note = format!("operator erases {}", tenant.name);
+        self.note(Location::Cluster, note);
     }
 
     fn unconfirmed_erasures(&self) -> Vec<(ReplicaId, usize)> {
@@ -151,8 +151,7 @@ impl Simulation {
         {
             self.machines[machine].keyring.update();
             self.machines[machine].has_replaced_keyring = true;
-            let note = TraceEventKind::Note("operator installs a newer keyring".to_owned());
-            self.trace.add(self.now, Location::Machine(machine), note);
+            self.note(Location::Machine(machine), "operator installs a newer keyring".to_owned());
         }
     }
 

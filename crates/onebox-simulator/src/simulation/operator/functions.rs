@@ -10,7 +10,6 @@ use prost::Message;
 
 use crate::plan::capabilities::Capability;
 use crate::plan::faults::Fault;
-use crate::report::trace::TraceEventKind;
 use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
 use crate::workload::methods_of;
@@ -88,7 +87,7 @@ impl Simulation {
     pub(crate) fn send_function_command(&mut self, to: ReplicaId, command: Box<FunctionCommand>) {
         let (verb, id, revision) = (command.verb(), command.module.id(), command.revision);
         let note = format!("operator sends {verb:?} of module {id} at revision {revision}");
-        self.trace.add(self.now, self.location(to), TraceEventKind::Note(note));
+        self.note(self.location(to), note);
         // A command is so short that other faults hardly ever interrupt it.
         if self.injects(Fault::PowerLoss) && self.random.one_in(32) {
             let (when, machine) = (self.random.below(2 * self.plan.tick), to.machine);

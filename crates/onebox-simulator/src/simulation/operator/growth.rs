@@ -11,7 +11,7 @@ use onebox_service::attempt::Reply;
 
 use crate::invariants::partition::Partition;
 use crate::random::Random;
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
 use crate::world::callers::PendingCaller;
@@ -84,8 +84,7 @@ impl Simulation {
         }
         // The checks of a disaster need a copy of each partition.
         (self.backup, self.last_backup) = (None, None);
-        let note = TraceEventKind::Note(format!("partition {number} is added on {founders:x?}"));
-        self.trace.add(self.now, Location::Cluster, note);
+        self.note(Location::Cluster, format!("partition {number} is added on {founders:x?}"));
     }
 
     /// A founder opens its replica even if the partition has removed it meanwhile.

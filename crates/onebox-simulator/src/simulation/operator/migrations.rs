@@ -13,7 +13,6 @@ use prost::Message;
 
 use crate::invariants::partition::Partition;
 use crate::plan::faults::Fault;
-use crate::report::trace::TraceEventKind;
 use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
 use crate::workload::migration_of;
@@ -61,8 +60,7 @@ impl Simulation {
 
     pub(crate) fn send_migration_command(&mut self, leader: ReplicaId, command: MigrationCommand) {
         if command.verb() != Verb::Replay {
-            let note = TraceEventKind::Note(format!("operator sends {command:?}"));
-            self.trace.add(self.now, self.location(leader), note);
+            self.note(self.location(leader), format!("operator sends {command:?}"));
             // The steps are so short that other faults hardly ever interrupt them.
             if self.injects(Fault::PowerLoss) && self.random.one_in(16) {
                 let (when, machine) = (self.random.below(4 * self.plan.tick), leader.machine);

@@ -85,8 +85,7 @@ impl Simulation {
         self.change_cluster();
         for (partition, command) in self.due_placement_commands() {
             if let Some(leader) = self.leader(partition) {
-                let note = TraceEventKind::Note(format!("planner sends {command:x?}"));
-                self.trace.add(self.now, self.location(leader), note);
+                self.note(self.location(leader), format!("planner sends {command:x?}"));
                 let command = PartitionCommand::Placement(command);
                 self.admin_request(leader, |token| Input::command(token, command));
             }
@@ -223,8 +222,7 @@ impl Simulation {
             return;
         }
         let floor = LogIndex(u64::decode(&response[..]).expect("the response is valid"));
-        let note = TraceEventKind::Note(format!("deletes its replica at entry {floor}"));
-        self.trace.add(self.now, self.location(replica), note);
+        self.note(self.location(replica), format!("deletes its replica at entry {floor}"));
         let is_interrupted = self.injects(Fault::PowerLossAtWork) && self.random.one_in(8);
         let machine = &mut self.machines[number];
         if is_interrupted {

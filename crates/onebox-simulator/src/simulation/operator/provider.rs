@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::invariants::tenants::keys_live_their_time::RECEIVED_ONCE;
 use crate::invariants::tenants::{Tenant, Told};
-use crate::report::trace::{Location, TraceEventKind};
+use crate::report::trace::Location;
 use crate::report::verdict::Violation;
 use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
@@ -74,11 +74,7 @@ impl Simulation {
         let note = format!("provider receives {} {} of {name}", call.request.name(), call.key);
         self.require(history.outside_calls.check_attempt(call));
         let conduct = self.draw_conduct(&call.key, is_repeated);
-        self.trace.add(
-            self.now,
-            Location::Cluster,
-            TraceEventKind::Note(format!("{note}: {conduct:?}")),
-        );
+        self.note(Location::Cluster, format!("{note}: {conduct:?}"));
         if is_repeated {
             self.tally.reach("provider: repeated keys");
         } else if !matches!(conduct, HangsBefore | FailsBefore | Throttles) {
