@@ -128,7 +128,7 @@ impl Simulation {
                 let command = (listed.command)(TENANTS[OTHER], &mut |max| self.random.below(max));
                 self.tally.meet(capability);
                 self.note(self.location(leader), format!("operator sends {command:?}"));
-                self.admin_request(leader, |token| Input::command(token, command));
+                self.admin_command(leader, command);
             }
         }
     }
@@ -227,9 +227,7 @@ impl Simulation {
             || (one_is_old && self.random.one_in(8))
         {
             self.activating |= all_upgraded;
-            self.admin_request(leader, |token| {
-                Input::command(token, PartitionCommand::ActivateVersion(ActivateVersion))
-            });
+            self.admin_command(leader, PartitionCommand::ActivateVersion(ActivateVersion));
         }
     }
 }

@@ -3,7 +3,7 @@
 use onebox_client::admission::Ending;
 use onebox_replica::capabilities::deliveries::dispatcher::Completion;
 use onebox_replica::peer::PeerBody;
-use onebox_replica::{Input, PeerMessage, Read, Token};
+use onebox_replica::{Input, PartitionCommand, PeerMessage, Read, Token};
 use onebox_service::Time;
 use onebox_service::attempt::{Command, Reply, RequestId, RequestStatus};
 use onebox_service::delivery::DeliveryResponse;
@@ -180,6 +180,23 @@ impl Simulation {
     pub(crate) fn admin_request(&mut self, replica: ReplicaId, input: impl FnOnce(Token) -> Input) {
         if let Some(token) = self.register(replica, PendingCaller::Operator) {
             self.give(replica, input(token));
+        }
+    }
+
+    /// Sends a command of the operator to a replica.
+    pub(crate) fn admin_command(&mut self, replica: ReplicaId, command: PartitionCommand) {
+        self.give_command(replica, PendingCaller::Operator, command);
+    }
+
+    /// Gives a command to a replica, if its process is running. `caller` receives the reply.
+    pub(crate) fn give_command(
+        &mut self,
+        replica: ReplicaId,
+        caller: PendingCaller,
+        command: PartitionCommand,
+    ) {
+        if let Some(token) = self.register(replica, caller) {
+            self.give(replica, Input::command(token, command));
         }
     }
 

@@ -106,12 +106,9 @@ impl Simulation {
             if self.machines[machine]
                 .running(partition)
                 .is_some_and(|it| it.replica.status().is_leader)
-                && let Some(token) = self.register(replica, PendingCaller::Backup(round))
             {
-                self.give(
-                    replica,
-                    Input::command(token, PartitionCommand::Usage(backup::confirmation())),
-                );
+                let command = PartitionCommand::Usage(backup::confirmation());
+                self.give_command(replica, PendingCaller::Backup(round), command);
             }
         }
     }

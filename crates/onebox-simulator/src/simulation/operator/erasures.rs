@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use onebox_replica::capabilities::erasure::peers::ForgetErased;
 use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
-use onebox_replica::{Input, PartitionCommand, PeerId};
+use onebox_replica::{PartitionCommand, PeerId};
 use onebox_service::attempt::Reply;
 use onebox_store::LogIndex;
 use prost::Message;
@@ -63,16 +63,9 @@ impl Simulation {
             let begins = !self.partitions[replica.partition].checker.erased.names.contains(&name);
             let caller =
                 if begins { PendingCaller::Operator } else { PendingCaller::ErasureStatus(tenant) };
-            if (!begins || self.leader(replica.partition) == Some(replica))
-                && let Some(token) = self.register(replica, caller)
-            {
-                self.give(
-                    replica,
-                    Input::command(
-                        token,
-                        PartitionCommand::Erasure(ErasureCommand { tenant: name, begins }),
-                    ),
-                );
+            if !begins || self.leader(replica.partition) == Some(replica) {
+                let command = PartitionCommand::Erasure(ErasureCommand { tenant: name, begins });
+                self.give_command(replica, caller, command);
             }
         }
     }
@@ -92,9 +85,7 @@ impl Simulation {
         let partition = random.index(self.partitions.len());
         if let Some(leader) = self.leader(partition) {
             self.tally.reach("erasures: removals of outboxes and inboxes");
-            self.admin_request(leader, |token| {
-                Input::command(token, PartitionCommand::ForgetErased(command))
-            });
+            self.admin_command(leader, PartitionCommand::ForgetErased(command));
         }
     }
 

@@ -1,7 +1,7 @@
 //! The operator's part in functions: pushes the modules of the workload, and activates and rolls
 //! back random ones. Some commands arrive late, or twice.
 
-use onebox_replica::{Input, PartitionCommand};
+use onebox_replica::PartitionCommand;
 use onebox_service::attempt::Reply;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
@@ -33,9 +33,7 @@ impl Simulation {
     fn command_functions(&mut self, to: ReplicaId, command: Box<FunctionCommand>) {
         let revision = self.partitions[to.partition].checker.functions.revision;
         let caller = PendingCaller::Functions { acts: command.verb() == Verb::List, revision };
-        if let Some(token) = self.register(to, caller) {
-            self.give(to, Input::command(token, PartitionCommand::Function(command)));
-        }
+        self.give_command(to, caller, PartitionCommand::Function(command));
     }
 
     pub(crate) fn functions_reported(

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, RecordKind};
-use onebox_replica::{Bootstrap, Input, Membership, PartitionCommand, PeerId};
+use onebox_replica::{Bootstrap, Membership, PartitionCommand, PeerId};
 use onebox_service::attempt::Reply;
 
 use crate::invariants::partition::Partition;
@@ -137,10 +137,8 @@ impl Simulation {
     }
 
     fn send_growth_command(&mut self, (to, command): (u32, GrowthCommand), caller: PendingCaller) {
-        if let Some(leader) = self.leader(to as usize)
-            && let Some(token) = self.register(leader, caller)
-        {
-            self.give(leader, Input::command(token, PartitionCommand::Growth(command)));
+        if let Some(leader) = self.leader(to as usize) {
+            self.give_command(leader, caller, PartitionCommand::Growth(command));
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The operator's part in a migration: starts it, replays earlier events, switches tenants in both
 //! directions, cancels it, and finishes it after the last fault at the latest.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Verb};
 use onebox_replica::copies::{Added, Feeder};
 use onebox_replica::entry::KIND_DATA;
-use onebox_replica::{Input, PartitionCommand};
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
 use onebox_service::migration::progress::{Phase as TenantPhase, Stage};
@@ -24,9 +24,8 @@ const INVARIANT: &str = "the code of a migration has no bugs";
 impl Simulation {
     /// Queries the progress. The operator acts on the response.
     pub(crate) fn operate_migration(&mut self, leader: ReplicaId) {
-        if let Some(token) = self.register(leader, PendingCaller::MigrationProgress) {
-            self.give(leader, Input::command(token, PartitionCommand::Migrate(Verb::List.into())));
-        }
+        let command = PartitionCommand::Migrate(Verb::List.into());
+        self.give_command(leader, PendingCaller::MigrationProgress, command);
     }
 
     pub(crate) fn migration_reported(&mut self, leader: ReplicaId, reply: &Reply) {
@@ -70,9 +69,7 @@ impl Simulation {
                 );
             }
         }
-        self.admin_request(leader, |token| {
-            Input::command(token, PartitionCommand::Migrate(command))
-        });
+        self.admin_command(leader, PartitionCommand::Migrate(command));
     }
 
     fn next_migration_command(

@@ -3,9 +3,9 @@
 
 use std::ops::ControlFlow;
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::moves::mover::{COMMAND_TIME_MAX, MoverStep};
 use onebox_replica::capabilities::moves::{MoveCommand, Step, is_moving};
-use onebox_replica::{Input, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{Code, Keyspace, Outcome, keyspace};
@@ -42,9 +42,7 @@ impl Simulation {
         let step = if self.random.one_in(5) { Step::Cancel } else { Step::Start };
         let command = MoveCommand::of_operator(step, &tenant.name, (from as u32, to as u32));
         if let Some(leader) = self.leader(from) {
-            self.admin_request(leader, |token| {
-                Input::command(token, PartitionCommand::Move(Box::new(command)))
-            });
+            self.admin_command(leader, PartitionCommand::Move(Box::new(command)));
         }
     }
 
@@ -127,9 +125,8 @@ impl Simulation {
         mover: Mover,
         command: MoveCommand,
     ) {
-        if let Some(token) = self.register(to, PendingCaller::Mover(mover)) {
-            self.give(to, Input::command(token, PartitionCommand::Move(Box::new(command))));
-        }
+        let command = PartitionCommand::Move(Box::new(command));
+        self.give_command(to, PendingCaller::Mover(mover), command);
     }
 
     pub(crate) fn reply_to_mover(&mut self, from: usize, mover: Mover, reply: Reply) {

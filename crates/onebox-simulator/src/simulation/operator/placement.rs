@@ -10,7 +10,7 @@ use onebox_replica::capabilities::placement::layout::{Condition, Layout, Node, P
 use onebox_replica::capabilities::placement::planner::{Planner, PlannerConfig, progress_of};
 use onebox_replica::capabilities::placement::{PlacementCommand, vacancy};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
-use onebox_replica::{Input, Membership, PartitionCommand};
+use onebox_replica::{Membership, PartitionCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::buggify;
 use onebox_store::LogIndex;
@@ -87,7 +87,7 @@ impl Simulation {
             if let Some(leader) = self.leader(partition) {
                 self.note(self.location(leader), format!("planner sends {command:x?}"));
                 let command = PartitionCommand::Placement(command);
-                self.admin_request(leader, |token| Input::command(token, command));
+                self.admin_command(leader, command);
             }
         }
         for machine in 0..self.machines.len() {
@@ -202,12 +202,9 @@ impl Simulation {
         let is_vacant = *adjusted.closed.entry(partition).or_insert(false);
         if adjusted.running(partition).is_some() {
             self.drain(machine);
-        } else if !is_vacant
-            && let Some(token) =
-                self.register(leader, PendingCaller::Absence { machine, incarnation })
-        {
+        } else if !is_vacant {
             let command = PartitionCommand::Placement(PlacementCommand::confirm_absence(id));
-            self.give(leader, Input::command(token, command));
+            self.give_command(leader, PendingCaller::Absence { machine, incarnation }, command);
         }
     }
 

@@ -3,9 +3,9 @@
 //!
 //! The previous release is this code with an older `format_max`. The system tests run the real one.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines::{self, PauseOutgoing, ResumeOutgoing};
 use onebox_replica::capabilities::versions::ActivateFormat;
-use onebox_replica::{Input, PartitionCommand};
 use onebox_service::Format;
 
 use crate::plan::faults::Fault;
@@ -56,14 +56,10 @@ impl Simulation {
         let (has_faults, may_pause) = (self.phase == Phase::Faults, self.injects(Fault::Restart));
         let random = &mut self.release_upgrade.random;
         if is_paused && (!has_faults || random.one_in(3)) {
-            self.admin_request(leader, |token| {
-                Input::command(token, PartitionCommand::ResumeOutgoing(ResumeOutgoing))
-            });
+            self.admin_command(leader, PartitionCommand::ResumeOutgoing(ResumeOutgoing));
         } else if may_pause && random.one_in(if is_current { 64 } else { 8 }) {
             // In format 3, the leader must refuse this.
-            self.admin_request(leader, |token| {
-                Input::command(token, PartitionCommand::PauseOutgoing(PauseOutgoing))
-            });
+            self.admin_command(leader, PartitionCommand::PauseOutgoing(PauseOutgoing));
         } else if !is_current && (!has_faults || random.one_in(8)) {
             self.activate_format(leader);
         }
@@ -90,8 +86,7 @@ impl Simulation {
         } else if !self.machines.iter().any(is_known_as_old) {
             return;
         }
-        self.admin_request(leader, |token| {
-            Input::command(token, PartitionCommand::ActivateFormat(ActivateFormat(Format::NEWEST)))
-        });
+        let command = PartitionCommand::ActivateFormat(ActivateFormat(Format::NEWEST));
+        self.admin_command(leader, command);
     }
 }

@@ -1,7 +1,7 @@
 //! The operator's part in workflows: retries parked runs, and cancels some others.
 
+use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::workflows::{Decision, RunOperation, WorkflowCommand};
-use onebox_replica::{Input, PartitionCommand};
 use onebox_service::Time;
 use onebox_service::journal::{Run, RunState};
 use onebox_service::workflow::WakeAction;
@@ -20,7 +20,7 @@ impl Simulation {
             if let Some(leader) = history.served.and_then(|(partition, _)| self.leader(partition)) {
                 let command = PartitionCommand::Workflows(WorkflowCommand::new(name, operation));
                 self.tally.reach(path);
-                self.admin_request(leader, |token| Input::command(token, command));
+                self.admin_command(leader, command);
             }
         }
     }
