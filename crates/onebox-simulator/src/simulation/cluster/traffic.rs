@@ -33,7 +33,7 @@ impl Simulation {
             let memberships = &self.partitions[partition].checker.memberships;
             self.require(memberships.check(LogIndex(chunk.snapshot_index), &chunk.membership));
         }
-        let Some(to) = self.machines.iter().position(|other| other.id().0 == message.to) else {
+        let Some(to) = self.machine_of(message.to) else {
             self.receive_entries(sender, &message);
             return self.receive_backup_part(partition, *message);
         };
@@ -252,12 +252,9 @@ impl Simulation {
         }
         let reply = match reply {
             // Replicas identify the leader by its peer id, gateways by its machine.
-            Reply::NotLeader(Some(leader)) => Reply::NotLeader(
-                self.machines
-                    .iter()
-                    .position(|other| other.id().0 == leader)
-                    .map(|machine| machine as u64),
-            ),
+            Reply::NotLeader(Some(leader)) => {
+                Reply::NotLeader(self.machine_of(leader).map(|machine| machine as u64))
+            }
             other => other,
         };
         match caller {
@@ -324,11 +321,8 @@ impl Simulation {
         };
         self.statuses_known +=
             u64::from(matches!(status, RequestStatus::TookEffect { .. } | RequestStatus::NoEffect));
-        if let Err((invariant, message)) =
-            self.partitions[partition].checker.status_reported(id, status)
-        {
-            self.violated(invariant, message);
-        }
+        let checked = self.partitions[partition].checker.status_reported(id, status);
+        self.require(checked);
     }
 
     // ---- gateways ----

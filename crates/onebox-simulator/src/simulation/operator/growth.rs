@@ -90,7 +90,7 @@ impl Simulation {
     /// A founder opens its replica even if the partition has removed it meanwhile.
     fn inform_founders(&mut self, leader: usize) {
         for (id, partition) in self.additions.unaware.clone() {
-            let machine = self.machines.iter().position(|it| it.id() == id);
+            let machine = self.machine_of(id.0);
             if let Some(machine) = machine.filter(|it| self.reaches(*it, leader))
                 && self.additions.random.one_in(2)
             {

@@ -236,7 +236,7 @@ impl Simulation {
         }
     }
 
-    fn machine_of(&self, node: u64) -> Option<usize> {
+    pub(crate) fn machine_of(&self, node: u64) -> Option<usize> {
         self.machines.iter().position(|machine| machine.id().0 == node)
     }
 
