@@ -50,6 +50,7 @@ pub(crate) enum Role {
     Crowd,
 }
 
+#[derive(Default)]
 pub(crate) struct Tenants {
     /// Begins with [`TENANTS`].
     pub(crate) all: Vec<Tenant>,
@@ -156,18 +157,10 @@ impl Tenant {
 impl Tenants {
     /// Returns [`TENANTS`], and a resident for each further partition.
     pub(crate) fn new(plan: &Plan, new_workload: &mut NewWorkload<'_>) -> Tenants {
-        let (all, by_name, residents, operations, given_up, lost) = Default::default();
-        let (key_retention, partitions) =
-            (plan.limits.idempotency_retention, plan.partitions as u32);
         let mut tenants = Tenants {
-            all,
-            by_name,
-            residents,
-            operations,
-            given_up,
-            lost,
-            key_retention,
-            partitions,
+            key_retention: plan.limits.idempotency_retention,
+            partitions: plan.partitions as u32,
+            ..Tenants::default()
         };
         tenants.add(TENANTS[0].to_owned(), Role::Resident, new_workload());
         tenants.add(TENANTS[OTHER].to_owned(), Role::Other, new_workload());

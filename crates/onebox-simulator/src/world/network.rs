@@ -35,7 +35,7 @@ impl Disturbance {
 /// The longest time in microseconds until a link carries messages again.
 const RECONNECT_MAX: u64 = 500_000;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Network {
     /// The ordinary delay in microseconds: the minimum, and the upper bound of a random addition.
     delay: (u64, u64),
@@ -61,17 +61,7 @@ impl Network {
         let streams = (0..endpoints)
             .map(|from| (0..endpoints).map(|to| stream(from, to)).collect())
             .collect();
-        Network {
-            delay,
-            disturbances: BTreeMap::new(),
-            connecting: BTreeMap::new(),
-            streams,
-            last_arrival: 0,
-            drain_time: 0,
-            sent: 0,
-            lost: 0,
-            duplicated: 0,
-        }
+        Network { delay, streams, ..Network::default() }
     }
 
     /// Disturbs a directed link until the fault with this index ends.

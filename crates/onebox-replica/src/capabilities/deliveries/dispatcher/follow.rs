@@ -10,6 +10,7 @@ use onebox_service::{Code, Fault, Refusal};
 
 use super::{Backoff, CHECK_INTERVAL, Completion, Failure, Step, Task, TaskContext};
 
+#[derive(Default)]
 pub(super) struct FollowTask {
     types: Vec<String>,
     /// The row at the time of the last read.
@@ -26,15 +27,7 @@ pub(super) struct FollowTask {
 
 impl FollowTask {
     pub(super) fn new(now: u64) -> FollowTask {
-        FollowTask {
-            types: Vec::new(),
-            row: Source::default(),
-            searched: String::new(),
-            command: None,
-            stored_at: now,
-            passed: 0,
-            backoff: Backoff::default(),
-        }
+        FollowTask { stored_at: now, ..FollowTask::default() }
     }
 
     fn store(&mut self, now: u64, page: EventsPage, failure: Option<Failure>) {
