@@ -11,6 +11,7 @@ use prost_reflect::MethodDescriptor;
 use super::{Method, Route, Verb, contains_secret, is_scalar, is_singular};
 use crate::SchemaError;
 use crate::declaration::Declaration;
+use crate::options::http_rule::Pattern;
 use crate::options::{self, HttpRule};
 
 /// First path segments of onebox's own routes.
@@ -37,20 +38,17 @@ pub(crate) fn read(method: &MethodDescriptor, read_only: bool) -> Result<Vec<Rou
 }
 
 fn read_rule(method: &MethodDescriptor, rule: &HttpRule, read_only: bool) -> Result<Route, String> {
-    let patterns = [
-        (Verb::Get, &rule.get),
-        (Verb::Post, &rule.post),
-        (Verb::Put, &rule.put),
-        (Verb::Patch, &rule.patch),
-        (Verb::Delete, &rule.delete),
-    ];
-    let mut given = patterns.into_iter().filter_map(|(verb, path)| Some((verb, path.as_ref()?)));
-    let Some((verb, path)) = given.next() else {
-        return Err(
-            "the path is missing; add one of `get`, `post`, `put`, `patch` or `delete`, for \
-                    example `get: \"/v1/locations\"`"
-                .to_owned(),
-        );
+    let (verb, path) = match &rule.pattern {
+        Some(Pattern::Get(path)) => (Verb::Get, path),
+        Some(Pattern::Post(path)) => (Verb::Post, path),
+        Some(Pattern::Put(path)) => (Verb::Put, path),
+        Some(Pattern::Patch(path)) => (Verb::Patch, path),
+        Some(Pattern::Delete(path)) => (Verb::Delete, path),
+        Some(Pattern::Custom(_)) | None => {
+            return Err("the path is missing; add one of `get`, `post`, `put`, `patch` or \
+                        `delete`, for example `get: \"/v1/locations\"`"
+                .to_owned());
+        }
     };
     if !rule.selector.is_empty() || !rule.response_body.is_empty() {
         return Err("`selector` and `response_body` are not supported; remove them".to_owned());
