@@ -43,9 +43,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::model::{
-    CODE_NAMES, KeyField, Method, Model, Retirable, is_optional, names, shape, type_text,
-};
+use crate::model::{KeyField, Method, Model, Retirable, is_optional, names, shape, type_text};
 use crate::options;
 
 mod file;
@@ -272,10 +270,8 @@ impl Lock {
             lock.add_method(&model.package, method);
         }
         for refusal in &model.refusals {
-            let code = CODE_NAMES.iter().find(|(number, _)| *number == refusal.code);
-            let (_, code) = code.expect("the model contains only known codes");
             let name = refusal.message.name().to_owned();
-            lock.refusals.insert(name, names::snake(code).to_ascii_uppercase());
+            lock.refusals.insert(name, refusal.code.as_str_name().to_owned());
             lock.add_message(&model.package, &refusal.message);
         }
         for call in &model.calls {

@@ -7,7 +7,7 @@ use prost_reflect::{
 };
 
 use crate::declaration::Declaration;
-use crate::options::{FunctionOptions, LimitOptions, MethodOptions};
+use crate::options::{Code, FunctionOptions, LimitOptions, MethodOptions};
 use crate::source::Sources;
 use crate::{SchemaError, keep};
 
@@ -37,7 +37,6 @@ pub(crate) use messages::{
 };
 pub use migrations::Origin;
 pub(crate) use migrations::equal_indexes;
-pub(crate) use refusals::CODE_NAMES;
 pub use replies::ReplyFields;
 pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;
@@ -139,8 +138,8 @@ pub struct Event {
 /// A refusal.
 pub struct Refusal {
     pub message: MessageDescriptor,
-    /// The number of a gRPC code.
-    pub code: i32,
+    /// A gRPC code other than `OK`.
+    pub code: Code,
     /// The message template, for example `only {free} left`.
     pub template: String,
     /// The parsed template.

@@ -144,7 +144,7 @@ impl RefusalType {
         Vec::from_iter(model.refusals.iter_mut().zip(&public.refusals).map(|(own, public)| {
             let code = Code::ALL
                 .into_iter()
-                .find(|code| *code as i32 == own.code)
+                .find(|code| *code as i32 == own.code as i32)
                 .expect("the check accepts only known codes");
             let info = RefusalInfo {
                 name: leak(public.message.full_name()),

@@ -5,7 +5,8 @@ use std::fmt::Write;
 
 use prost_reflect::MessageDescriptor;
 
-use crate::model::{Event, Index, KeyField, Method, Model, Table, Verb, contains_secret, names};
+use crate::model::{Event, Index, KeyField, Method, Model, Table, contains_secret, names};
+use crate::options::Code;
 use crate::public_names::PublicName;
 
 /// Returns the generated code of the service. `public` is `model` with the public names.
@@ -320,10 +321,9 @@ fn method_info(method: &Method, function: &str) -> String {
         .iter()
         .map(|route| {
             format!(
-                "onebox_private::Route {{ verb: {}, path: {:?}, body: {} }},",
-                verb_path(route.verb),
-                route.path,
-                route.body
+                "onebox_private::Route {{ verb: onebox_private::Verb::{:?}, path: {:?}, \
+                 body: {} }},",
+                route.verb, route.path, route.body
             )
         })
         .collect();
@@ -373,19 +373,7 @@ fn field_infos(fields: &[KeyField]) -> String {
         .collect()
 }
 
-fn verb_path(verb: Verb) -> &'static str {
-    match verb {
-        Verb::Get => "onebox_private::Verb::Get",
-        Verb::Post => "onebox_private::Verb::Post",
-        Verb::Put => "onebox_private::Verb::Put",
-        Verb::Patch => "onebox_private::Verb::Patch",
-        Verb::Delete => "onebox_private::Verb::Delete",
-    }
-}
-
-/// Returns the Rust path of a gRPC code. The model guarantees that the code exists.
-pub(crate) fn code_path(code: i32) -> String {
-    let found = crate::model::CODE_NAMES.iter().find(|(number, _)| *number == code);
-    let (_, name) = found.expect("the model contains only known codes");
-    format!("onebox_private::Code::{name}")
+/// Returns the Rust path of a gRPC code. `onebox_service::Code` has variants of the same names.
+pub(crate) fn code_path(code: Code) -> String {
+    format!("onebox_private::Code::{code:?}")
 }

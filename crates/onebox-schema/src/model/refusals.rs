@@ -5,7 +5,7 @@ use prost_reflect::{Kind, MessageDescriptor};
 use super::{Piece, Refusal, is_optional, is_singular};
 use crate::SchemaError;
 use crate::declaration::Declaration;
-use crate::options;
+use crate::options::{self, Code};
 
 /// Returns the validated refusal, or `None` if the message is not a refusal.
 pub(crate) fn read(message: &MessageDescriptor) -> Option<Result<Refusal, SchemaError>> {
@@ -25,11 +25,11 @@ fn checked(
             "the code is missing; add one, for example `code: FAILED_PRECONDITION`".to_owned(),
         ));
     }
-    if !CODE_NAMES.iter().any(|(number, _)| *number == code) {
+    let Ok(code) = Code::try_from(code) else {
         return Err(fail(format!(
             "code {code} does not exist; use a name from onebox.Code, for example NOT_FOUND"
         )));
-    }
+    };
     if template.trim().is_empty() {
         return Err(fail(
             "the message is missing; add the text that callers receive, for example \
@@ -102,22 +102,3 @@ fn pieces(template: &str) -> Result<Vec<Piece>, String> {
     }
     Ok(pieces)
 }
-
-/// The numbers of the gRPC codes and the names of the variants of `onebox_service::Code`.
-pub(crate) const CODE_NAMES: [(i32, &str); 15] = [
-    (2, "Unknown"),
-    (3, "InvalidArgument"),
-    (4, "DeadlineExceeded"),
-    (5, "NotFound"),
-    (6, "AlreadyExists"),
-    (7, "PermissionDenied"),
-    (8, "ResourceExhausted"),
-    (9, "FailedPrecondition"),
-    (10, "Aborted"),
-    (11, "OutOfRange"),
-    (12, "Unimplemented"),
-    (13, "Internal"),
-    (14, "Unavailable"),
-    (15, "DataLoss"),
-    (16, "Unauthenticated"),
-];
