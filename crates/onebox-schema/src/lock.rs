@@ -344,13 +344,13 @@ impl Lock {
     fn add_call(&mut self, package: &str, messages: [&MessageDescriptor; 2]) -> Call {
         let [request, response] = messages.map(|message| {
             self.add_message(package, message);
-            relative_name(package, message.full_name())
+            names::relative_name(package, message.full_name()).to_owned()
         });
         Call { request, response }
     }
 
     fn add_message(&mut self, package: &str, message: &MessageDescriptor) {
-        let name = relative_name(package, message.full_name());
+        let name = names::relative_name(package, message.full_name()).to_owned();
         if self.messages.contains_key(&name) {
             return;
         }
@@ -407,7 +407,7 @@ impl Lock {
         let reserved =
             enumeration.reserved_ranges().map(|range| (*range.start(), *range.end())).collect();
         self.enums.insert(
-            relative_name(package, enumeration.full_name()),
+            names::relative_name(package, enumeration.full_name()).to_owned(),
             LockedEnum { values, aliases, reserved },
         );
     }
@@ -435,12 +435,4 @@ fn label(field: &FieldDescriptor) -> String {
         None => "single".to_owned(),
         Some(oneof) => format!("oneof:{}", oneof.name()),
     }
-}
-
-fn relative_name(package: &str, full_name: &str) -> String {
-    full_name
-        .strip_prefix(package)
-        .and_then(|rest| rest.strip_prefix('.'))
-        .unwrap_or(full_name)
-        .to_owned()
 }

@@ -33,16 +33,16 @@ pub mod webhooks;
 pub mod workflows;
 
 pub(crate) use messages::{
-    WELL_KNOWN, is_optional, is_scalar, is_singular, is_time, map_value_field,
+    WELL_KNOWN, inner_message, is_optional, is_scalar, is_singular, is_time, value_kind,
 };
 pub use migrations::Origin;
 pub(crate) use migrations::equal_indexes;
 pub use replies::ReplyFields;
 pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;
-pub(crate) use rules::contains_rules;
-pub(crate) use secrets::contains_newer_field;
+pub(crate) use rules::{contains_rules, holds_rules};
 pub use secrets::contains_secret;
+pub(crate) use secrets::{contains_newer_field, holds_secrets};
 
 /// A validated schema.
 pub struct Model {
@@ -403,12 +403,7 @@ fn check_requests(methods: &[Method], errors: &mut Vec<SchemaError>) {
 
 /// Returns the type of a field as written in the proto file, without the schema's package.
 pub(crate) fn type_text(package: &str, kind: &Kind) -> String {
-    let named = |full: &str| {
-        full.strip_prefix(package)
-            .and_then(|rest| rest.strip_prefix('.'))
-            .unwrap_or(full)
-            .to_owned()
-    };
+    let named = |full: &str| names::relative_name(package, full).to_owned();
     match kind {
         Kind::Message(message) => named(message.full_name()),
         Kind::Enum(enumeration) => named(enumeration.full_name()),

@@ -3,7 +3,7 @@
 
 use prost_reflect::{FieldDescriptor, Kind};
 
-use crate::model::{Model, map_value_field, names};
+use crate::model::{Model, names, value_kind};
 use crate::public_names;
 
 const PRIVATE: &str = "::onebox::private";
@@ -55,7 +55,7 @@ fn with_numbers(text: &str) -> String {
 
 /// serde_json would write a number that is not finite as `null`.
 fn wrap_floats(text: &mut String, field: &FieldDescriptor) {
-    let kind = if field.is_map() { map_value_field(field).kind() } else { field.kind() };
+    let kind = value_kind(field);
     if !matches!(kind, Kind::Float | Kind::Double) || field.parent_message().is_map_entry() {
         return;
     }

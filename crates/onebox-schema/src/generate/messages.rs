@@ -7,8 +7,8 @@ use std::fmt::Write;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::model::{
-    Event, Hook, Model, Piece, Refusal, contains_newer_field, contains_secret, is_optional,
-    is_scalar, is_singular, is_time, names,
+    Event, Hook, Model, Piece, Refusal, contains_newer_field, contains_secret, holds_secrets,
+    is_optional, is_scalar, is_singular, is_time, names,
 };
 use crate::options;
 use crate::public_names::{self, PublicName};
@@ -217,15 +217,6 @@ fn secrets_text(model: &Model, message: &MessageDescriptor) -> String {
          {{\n{lines}}}\n}}\n",
         path = model.rust_path(message.full_name()),
     )
-}
-
-/// Returns true if the messages in a field contain secret fields. This includes the values of a
-/// map, since a map entry is a message.
-fn holds_secrets(field: &FieldDescriptor) -> bool {
-    match field.kind() {
-        Kind::Message(inner) => contains_secret(&inner),
-        _ => false,
-    }
 }
 
 /// Generates the code that returns the newest `since_version` among the fields that are set, at any

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::model::{Model, ReplyFields, contains_rules, is_optional, map_value_field, names};
+use crate::model::{Model, ReplyFields, contains_rules, holds_rules, is_optional, names};
 use crate::options::{self, FieldOptions};
 use crate::public_names;
 
@@ -123,9 +123,7 @@ fn value(field: &FieldDescriptor, place: &str, is_reference: bool) -> String {
 
 /// Checks the messages in a field.
 fn nested_text(field: &FieldDescriptor) -> String {
-    let kind = if field.is_map() { map_value_field(field).kind() } else { field.kind() };
-    let has_rules = matches!(&kind, Kind::Message(inner) if contains_rules(inner));
-    if !has_rules {
+    if !holds_rules(field) {
         return String::new();
     }
     let (name, member) =

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use prost_reflect::{FieldDescriptor, MessageDescriptor};
 
-use crate::model::{Model, is_optional, is_time, map_value_field, names};
+use crate::model::{Model, inner_message, is_optional, is_time, names};
 use crate::public_names;
 
 /// Implements the trait `Times` for the messages that contain times.
@@ -30,11 +30,6 @@ fn search(package: &str, message: &MessageDescriptor, seen: &mut BTreeSet<String
     let is_new = message.package_name() == package && seen.insert(message.full_name().to_owned());
     let mut inner = message.fields().filter_map(|field| inner_message(&field));
     is_time(message) || (is_new && inner.any(|inner| search(package, &inner, seen)))
-}
-
-fn inner_message(field: &FieldDescriptor) -> Option<MessageDescriptor> {
-    let kind = if field.is_map() { map_value_field(field).kind() } else { field.kind() };
-    kind.as_message().cloned()
 }
 
 fn field_text(model: &Model, field: &FieldDescriptor) -> Option<String> {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
-use super::{Model, is_time, map_value_field, names};
+use super::{Model, is_time, names, value_kind};
 use crate::declaration::Declaration;
 use crate::{SchemaError, options, public_names};
 
@@ -99,13 +99,10 @@ fn imported_field(
     let is_imported = |package: &str| {
         package != message.package_name() && service_of(message.parent_pool(), package).is_some()
     };
-    message.fields().find_map(|field| {
-        let kind = if field.is_map() { map_value_field(&field).kind() } else { field.kind() };
-        match kind {
-            Kind::Enum(inner) if is_imported(inner.package_name()) => Some(field),
-            Kind::Message(inner) if is_imported(inner.package_name()) => Some(field),
-            Kind::Message(inner) if !is_time(&inner) => imported_field(&inner, seen),
-            _ => None,
-        }
+    message.fields().find_map(|field| match value_kind(&field) {
+        Kind::Enum(inner) if is_imported(inner.package_name()) => Some(field),
+        Kind::Message(inner) if is_imported(inner.package_name()) => Some(field),
+        Kind::Message(inner) if !is_time(&inner) => imported_field(&inner, seen),
+        _ => None,
     })
 }

@@ -83,7 +83,7 @@ fn check_field(field: &FieldDescriptor) -> Result<(), SchemaError> {
             "field `{name}`: the name is a reserved word in Rust; choose another name"
         )));
     }
-    let kind = if field.is_map() { map_value_field(field).kind() } else { field.kind() };
+    let kind = value_kind(field);
     let package = field.parent_message().package_name();
     let is_unknown = |other: &str| {
         other != package && super::imports::service_of(field.parent_pool(), other).is_none()
@@ -110,12 +110,17 @@ pub(crate) fn is_time(message: &MessageDescriptor) -> bool {
     [TIMESTAMP, DURATION].contains(&message.full_name())
 }
 
-/// Returns the value field of a map, or the field itself if it is not a map.
-pub(crate) fn map_value_field(field: &FieldDescriptor) -> FieldDescriptor {
+/// Returns the type of a field, of its list elements or of its map values.
+pub(crate) fn value_kind(field: &FieldDescriptor) -> Kind {
     match field.kind() {
-        Kind::Message(entry) => entry.map_entry_value_field(),
-        _ => field.clone(),
+        Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
+        kind => kind,
     }
+}
+
+/// Returns [`value_kind`] if it is a message.
+pub(crate) fn inner_message(field: &FieldDescriptor) -> Option<MessageDescriptor> {
+    value_kind(field).as_message().cloned()
 }
 
 /// Returns true if the field is not repeated, not a map and not in a oneof.

@@ -58,6 +58,11 @@ pub(crate) fn is_inside(package: &str, full_name: &str) -> bool {
     full_name.strip_prefix(package).is_some_and(|rest| rest.starts_with('.'))
 }
 
+/// Returns the name of a type without `package`. A type of another package keeps its full name.
+pub(crate) fn relative_name<'n>(package: &str, full_name: &'n str) -> &'n str {
+    full_name.strip_prefix(package).and_then(|rest| rest.strip_prefix('.')).unwrap_or(full_name)
+}
+
 /// Returns the Rust name of a field.
 pub(crate) fn field(name: &str) -> String {
     if KEYWORDS.contains(&name) { format!("r#{name}") } else { name.to_owned() }
@@ -94,11 +99,7 @@ pub(crate) fn snake(name: &str) -> String {
 
 /// Returns the Rust path of a message or enum, relative to the generated module.
 pub(crate) fn rust_path(package: &str, full_name: &str) -> String {
-    let inside = full_name
-        .strip_prefix(package)
-        .and_then(|rest| rest.strip_prefix('.'))
-        .unwrap_or(full_name);
-    let mut parts: Vec<&str> = inside.split('.').collect();
+    let mut parts: Vec<&str> = relative_name(package, full_name).split('.').collect();
     let last = parts.pop().unwrap_or_default().to_owned();
     parts.iter().map(|outer| format!("{}::", field(&snake(outer)))).chain([last]).collect()
 }

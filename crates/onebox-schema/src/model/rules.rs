@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use super::messages::{is_optional, map_value_field};
+use super::messages::{inner_message, is_optional};
+use super::secrets::first_field;
 use super::{Model, is_singular};
 use crate::declaration::Declaration;
 use crate::options::{self, FieldOptions};
@@ -103,25 +104,9 @@ fn check_rules(field: &FieldDescriptor, rules: &FieldOptions) -> Result<(), Stri
 
 /// Returns true if a message has a field with rules, at any depth.
 pub(crate) fn contains_rules(message: &MessageDescriptor) -> bool {
-    search(message, &mut BTreeSet::new())
+    first_field(message, FieldOptions::has_rules, &mut BTreeSet::new()).is_some()
 }
 
-fn search(message: &MessageDescriptor, seen: &mut BTreeSet<String>) -> bool {
-    seen.insert(message.full_name().to_owned())
-        && message.fields().any(|field| {
-            options::field(&field).has_rules()
-                || inner(&field).is_some_and(|inner| search(&inner, seen))
-        })
-}
-
-fn holds_rules(field: &FieldDescriptor) -> bool {
-    inner(field).is_some_and(|inner| contains_rules(&inner))
-}
-
-/// Returns the message type of a field, of its elements or of its map values.
-fn inner(field: &FieldDescriptor) -> Option<MessageDescriptor> {
-    match if field.is_map() { map_value_field(field).kind() } else { field.kind() } {
-        Kind::Message(message) => Some(message),
-        _ => None,
-    }
+pub(crate) fn holds_rules(field: &FieldDescriptor) -> bool {
+    inner_message(field).is_some_and(|inner| contains_rules(&inner))
 }

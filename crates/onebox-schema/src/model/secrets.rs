@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, MessageDescriptor};
 
 use super::Model;
-use super::messages::{is_optional, map_value_field};
+use super::messages::{inner_message, is_optional};
 use crate::declaration::Declaration;
 use crate::options::FieldOptions;
 use crate::{SchemaError, keep, options};
@@ -26,8 +26,7 @@ pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
     for message in &model.messages {
         for field in message.fields() {
             let chosen = field.containing_oneof().is_some() && !is_optional(&field);
-            let secret = options::field(&field).secret
-                || inner(&field).is_some_and(|inner| contains_secret(&inner));
+            let secret = options::field(&field).secret || holds_secrets(&field);
             if chosen && secret {
                 errors.push(field.error(format!(
                     "field `{}` is secret or contains a secret field, which is \
@@ -57,12 +56,17 @@ pub fn contains_secret(message: &MessageDescriptor) -> bool {
     first_field(message, |options| options.secret, &mut BTreeSet::new()).is_some()
 }
 
+/// Returns true if the messages in a field, or the values of a map, contain secret fields.
+pub(crate) fn holds_secrets(field: &FieldDescriptor) -> bool {
+    inner_message(field).is_some_and(|inner| contains_secret(&inner))
+}
+
 /// Returns true if a message has a field with `since_version`, at any depth.
 pub(crate) fn contains_newer_field(message: &MessageDescriptor) -> bool {
     first_field(message, |options| options.since_version > 1, &mut BTreeSet::new()).is_some()
 }
 
-fn first_field(
+pub(super) fn first_field(
     message: &MessageDescriptor,
     is_meant: fn(&FieldOptions) -> bool,
     seen: &mut BTreeSet<String>,
@@ -74,15 +78,6 @@ fn first_field(
         if is_meant(&options::field(&field)) {
             return Some(field);
         }
-        first_field(&inner(&field)?, is_meant, seen)
+        first_field(&inner_message(&field)?, is_meant, seen)
     })
-}
-
-/// Returns the message type of a field, of its list elements or of its map values.
-fn inner(field: &FieldDescriptor) -> Option<MessageDescriptor> {
-    let kind = if field.is_map() { map_value_field(field).kind() } else { field.kind() };
-    match kind {
-        Kind::Message(message) => Some(message),
-        _ => None,
-    }
 }
