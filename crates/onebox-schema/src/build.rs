@@ -61,8 +61,7 @@ fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
     if lock.is_none() && proto.with_file_name("apply.lock").exists() {
         let message = "the file is missing, but apply.lock shows that the schema is released; \
                        restore the committed file";
-        let file = lock_path.display().to_string();
-        return Err(SchemaError { file, line: 0, message: message.to_owned() }.into());
+        return Err(SchemaError::of_file(lock_path.display(), message).into());
     }
     let out = out_folder()?;
     let compile = |lock: Option<&str>| compile(proto, folders, lock);
@@ -92,18 +91,10 @@ fn check_outdated(lock_path: &Path, exists: bool, ci: bool) -> Result<String, Sc
             "created {file}; commit it, so that later builds can keep stored data readable"
         )),
         (false, true) => Ok(format!("updated {file}; commit it together with the schema change")),
-        (true, false) => Err(SchemaError {
-            file,
-            line: 0,
-            message: "the file does not exist; build once without the CI environment variable and \
-                      commit the file"
-                .to_owned(),
-        }),
-        (true, true) => {
-            let message = "the file does not match the schema; build once without the CI \
-                           environment variable and commit the file"
-                .to_owned();
-            Err(SchemaError { file, line: 0, message })
+        (true, _) => {
+            let problem = if exists { "does not match the schema" } else { "does not exist" };
+            let advice = "build once without the CI environment variable and commit the file";
+            Err(SchemaError::of_file(file, format!("the file {problem}; {advice}")))
         }
     }
 }
@@ -121,11 +112,10 @@ fn read_lock(path: &Path) -> Result<Option<String>, SchemaError> {
 }
 
 fn out_folder() -> Result<PathBuf, SchemaError> {
-    env::var_os("OUT_DIR").map(PathBuf::from).ok_or_else(|| SchemaError {
-        file: "build.rs".to_owned(),
-        line: 0,
-        message: "OUT_DIR is not set; call `onebox_schema::build` from a build script".to_owned(),
-    })
+    let message = "OUT_DIR is not set; call `onebox_schema::build` from a build script";
+    env::var_os("OUT_DIR")
+        .map(PathBuf::from)
+        .ok_or_else(|| SchemaError::of_file("build.rs", message))
 }
 
 fn write_generated(compiled: &Compiled, folder: &Path) -> Result<(), SchemaError> {
@@ -142,11 +132,7 @@ fn write(path: &Path, bytes: &[u8]) -> Result<(), SchemaError> {
 }
 
 fn failed(operation: &str, path: &Path, error: &io::Error) -> SchemaError {
-    SchemaError {
-        file: path.display().to_string(),
-        line: 0,
-        message: format!("cannot {operation} the file: {error}"),
-    }
+    SchemaError::of_file(path.display(), format!("cannot {operation} the file: {error}"))
 }
 
 #[cfg(test)]

@@ -660,7 +660,7 @@ fn table_rows(lock: &Lock) -> BTreeMap<u32, &str> {
 fn incomplete_lock(name: &str) -> SchemaError {
     let message =
         format!("the file refers to {name} but does not describe it; restore the committed file");
-    SchemaError { file: "schema.lock".to_owned(), line: 0, message }
+    SchemaError::of_file("schema.lock", message)
 }
 
 /// Returns the first number of `range` that is not in any of the ranges `now`.

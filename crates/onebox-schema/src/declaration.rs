@@ -14,12 +14,7 @@ pub(crate) trait Declaration {
 
     /// Creates an error at the line of this declaration.
     fn error(&self, message: impl Into<String>) -> SchemaError {
-        let (file, path) = self.location();
-        SchemaError {
-            file: file.name().to_owned(),
-            line: line(&file, path),
-            message: message.into(),
-        }
+        self.option_error(&[], message)
     }
 
     /// Creates an error at the line of an option of this declaration. `inner` is the path of the

@@ -63,6 +63,13 @@ pub struct SchemaError {
     pub message: String,
 }
 
+impl SchemaError {
+    /// Creates an error that concerns a whole file.
+    fn of_file(file: impl fmt::Display, message: impl Into<String>) -> SchemaError {
+        SchemaError { file: file.to_string(), line: 0, message: message.into() }
+    }
+}
+
 impl fmt::Display for SchemaError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {

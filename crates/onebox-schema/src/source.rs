@@ -25,18 +25,10 @@ pub(crate) struct Sources {
 /// Splits the path of a proto file into folder and file name.
 pub(crate) fn split(proto: &Path) -> Result<(PathBuf, String), SchemaError> {
     let Some(name) = proto.file_name().and_then(|name| name.to_str()) else {
-        return Err(SchemaError {
-            file: proto.display().to_string(),
-            line: 0,
-            message: "the path has no file name".to_owned(),
-        });
+        return Err(SchemaError::of_file(proto.display(), "the path has no file name"));
     };
     if !proto.is_file() {
-        return Err(SchemaError {
-            file: proto.display().to_string(),
-            line: 0,
-            message: "file not found".to_owned(),
-        });
+        return Err(SchemaError::of_file(proto.display(), "file not found"));
     }
     let folder =
         proto.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));

@@ -4,7 +4,8 @@ use prost_reflect::{Kind, MessageDescriptor};
 
 use super::{Event, is_optional};
 use crate::declaration::Declaration;
-use crate::{SchemaError, keep, options};
+use crate::options::{self, EventOptions};
+use crate::{SchemaError, keep};
 
 /// The smallest id of an event of onebox itself, such as those of timers.
 const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;
@@ -19,55 +20,39 @@ pub(crate) fn read(
     for message in messages {
         keep(check_newer_fields(message, newest_version), errors);
         keep(check_new_ids(message), errors);
-        let Some(options) = options::event(message) else { continue };
-        if options.since_version > newest_version {
-            errors.push(message.option_error(
-                options::EVENT,
-                format!(
-                    "event {} has since_version {}, but the newest version of apply is \
-                     {newest_version}; add `option (onebox.service) = {{ newest_version: {} }};` to \
-                     the service",
-                    message.name(),
-                    options.since_version,
-                    options.since_version
-                ),
+        let Some(EventOptions { id, since_version, .. }) = options::event(message) else {
+            continue;
+        };
+        let mut fail = |problem: String| {
+            let text = format!("event {} {problem}", message.name());
+            errors.push(message.option_error(options::EVENT, text));
+        };
+        if since_version > newest_version {
+            fail(format!(
+                "has since_version {since_version}, but the newest version of apply is \
+                 {newest_version}; add `option (onebox.service) = {{ newest_version: \
+                 {since_version} }};` to the service"
             ));
         }
-        if options.id == 0 {
-            errors.push(message.option_error(
-                options::EVENT,
-                format!(
-                    "event {} has no id; add `(onebox.event) = {{ id: N }}` with an N from 1 that \
-                     no event has ever used",
-                    message.name()
-                ),
-            ));
+        if id == 0 {
+            let problem = "has no id; add `(onebox.event) = { id: N }` with an N from 1 that no \
+                           event has ever used";
+            fail(problem.to_owned());
             continue;
         }
-        if options.id >= PLATFORM_EVENT_ID_MIN {
-            errors.push(message.option_error(
-                options::EVENT,
-                format!(
-                    "event {} has id {}; ids from {PLATFORM_EVENT_ID_MIN} on are reserved for onebox",
-                    message.name(),
-                    options.id
-                ),
+        if id >= PLATFORM_EVENT_ID_MIN {
+            fail(format!(
+                "has id {id}; ids from {PLATFORM_EVENT_ID_MIN} on are reserved for onebox"
             ));
         }
-        if let Some(other) = events.iter().find(|event| event.id == options.id) {
-            errors.push(message.option_error(
-                options::EVENT,
-                format!(
-                    "event {} has id {}, which event {} already uses; choose an id that no event \
-                     has ever used",
-                    message.name(),
-                    options.id,
-                    other.message.name()
-                ),
+        if let Some(other) = events.iter().find(|event| event.id == id) {
+            fail(format!(
+                "has id {id}, which event {} already uses; choose an id that no event has ever \
+                 used",
+                other.message.name()
             ));
         }
-        let (id, since_version) = (options.id, options.since_version.max(1));
-        events.push(Event { id, since_version, message: message.clone() });
+        events.push(Event { id, since_version: since_version.max(1), message: message.clone() });
     }
     events.sort_by_key(|event| event.id);
     events

@@ -42,16 +42,13 @@ pub(crate) fn read(
     let mut tables: Vec<Table> = Vec::new();
     for message in messages {
         let Some(options) = options::table(message) else { continue };
-        let table = read_one(message, options, newest_version).map_err(|problem| {
+        let fail = |problem: String| {
             message.option_error(options::TABLE, format!("table of {}: {problem}", message.name()))
-        });
+        };
+        let table = read_one(message, options, newest_version).map_err(fail);
         let Some(table) = keep(table, errors) else { continue };
         let mut is_unique = true;
         for other in &tables {
-            let fail = |problem: String| {
-                message
-                    .option_error(options::TABLE, format!("table of {}: {problem}", message.name()))
-            };
             if other.id == table.id {
                 is_unique = false;
                 errors.push(fail(format!(
