@@ -120,7 +120,7 @@ impl<'c> Comparison<'c> {
     /// Rejects events and tables that moved to the id of another event or table.
     fn check_moved_ids(&self) -> Result<(), SchemaError> {
         if let Some(Moved { name, was, now }) =
-            moved(names(&self.old.events), names(&self.new.events))
+            moved(&self.old.events, &self.new.events, String::as_str)
         {
             let found = self.model.events.iter().find(|event| event.id == now);
             return Err(found.expect("the new lock was made from this model").message.option_error(
@@ -132,9 +132,9 @@ impl<'c> Comparison<'c> {
             ));
         }
         let by_name =
-            moved(table_names(self.old), table_names(self.new)).map(|moved| (moved, "table"));
-        let by_row =
-            moved(table_rows(self.old), table_rows(self.new)).map(|moved| (moved, "the table of"));
+            moved(&self.old.tables, &self.new.tables, |it| &it.name).map(|moved| (moved, "table"));
+        let by_row = moved(&self.old.tables, &self.new.tables, |it| &it.row)
+            .map(|moved| (moved, "the table of"));
         let Some((Moved { name, was, now }, what)) = by_name.or(by_row) else { return Ok(()) };
         let found = self.model.tables.iter().find(|table| table.id == now);
         Err(found.expect("the new lock was made from this model").row.option_error(
@@ -305,7 +305,7 @@ impl<'c> Comparison<'c> {
         else {
             return Err(incomplete_lock(old_name));
         };
-        if let Some(Moved { name, was, now }) = moved(field_names(old), field_names(new)) {
+        if let Some(Moved { name, was, now }) = moved(&old.fields, &new.fields, |it| &it.name) {
             return Err(self.field(new_name, now).error(format!(
                 "field `{name}` of {old_name} changed its number from {was} to {now}, so \
                  {subject} would be misread; restore number {was}, or choose another name for a \
@@ -460,7 +460,7 @@ impl<'c> Comparison<'c> {
                 .as_ref()
                 .map_or_else(|| file.error(message.clone()), |found| found.error(message.clone()))
         };
-        if let Some(Moved { name, was, now }) = moved(names(&old.values), names(&new.values)) {
+        if let Some(Moved { name, was, now }) = moved(&old.values, &new.values, String::as_str) {
             return Err(fail(format!(
                 "value {name} of enum {old_name} changed its number from {was} to {now}, so \
                  {subject} would be misread; restore number {was}, or choose another name for a \
@@ -630,31 +630,17 @@ struct Moved<'n, N> {
 ///
 /// A name that moved from a number that is now unused to a number that was unused is not returned:
 /// no stored value would get another name. The check for removed numbers covers this case.
-fn moved<'n, N: Copy + Ord>(
-    old: BTreeMap<N, &'n str>,
-    new: BTreeMap<N, &'n str>,
+fn moved<'n, N: Copy + Ord, T>(
+    old: &'n BTreeMap<N, T>,
+    new: &BTreeMap<N, T>,
+    name_of: fn(&T) -> &str,
 ) -> Option<Moved<'n, N>> {
-    old.iter().find_map(|(was, name)| {
-        let (now, _) = new.iter().find(|(_, new_name)| *new_name == name)?;
+    old.iter().find_map(|(was, declared)| {
+        let name = name_of(declared);
+        let (now, _) = new.iter().find(|&(_, other)| name_of(other) == name)?;
         let misread = was != now && (new.contains_key(was) || old.contains_key(now));
         misread.then_some(Moved { name, was: *was, now: *now })
     })
-}
-
-fn names<N: Copy + Ord>(named: &BTreeMap<N, String>) -> BTreeMap<N, &str> {
-    named.iter().map(|(number, name)| (*number, name.as_str())).collect()
-}
-
-fn field_names(message: &LockedMessage) -> BTreeMap<u32, &str> {
-    message.fields.iter().map(|(number, field)| (*number, field.name.as_str())).collect()
-}
-
-fn table_names(lock: &Lock) -> BTreeMap<u32, &str> {
-    lock.tables.iter().map(|(id, table)| (*id, table.name.as_str())).collect()
-}
-
-fn table_rows(lock: &Lock) -> BTreeMap<u32, &str> {
-    lock.tables.iter().map(|(id, table)| (*id, table.row.as_str())).collect()
 }
 
 fn incomplete_lock(name: &str) -> SchemaError {
@@ -667,12 +653,9 @@ fn incomplete_lock(name: &str) -> SchemaError {
 fn first_unreserved<N: Into<i64> + Copy>(range: (N, N), now: &BTreeSet<(N, N)>) -> Option<i64> {
     let (mut number, last) = (range.0.into(), range.1.into());
     // In ascending order, so that one pass is enough.
-    let mut ranges: Vec<(i64, i64)> =
-        now.iter().map(|(first, last)| ((*first).into(), (*last).into())).collect();
-    ranges.sort_unstable();
-    for (first, last) in ranges {
-        if (first..=last).contains(&number) {
-            number = last + 1;
+    for &(first, last) in now {
+        if (first.into()..=last.into()).contains(&number) {
+            number = last.into() + 1;
         }
     }
     (number <= last).then_some(number)
