@@ -11,7 +11,7 @@ use onebox_service::service::RefusalInfo;
 use onebox_service::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
 use onebox_service::{Event, EventId, MethodId, Schema};
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint, key_len};
+use prost::encoding::{WireType, encode_key, key_len};
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value,
 };
@@ -259,8 +259,5 @@ fn wire_type(kind: &Kind) -> WireType {
 }
 
 fn put(field: &FieldDescriptor, inner: &DynamicMessage, out: &mut Vec<u8>) {
-    let bytes = encode(inner);
-    encode_key(field.number(), WireType::LengthDelimited, out);
-    encode_varint(bytes.len() as u64, out);
-    out.extend(bytes);
+    prost::encoding::bytes::encode(field.number(), &encode(inner), out);
 }

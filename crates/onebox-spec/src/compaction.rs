@@ -10,6 +10,7 @@ use onebox_store::state::State;
 use prost_reflect::{FieldDescriptor, ReflectMessage};
 
 use crate::catalogue::decode;
+use crate::sandbox::failure_text;
 use crate::{Catalogue, text};
 
 /// Describes the effect of a wrong rule. A differing row is shown with both of its values.
@@ -61,7 +62,7 @@ pub(crate) fn check(
             }
             Cursor::new(tenant).read(groups, usize::MAX).map_err(Failure::Fault)
         });
-        stream = compacted.map_err(|failure| WrongRule::RuleFailed(message_of(failure)))?;
+        stream = compacted.map_err(|failure| WrongRule::RuleFailed(failure_text(failure)))?;
     }
     let difference = apply_and_compare(service, (empty, expected), tenant, &stream);
     difference.map_err(WrongRule::ApplyFailed)?.map_or(Ok(()), |row| Err(WrongRule::Row(row)))
@@ -81,13 +82,5 @@ pub(crate) fn apply_and_compare(
         compare_tables(service.schema(), tenant, [expected, rows], &mut Default::default())
             .map_err(Failure::Fault)
     });
-    compared.map_err(message_of)
-}
-
-fn message_of(failure: Failure) -> String {
-    match failure {
-        Failure::Bug(message) => message,
-        Failure::Refused(refusal) => refusal.message,
-        Failure::Fault(fault) => fault.to_string(),
-    }
+    compared.map_err(failure_text)
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use onebox_replica::copies::replay::Case;
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::row_numbers::ID_COUNTER;
-use onebox_service::spec::{Given, Spec, Then};
+use onebox_service::spec::{Given, Spec, Then, empty_spec};
 use onebox_service::timer::TimerSet;
 use onebox_service::{Refusal, ScriptInstalled, Service};
 
@@ -46,19 +46,12 @@ pub fn spec(service: &Arc<dyn Service>, case: &Case, name: &str) -> Result<Spec,
 
 fn without_rows(case: &Case, name: &str) -> Spec {
     Spec {
-        name: name.to_owned(),
-        about: String::new(),
-        defined_at: ("", 0),
-        tenant: "default".to_owned(),
         caller: Spec::caller_text(&case.caller),
         at: case.now,
-        next_id: None,
-        seed: None,
-        given: Vec::new(),
-        rows: Vec::new(),
         method: case.method,
         request: case.request.clone(),
         then: without_text(&case.got),
+        ..empty_spec(name, ("", 0))
     }
 }
 

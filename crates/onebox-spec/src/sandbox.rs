@@ -825,7 +825,7 @@ fn position_range(first: usize, count: usize) -> String {
     }
 }
 
-fn failure_text(failure: Failure) -> String {
+pub(crate) fn failure_text(failure: Failure) -> String {
     match failure {
         Failure::Bug(what) => what,
         Failure::Refused(refusal) => refusal.message,

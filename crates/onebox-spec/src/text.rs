@@ -36,7 +36,7 @@ use std::fmt::Write;
 
 use onebox_service::dialogue::SpecStep;
 use onebox_service::spec::{Given, GivenRow, SPEC_TIME, Spec, Then};
-use onebox_service::{EncodedEvent, EventId, Refusal, Time};
+use onebox_service::{EncodedEvent, EventId, Refusal, Time, Timestamp};
 use prost::Message;
 use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage};
 
@@ -186,13 +186,9 @@ pub fn timestamp(time: Time) -> String {
 
 /// Converts a time to `google.protobuf.Timestamp`.
 #[must_use]
-pub fn protobuf_time(Time(micros): Time) -> prost_types::Timestamp {
-    let seconds =
-        i64::try_from(micros / 1_000_000).expect("64-bit microseconds fit into 45-bit seconds");
-    prost_types::Timestamp {
-        seconds,
-        nanos: i32::try_from(micros % 1_000_000).expect("below a million") * 1000,
-    }
+pub fn protobuf_time(time: Time) -> prost_types::Timestamp {
+    let Timestamp { seconds, nanos } = Timestamp::from(time);
+    prost_types::Timestamp { seconds, nanos }
 }
 
 /// Converts a `google.protobuf.Timestamp` to a time. Returns `None` if it is out of range.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use onebox_service::dialogue::SpecStep;
-use onebox_service::spec::{Given, SPEC_TIME, Spec, Then};
+use onebox_service::spec::{Given, SPEC_TIME, Spec, Then, empty_spec};
 use onebox_service::{
     BadRequest, Code, Duration, EncodedEvent, Event, Fault, MethodId, Refusal, Service,
 };
@@ -211,19 +211,15 @@ impl Codec {
             })?,
         };
         Ok(Spec {
-            name: String::new(),
-            about: String::new(),
-            defined_at: ("", 0),
             tenant: if request.tenant.is_empty() { "default".to_owned() } else { request.tenant },
             caller: request.caller,
             at,
             next_id: request.next_id,
-            seed: None,
-            rows: Vec::new(),
             given,
             method,
             request: when.value,
             then: Then::Returns { response: Vec::new(), events },
+            ..empty_spec("", ("", 0))
         })
     }
 

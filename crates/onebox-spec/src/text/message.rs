@@ -149,14 +149,8 @@ fn entry_kind(kind: &Kind) -> Kind {
 
 /// Formats a map key.
 pub(crate) fn map_key(key: &MapKey) -> String {
-    match key {
-        MapKey::Bool(key) => key.to_string(),
-        MapKey::I32(key) => key.to_string(),
-        MapKey::I64(key) => key.to_string(),
-        MapKey::U32(key) => key.to_string(),
-        MapKey::U64(key) => key.to_string(),
-        MapKey::String(key) => quoted(key),
-    }
+    // The kind matters only for enums, which cannot be keys.
+    value(&Value::from(key.clone()), &Kind::String)
 }
 
 fn float(value: f64, shortest: &str) -> String {
