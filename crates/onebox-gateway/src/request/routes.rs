@@ -115,7 +115,7 @@ impl Routes {
         let mut names = BTreeSet::new();
         for route in &self.routes {
             if matches(&route.segments, path) && !hides(first, route) {
-                names.insert(verb_name(route.verb));
+                names.insert(route.verb.name());
                 if route.verb == Verb::Get {
                     names.insert("HEAD");
                 }
@@ -133,18 +133,7 @@ impl Routes {
             .iter()
             .min_by_key(|route| distance(&route.segments, &parts))
             .expect("platform routes always exist");
-        format!("{} {}", verb_name(route.verb), route.template)
-    }
-}
-
-/// Returns the name of an HTTP method.
-pub(crate) fn verb_name(verb: Verb) -> &'static str {
-    match verb {
-        Verb::Get => "GET",
-        Verb::Post => "POST",
-        Verb::Put => "PUT",
-        Verb::Patch => "PATCH",
-        Verb::Delete => "DELETE",
+        format!("{} {}", route.verb.name(), route.template)
     }
 }
 

@@ -5,7 +5,6 @@ use serde::Serialize;
 
 use crate::backend::page::Page;
 use crate::backend::spec_runner::SERVICE;
-use crate::request::routes::verb_name;
 use crate::request::targets::platform_routes;
 
 /// The body of `GET /`: all routes and gRPC services.
@@ -32,7 +31,7 @@ pub(crate) fn index(schema: &Schema, specs: bool, pages: &[Page]) -> Vec<u8> {
         routes: method
             .routes
             .iter()
-            .map(|route| format!("{} {}", verb_name(route.verb), route.path))
+            .map(|route| format!("{} {}", route.verb.name(), route.path))
             .collect(),
         grpc: format!("/{}/{}", schema.service, method.name),
     });
@@ -40,7 +39,7 @@ pub(crate) fn index(schema: &Schema, specs: bool, pages: &[Page]) -> Vec<u8> {
         service: schema.service,
         methods: methods.collect(),
         platform: platform_routes(specs)
-            .map(|(verb, path, _)| format!("{} {path}", verb_name(verb)))
+            .map(|(verb, path, _)| format!("{} {path}", verb.name()))
             .chain(pages.iter().map(|page| format!("GET {}", page.path)))
             .collect(),
         grpc: [
