@@ -4,12 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs, io, process};
 
+use crate::legacy::full_lock;
 use crate::{Compiled, SchemaError, SchemaErrors, compile, generate};
 
-pub(crate) mod full_lock;
-
 /// File name of the lock, in the folder of the proto file.
-const LOCK_NAME: &str = "schema.lock";
+pub(crate) const LOCK_NAME: &str = "schema.lock";
 
 /// Compiles the schema file `proto`, a path relative to the crate's folder. `onebox::schema!`
 /// includes the generated code.
@@ -124,7 +123,7 @@ fn write_generated(compiled: &Compiled, folder: &Path) -> Result<(), SchemaError
 }
 
 /// Writes a file unless it already has this content, so that its modification time stays unchanged.
-fn write(path: &Path, bytes: &[u8]) -> Result<(), SchemaError> {
+pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), SchemaError> {
     if fs::read(path).is_ok_and(|there| there == bytes) {
         return Ok(());
     }

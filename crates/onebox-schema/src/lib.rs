@@ -12,14 +12,16 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use crate::legacy::first_format;
 use crate::load::Checked;
-use crate::lock::{Lock, LockFile, first_format};
+use crate::lock::{Lock, LockFile};
 use crate::model::Model;
 
 mod build;
 mod compatibility;
 mod declaration;
 mod generate;
+mod legacy;
 #[doc(hidden)]
 pub mod load;
 mod lock;

@@ -46,8 +46,7 @@ use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use crate::model::{KeyField, Method, Model, Retirable, is_optional, names, shape, type_text};
 use crate::options;
 
-mod file;
-pub(crate) mod first_format;
+pub(crate) mod file;
 mod text;
 
 pub(crate) use file::LockFile;

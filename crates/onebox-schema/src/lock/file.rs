@@ -14,9 +14,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use super::Lock;
 use super::text::error;
-use super::{Lock, first_format};
 use crate::SchemaError;
+use crate::legacy::first_format;
 use crate::model::Model;
 
 const HEAD: &str =
@@ -94,10 +95,10 @@ impl LockFile {
 }
 
 /// A line and its number.
-pub(super) type Line<'t> = (usize, &'t str);
+pub(crate) type Line<'t> = (usize, &'t str);
 
 /// Returns the line with the version of the format, and the lines after it, without comments.
-pub(super) fn split(text: &str) -> Result<(&str, Vec<Line<'_>>), SchemaError> {
+pub(crate) fn split(text: &str) -> Result<(&str, Vec<Line<'_>>), SchemaError> {
     let is_content = |(_, line): &Line<'_>| !line.trim().is_empty() && !line.starts_with('#');
     let mut lines = (1..)
         .zip(text.trim_start_matches('\u{feff}').lines().map(str::trim_end))

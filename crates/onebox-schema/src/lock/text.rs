@@ -50,7 +50,7 @@ impl Lock {
     }
 
     /// Parses lines with their numbers. `draft` is 0 if no line sets it.
-    pub(super) fn from_lines<'t>(
+    pub(crate) fn from_lines<'t>(
         lines: impl IntoIterator<Item = (usize, &'t str)>,
     ) -> Result<Lock, SchemaError> {
         let mut reader = LockReader::default();

@@ -7,8 +7,8 @@ use std::{env, fs, process};
 use expect_test::expect;
 
 use super::{compile_text, release, wrapped};
-use crate::build::full_lock;
-use crate::lock::first_format::UPGRADE;
+use crate::legacy::first_format::UPGRADE;
+use crate::legacy::full_lock;
 
 const SHOP: &str = "service Shop { /* service */
   rpc Buy(BuyRequest) returns (Receipt) {option (google.api.http) = { post: '/v1/buy' body: '*' };}

@@ -6,17 +6,17 @@
 
 use std::collections::BTreeSet;
 
-use super::file::{Line, split};
-use super::{Call, FieldApi, Lock, LockFile};
+use crate::lock::file::{Line, split};
+use crate::lock::{Call, FieldApi, Lock, LockFile};
 use crate::model::Model;
 use crate::{SchemaError, options};
 
-pub(super) const VERSION: &str = "version 1";
+pub(crate) const VERSION: &str = "version 1";
 
 /// With this comment, the next build writes the current format. `onebox schema release` adds it.
 pub(crate) const UPGRADE: &str = "# The next build completes this file.";
 
-pub(super) fn parse(lines: &[Line<'_>], model: &Model) -> Result<LockFile, SchemaError> {
+pub(crate) fn parse(lines: &[Line<'_>], model: &Model) -> Result<LockFile, SchemaError> {
     let mut built = Lock::from_lines(lines.iter().copied())?;
     if predates_drafts(&built) {
         let version = version_before_additions(model);

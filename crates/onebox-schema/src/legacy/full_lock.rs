@@ -7,7 +7,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::lock::first_format;
+use super::first_format;
+use crate::build::{LOCK_NAME, write};
 use crate::{Compiled, SchemaError, SchemaErrors};
 
 /// The file with the committed lock, followed by its full form.
@@ -28,7 +29,7 @@ pub(crate) fn compile(
     let Some(full) = kept.strip_prefix(&key) else {
         if alone.as_ref().is_ok_and(|compiled| compiled.lock == committed) {
             let full = compile(Some(&format!("{committed}\n{}", first_format::UPGRADE)))?.lock;
-            super::write(&path, format!("{key}{full}").as_bytes())?;
+            write(&path, format!("{key}{full}").as_bytes())?;
         }
         return alone;
     };
@@ -36,7 +37,7 @@ pub(crate) fn compile(
         Ok(compiled) if compiled.lock == full => alone,
         Err(mut errors) if alone.is_ok() => {
             errors.errors.push(SchemaError {
-                file: super::LOCK_NAME.to_owned(),
+                file: LOCK_NAME.to_owned(),
                 line: 0,
                 message: format!(
                     "the file lacks these parts of the release, so the build took them from an \

@@ -1,0 +1,5 @@
+//! The first format of `schema.lock`, which earlier releases of onebox wrote.
+//! `onebox schema accept` also begins a draft in this format, because every release reads it.
+
+pub(crate) mod first_format;
+pub(crate) mod full_lock;
