@@ -32,18 +32,6 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// All modes, in the order in which they run.
-    pub const ALL: [Mode; 8] = [
-        Mode::Plain,
-        Mode::Retried,
-        Mode::Replayed,
-        Mode::UnknownFields,
-        Mode::Restarted,
-        Mode::SecondTenant,
-        Mode::Migrated,
-        Mode::Compacted,
-    ];
-
     /// Describes the mode, for error reports.
     #[must_use]
     pub fn description(self) -> &'static str {
