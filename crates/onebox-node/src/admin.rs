@@ -29,4 +29,5 @@ pub use self::journals::unfinished_runs;
 pub use self::operations::{Execute, Operator};
 pub use self::placement::remove_placed;
 pub use self::ports::client_address;
-pub use self::status::{ClusterStatus, KnownNode, health_of, informed_statuses, status, statuses};
+pub use self::status::{ClusterStatus, health_of, informed_statuses, status, statuses};
+pub use crate::peers::wire::KnownNode;

@@ -49,7 +49,7 @@ use self::relay::RelayChannels;
 pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
 use self::tls::{HostProof, Security};
 use self::wire::{
-    Body, Hello, KnownPeer, NodeAddress, OutdatedClient, Packet, PeerRequest, PeerResponse,
+    Body, Hello, KnownNode, NodeAddress, OutdatedClient, Packet, PeerRequest, PeerResponse,
     ReplicaMessage,
 };
 use crate::directory::cluster_key::ClusterKey;
@@ -188,13 +188,13 @@ impl Peers {
     }
 
     /// Lists all nodes of the registry, including this one.
-    pub(crate) fn known(&self) -> Vec<KnownPeer> {
+    pub(crate) fn known(&self) -> Vec<KnownNode> {
         let mut connected: HashSet<u64> = lock(&self.outboxes).keys().copied().collect();
         connected.retain(|node| *lock(&self.cut) != Some(*node));
         let is_connected = |node: u64| node == self.local.node || connected.contains(&node);
         lock(&self.registry)
             .all()
-            .map(|(node, address)| KnownPeer {
+            .map(|(node, address)| KnownNode {
                 node,
                 address: address.to_owned(),
                 is_connected: is_connected(node),

@@ -200,9 +200,7 @@ impl AdminClient<'_> {
             }
             Command::Add(node) => {
                 let status = self.status(address).await?;
-                let is_connected =
-                    status.known.iter().any(|known| known.node == node && known.is_connected);
-                if !status.is_member(node) && !is_connected {
+                if !status.is_member(node) && !status.is_connected(node) {
                     return Err(format!(
                         "node {node:x} is not connected to the cluster; restart it, or start a \
                          new node with an empty --data and --peers {}",
@@ -266,9 +264,8 @@ impl AdminClient<'_> {
     /// Sends the drain command to a node and waits until the node no longer responds.
     async fn drain(self, address: &Address, node: u64) -> Result<(), String> {
         let status = self.status(address).await?;
-        let known = status.known.iter().find(|known| known.node == node);
         let unknown = || format!("node {node:x} is not in the peer registry; check the status");
-        let address = &address.of_member(known.ok_or_else(unknown)?);
+        let address = &address.of_member(status.known_node(node).ok_or_else(unknown)?);
         let body = Command::Drain(node).request();
         let AdminResponse { hello, response } = self
             .request(address, body)

@@ -52,8 +52,7 @@ impl AdminClient<'_> {
 
     pub(super) async fn set_leaving(self, at: &Address, request: SetLeaving) -> Result<(), String> {
         let (status, node) = (self.status(at).await?, request.node);
-        let known =
-            status.known.iter().find(|known| known.node == node).ok_or_else(|| unknown(node))?;
+        let known = status.known_node(node).ok_or_else(|| unknown(node))?;
         let response = self.request(&at.of_member(known), RequestBody::SetLeaving(request)).await?;
         response_of(response.response.reply).map(drop)
     }
@@ -66,12 +65,12 @@ impl AdminClient<'_> {
         progress: &mut dyn FnMut(usize),
     ) -> Result<(), String> {
         let (id, status) = (format!("{node:x}"), self.status(at).await?);
-        if !status.known.iter().any(|known| known.node == node && known.is_connected) {
+        if !status.is_connected(node) {
             let nodes = self.plan(at).await?.nodes;
             let removal = RosterChange { removed: vec![node], ..RosterChange::default() };
             let Some(own) = nodes.iter().find(|it| it.id == id) else {
                 let before = self.roster(at, removal).await?.unwrap_or_default();
-                let is_known = status.known.iter().any(|known| known.node == node);
+                let is_known = status.known_node(node).is_some();
                 return if is_known || before.nodes.contains_key(&node) {
                     Ok(())
                 } else {

@@ -8,7 +8,7 @@ use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
 use crate::directory::partition_count::PartitionCount;
 use crate::peers;
-use crate::peers::wire::{Hello, StatusMessage};
+use crate::peers::wire::{Hello, KnownNode, StatusMessage};
 use crate::settings::Settings;
 
 /// The status of one partition of a cluster, as one node reports it.
@@ -96,6 +96,18 @@ impl ClusterStatus {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 
+    /// Returns a node of the peer registry.
+    #[must_use]
+    pub fn known_node(&self, node: u64) -> Option<&KnownNode> {
+        self.known.iter().find(|known| known.node == node)
+    }
+
+    /// Returns true if the node that reported this status has a connection to `node`.
+    #[must_use]
+    pub fn is_connected(&self, node: u64) -> bool {
+        self.known_node(node).is_some_and(|known| known.is_connected)
+    }
+
     /// Returns the members in this status, with the statuses that they have reported themselves.
     #[must_use]
     pub fn facts(&self, responses: &[ClusterStatus]) -> PartitionFacts {
@@ -125,19 +137,8 @@ impl ClusterStatus {
     /// Returns the peer address of the node that reported this status.
     #[must_use]
     pub fn peer_address(&self) -> &str {
-        self.known.iter().find(|known| known.node == self.node).map_or("", |own| &own.address)
+        self.known_node(self.node).map_or("", |own| &own.address)
     }
-}
-
-/// A node in the peer registry of another.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KnownNode {
-    /// The identity of the node.
-    pub node: u64,
-    /// Host and port.
-    pub address: String,
-    /// Whether there is a connection to the node.
-    pub is_connected: bool,
 }
 
 /// Queries the status of a partition from the node at an address.
@@ -209,7 +210,6 @@ pub(super) fn cluster_status(
     hello: Hello,
     status: StatusMessage,
 ) -> ClusterStatus {
-    let known = status.known.into_iter();
     let outdated = status.outdated.into_iter();
     // Only the nodes of format 1 send the name of their cluster without its key. A relay removes
     // the key.
@@ -231,13 +231,7 @@ pub(super) fn cluster_status(
         voters: status.voters,
         learners: status.learners,
         is_changing: status.is_changing,
-        known: known
-            .map(|peer| KnownNode {
-                node: peer.node,
-                address: peer.address,
-                is_connected: peer.is_connected,
-            })
-            .collect(),
+        known: status.known,
         is_ready: status.is_ready.unwrap_or_else(|| released_texts::is_ready(&status.health)),
         is_fenced: status.is_fenced.unwrap_or_else(|| released_texts::is_fenced(&status.health)),
         health: status.health,

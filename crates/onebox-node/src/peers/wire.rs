@@ -426,7 +426,7 @@ pub(crate) struct StatusMessage {
     pub(crate) is_changing: bool,
     /// All nodes in the node's peer registry.
     #[prost(message, repeated, tag = "9")]
-    pub(crate) known: Vec<KnownPeer>,
+    pub(crate) known: Vec<KnownNode>,
     /// The reason why the node is ready or not.
     #[prost(string, tag = "10")]
     pub(crate) health: String,
@@ -502,13 +502,16 @@ pub(crate) struct OutdatedClient {
 
 /// A node in the peer registry of another node.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(crate) struct KnownPeer {
+pub struct KnownNode {
+    /// The identity of the node.
     #[prost(uint64, tag = "1")]
-    pub(crate) node: u64,
+    pub node: u64,
+    /// Host and port.
     #[prost(string, tag = "2")]
-    pub(crate) address: String,
+    pub address: String,
+    /// Whether there is a connection to the node.
     #[prost(bool, tag = "3")]
-    pub(crate) is_connected: bool,
+    pub is_connected: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

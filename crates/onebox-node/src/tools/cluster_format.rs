@@ -63,7 +63,7 @@ impl FormatReport {
             outdated: BTreeSet::new(),
         };
         for node in nodes {
-            let known = first.known.iter().find(|known| known.node == node);
+            let known = first.known_node(node);
             let address = known.map_or("unknown", |known| &known.address).to_owned();
             let status = match node == first.node {
                 true => Some(first.clone()),

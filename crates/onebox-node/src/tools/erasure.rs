@@ -140,7 +140,7 @@ impl Erasure<'_> {
         let (holder, cluster) = client.holder(self.at).await?;
         let (mut lines, mut status) = (String::new(), ErasureStatus::default());
         for node in cluster.voters.iter().chain(&cluster.learners) {
-            let known = cluster.known.iter().find(|known| known.node == *node);
+            let known = cluster.known_node(*node);
             let known = known.ok_or_else(|| format!("node {node:x} has no address"))?;
             let address = &known.address;
             let at = &match *node == cluster.node {

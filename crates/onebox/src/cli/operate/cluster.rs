@@ -253,9 +253,9 @@ fn replace(
     }
     // If `by` is a voter already, it may have been added as the replacement. The number of voters
     // is then even, or `node` is unreachable. Otherwise the command would only remove a voter.
-    if let Some(status @ ClusterStatus { voters, known, .. }) =
+    if let Some(status @ ClusterStatus { voters, .. }) =
         admin::statuses(schema, settings, at)?.first()
-        && known.iter().any(|known| known.node == node && known.is_connected)
+        && status.is_connected(node)
         && voters.contains(&node)
         && voters.contains(&by)
         && voters.len() % 2 == 1

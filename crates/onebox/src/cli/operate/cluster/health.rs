@@ -104,7 +104,7 @@ impl PartitionHealth {
     }
 
     fn problem(&self, node: u64, problem: impl Display) -> String {
-        let known = self.status.known.iter().find(|known| known.node == node);
+        let known = self.status.known_node(node);
         let address = known.map_or("an unknown address", |known| &known.address);
         format!("in partition {}, node {node:x} at {address} {problem}", self.partition)
     }

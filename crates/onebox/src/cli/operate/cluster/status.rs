@@ -75,7 +75,7 @@ fn members(
     nodes.dedup();
     let mut members = Vec::new();
     for node in nodes {
-        let known = first.known.iter().find(|known| known.node == node);
+        let known = first.known_node(node);
         let address = known.map(|known| known.address.clone());
         let status = if node == first.node {
             Some(first.clone())
