@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use onebox_node::Settings;
-use onebox_node::admin::{self, Address};
 use onebox_service::Schema;
 
 use crate::{LocalNode, Process, Signal, WAIT_MAX, http, retry};
@@ -94,7 +93,8 @@ fn form(schema: &Schema, nodes: &[LocalNode]) -> Result<usize, String> {
     let settings = Settings::default();
     nodes[0].create_cluster(schema, &settings)?;
     let leads_all = |node: &LocalNode| {
-        admin::status(schema, &settings, &Address::peer(node.peer_listen.to_string()), 0)
+        node.operator(schema, &settings)
+            .status(0)
             .is_ok_and(|it| it.leader == Some(it.node) && it.voters.len() == nodes.len())
     };
     nodes.iter().position(leads_all).ok_or_else(|| "some nodes do not become voters".to_owned())

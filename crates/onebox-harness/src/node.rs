@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 
 use onebox_node::Settings;
-use onebox_node::admin::{self, Address, NewCluster};
+use onebox_node::admin::{self, Address, NewCluster, Operator};
 use onebox_service::Schema;
 
 use crate::{Process, Signal, free_addresses, this_program};
@@ -76,6 +76,11 @@ impl LocalNode {
         program.args(self.arguments()).arg("--stop-at-end-of-input")
     }
 
+    /// Returns an operator that uses this node.
+    pub fn operator<'o>(&self, schema: &'o Schema, settings: &'o Settings) -> Operator<'o> {
+        Operator::new(schema, settings, Address::peer(self.peer_listen.to_string()))
+    }
+
     /// Creates a cluster, which the new peers of this node then join. Does nothing if this node
     /// already belongs to a cluster.
     ///
@@ -83,9 +88,10 @@ impl LocalNode {
     /// Returns an error while a node is starting, or if a peer already belongs to a cluster. This
     /// node then joins that cluster by itself. The caller should try again.
     pub fn create_cluster(&self, schema: &Schema, settings: &Settings) -> Result<(), String> {
-        let at = Address::peer(self.peer_listen.to_string());
-        admin::status(schema, settings, &at, 0)
-            .or_else(|_| admin::create_cluster(schema, settings, &at, NewCluster::default()))
+        let operator = self.operator(schema, settings);
+        operator
+            .status(0)
+            .or_else(|_| admin::create_cluster(&operator, NewCluster::default()))
             .map(drop)
     }
 

@@ -23,11 +23,12 @@ pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerL
 pub use onebox_replica::{PartitionCommand, capabilities, verdict};
 
 pub use self::address::{Address, UrlAccess};
-pub use self::commands::{Command, SameHost, command};
+pub(crate) use self::commands::command;
+pub use self::commands::{Command, SameHost};
 pub use self::creation::{NewCluster, create_cluster};
 pub use self::journals::unfinished_runs;
 pub use self::operations::{Execute, Operator};
 pub use self::placement::remove_placed;
 pub use self::ports::client_address;
-pub use self::status::{ClusterStatus, health_of, informed_statuses, status, statuses};
+pub use self::status::{ClusterStatus, health_of};
 pub use crate::peers::wire::KnownNode;

@@ -8,12 +8,12 @@ use onebox_replica::entry::RecordKind;
 use onebox_service::attempt::Reply;
 use onebox_service::{Format, Reason, Refusal, Schema};
 
-use crate::admin::Address;
 use crate::admin::client::{
     AdminClient, CHANGE_QUERIES_MAX, LEADER_ATTEMPTS_MAX, LEADER_RETRY_INTERVAL, STATUS_INTERVAL,
     block_on,
 };
 use crate::admin::status::ClusterStatus;
+use crate::admin::{Address, Operator};
 use crate::peers::AdminResponse;
 use crate::peers::legacy::{AdminCommand, AdminCommandKind};
 use crate::peers::placement_wire::SetLeaving;
@@ -115,29 +115,40 @@ impl Command {
     }
 }
 
-/// Executes an admin command in all partitions, and waits until it is complete. Finds the leaders
-/// through the node at an address.
-///
-/// # Errors
-/// The command was refused, or it is not complete.
-pub fn command(
+/// See [`Operator::command_all`].
+pub(crate) fn command(
     schema: &Schema,
     settings: &Settings,
-    address: &Address,
+    at: &Address,
     command: Command,
 ) -> Result<(), String> {
-    block_on(async {
-        let first = AdminClient { settings, schema, partition: 0 };
-        match (command, first.status(address).await?.is_placed) {
-            (Command::Drain(node), _) => first.drain(address, node).await,
-            (Command::Remove(node), true) => first.remove_placed(address, node, &mut |_| {}).await,
-            (Command::Add(node), true) => first.set_leaving(address, SetLeaving { node, is_leaving: false }).await,
-            (Command::Promote(..) | Command::Transfer(_), true) => Err(
-                "with the setting replicas, the cluster selects its voters and leaders; see `cluster plan`".to_owned()
-            ),
-            _ => first.execute_in_all(address, command).await,
-        }
-    })
+    Operator::new(schema, settings, at.clone()).command_all(command)
+}
+
+impl Operator<'_> {
+    /// Executes an admin command in all partitions, and waits until it is complete.
+    ///
+    /// # Errors
+    /// The command was refused, or it is not complete.
+    pub fn command_all(&self, command: Command) -> Result<(), String> {
+        let first = self.client();
+        let at = &self.at;
+        block_on(async {
+            match (command, first.status(at).await?.is_placed) {
+                (Command::Drain(node), _) => first.drain(at, node).await,
+                (Command::Remove(node), true) => first.remove_placed(at, node, &mut |_| {}).await,
+                (Command::Add(node), true) => {
+                    first.set_leaving(at, SetLeaving { node, is_leaving: false }).await
+                }
+                (Command::Promote(..) | Command::Transfer(_), true) => Err(
+                    "with the setting replicas, the cluster selects its voters and leaders; see \
+                     `cluster plan`"
+                        .to_owned(),
+                ),
+                _ => first.execute_in_all(at, command).await,
+            }
+        })
+    }
 }
 
 impl AdminClient<'_> {

@@ -1,14 +1,12 @@
 //! Creates a cluster on a node that belongs to none.
 
-use onebox_service::Schema;
 use onebox_service::attempt::Reply;
 
-use crate::admin::Address;
-use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
+use crate::admin::Operator;
+use crate::admin::client::{CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
 use crate::admin::status::ClusterStatus;
 use crate::peers::AdminResponse;
 use crate::peers::wire::{CreateClusterMessage, RequestBody};
-use crate::settings::Settings;
 
 /// The options of [`create_cluster`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -26,21 +24,20 @@ pub struct NewCluster {
 /// # Errors
 /// The node or one of its peers belongs to a cluster, or is unreachable.
 pub fn create_cluster(
-    schema: &Schema,
-    settings: &Settings,
-    address: &Address,
+    operator: &Operator<'_>,
     NewCluster { partitions, force }: NewCluster,
 ) -> Result<ClusterStatus, String> {
+    let address = &operator.at;
     if address.is_relayed() {
         return Err("a node without a cluster has no API keys and no admin API; name its peer \
                     address, like 10.0.0.1:7400, with --at"
             .to_owned());
     }
-    let client = AdminClient { settings, schema, partition: 0 };
+    let client = operator.client();
     let body = RequestBody::CreateCluster(CreateClusterMessage { partitions, force });
     block_on(async {
         let AdminResponse { response, .. } = client.request(address, body).await?;
-        match response.reply.map(|reply| reply.decode(schema)) {
+        match response.reply.map(|reply| reply.decode(operator.schema)) {
             Some(Ok(Reply::Done { .. })) => {}
             Some(Ok(Reply::Refused(refusal))) => return Err(refusal.message),
             other => return Err(format!("{address} sent an unexpected reply: {other:?}")),

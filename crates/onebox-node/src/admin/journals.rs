@@ -4,13 +4,12 @@ use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::workflows::{
     Journal, JournalCursor, JournalPage, RunOperation, WorkflowCommand,
 };
-use onebox_service::{Format, Schema};
+use onebox_service::Format;
 use prost::Message;
 
-use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
+use crate::admin::{Address, Operator};
 use crate::peers::wire::ReplyMessage;
-use crate::settings::Settings;
 
 /// Calls `each` with the unfinished runs of all tenants. The runs of a tenant that moves meanwhile
 /// can appear twice.
@@ -18,18 +17,16 @@ use crate::settings::Settings;
 /// # Errors
 /// The error of `each`, a tenant is moving, or a partition has no leader.
 pub fn unfinished_runs(
-    schema: &Schema,
-    settings: &Settings,
-    address: &Address,
+    operator: &Operator<'_>,
     each: &mut dyn FnMut(Journal) -> Result<(), String>,
 ) -> Result<(), String> {
     block_on(async {
-        let client = AdminClient { settings, schema, partition: 0 };
-        let partitions = client.status(address).await?.partitions;
+        let address = &operator.at;
+        let partitions = operator.client().status(address).await?.partitions;
         let mut cursors = vec![JournalCursor::default(); partitions as usize];
         // A moved tenant gets a new id. The second pass finds it in a partition that was complete.
         for partition in (0..partitions).chain(0..partitions) {
-            let client = AdminClient { partition, ..client };
+            let client = operator.client_of(partition);
             let cursor = &mut cursors[partition as usize];
             if client.status(address).await?.format < Format::V4 {
                 continue;

@@ -3,14 +3,13 @@
 use onebox_admin::Plan;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::placement::roster::{Roster, RosterChange};
-use onebox_service::{Format, Schema};
+use onebox_service::Format;
 use prost::Message;
 
 use crate::admin::client::{AdminClient, LEADER_RETRY_INTERVAL, block_on};
-use crate::admin::{Address, Command};
+use crate::admin::{Address, Command, Operator};
 use crate::peers::placement_wire::SetLeaving;
 use crate::peers::wire::{ReplyMessage, RequestBody};
-use crate::settings::Settings;
 
 /// The number of consecutive plans with an obstacle after which a removal fails. An election is shorter.
 const BLOCKED_PLANS_MAX: u32 = 20;
@@ -21,12 +20,11 @@ const BLOCKED_PLANS_MAX: u32 = 20;
 /// # Errors
 /// The node is unknown, or its replicas cannot move.
 pub fn remove_placed(
-    schema: &Schema,
-    settings: &Settings,
-    (at, node): (&Address, u64),
+    operator: &Operator<'_>,
+    node: u64,
     progress: &mut dyn FnMut(usize),
 ) -> Result<(), String> {
-    block_on(AdminClient { settings, schema, partition: 0 }.remove_placed(at, node, progress))
+    block_on(operator.client().remove_placed(&operator.at, node, progress))
 }
 
 impl AdminClient<'_> {

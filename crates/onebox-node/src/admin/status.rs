@@ -2,14 +2,13 @@
 
 use onebox_admin::Health;
 use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
-use onebox_service::{Format, Schema, Time, Timestamp, released_texts};
+use onebox_service::{Format, Time, Timestamp, released_texts};
 
-use crate::admin::Address;
-use crate::admin::client::{AdminClient, block_on};
+use crate::admin::client::block_on;
+use crate::admin::{Address, Operator};
 use crate::directory::partition_count::PartitionCount;
 use crate::peers;
 use crate::peers::wire::{Hello, KnownNode, StatusMessage};
-use crate::settings::Settings;
 
 /// The status of one partition of a cluster, as one node reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -141,32 +140,61 @@ impl ClusterStatus {
     }
 }
 
-/// Queries the status of a partition from the node at an address.
-///
-/// # Errors
-/// The node did not answer.
-pub fn status(
-    schema: &Schema,
-    settings: &Settings,
-    address: &Address,
-    partition: u32,
-) -> Result<ClusterStatus, String> {
-    block_on(AdminClient { settings, schema, partition }.status(address))
-}
+impl Operator<'_> {
+    /// Queries the status of a partition.
+    ///
+    /// # Errors
+    /// The node did not answer.
+    pub fn status(&self, partition: u32) -> Result<ClusterStatus, String> {
+        block_on(self.client_of(partition).status(&self.at))
+    }
 
-/// Queries the status of all partitions, in order.
-///
-/// # Errors
-/// The node did not answer.
-pub fn statuses(
-    schema: &Schema,
-    settings: &Settings,
-    address: &Address,
-) -> Result<Vec<ClusterStatus>, String> {
-    let first = status(schema, settings, address, 0)?;
-    let address = &address.pinned_to(first.node);
-    let rest = (1..first.partitions).map(|partition| status(schema, settings, address, partition));
-    std::iter::once(Ok(first)).chain(rest).collect()
+    /// Queries the status of all partitions, in order.
+    ///
+    /// # Errors
+    /// The node did not answer.
+    pub fn statuses(&self) -> Result<Vec<ClusterStatus>, String> {
+        let first = self.status(0)?;
+        let pinned = self.through(self.at.pinned_to(first.node));
+        let rest = (1..first.partitions).map(|partition| pinned.status(partition));
+        std::iter::once(Ok(first)).chain(rest).collect()
+    }
+
+    /// Like [`Self::statuses`]. If the node has neither a replica nor a leader of a partition, the
+    /// members and the format are those that another node reports.
+    ///
+    /// # Errors
+    /// The node did not answer.
+    pub fn informed_statuses(&self) -> Result<Vec<ClusterStatus>, String> {
+        let mut all = self.statuses()?;
+        for (partition, own) in
+            (0..).zip(&mut all).filter(|(_, it)| it.is_remote && it.voters.is_empty())
+        {
+            let others = own.known.iter().filter(|it| it.is_connected);
+            let others =
+                others.filter_map(|it| self.through(self.at.of_member(it)).status(partition).ok());
+            if let Some(other) = others.max_by_key(|it| it.applied) {
+                (own.voters, own.learners, own.format) =
+                    (other.voters, other.learners, other.format);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the own status of a node that `first` names, or `None` if that node is unreachable.
+    #[must_use]
+    pub fn status_of(
+        &self,
+        node: u64,
+        partition: u32,
+        first: &ClusterStatus,
+    ) -> Option<ClusterStatus> {
+        if node == first.node {
+            return Some(first.clone());
+        }
+        let member = self.through(self.at.of_member(first.known_node(node)?));
+        member.status(partition).ok().filter(|status| status.node == node)
+    }
 }
 
 /// Returns a verdict as the admin API and `cluster status --json` report it.
@@ -179,30 +207,6 @@ pub fn health_of(verdict: &Verdict) -> Health {
         has_archive: verdict.has_archive,
         restorable_until,
     }
-}
-
-/// Like [`statuses`]. If the node has neither a replica nor a leader of a partition, the members and the
-/// format are those that another node reports.
-///
-/// # Errors
-/// The node did not answer.
-pub fn informed_statuses(
-    schema: &Schema,
-    settings: &Settings,
-    address: &Address,
-) -> Result<Vec<ClusterStatus>, String> {
-    let mut all = statuses(schema, settings, address)?;
-    for (partition, own) in
-        (0..).zip(&mut all).filter(|(_, it)| it.is_remote && it.voters.is_empty())
-    {
-        let others = own.known.iter().filter(|it| it.is_connected);
-        let others = others
-            .filter_map(|it| status(schema, settings, &address.of_member(it), partition).ok());
-        if let Some(other) = others.max_by_key(|it| it.applied) {
-            (own.voters, own.learners, own.format) = (other.voters, other.learners, other.format);
-        }
-    }
-    Ok(all)
 }
 
 pub(super) fn cluster_status(

@@ -6,8 +6,8 @@ use onebox_replica::capabilities::timers::{TimerAction, TimerCommand};
 use onebox_service::WRONG_PARTITION;
 use prost::Message;
 
-use crate::admin::client::{AdminClient, CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
-use crate::admin::{Address, Operator};
+use crate::admin::Operator;
+use crate::admin::client::{CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
 use crate::peers::wire::{ReplyMessage, RequestBody};
 
 impl Operator<'_> {
@@ -17,31 +17,26 @@ impl Operator<'_> {
     /// The leader refused the command, or no leader answered.
     ///
     /// # Panics
-    /// The command concerns the whole partition. [`command`](super::command) sends those.
+    /// The command concerns the whole partition. [`Self::command_all`] sends those.
     pub fn command<R: Message + Default>(&self, command: PartitionCommand) -> Result<R, String> {
-        let response = send(self.client(), &self.at, self.tenant, command.into())?;
+        let response = send(self, command.into())?;
         R::decode(&response[..]).map_err(|error| format!("invalid response of the leader: {error}"))
     }
 }
 
-fn send(
-    client: AdminClient<'_>,
-    address: &Address,
-    tenant: &str,
-    body: RequestBody,
-) -> Result<Vec<u8>, String> {
+fn send(operator: &Operator<'_>, body: RequestBody) -> Result<Vec<u8>, String> {
+    let Operator { at: ref address, tenant, .. } = *operator;
     block_on(async {
-        let status = client.status(address).await?;
+        let status = operator.client().status(address).await?;
         let mut partition = home_partition(tenant, status.homes);
         // Every partition would accept the default tenant, which never leaves its home.
         let may_detour = status.is_placed && tenant != "default";
         for _ in 0..CHANGE_QUERIES_MAX {
-            let expected = AdminClient { partition, ..client };
+            let expected = operator.client_of(partition);
             if may_detour && expected.leader(address).await?.is_none() {
-                partition =
-                    search(client, address, tenant, status.partitions).await.unwrap_or(partition);
+                partition = search(operator, status.partitions).await.unwrap_or(partition);
             }
-            let client = AdminClient { partition, ..client };
+            let client = operator.client_of(partition);
             match client.ask_leader(address, &body).await? {
                 ReplyMessage::Done(done) => return Ok(done.response.to_vec()),
                 ReplyMessage::Refused(refusal) => {
@@ -61,21 +56,16 @@ fn send(
 }
 
 /// Returns the partition of a tenant, among the first `count`, if that partition has a leader.
-async fn search(
-    client: AdminClient<'_>,
-    address: &Address,
-    tenant: &str,
-    count: u32,
-) -> Option<u32> {
+async fn search(operator: &Operator<'_>, count: u32) -> Option<u32> {
     // This read succeeds only in the partition of the tenant, and every release has it.
     let probe = RequestBody::from(PartitionCommand::Timers(TimerCommand {
-        tenant: tenant.to_owned(),
+        tenant: operator.tenant.to_owned(),
         action: TimerAction::List as i32,
         ..TimerCommand::default()
     }));
     for partition in 0..count {
-        let client = AdminClient { partition, ..client };
-        if let Ok(Some(leader)) = client.leader(address).await
+        let client = operator.client_of(partition);
+        if let Ok(Some(leader)) = client.leader(&operator.at).await
             && let Ok(found) = client.request(&leader.address, probe.clone()).await
             && matches!(found.response.reply, Some(ReplyMessage::Done(_)))
         {

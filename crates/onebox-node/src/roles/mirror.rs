@@ -26,7 +26,7 @@ use onebox_store::log::LogEntry;
 
 use crate::access::client_ids::timeline_of;
 use crate::admin::leaders::Leaders;
-use crate::admin::{self, Address, ClusterStatus};
+use crate::admin::{Address, ClusterStatus, Operator};
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
@@ -72,7 +72,8 @@ pub fn run(
             // All nodes at the given addresses may have been replaced.
             let leader = followed.as_mut().and_then(|(_, leaders)| leaders.find(0).ok());
             let asked = leader.iter().map(|(address, _)| address).chain(addresses);
-            let statuses = asked.map(|it| (it, admin::status(service.schema(), settings, it, 0)));
+            let operator = |at: &Address| Operator::new(service.schema(), settings, at.clone());
+            let statuses = asked.map(|it| (it, operator(it).status(0)));
             let known = followed.as_ref().map(|(timeline, _)| *timeline);
             record_ended(&settings.data, &mirror, &mut ended)?;
             let found = choose_timeline(statuses, known, &ended);

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use onebox_service::{Format, Schema};
+use onebox_service::Format;
 
-use crate::admin::{self, Address, ClusterStatus, Command};
-use crate::settings::Settings;
+use crate::admin::{ClusterStatus, Command, Operator};
 
 /// The formats and builds of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,16 +41,12 @@ pub enum OutdatedClients {
 }
 
 impl FormatReport {
-    /// Queries all members of the cluster that has a node at an address.
+    /// Queries all members of the cluster.
     ///
     /// # Errors
-    /// That node did not respond.
-    pub fn collect(
-        schema: &Schema,
-        settings: &Settings,
-        at: &Address,
-    ) -> Result<FormatReport, String> {
-        let statuses = admin::informed_statuses(schema, settings, at)?;
+    /// The operator's node did not respond.
+    pub fn collect(operator: &Operator<'_>) -> Result<FormatReport, String> {
+        let statuses = operator.informed_statuses()?;
         let first = &statuses[0];
         let nodes = statuses.iter().flat_map(|status| status.voters.iter().chain(&status.learners));
         let connected = first.known.iter().filter(|it| first.is_placed && it.is_connected);
@@ -63,15 +58,9 @@ impl FormatReport {
             outdated: BTreeSet::new(),
         };
         for node in nodes {
-            let known = first.known_node(node);
-            let address = known.map_or("unknown", |known| &known.address).to_owned();
-            let status = match node == first.node {
-                true => Some(first.clone()),
-                false => {
-                    known.and_then(|it| admin::status(schema, settings, &at.of_member(it), 0).ok())
-                }
-            };
-            let status = status.filter(|status| status.node == node);
+            let address =
+                first.known_node(node).map_or("unknown", |known| &known.address).to_owned();
+            let status = operator.status_of(node, 0, first);
             let build = status.map(|ClusterStatus { release, format_max, outdated, .. }| {
                 let outdated = outdated.into_iter().filter(|(_, max)| *max < Format::NEWEST);
                 report.outdated.extend(outdated.map(|(description, _)| description));
@@ -111,9 +100,7 @@ impl FormatReport {
 /// # Errors
 /// A process lacks the format, or a partition has no leader.
 pub fn activate(
-    schema: &Schema,
-    settings: &Settings,
-    at: &Address,
+    operator: &Operator<'_>,
     report: &FormatReport,
     outdated: OutdatedClients,
 ) -> Result<(), String> {
@@ -126,6 +113,7 @@ pub fn activate(
         let obstacles = obstacles.join("\n  ");
         return Err(format!("cannot activate format {}:\n  {obstacles}", Format::NEWEST));
     }
-    admin::command(schema, settings, at, Command::ActivateFormat(Format::NEWEST))
+    operator
+        .command_all(Command::ActivateFormat(Format::NEWEST))
         .map_err(|why| format!("{why}; repeat the command to complete the activation"))
 }

@@ -21,7 +21,7 @@ use prost::Message;
 use crate::access::client_ids::timeline_of;
 use crate::admin::client::{AdminClient, block_on};
 use crate::admin::leaders::Leaders;
-use crate::admin::{self, Address};
+use crate::admin::{Address, Operator};
 use crate::directory::identity;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::{Keyring, Settings, archive_store};
@@ -66,7 +66,7 @@ impl MigrationClient {
         settings: &Settings,
         at: &Address,
     ) -> Result<MigrationClient, String> {
-        let status = admin::status(schema, settings, at, 0)?;
+        let status = Operator::new(schema, settings, at.clone()).status(0)?;
         let timeline = identity::parse_cluster_name(&status.cluster).map(timeline_of);
         let timeline = timeline.ok_or_else(|| format!("the node at {at} has no cluster"))?;
         let leaders = Leaders::new(schema, "migration", settings, timeline, vec![at.clone()])?;

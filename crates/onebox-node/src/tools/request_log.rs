@@ -5,14 +5,13 @@ use std::time::Duration;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
-use onebox_service::{EventId, Schema, TenantId, Time};
+use onebox_service::{EventId, TenantId, Time};
 use onebox_store::keys::Keys;
 
-use crate::admin::Address;
-use crate::admin::client::{AdminClient, block_on};
+use crate::admin::Operator;
+use crate::admin::client::block_on;
 use crate::admin::observer::ObserverConnection;
 use crate::directory::keyring::Keyring;
-use crate::settings::Settings;
 
 /// The interval between two checks for new entries.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -47,22 +46,21 @@ pub enum Part {
     Follow(Option<u64>),
 }
 
-/// Passes each request of a partition to `take`, in order. `at` is the address of any node.
+/// Passes each request of a partition to `take`, in order.
 ///
 /// # Errors
 /// The node cannot be reached, or `take` failed.
 pub fn read(
-    schema: &Schema,
-    settings: &Settings,
-    at: &Address,
+    operator: &Operator<'_>,
     partition: u32,
     part: Part,
     take: &mut dyn FnMut(LoggedRequest) -> Result<(), String>,
 ) -> Result<(), String> {
-    let client = AdminClient { settings, schema, partition };
+    let Operator { schema, settings, .. } = *operator;
+    let client = operator.client_of(partition);
     let keys = Keyring::open(schema, settings)?.keys(partition);
     block_on(async {
-        let (at, status) = &client.holder(at).await?;
+        let (at, status) = &client.holder(&operator.at).await?;
         let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let (mut committed, mut without_leader) = (status.committed, 0);
         let mut next = match part {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use onebox_replica::archive::{CheckpointUpload, Descriptor, EntriesUpload};
 use onebox_replica::copies::backup::{BackupFetch, OldEntries, Part};
 use onebox_replica::encryption::encrypt_rows;
-use onebox_service::{Fault, Format, Schema};
+use onebox_service::{Fault, Format};
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
 use prost::Message;
@@ -17,13 +17,12 @@ use super::file::{BackupWriter, Header, LaterEntries, RecordBody};
 use super::restore::{BackupSummary, PartitionSummary};
 use super::session::Session;
 use crate::access::client_ids::timeline_of;
-use crate::admin::{self, Address, ClusterStatus};
+use crate::admin::{ClusterStatus, Operator};
 use crate::archive_store;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
 use crate::directory::partition_count::PartitionCount;
 use crate::machine::clocks::micros;
-use crate::settings::Settings;
 use crate::tools::archive;
 
 /// The time after which a backup no longer waits for missing old events, if the node fetches none.
@@ -93,24 +92,24 @@ enum Target {
 }
 
 impl<'a> Backup<'a> {
-    /// Writes the rows and the log to a new file, or adds them to the archive at a URL. `at` is the
-    /// address of any node. The node needs no setting `archive`.
+    /// Writes the rows and the log to a new file, or adds them to the archive at a URL. The node
+    /// needs no setting `archive`.
     ///
     /// # Errors
     /// The node cannot be reached or has no state, or the target cannot be written.
     pub fn begin(
-        schema: &'a Schema,
-        settings: &'a Settings,
-        (at, to): (&Address, &str),
+        operator: &Operator<'a>,
+        to: &str,
         missing_events: MissingEvents,
         progress: &mut dyn FnMut(BackupProgress),
     ) -> Result<Backup<'a>, String> {
+        let Operator { schema, settings, .. } = *operator;
         let store = archive::is_url(to).then(|| archive_store::open_store(to)).transpose()?;
         let keyring = Keyring::open(schema, settings)?;
         // The node that has all events must also be the one that sends them.
-        let at = &at.pinned_to(admin::status(schema, settings, at, 0)?.node);
-        let mut session = Session::open(schema, settings, at, "backup")?;
-        let before = await_events(&session, at, missing_events, progress)?;
+        let at = operator.at.pinned_to(operator.status(0)?.node);
+        let mut session = Session::open(operator.through(at), "backup")?;
+        let before = await_events(&session, missing_events, progress)?;
         let (cluster, PartitionCount { homes, all: partitions }) =
             (before[0].cluster.clone(), session.count);
         let added = session.count.added();
@@ -274,7 +273,6 @@ pub(super) fn text(fault: Fault) -> String {
 /// Waits until the node has all old events. Returns its status.
 fn await_events(
     session: &Session<'_>,
-    at: &Address,
     missing_events: MissingEvents,
     progress: &mut dyn FnMut(BackupProgress),
 ) -> Result<Vec<ClusterStatus>, String> {
@@ -292,9 +290,9 @@ fn await_events(
                 return Ok(statuses);
             }
             return Err(format!(
-                "the node at {at} has only the events from entry {} on, and gets no older ones from \
+                "the node at {} has only the events from entry {} on, and gets no older ones from \
                  its peers; use another node, or --allow-missing-events if no node has them",
-                lacking.events_from
+                session.operator.at, lacking.events_from
             ));
         }
         progress(BackupProgress::Waiting { missing });

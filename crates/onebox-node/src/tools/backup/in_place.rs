@@ -16,12 +16,11 @@ use super::fetch::PartitionProgress;
 use super::rows::running_copy;
 use super::session::Session;
 use crate::access::client_ids::timeline_of;
-use crate::admin::client::{AdminClient, block_on};
-use crate::admin::{self, Address, ClusterStatus};
+use crate::admin::client::block_on;
+use crate::admin::{Address, ClusterStatus, Operator};
 use crate::directory::identity::parse_cluster_name;
 use crate::directory::keyring::Keyring;
 use crate::peers::wire::ReplyMessage;
-use crate::settings::Settings;
 use crate::tools::archive::open_begun;
 use crate::tools::new_data::cluster_of;
 
@@ -32,8 +31,7 @@ const LOST_ADDITION: &str =
 /// What a recovery in place would do.
 pub struct InPlacePlan<'a> {
     service: &'a dyn Service,
-    settings: &'a Settings,
-    at: &'a Address,
+    operator: &'a Operator<'a>,
     nodes: BTreeMap<PeerId, Node>,
     /// The partitions without a leader.
     pub partitions: Vec<Recovery>,
@@ -52,30 +50,29 @@ struct Remote<'p> {
 }
 
 impl<'a> InPlacePlan<'a> {
-    /// Asks all nodes that the one at an address knows. Changes nothing.
+    /// Asks all nodes that the operator's node knows. Changes nothing.
     ///
     /// # Errors
     /// A partition without a leader cannot be recovered in place.
     pub fn new(
         service: &'a dyn Service,
-        settings: &'a Settings,
-        at: &'a Address,
+        operator: &'a Operator<'a>,
     ) -> Result<InPlacePlan<'a>, Error> {
-        let first = admin::status(service.schema(), settings, at, 0)?;
-        let nodes = find_nodes(service, settings, at, &first)?;
+        let first = operator.status(0)?;
+        let nodes = find_nodes(operator, &first)?;
         let leads = |node: &Node, partition: usize| {
             node.statuses[partition].leader == Some(node.statuses[0].node)
         };
         let lost = (0..first.partitions)
             .filter(|it| !nodes.values().any(|node| leads(node, *it as usize)));
         let lost = Vec::from_iter(lost);
-        let mut plan = InPlacePlan { service, settings, at, nodes, partitions: Vec::new() };
+        let mut plan = InPlacePlan { service, operator, nodes, partitions: Vec::new() };
         if lost.is_empty() {
             return Ok(plan);
         }
         let cluster = parse_cluster_name(&first.cluster)
-            .ok_or_else(|| format!("the node at {at} has no cluster"))?;
-        let mut archives = open_begun(&settings.archive, timeline_of(cluster))?;
+            .ok_or_else(|| format!("the node at {} has no cluster", operator.at))?;
+        let mut archives = open_begun(&operator.settings.archive, timeline_of(cluster))?;
         for partition in lost {
             let recovery =
                 Recovery::plan(partition, plan.inspect(partition)?, archives.remove(&partition))?;
@@ -109,16 +106,11 @@ impl<'a> InPlacePlan<'a> {
     /// # Errors
     /// [`Error::LostCauses`], or a node has failed.
     pub fn check_causes(&self, progress: &mut dyn FnMut(PartitionProgress)) -> Result<(), Error> {
-        let schema = self.service.schema();
+        let operator = self.operator.through(self.operator.at.clone());
         let holders =
             self.partitions.iter().map(|it| (it.partition, self.nodes[&it.node].address.clone()));
-        let session = &RefCell::new(Session::with_holders(
-            schema,
-            self.settings,
-            self.at,
-            "recovery",
-            &holders.collect(),
-        )?);
+        let session =
+            &RefCell::new(Session::with_holders(operator, "recovery", &holders.collect())?);
         let count = session.borrow().count;
         if count.all == 1 {
             return Ok(());
@@ -129,7 +121,7 @@ impl<'a> InPlacePlan<'a> {
             (0..count.all).map(|it| lost(it).map_or_else(|| confirm(it), |lost| Ok(lost.applied)));
         let mut fetch =
             BackupFetch::new(&goals.collect::<Result<Vec<_>, _>>()?, OldEntries::Omitted);
-        let keyring = Keyring::open(schema, self.settings)?;
+        let keyring = Keyring::open(self.operator.schema, self.operator.settings)?;
         let mut copies =
             Vec::from_iter((0..count.all).map(|it| running_copy(session, it, keyring.keys(it))));
         while let Some((partition, Part::Rows(chunk))) = session.borrow_mut().next(&mut fetch)? {
@@ -158,10 +150,9 @@ impl<'a> InPlacePlan<'a> {
         let command = PartitionCommand::Recovery(RecoveryCommand::accept_misfits()).into();
         let count = self.nodes.values().next().map_or(0, |node| node.statuses.len() as u32);
         for partition in (0..count).filter(|it| is_selected(*it)) {
-            let client =
-                AdminClient { settings: self.settings, schema: self.service.schema(), partition };
-            if let ReplyMessage::Refused(refusal) = block_on(client.ask_leader(self.at, &command))?
-            {
+            let request =
+                self.operator.client_of(partition).ask_leader(&self.operator.at, &command);
+            if let ReplyMessage::Refused(refusal) = block_on(request)? {
                 return Err(refusal.message.into());
             }
         }
@@ -178,16 +169,15 @@ impl<'a> InPlacePlan<'a> {
 }
 
 fn find_nodes(
-    service: &dyn Service,
-    settings: &Settings,
-    at: &Address,
+    operator: &Operator<'_>,
     first: &ClusterStatus,
 ) -> Result<BTreeMap<PeerId, Node>, Error> {
+    let at = &operator.at;
     let mut nodes = BTreeMap::new();
     for known in &first.known {
         let address =
             if known.node == first.node { at.pinned_to(first.node) } else { at.of_member(known) };
-        let statuses = match admin::statuses(service.schema(), settings, &address) {
+        let statuses = match operator.through(address.clone()).statuses() {
             Ok(statuses) if statuses[0].node == known.node => statuses,
             Err(error) if known.is_connected || known.node == first.node => {
                 return Err(format!("node {:x} seems to run, but: {error}", known.node).into());
@@ -205,8 +195,7 @@ fn find_nodes(
 impl Replicas for Remote<'_> {
     fn send(&mut self, node: PeerId, command: RecoveryCommand) -> Result<Inspection, Error> {
         let Remote { plan, partition } = *self;
-        let client =
-            AdminClient { settings: plan.settings, schema: plan.service.schema(), partition };
+        let client = plan.operator.client_of(partition);
         let request =
             client.request(&plan.nodes[&node].address, PartitionCommand::Recovery(command).into());
         let inspection = match block_on(request)?.response.reply {

@@ -19,7 +19,7 @@ use onebox_store::log::LogEntry;
 
 use super::fetch::{PartitionProgress, text};
 use super::session::Session;
-use crate::admin::Address;
+use crate::admin::{Address, Operator};
 use crate::settings::Settings;
 use crate::tools::new_data::{self, NewNode, cluster_of};
 
@@ -62,7 +62,8 @@ pub fn copy_rows(
     data: &Path,
     progress: &mut dyn FnMut(PartitionProgress),
 ) -> Result<Vec<LogIndex>, String> {
-    let session = &RefCell::new(Session::open(service.schema(), settings, at, "export")?);
+    let operator = Operator::new(service.schema(), settings, at.clone());
+    let session = &RefCell::new(Session::open(operator, "export")?);
     let confirmed = session.borrow().confirm()?;
     let count = session.borrow().count;
     let new = NewNode { service, settings, data, count, purpose: Purpose::Export }.create(None)?;

@@ -7,14 +7,13 @@ use std::time::{Duration, Instant};
 use onebox_gateway::erased;
 use onebox_replica::copies::backup::{self, BackupFetch, Part};
 use onebox_replica::peer::EntriesChunk;
-use onebox_service::{Format, Schema};
+use onebox_service::Format;
 use onebox_store::LogIndex;
 use tokio::runtime::Runtime;
 
-use crate::admin::client::AdminClient;
 use crate::admin::leader_search::Leader;
 use crate::admin::observer::ObserverConnection;
-use crate::admin::{self, Address, ClusterStatus};
+use crate::admin::{Address, ClusterStatus, Operator};
 use crate::directory::partition_count::PartitionCount;
 use crate::peers::network_threads::network_runtime;
 use crate::peers::wire::{ReplyMessage, RequestBody};
@@ -27,9 +26,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Session<'a> {
-    schema: &'a Schema,
-    settings: &'a Settings,
-    at: Address,
+    pub(super) operator: Operator<'a>,
     pub(super) count: PartitionCount,
     /// The node that sends each partition.
     holders: Vec<Address>,
@@ -39,34 +36,28 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     pub(super) fn open(
-        schema: &'a Schema,
-        settings: &'a Settings,
-        at: &Address,
+        operator: Operator<'a>,
         purpose: &'static str,
     ) -> Result<Session<'a>, String> {
-        Session::with_holders(schema, settings, at, purpose, &BTreeMap::new())
+        Session::with_holders(operator, purpose, &BTreeMap::new())
     }
 
     /// Reads some partitions from the given nodes.
     pub(super) fn with_holders(
-        schema: &'a Schema,
-        settings: &'a Settings,
-        at: &Address,
+        operator: Operator<'a>,
         purpose: &'static str,
         given: &BTreeMap<u32, Address>,
     ) -> Result<Session<'a>, String> {
+        let Operator { schema, settings, .. } = operator;
         let runtime = network_runtime(&Settings { network_threads: 1, ..settings.clone() })?;
         let (mut holders, mut connections) = (Vec::new(), BTreeMap::new());
-        let count = admin::status(schema, settings, at, 0)?.count();
+        let count = operator.status(0)?.count();
         for partition in 0..count.all {
             let holder = match given.get(&partition) {
                 Some(holder) => holder.clone(),
                 None => {
-                    erased::block_on(
-                        &runtime,
-                        AdminClient { settings, schema, partition }.holder(at),
-                    )?
-                    .0
+                    erased::block_on(&runtime, operator.client_of(partition).holder(&operator.at))?
+                        .0
                 }
             };
             if let Entry::Vacant(new) = connections.entry(holder.clone()) {
@@ -77,13 +68,13 @@ impl<'a> Session<'a> {
             }
             holders.push(holder);
         }
-        Ok(Session { schema, settings, at: at.clone(), count, holders, connections, runtime })
+        Ok(Session { operator, count, holders, connections, runtime })
     }
 
     /// Returns the status of each partition on the node that sends it.
     pub(super) fn statuses(&self) -> Result<Vec<ClusterStatus>, String> {
-        let status = |(partition, at)| admin::status(self.schema, self.settings, at, partition);
-        (0..).zip(&self.holders).map(status).collect()
+        let status = |(partition, at)| self.operator.through(at).status(partition);
+        (0..).zip(self.holders.iter().cloned()).map(status).collect()
     }
 
     fn connection(&mut self, partition: u32) -> (&Runtime, &mut ObserverConnection) {
@@ -120,8 +111,11 @@ impl<'a> Session<'a> {
                 result => break result?,
             }
         };
-        let client = AdminClient { settings: self.settings, schema: self.schema, partition: 0 };
-        erased::block_on(&self.runtime, client.confirm_partitions(&self.at, self.count.all))?;
+        let client = self.operator.client_of(0);
+        erased::block_on(
+            &self.runtime,
+            client.confirm_partitions(&self.operator.at, self.count.all),
+        )?;
         Ok(confirmed)
     }
 
@@ -129,10 +123,10 @@ impl<'a> Session<'a> {
         let no_leader = || {
             format!("partition {partition} has no leader; wait until `cluster status` shows one")
         };
-        let client = AdminClient { settings: self.settings, schema: self.schema, partition };
+        let client = self.operator.client_of(partition);
         let confirm = async {
             let Leader { address, status } =
-                client.leader(&self.at).await?.ok_or_else(no_leader)?;
+                client.leader(&self.operator.at).await?.ok_or_else(no_leader)?;
             // The previous release ignores a confirmation from a process that is not a node.
             if status.format < Format::V4 {
                 return Ok(LogIndex(status.committed));

@@ -1,15 +1,12 @@
 //! `backup`: writes the state of a running cluster to a file or an archive.
 
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use onebox_node::Settings;
-use onebox_node::admin::Address;
+use onebox_node::admin::Operator;
 use onebox_node::backup::{
     Backup, BackupProgress, BackupSummary, MissingEvents, PartitionProgress, PartitionSummary,
 };
-use onebox_service::Service;
 
 use crate::cli::context::Context;
 use crate::cli::target::Target;
@@ -29,26 +26,25 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (service, settings) = (&context.service, context.settings()?);
-    let (at, to) = (arguments.target.admin_address(context)?, &arguments.to);
-    let summary = begin(service, settings, arguments, (&at, to))?.finish(false)?;
+    let operator = arguments.target.operator(context, "")?;
+    let to = &arguments.to;
+    let summary = begin(&operator, arguments, to)?.finish(false)?;
     print(&format!("wrote {to}\n{}", describe(&summary)))?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the rows of the node at an address to a file or a URL.
+/// Writes the rows of the operator's node to a file or a URL.
 pub(crate) fn begin<'a>(
-    service: &Arc<dyn Service>,
-    settings: &'a Settings,
+    operator: &Operator<'a>,
     arguments: &Args,
-    at_and_to: (&Address, &str),
+    to: &str,
 ) -> Result<Backup<'a>, String> {
     let missing = match arguments.allow_missing_events {
         true => MissingEvents::Allowed,
         false => MissingEvents::Refused,
     };
     let mut bar = ProgressBar::begin();
-    Backup::begin(service.schema(), settings, at_and_to, missing, &mut |progress| {
+    Backup::begin(operator, to, missing, &mut |progress| {
         bar.show(|| match progress {
             BackupProgress::Waiting { missing } => Step::without_total(format!(
                 "waiting: the node fetches {} older events",

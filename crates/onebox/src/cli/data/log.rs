@@ -33,13 +33,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (service, settings) = (&context.service, context.settings()?);
+    let service = &context.service;
     let Args { follow, from, partition, json: as_json, .. } = *arguments;
-    let at = arguments.target.admin_address(context)?;
+    let operator = arguments.target.operator(context, "")?;
     let part = if follow { Part::Follow(from) } else { Part::From(from.unwrap_or(1)) };
     let catalogue = &Catalogue::new(service.schema());
     let mut is_closed = false;
-    let read = request_log::read(service.schema(), settings, &at, partition, part, &mut |logged| {
+    let read = request_log::read(&operator, partition, part, &mut |logged| {
         let line = match as_json {
             true => format!("{}\n", describe(&**service, catalogue, &logged)),
             false => plain(&describe(&**service, catalogue, &logged)),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::builder::RangedU64ValueParser;
-use onebox_node::admin::{self, Address};
+use onebox_node::admin::{Address, Operator};
 use onebox_node::{Settings, backup, erased};
 use onebox_service::Service;
 use onebox_simulator::Random;
@@ -137,7 +137,9 @@ fn check_address(context: &Context<'_>, arguments: &Args) -> Result<Option<Addre
         None if target.at.is_empty() => target.admin_address(context),
         None => target.parse(context, &settings.data.to_string_lossy()),
     };
-    let reach = |at: Address| admin::status(context.schema(), settings, &at, 0).map(|_| Some(at));
+    let reach = |at: Address| {
+        Operator::new(context.schema(), settings, at.clone()).status(0).map(|_| Some(at))
+    };
     at.and_then(reach).map_err(|error| {
         let error = error.replace("--at", "--check-at");
         format!("cannot read rows for the final check, which --no-check skips: {error}")

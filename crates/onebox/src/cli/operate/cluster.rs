@@ -18,10 +18,8 @@ use std::thread;
 use std::time::Duration;
 
 use clap::value_parser;
-use onebox_node::Settings;
-use onebox_node::admin::{self, Address, ClusterStatus, Command, NewCluster, Operator, SameHost};
+use onebox_node::admin::{self, ClusterStatus, Command, NewCluster, Operator, SameHost};
 use onebox_node::backup::{Inconsistency, RecoveryReason};
-use onebox_service::Schema;
 
 use crate::cli::context::Context;
 use crate::cli::data::restore::Consistency;
@@ -102,13 +100,9 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn address(&self, context: &Context<'_>) -> Result<Address, String> {
-        self.target.admin_address_or(context, LOCAL_PEER)
-    }
-
     fn operator<'o>(&self, context: &'o Context<'_>) -> Result<Operator<'o>, String> {
-        let at = self.address(context)?;
-        Ok(Operator { schema: context.schema(), settings: context.settings()?, at, tenant: "" })
+        let at = self.target.admin_address_or(context, LOCAL_PEER)?;
+        Ok(Operator::new(context.schema(), context.settings()?, at))
     }
 }
 
@@ -163,8 +157,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Plan(arguments) => return plan::run(context, arguments),
         Action::AddPartitions(arguments) => return add_partitions::run(context, arguments),
         Action::Replace { node, by } => {
-            let at = node.cluster.address(context)?;
-            return replace(schema, settings, &at, node_id(&node.id)?, node_id(by)?);
+            return replace(&node.cluster.operator(context)?, node_id(&node.id)?, node_id(by)?);
         }
         Action::Recover { arguments, consistency } => {
             return recover::run(
@@ -187,32 +180,29 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Format(arguments) => return format::run(context, arguments),
         Action::Legacy(action) => return legacy::run_cluster(context, action),
     };
-    let at = &cluster.address(context)?;
+    let operator = &cluster.operator(context)?;
     match command {
-        Command::Remove(node) if admin::status(schema, settings, at, 0)?.is_placed => {
-            plan::remove(context, at, node)?
-        }
-        _ => admin::command(schema, settings, at, command)?,
+        Command::Remove(node) if operator.status(0)?.is_placed => plan::remove(operator, node)?,
+        _ => operator.command_all(command)?,
     }
     print("done\n");
     Ok(ExitCode::SUCCESS)
 }
 
 fn init(context: &Context<'_>, arguments: &Init) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
     if let Some(data) = &arguments.data {
-        return legacy::init(settings, data.clone(), arguments.partitions);
+        return legacy::init(context.settings()?, data.clone(), arguments.partitions);
     }
-    let at = &arguments.cluster.address(context)?;
+    let operator = &arguments.cluster.operator(context)?;
     let new = NewCluster { partitions: arguments.partitions.unwrap_or(0), force: arguments.force };
     let mut retries = arguments.wait.map(wait::Retries::within);
     let ClusterStatus { cluster, node, partitions, .. } = loop {
-        let reason = match admin::create_cluster(schema, settings, at, new) {
+        let reason = match admin::create_cluster(operator, new) {
             Ok(created) => break created,
             Err(reason) => reason,
         };
         let Some(retries) = &mut retries else { return Err(reason) };
-        if let Ok(ClusterStatus { cluster, .. }) = admin::status(schema, settings, at, 0) {
+        if let Ok(ClusterStatus { cluster, .. }) = operator.status(0) {
             print(&format!("the cluster {cluster} exists already\n"));
             return Ok(ExitCode::SUCCESS);
         }
@@ -238,23 +228,16 @@ fn node_id(given: &str) -> Result<u64, String> {
 }
 
 /// Waits until node `by` is a voter, then removes `node`.
-fn replace(
-    schema: &Schema,
-    settings: &Settings,
-    at: &Address,
-    node: u64,
-    by: u64,
-) -> Result<ExitCode, String> {
+fn replace(operator: &Operator<'_>, node: u64, by: u64) -> Result<ExitCode, String> {
     if node == by {
         return Err("a node cannot replace itself".to_owned());
     }
-    if admin::status(schema, settings, at, 0)?.is_placed {
+    if operator.status(0)?.is_placed {
         return Err(format!("a new node gets replicas by itself; run `cluster remove {node:x}`"));
     }
     // If `by` is a voter already, it may have been added as the replacement. The number of voters
     // is then even, or `node` is unreachable. Otherwise the command would only remove a voter.
-    if let Some(status @ ClusterStatus { voters, .. }) =
-        admin::statuses(schema, settings, at)?.first()
+    if let Some(status @ ClusterStatus { voters, .. }) = operator.statuses()?.first()
         && status.is_connected(node)
         && voters.contains(&node)
         && voters.contains(&by)
@@ -271,7 +254,7 @@ fn replace(
     }
     let mut reported = String::new();
     loop {
-        let statuses = admin::statuses(schema, settings, at)?;
+        let statuses = operator.statuses()?;
         if statuses.iter().all(|status| status.voters.contains(&by)) {
             break;
         }
@@ -284,8 +267,7 @@ fn replace(
         }
         // The replaced node may be on the same host, and `vote = false` keeps a node from becoming
         // a voter by itself.
-        let promoted =
-            admin::command(schema, settings, at, Command::Promote(by, SameHost::Allowed));
+        let promoted = operator.command_all(Command::Promote(by, SameHost::Allowed));
         let why = promoted.err().unwrap_or_default();
         if !why.is_empty() && why != reported {
             print(&format!("waiting until node {by:x} is a voter: {why}\n"));
@@ -293,7 +275,7 @@ fn replace(
         }
         thread::sleep(POLL_EVERY);
     }
-    admin::command(schema, settings, at, Command::Remove(node))?;
+    operator.command_all(Command::Remove(node))?;
     print(&format!("done: node {by:x} replaces node {node:x}\n"));
     Ok(ExitCode::SUCCESS)
 }

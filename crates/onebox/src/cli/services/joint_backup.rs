@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use onebox_node::Settings;
-use onebox_node::admin::{self, Address, UrlAccess};
+use onebox_node::admin::{self, Address, Operator, UrlAccess};
 use onebox_node::archive::{ClusterArchive, Target, is_url};
 use onebox_node::backup::RestoredService;
 use onebox_service::Service;
@@ -65,7 +65,7 @@ pub(super) fn run(
         Verb::Resume(it) => (&it.target, admin::Command::Resume, pause::RESUMED),
     };
     for ((service, settings), at) in members.iter().zip(addresses(&members, target)?) {
-        admin::command(service.schema(), settings, &at, command).map_err(of(service))?;
+        Operator::new(service.schema(), settings, at).command_all(command).map_err(of(service))?;
     }
     print(done).map(|()| ExitCode::SUCCESS)
 }
@@ -112,7 +112,8 @@ fn back_up(members: &[Member<'_>], arguments: &backup::Args) -> Result<ExitCode,
     for ((service, settings), at) in members.iter().zip(addresses) {
         let file = file_of(to, service);
         let to = if is_url(to) { &to[..] } else { &file.to_string_lossy() };
-        backups.push(backup::begin(service, settings, arguments, (&at, to)).map_err(of(service))?);
+        let operator = Operator::new(service.schema(), settings, at);
+        backups.push(backup::begin(&operator, arguments, to).map_err(of(service))?);
     }
     let mut content = String::new();
     for ((service, _), backup) in members.iter().zip(backups) {

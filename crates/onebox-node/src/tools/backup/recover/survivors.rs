@@ -11,7 +11,7 @@ use onebox_store::names::NodeId;
 use onebox_store::{LogIndex, Term};
 
 use super::RecoveryReason;
-use crate::admin::{self, Address, ClusterStatus};
+use crate::admin::{Address, ClusterStatus, Operator};
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::keyring::Keyring;
@@ -64,7 +64,7 @@ impl Survivors {
         let first = stopped.first().ok_or("a recovery needs the data directory of a survivor")?;
         let running: Vec<(&Address, Vec<ClusterStatus>)> = running
             .iter()
-            .map(|at| Ok((at, admin::statuses(schema, settings, at)?)))
+            .map(|at| Ok((at, Operator::new(schema, settings, at.clone()).statuses()?)))
             .collect::<Result<_, String>>()?;
         for (at, statuses) in &running {
             require_no_leader(at, statuses, reason)?;
@@ -72,7 +72,7 @@ impl Survivors {
         // The operator may have omitted nodes that still run.
         for address in stopped.iter().flat_map(|node| PeerRegistry::stored_addresses(&node.data)) {
             let address = Address::peer(address);
-            if let Ok(statuses) = admin::statuses(schema, settings, &address) {
+            if let Ok(statuses) = Operator::new(schema, settings, address.clone()).statuses() {
                 require_no_leader(&address, &statuses, reason)?;
             }
         }
@@ -147,7 +147,7 @@ impl Survivors {
         settings: &Settings,
     ) -> Result<(), String> {
         for (at, before) in &self.running {
-            let now = admin::statuses(schema, settings, at)?;
+            let now = Operator::new(schema, settings, at.clone()).statuses()?;
             let log_end = |status: &ClusterStatus| (status.last_term, status.last);
             if now.iter().map(log_end).ne(before.iter().map(log_end)) {
                 return Err(format!(

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use onebox_harness::{LocalNode, Process, Signal, free_addresses, remove_settings};
-use onebox_node::admin::{self, Address, ClusterStatus};
+use onebox_node::admin::{Address, ClusterStatus, Operator};
 use onebox_node::{Settings, erased};
 use onebox_service::Schema;
 use serde::Serialize;
@@ -272,7 +272,7 @@ impl Nodes {
                 let settings = Settings::default();
                 let status = |service: usize| {
                     let address = Address::peer(peer_address(&local, service).to_string());
-                    admin::status(schemas[service], &settings, &address, 0).ok()
+                    Operator::new(schemas[service], &settings, address).status(0).ok()
                 };
                 while let Some(process) = process_id(&nodes, node) {
                     let statuses = process.and_then(|_| (0..schemas.len()).map(status).collect());

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::value_parser;
 use onebox_admin::{AddPartitions, PartitionTotal};
+use onebox_node::admin::ClusterStatus;
 use onebox_node::admin::capabilities::growth::PARTITIONS_MAX;
-use onebox_node::admin::{self, ClusterStatus};
 
 use super::recover::is_confirmed;
 use super::wait::Retries;
@@ -32,8 +32,7 @@ pub(super) struct Args {
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (operator, total) = (arguments.cluster.operator(context)?, arguments.total);
-    let ClusterStatus { partitions, homes, .. } =
-        admin::status(context.schema(), context.settings()?, &operator.at, 0)?;
+    let ClusterStatus { partitions, homes, .. } = operator.status(0)?;
     if total > partitions {
         print(&format!(
             "The cluster grows from {partitions} to {total} partitions, which cannot be undone.\n\

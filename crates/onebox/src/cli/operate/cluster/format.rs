@@ -41,10 +41,9 @@ enum Action {
 }
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
     let (Action::Status { cluster, .. } | Action::Activate { cluster, .. }) = &arguments.action;
-    let at = &cluster.address(context)?;
-    let report = FormatReport::collect(schema, settings, at)?;
+    let operator = &cluster.operator(context)?;
+    let report = FormatReport::collect(operator)?;
     if report.partitions[0] < Format::OLDEST {
         return Err(format!(
             "the cluster has format {}, whose nodes cannot work with this build; stop and convert \
@@ -60,7 +59,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Activate { force, .. } => {
             let outdated =
                 if force { OutdatedClients::Disconnected } else { OutdatedClients::Refused };
-            cluster_format::activate(schema, settings, at, &report, outdated)?;
+            cluster_format::activate(operator, &report, outdated)?;
             print(&format!("format {} is active\n", Format::NEWEST))?;
             for client in &report.outdated {
                 print(&format!("{client} does not work until it is upgraded\n"))?;

@@ -5,10 +5,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use onebox_node::Settings;
 use onebox_node::admin::verdict::{Defect, PartitionFacts, Verdict};
-use onebox_node::admin::{self, Address, ClusterStatus};
-use onebox_service::Schema;
+use onebox_node::admin::{ClusterStatus, Operator};
 
 /// The members of one partition.
 pub(super) struct PartitionHealth {
@@ -18,23 +16,16 @@ pub(super) struct PartitionHealth {
     facts: PartitionFacts,
 }
 
-/// Returns all partitions, in order. Fails only if the node at `at` does not respond.
-pub(super) fn query(
-    schema: &Schema,
-    settings: &Settings,
-    at: &Address,
-) -> Result<Vec<PartitionHealth>, String> {
+/// Returns all partitions, in order. Fails only if the operator's node does not respond.
+pub(super) fn query(operator: &Operator<'_>) -> Result<Vec<PartitionHealth>, String> {
     // A lost node costs one timeout, and not one for each partition.
     let mut unreachable = BTreeSet::new();
     let mut partitions = Vec::new();
-    for (partition, status) in (0..).zip(admin::statuses(schema, settings, at)?) {
+    for (partition, status) in (0..).zip(operator.statuses()?) {
         let mut responses = Vec::new();
         for known in status.known.iter().filter(|known| status.is_member(known.node)) {
-            if known.node == status.node {
-                responses.push(status.clone());
-            } else if !unreachable.contains(&known.node)
-                && let Ok(own) = admin::status(schema, settings, &at.of_member(known), partition)
-                && own.node == known.node
+            if !unreachable.contains(&known.node)
+                && let Some(own) = operator.status_of(known.node, partition, &status)
             {
                 responses.push(own);
             } else {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use clap::value_parser;
 use onebox_admin::{Empty, GetPlan};
 use onebox_harness::{LocalNode, Process};
-use onebox_node::{Settings, admin, erased};
+use onebox_node::{Settings, erased};
 use onebox_service::Schema;
 
 use self::problems::Problems;
@@ -177,8 +177,8 @@ fn check_ready(
 ) -> Result<(), String> {
     let first = &running[0].node;
     first.create_cluster(schema, settings)?;
-    let at = admin::Address::peer(first.peer_listen.to_string());
-    for status in admin::statuses(schema, settings, &at)? {
+    let operator = first.operator(schema, settings);
+    for status in operator.statuses()? {
         if status.leader.is_none() {
             return Err("the cluster has no leader".to_owned());
         }
@@ -187,7 +187,6 @@ fn check_ready(
         }
     }
     if settings.replicas > 0 && !is_overdue {
-        let operator = admin::Operator { schema, settings, at, tenant: "" };
         let plan = operator.call(GetPlan, Empty {})?;
         if plan.nodes.len() < running.len() || !plan.moves.is_empty() {
             return Err(format!("{} replicas still have to move", plan.moves.len()));

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use onebox_admin::{Empty, GetPlan, Plan};
-use onebox_node::admin::{self, Address};
+use onebox_node::admin::{self, Operator};
 
 use super::Cluster;
 use crate::cli::context::Context;
@@ -25,9 +25,9 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 }
 
 /// Removes a node, and shows the progress of its replicas.
-pub(super) fn remove(context: &Context<'_>, at: &Address, node: u64) -> Result<(), String> {
+pub(super) fn remove(operator: &Operator<'_>, node: u64) -> Result<(), String> {
     let (mut bar, mut most) = (ProgressBar::begin(), 0);
-    admin::remove_placed(context.schema(), context.settings()?, (at, node), &mut |left| {
+    admin::remove_placed(operator, node, &mut |left| {
         most = left.max(most);
         let text = format!("moved {} of {most} replicas", most - left);
         bar.show(|| Step::of((most - left) as u64, most as u64, text));

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::value_parser;
+use onebox_node::admin::Operator;
 use onebox_node::backup::{InPlacePlan, Recovery, RecoveryError};
 use onebox_service::Timestamp;
 
@@ -36,8 +37,8 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     if arguments.without_archive {
         settings.archive.clear();
     }
-    let at = arguments.cluster.address(context)?;
-    let plan = InPlacePlan::new(context.service.as_ref(), &settings, &at)?;
+    let operator = Operator { settings: &settings, ..arguments.cluster.operator(context)? };
+    let plan = InPlacePlan::new(context.service.as_ref(), &operator)?;
     if plan.partitions.is_empty() {
         return Err("each partition has a leader, so none needs a recovery".to_owned());
     }
@@ -80,8 +81,9 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     print(&format!(
         "Replace the lost nodes, each with an empty --data.\nOutgoing work of these partitions is \
-         paused until: {} resume --at {at}\n",
-        command_name(context.service.as_ref())
+         paused until: {} resume --at {}\n",
+        command_name(context.service.as_ref()),
+        operator.at
     ));
     Ok(ExitCode::SUCCESS)
 }

@@ -6,9 +6,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use onebox_node::Settings;
-use onebox_node::admin::{self, Address, Command, KnownNode};
-use onebox_service::Schema;
+use onebox_node::admin::{Command, KnownNode, Operator};
 
 use super::wait::Retries;
 use super::{Cluster, health, print};
@@ -29,12 +27,11 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
-    let mut at = arguments.cluster.address(context)?;
+    let mut operator = arguments.cluster.operator(context)?;
     let mut retries = Retries::within(arguments.timeout);
     let mut removed = Vec::new();
     loop {
-        match remove_next(schema, settings, &mut at, &arguments.keep, &mut removed) {
+        match remove_next(&mut operator, &arguments.keep, &mut removed) {
             Ok(Some(it)) => print(&format!("removed node {:x} at {}\n", it.node, it.address)),
             Ok(None) => break,
             Err(reason) => retries.pause(reason)?,
@@ -44,19 +41,17 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the removed node, or `None` if only nodes to keep are left. Points `at` to one of
-/// these, because the status of a removed node is outdated.
+/// Returns the removed node, or `None` if only nodes to keep are left. Points `operator` to one
+/// of these, because the status of a removed node is outdated.
 fn remove_next(
-    schema: &Schema,
-    settings: &Settings,
-    at: &mut Address,
+    operator: &mut Operator<'_>,
     keep: &[String],
     removed: &mut Vec<u64>,
 ) -> Result<Option<KnownNode>, String> {
-    let partitions = health::query(schema, settings, at)?;
+    let partitions = health::query(operator)?;
     // A node that is joining has not received the members yet.
     if let Some(joining) = partitions.iter().find(|it| it.status.voters.is_empty()) {
-        return Err(format!("{at} is not ready: {}", joining.status.health));
+        return Err(format!("{} is not ready: {}", operator.at, joining.status.health));
     }
     let first = &partitions[0].status;
     // With the setting `replicas`, a running node without a replica may get one at any time.
@@ -72,8 +67,8 @@ fn remove_next(
     }
     let ignored = Vec::from_iter(surplus.iter().map(|it| it.node));
     health::check_replicas_except(&partitions, &ignored)?;
-    *at = at.of_member(kept[0]);
-    admin::command(schema, settings, at, Command::Remove(next.node))?;
+    operator.at = operator.at.of_member(kept[0]);
+    operator.command_all(Command::Remove(next.node))?;
     removed.push(next.node);
     Ok(Some(next.clone()))
 }

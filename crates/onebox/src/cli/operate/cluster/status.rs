@@ -2,10 +2,9 @@
 
 use std::process::ExitCode;
 
-use onebox_node::Settings;
 use onebox_node::admin::verdict::{Defect, ReplicaDefect, Verdict};
-use onebox_node::admin::{self, Address, ClusterStatus};
-use onebox_service::{Format, Schema, Timestamp};
+use onebox_node::admin::{self, ClusterStatus, Operator};
+use onebox_service::{Format, Timestamp};
 use serde_json::{Value, json};
 
 use super::Cluster;
@@ -31,12 +30,11 @@ struct Member {
 }
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
-    let at = &arguments.cluster.address(context)?;
-    let statuses = admin::informed_statuses(schema, settings, at)?;
+    let operator = &arguments.cluster.operator(context)?;
+    let statuses = operator.informed_statuses()?;
     let (mut all_members, mut facts) = (Vec::new(), Vec::new());
     for (partition, first) in (0..).zip(&statuses) {
-        let members = members(schema, settings, at, partition, first);
+        let members = members(operator, partition, first);
         facts.push(first.facts(&Vec::from_iter(members.iter().filter_map(|it| it.status.clone()))));
         all_members.push(members);
     }
@@ -60,13 +58,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 }
 
 /// Queries each node that the status of the first node names.
-fn members(
-    schema: &Schema,
-    settings: &Settings,
-    at: &Address,
-    partition: u32,
-    first: &ClusterStatus,
-) -> Vec<Member> {
+fn members(operator: &Operator<'_>, partition: u32, first: &ClusterStatus) -> Vec<Member> {
     let mut nodes: Vec<u64> = first.voters.iter().chain(&first.learners).copied().collect();
     if !first.is_placed || nodes.is_empty() {
         nodes.extend(first.known.iter().map(|known| known.node));
@@ -75,14 +67,8 @@ fn members(
     nodes.dedup();
     let mut members = Vec::new();
     for node in nodes {
-        let known = first.known_node(node);
-        let address = known.map(|known| known.address.clone());
-        let status = if node == first.node {
-            Some(first.clone())
-        } else {
-            known.and_then(|it| admin::status(schema, settings, &at.of_member(it), partition).ok())
-        };
-        members.push((node, address, status.filter(|status| status.node == node)));
+        let address = first.known_node(node).map(|known| known.address.clone());
+        members.push((node, address, operator.status_of(node, partition, first)));
     }
     // A blocked node does not know that another node has become leader.
     let statuses = members.iter().filter_map(|(_, _, status)| status.as_ref());

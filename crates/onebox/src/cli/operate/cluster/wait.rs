@@ -30,11 +30,10 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
-    let at = &arguments.cluster.address(context)?;
+    let operator = &arguments.cluster.operator(context)?;
     let mut retries = Retries::within(arguments.timeout);
     loop {
-        let partitions = health::query(schema, settings, at);
+        let partitions = health::query(operator);
         let checked = if arguments.may_stop {
             partitions?.iter().try_for_each(PartitionHealth::check_may_stop)
         } else {

@@ -79,13 +79,12 @@ fn read_cluster(
     runs: &Runs<'_, '_>,
     each: &mut dyn FnMut(Journal) -> Result<(), String>,
 ) -> Result<(), String> {
-    let Runs { context, target, tenant } = *runs;
+    let tenant = runs.tenant;
     if tenant.is_some() {
         // A misspelled tenant must not pass the check.
         runs.send::<RunList>(RunOperation::List(RunFilter::default()))?;
     }
-    let at = target.admin_address(context)?;
-    admin::unfinished_runs(context.schema(), context.settings()?, &at, &mut |journal| {
+    admin::unfinished_runs(&runs.operator()?, &mut |journal| {
         if tenant.is_none_or(|name| name == journal.tenant) { each(journal) } else { Ok(()) }
     })
 }
