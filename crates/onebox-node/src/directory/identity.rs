@@ -35,8 +35,8 @@ pub(crate) fn entropy<const N: usize>() -> Result<[u8; N], String> {
 /// The file is unreadable or invalid, or it cannot be written.
 pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
     let path = data.join("node");
-    match fs::read_to_string(&path) {
-        Ok(text) => {
+    match read_text(&path)? {
+        Some(text) => {
             let id = u128::from_str_radix(text.trim(), 16).ok();
             id.map(NodeId).ok_or_else(|| {
                 format!(
@@ -47,7 +47,7 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
                 )
             })
         }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+        None => {
             if is_initialized(data)? {
                 return Err(format!(
                     "{} is missing; restore the file and \
@@ -56,11 +56,9 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
                 ));
             }
             let id = NodeId(u128::from_le_bytes(entropy()?));
-            write_durably(data, "node", &format!("{id}\n"))
-                .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            write_text(data, "node", &format!("{id}\n"))?;
             Ok(id)
         }
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
     }
 }
 
@@ -72,24 +70,20 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
 pub(crate) fn check_schema(data: &Path, schema: &Schema) -> Result<(), String> {
     let path = data.join(SCHEMA);
     let own = format!("{} draft {}", schema.service, schema.draft);
-    match fs::read_to_string(&path) {
-        Ok(text) if text.trim() == own => Ok(()),
-        Ok(text) if !text.starts_with(&format!("{} ", schema.service)) => Err(format!(
+    match read_text(&path)? {
+        Some(text) if text.trim() == own => Ok(()),
+        Some(text) if !text.starts_with(&format!("{} ", schema.service)) => Err(format!(
             "the data in {} belongs to another service, {}; choose another --data",
             data.display(),
             text.trim()
         )),
-        Ok(text) => Err(format!(
+        Some(text) => Err(format!(
             "the data in {} was written by {}, and this build is {own}, which cannot read it; delete \
              the directory to start afresh, or choose another --data {OTHER_SCHEMA}",
             data.display(),
             text.trim()
         )),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            write_durably(data, SCHEMA, &format!("{own}\n"))
-                .map_err(|error| format!("cannot write {}: {error}", path.display()))
-        }
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+        None => write_text(data, SCHEMA, &format!("{own}\n")),
     }?;
     unreleased::check(data, schema)
 }
@@ -110,8 +104,7 @@ pub(crate) fn is_initialized(data: &Path) -> Result<bool, String> {
 /// The file cannot be written.
 pub(crate) fn set_initialized(data: &Path) -> Result<(), String> {
     let text = "The logs of this node exist. The node does not start without them.\n";
-    write_durably(data, INITIALIZED, text)
-        .map_err(|error| format!("cannot write {}: {error}", data.join(INITIALIZED).display()))
+    write_text(data, INITIALIZED, text)
 }
 
 /// Replaces a small file of a data directory. The new content is durable when the function returns.
@@ -119,6 +112,20 @@ pub(crate) fn set_initialized(data: &Path) -> Result<(), String> {
 /// [`small_files`], and remove the file with [`small_files::remove`].
 pub(crate) fn write_durably(data: &Path, name: &str, text: &str) -> io::Result<()> {
     small_files::write(data, name, text.as_bytes(), ALL_USERS)
+}
+
+/// Like [`write_durably`], with the path of the file in the error.
+pub(crate) fn write_text(folder: &Path, name: &str, text: &str) -> Result<(), String> {
+    write_durably(folder, name, text)
+        .map_err(|error| format!("cannot write {}: {error}", folder.join(name).display()))
+}
+
+/// Reads a small file, if it exists.
+pub(crate) fn read_text(path: &Path) -> Result<Option<String>, String> {
+    match fs::read_to_string(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| format!("cannot read {}: {error}", path.display())),
+    }
 }
 
 /// Like [`write_durably`], for a file that only the owner can read.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use onebox_replica::{Bootstrap, PeerId};
 
-use crate::directory::identity::write_durably;
+use crate::directory::identity::{read_text, write_text};
 use crate::directory::small_files;
 use crate::settings::{PARTITIONS_MAX, Settings};
 
@@ -33,7 +33,7 @@ impl PartitionCount {
 
     pub(crate) fn store(self, data: &Path) -> Result<(), String> {
         let added = if self.added() == 0 { String::new() } else { format!("+{}", self.added()) };
-        write(data, "partitions", &format!("{}{added}\n", self.homes))
+        write_text(data, "partitions", &format!("{}{added}\n", self.homes))
     }
 
     fn parse(text: &str) -> Option<PartitionCount> {
@@ -82,25 +82,22 @@ pub(crate) fn read_or_set_count(
 ) -> Result<PartitionCount, String> {
     let path = data.join("partitions");
     let shown = path.display();
-    let stored = match fs::read_to_string(&path) {
-        Ok(text) => Some(PartitionCount::parse(text.trim()).ok_or_else(|| {
+    let stored = match read_text(&path)? {
+        Some(text) => Some(PartitionCount::parse(text.trim()).ok_or_else(|| {
             format!(
                 "{shown} does not contain a number of partitions; restore the file and \
                      delete small-files.*, or start \
                      with an empty --data"
             )
         })?),
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(format!("cannot read {shown}: {error}"));
-        }
-        Err(_) if (0..2).any(|partition| own_folder(data, partition).exists()) => {
+        None if (0..2).any(|partition| own_folder(data, partition).exists()) => {
             return Err(format!(
                 "{shown} is missing, but there are several partitions; restore the file and \
                      delete small-files.*, or start \
                  with an empty --data"
             ));
         }
-        Err(_) => data.join("log").exists().then_some(PartitionCount::of_homes(1)),
+        None => data.join("log").exists().then_some(PartitionCount::of_homes(1)),
     };
     if let Some(cluster) = cluster
         && (cluster > PARTITIONS_MAX || stored.is_some_and(|stored| stored.homes != cluster))
@@ -162,16 +159,13 @@ pub(crate) fn own_folder(data: &Path, partition: u32) -> PathBuf {
 
 /// Records that this node is among the first voters of the added partition in a folder.
 pub(crate) fn store_founders(folder: &Path, nodes: &[u64]) -> Result<(), String> {
-    write(folder, FOUNDERS, &String::from_iter(nodes.iter().map(|node| format!("{node:x}\n"))))
+    write_text(folder, FOUNDERS, &String::from_iter(nodes.iter().map(|node| format!("{node:x}\n"))))
 }
 
 /// Returns the members with which a replica of an added partition begins, if its log has none.
 pub(crate) fn bootstrap_of_added(folder: &Path) -> Result<Bootstrap, String> {
     let path = folder.join(FOUNDERS);
-    let text = match fs::read_to_string(&path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Bootstrap::Join),
-        read => read.map_err(|error| format!("cannot read {}: {error}", path.display()))?,
-    };
+    let Some(text) = read_text(&path)? else { return Ok(Bootstrap::Join) };
     let nodes = text.lines().map(|node| u64::from_str_radix(node, 16).map(PeerId));
     let damaged = |_| format!("{} is damaged; replace this node", path.display());
     nodes.collect::<Result<_, _>>().map(Bootstrap::Voters).map_err(damaged)
@@ -183,9 +177,4 @@ pub(crate) fn remove_folder(folder: &Path) -> Result<(), String> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
         removed => removed.map_err(|error| format!("cannot remove {}: {error}", folder.display())),
     }
-}
-
-fn write(folder: &Path, name: &str, text: &str) -> Result<(), String> {
-    write_durably(folder, name, text)
-        .map_err(|error| format!("cannot write {}: {error}", folder.join(name).display()))
 }

@@ -15,7 +15,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::tls::{HostProof, host_of};
 use super::wire::{Hello, NodeAddress};
-use crate::directory::identity::write_durably;
+use crate::directory::identity::{read_text, write_durably};
 use crate::settings::addresses::{is_address, is_host};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,11 +52,7 @@ impl PeerRegistry {
         address: &str,
         host: &str,
     ) -> Result<PeerRegistry, String> {
-        let text = match fs::read_to_string(path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-            Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
-        };
+        let text = read_text(path)?.unwrap_or_default();
         let mut nodes = BTreeMap::new();
         for (number, line) in (1..).zip(text.lines()) {
             match parse_line(line) {

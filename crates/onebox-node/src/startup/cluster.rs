@@ -6,7 +6,6 @@
 //! leader: first to add it as a learner, then to promote it to a voter. If a lost member had the
 //! same address, the new voter finally requests the removal of that member.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +16,7 @@ use onebox_service::attempt::Reply;
 use onebox_store::names::NodeId;
 
 use crate::directory::cluster_key::ClusterKey;
-use crate::directory::identity::{is_initialized, parse_cluster_name, write_durably};
+use crate::directory::identity::{is_initialized, parse_cluster_name, read_text, write_text};
 use crate::directory::partition_count;
 use crate::partition::handle::PartitionHandle;
 use crate::peers::PeerRegistry;
@@ -59,20 +58,15 @@ impl Cluster {
 /// The file `cluster` is unreadable or invalid, or a node with peers has lost it.
 pub(crate) fn read(data: &Path) -> Result<Option<Cluster>, String> {
     let path = data.join("cluster");
-    let text = match fs::read_to_string(&path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            if is_initialized(data)? && PeerRegistry::stored_addresses(data).len() > 1 {
-                return Err(format!(
-                    "{} is missing, but this node has peers; restore the file and \
-                     delete small-files.*, or start with an \
-                     empty --data",
-                    path.display()
-                ));
-            }
-            return Ok(None);
+    let Some(text) = read_text(&path)? else {
+        if is_initialized(data)? && PeerRegistry::stored_addresses(data).len() > 1 {
+            return Err(format!(
+                "{} is missing, but this node has peers; restore the file and \
+                 delete small-files.*, or start with an empty --data",
+                path.display()
+            ));
         }
-        Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
+        return Ok(None);
     };
     parse(text.trim()).map(Some).ok_or_else(|| {
         format!(
@@ -198,8 +192,7 @@ fn store(data: &Path, cluster: &Cluster) -> Result<(), String> {
     };
     let replaced = cluster.replaces.map_or_else(String::new, |node| format!(" {node}"));
     let text = format!("{} {origin}{replaced}\n", cluster.name());
-    let written = write_durably(data, "cluster", &text);
-    written.map_err(|error| format!("cannot write {}: {error}", data.join("cluster").display()))
+    write_text(data, "cluster", &text)
 }
 
 /// Sends membership commands until this node is a voter, or a learner if it should not vote. A
@@ -268,6 +261,8 @@ async fn remove_replaced(handle: &PartitionHandle, node: PeerId) {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

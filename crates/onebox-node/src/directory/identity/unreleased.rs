@@ -7,14 +7,13 @@
 //! Invariant: released parts are never listed, so data of a release opens in each later build.
 
 use std::path::Path;
-use std::{fs, io};
 
 use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_service::Schema;
 use prost::Message;
 
 use super::log_search::{self, Found};
-use super::write_durably;
+use super::{read_text, write_text};
 
 const FILE: &str = "unreleased";
 
@@ -54,10 +53,7 @@ pub(super) struct Listed {
 /// The data can contain a part that has changed, or the file cannot be read or written.
 pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
     let path = data.join(FILE);
-    let text = match fs::read_to_string(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        text => text.map_err(|error| format!("cannot read {}: {error}", path.display()))?,
-    };
+    let text = read_text(&path)?.unwrap_or_default();
     let listed: Vec<Listed> =
         text.lines().map(Listed::parse).collect::<Option<_>>().ok_or_else(|| {
             format!(
@@ -84,8 +80,7 @@ pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
     if next == listed {
         return Ok(());
     }
-    write_durably(data, FILE, &next.iter().map(Listed::line).collect::<String>())
-        .map_err(|error| format!("cannot write {}: {error}", path.display()))
+    write_text(data, FILE, &next.iter().map(Listed::line).collect::<String>())
 }
 
 struct Build {
