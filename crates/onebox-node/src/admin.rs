@@ -28,6 +28,7 @@ pub use self::commands::{Command, SameHost};
 pub use self::creation::{NewCluster, create_cluster};
 pub use self::journals::unfinished_runs;
 pub use self::operations::{Execute, Operator};
+pub(crate) use self::placement::decode_response;
 pub use self::placement::remove_placed;
 pub use self::ports::client_address;
 pub use self::status::{ClusterStatus, health_of};

@@ -3,11 +3,10 @@
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
 use onebox_service::Format;
-use prost::Message;
 
 use crate::admin::Address;
 use crate::admin::client::{AdminClient, block_on};
-use crate::admin::placement::response_of;
+use crate::admin::placement::decode_response;
 
 /// Adds partitions until the cluster has `total`. Returns the number of partitions that accept
 /// tenants; repeat the call until that is `total`.
@@ -34,7 +33,7 @@ pub(super) fn add_partitions(
 impl AdminClient<'_> {
     async fn grow(self, at: &Address, command: GrowthCommand) -> Result<Growth, String> {
         let reply = self.ask_leader(at, &PartitionCommand::Growth(command).into()).await?;
-        Growth::decode(&response_of(Some(reply))?[..]).map_err(|error| error.to_string())
+        decode_response(Some(reply))
     }
 
     /// Fails if the cluster has more than the `known` partitions. The node that has reported that

@@ -127,3 +127,9 @@ pub(super) fn response_of(reply: Option<ReplyMessage>) -> Result<Vec<u8>, String
         other => Err(format!("a node sent an unexpected reply: {other:?}")),
     }
 }
+
+pub(crate) fn decode_response<M: Message + Default>(
+    reply: Option<ReplyMessage>,
+) -> Result<M, String> {
+    M::decode(&response_of(reply)?[..]).map_err(|error| error.to_string())
+}

@@ -194,16 +194,6 @@ impl Drop for Connected<'_> {
     }
 }
 
-/// Connects to an address once, without a dialer. Returns the stream of the node, its hello, and the
-/// packets after the hello.
-async fn connect(
-    security: &Security,
-    address: &str,
-    batches: Batches,
-) -> Result<(Streaming<Batch>, Hello, Vec<Packet>), String> {
-    handshake(security, address, dial_once(security, address).await?, batches).await
-}
-
 /// Like [`dial`], with a timeout.
 pub(super) async fn dial_once(security: &Security, address: &str) -> Result<Channel, DialError> {
     let dialed = tokio::time::timeout(CONNECT_TIMEOUT, dial(security, address)).await;
@@ -352,9 +342,7 @@ pub(crate) async fn fetch_hello(
     address: &str,
     hello: Hello,
 ) -> Result<Hello, String> {
-    let (outbox, batches) = Outbox::new();
-    send_first(&outbox, Body::Hello(hello))?;
-    Ok(connect(security, address, batches).await?.1)
+    Ok(ClientStream::connect(security, address, hello).await?.0)
 }
 
 /// The response to an admin request, and the hello of the node that sent it.

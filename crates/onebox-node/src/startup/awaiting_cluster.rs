@@ -14,8 +14,7 @@ use onebox_gateway::Backend;
 use onebox_replica::PeerId;
 use onebox_replica::formation::{Action, Discovery, Outcome, PeerState};
 use onebox_service::attempt::Reply;
-use onebox_service::{Code, Service, Time};
-use onebox_store::LogIndex;
+use onebox_service::{Code, Service};
 use onebox_store::names::NodeId;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -25,7 +24,7 @@ use tonic::Status;
 use crate::StartError;
 use crate::directory::partition_count;
 use crate::peers::tls::{HostProof, Security};
-use crate::peers::wire::{Body, CreateClusterMessage, Hello, Packet, PeerResponse, RequestBody};
+use crate::peers::wire::{Body, CreateClusterMessage, Hello, Packet, RequestBody};
 use crate::peers::{self, Acceptor, Identity, Outbox, PeerRegistry, Responder, Sender};
 use crate::routing::clients::{ClientPort, try_clone};
 use crate::routing::waiting_backend::WaitingBackend;
@@ -130,7 +129,7 @@ impl AwaitingCluster<'_> {
                     match self.create(command.partitions) {
                         Ok(cluster) => {
                             let done = Reply::Done { response: Vec::new(), repeated: false };
-                            respond(&responder, done);
+                            responder.reply(done);
                             return Ok(cluster);
                         }
                         Err(reason) => reject_init(&responder, reason),
@@ -238,12 +237,8 @@ fn obstacle((peer, hello): &Probe) -> String {
 }
 
 fn reject_init(responder: &Responder, reason: String) -> Outcome {
-    respond(responder, Reply::refused(Code::FailedPrecondition, reason));
+    responder.reply(Reply::refused(Code::FailedPrecondition, reason));
     Outcome::InitFailed
-}
-
-fn respond(responder: &Responder, reply: Reply) {
-    responder.respond(PeerResponse::reply(responder.number, reply, LogIndex(0), Time(0)));
 }
 
 /// Handles the requests of clients and of other nodes while this node waits for a cluster.
@@ -329,7 +324,7 @@ impl Acceptor for WaitingNodeHandler {
             )
             | None => self.backend.health().reason,
         };
-        respond(&responder, Reply::refused(Code::FailedPrecondition, reason));
+        responder.reply(Reply::refused(Code::FailedPrecondition, reason));
     }
 }
 

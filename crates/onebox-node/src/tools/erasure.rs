@@ -14,11 +14,10 @@ use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
 use onebox_replica::capabilities::placement::roster::RosterChange;
 use onebox_service::{Format, Schema, Time, Timestamp};
 use onebox_store::keys::KeyTree;
-use prost::Message;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 
 use crate::admin::client::{AdminClient, block_on};
-use crate::admin::{Address, ClusterStatus, KnownNode};
+use crate::admin::{Address, ClusterStatus, KnownNode, decode_response};
 use crate::machine::clocks::Clocks;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 use crate::{Keyring, Settings};
@@ -84,7 +83,7 @@ impl Erasure<'_> {
         let mut has_more = client.status(self.at).await?.format >= Format::V4;
         while has_more {
             let request = PartitionCommand::ForgetErased(command.clone()).into();
-            command.first = response_of(Some(client.ask_leader(self.at, &request).await?))?;
+            command.first = decode_response(Some(client.ask_leader(self.at, &request).await?))?;
             has_more = command.first > 0;
         }
         Ok(())
@@ -244,17 +243,7 @@ impl Erasure<'_> {
 }
 
 fn status_of(reply: Option<ReplyMessage>) -> Result<ErasureStatus, String> {
-    response_of(reply)
-}
-
-fn response_of<M: Message + Default>(reply: Option<ReplyMessage>) -> Result<M, String> {
-    match reply {
-        Some(ReplyMessage::Done(done)) => {
-            M::decode(&done.response[..]).map_err(|error| error.to_string())
-        }
-        Some(ReplyMessage::Refused(refusal)) => Err(refusal.message),
-        other => Err(format!("a node sent an unexpected reply: {other:?}")),
-    }
+    decode_response(reply)
 }
 
 fn sign(tree: &KeyTree, mut text: String) -> String {
