@@ -40,6 +40,18 @@ fn write(text: &str) -> Result<(), String> {
     }
 }
 
+pub(crate) fn is_confirmed(verb: &str, action: &str) -> Result<bool, String> {
+    let input = std::io::stdin();
+    if !input.is_terminal() {
+        return Err(format!("a confirmation is required; to {verb} without one, add --yes"));
+    }
+    let _ = print(&format!("Type yes to {action}: "));
+    let mut answer = String::new();
+    let read = input.read_line(&mut answer);
+    read.map_err(|error| format!("cannot read the confirmation: {error}"))?;
+    Ok(answer.trim() == "yes")
+}
+
 /// Formats a number with commas as thousands separators.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();

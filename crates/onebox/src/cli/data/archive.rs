@@ -3,7 +3,6 @@
 mod compaction;
 mod prune;
 
-use std::io::{BufRead, IsTerminal};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -121,18 +120,6 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Compaction(action) => return compaction::run(context, action),
     }
     Ok(ExitCode::SUCCESS)
-}
-
-fn is_confirmed() -> Result<bool, String> {
-    let input = std::io::stdin();
-    if !input.is_terminal() {
-        return Err("a confirmation is required; to delete without one, add --yes".to_owned());
-    }
-    print("Type yes to delete them: ")?;
-    let mut answer = String::new();
-    let read = input.lock().read_line(&mut answer);
-    read.map_err(|error| format!("cannot read the confirmation: {error}"))?;
-    Ok(answer.trim() == "yes")
 }
 
 fn list(context: &Context<'_>, from: &Location, form: Form) -> Result<(), String> {

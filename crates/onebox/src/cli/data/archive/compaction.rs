@@ -14,9 +14,9 @@ use onebox_service::execute::RecordedEvents;
 use onebox_service::{EventId, Time, Timestamp};
 use onebox_spec::Catalogue;
 
-use super::{Location, Scratch, Source, is_confirmed};
+use super::{Location, Scratch, Source};
 use crate::cli::context::Context;
-use crate::cli::terminal::{ProgressBar, Step, grouped, print};
+use crate::cli::terminal::{ProgressBar, Step, grouped, is_confirmed, print};
 use crate::cli::values;
 
 /// The events in each entry of `archive generate`.
@@ -197,7 +197,7 @@ impl Run<'_> {
             "These requests and events are then gone for good. Restores, replays and subscribers \
              cannot read them, and new tables can be built only from the compacted events.\n",
         )?;
-        if !arguments.yes && !is_confirmed()? {
+        if !arguments.yes && !is_confirmed("delete", "delete them")? {
             print("nothing was changed\n")?;
             return Ok(ExitCode::FAILURE);
         }

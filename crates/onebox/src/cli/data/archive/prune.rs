@@ -6,9 +6,9 @@ use std::time::Duration;
 use onebox_node::archive::pruning::{self, Pruned, Pruning};
 use onebox_service::{Time, Timestamp};
 
-use super::{Source, is_confirmed};
+use super::Source;
 use crate::cli::context::Context;
-use crate::cli::terminal::{ProgressBar, Step, grouped, print};
+use crate::cli::terminal::{ProgressBar, Step, grouped, is_confirmed, print};
 use crate::cli::values;
 
 /// Joins old chunks, and deletes old checkpoints, samples and interrupted uploads; keeps all events
@@ -41,7 +41,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let plans = pruning::plan(cluster, before, arguments.checkpoint_every);
     let plans = plans.map_err(|fault| fault.to_string())?;
     print(&describe_plans(&plans, before))?;
-    if arguments.dry_run || !(arguments.yes || is_confirmed()?) {
+    if arguments.dry_run || !(arguments.yes || is_confirmed("delete", "delete them")?) {
         print("nothing was changed\n")?;
         return Ok(if arguments.dry_run { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }

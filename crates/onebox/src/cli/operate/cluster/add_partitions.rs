@@ -8,10 +8,10 @@ use onebox_admin::{AddPartitions, PartitionTotal};
 use onebox_node::admin::ClusterStatus;
 use onebox_node::admin::capabilities::growth::PARTITIONS_MAX;
 
-use super::recover::is_confirmed;
 use super::wait::Retries;
 use super::{Cluster, print};
 use crate::cli::context::Context;
+use crate::cli::terminal::is_confirmed;
 use crate::cli::values;
 
 /// Adds empty partitions, which get the new tenants; a partition cannot be removed

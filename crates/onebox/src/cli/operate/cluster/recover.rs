@@ -1,7 +1,6 @@
 //! `cluster recover`: creates a new cluster after the permanent loss of a majority.
 //! `cluster reset-time`: creates a new cluster whose log time is set back.
 
-use std::io::{BufRead, IsTerminal};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
@@ -15,7 +14,7 @@ use onebox_node::backup::{
 use super::print;
 use crate::cli::context::{Context, command_name};
 use crate::cli::target::url_access;
-use crate::cli::terminal::{ProgressBar, Step};
+use crate::cli::terminal::{ProgressBar, Step, is_confirmed};
 use crate::cli::values;
 
 #[derive(clap::Args)]
@@ -157,16 +156,4 @@ fn describe_time_reset(partitions: &[PartitionPlan]) -> String {
     text + "Check that this machine's clock is correct. No acknowledged write is lost if the \
             stopped nodes stay stopped. Timers, events and rows keep their times, \
             also those in the future.\n"
-}
-
-pub(super) fn is_confirmed(verb: &str, action: &str) -> Result<bool, String> {
-    let input = std::io::stdin();
-    if !input.is_terminal() {
-        return Err(format!("a confirmation is required; to {verb} without one, add --yes"));
-    }
-    print(&format!("Type yes to {action}: "));
-    let mut answer = String::new();
-    let read = input.lock().read_line(&mut answer);
-    read.map_err(|error| format!("cannot read the confirmation: {error}"))?;
-    Ok(answer.trim() == "yes")
 }

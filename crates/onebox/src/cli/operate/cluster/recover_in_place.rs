@@ -7,10 +7,9 @@ use onebox_node::admin::Operator;
 use onebox_node::backup::{InPlacePlan, Recovery, RecoveryError};
 use onebox_service::Timestamp;
 
-use super::recover::is_confirmed;
 use super::{Cluster, print};
 use crate::cli::context::{Context, command_name};
-use crate::cli::terminal::{ProgressBar, Step};
+use crate::cli::terminal::{ProgressBar, Step, is_confirmed};
 
 /// Continues the partitions whose majority is lost for good, while the others serve; acknowledged
 /// writes may be lost
