@@ -23,7 +23,6 @@ pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerL
 pub use onebox_replica::{PartitionCommand, capabilities, verdict};
 
 pub use self::address::{Address, UrlAccess};
-pub(crate) use self::commands::command;
 pub use self::commands::{Command, SameHost};
 pub use self::creation::{NewCluster, create_cluster};
 pub use self::journals::unfinished_runs;

@@ -45,7 +45,7 @@ use self::recorder::Recorder;
 use self::relay::Relay;
 use self::report::{Cluster, Member};
 use crate::admin::operations::Route;
-use crate::admin::{self, Address, Command, Operator, health_of};
+use crate::admin::{Address, Command, Operator, health_of};
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::published::view_of;
 use crate::partitions::tenant_search::find_tenant;
@@ -270,7 +270,7 @@ impl AdminApi {
             (self.schema(), self.settings.clone(), Address::peer(self.address()));
         let task = erased::spawn_blocking(move || {
             let _announcement = announcement;
-            admin::command(schema, &settings, &at, command)
+            Operator::new(schema, &settings, at).command_all(command)
         });
         // A shutdown waits for this request.
         if !stops_this_node {

@@ -5,7 +5,6 @@ use std::time::Duration;
 use onebox_gateway::erased;
 use onebox_service::Schema;
 
-use crate::admin::Operator;
 use crate::admin::address::{Address, Route};
 use crate::admin::leader_search::{Leader, NoLeader, find_leader};
 use crate::admin::relay_client::RelayClient;
@@ -31,23 +30,6 @@ pub(crate) struct AdminClient<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) schema: &'a Schema,
     pub(crate) partition: u32,
-}
-
-impl<'o> Operator<'o> {
-    /// Returns an operator without a tenant.
-    #[must_use]
-    pub fn new(schema: &'o Schema, settings: &'o Settings, at: Address) -> Operator<'o> {
-        Operator { schema, settings, at, tenant: "" }
-    }
-
-    /// Returns an operator that uses another node.
-    pub(crate) fn through(&self, at: Address) -> Operator<'o> {
-        Operator { at, ..*self }
-    }
-
-    pub(crate) fn client_of(&self, partition: u32) -> AdminClient<'o> {
-        AdminClient { settings: self.settings, schema: self.schema, partition }
-    }
 }
 
 impl AdminClient<'_> {

@@ -6,7 +6,7 @@ use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines::PauseOutgoing;
 use onebox_replica::entry::RecordKind;
 use onebox_service::attempt::Reply;
-use onebox_service::{Format, Reason, Refusal, Schema};
+use onebox_service::{Format, Reason, Refusal};
 
 use crate::admin::client::{
     AdminClient, CHANGE_QUERIES_MAX, LEADER_ATTEMPTS_MAX, LEADER_RETRY_INTERVAL, STATUS_INTERVAL,
@@ -18,7 +18,6 @@ use crate::peers::AdminResponse;
 use crate::peers::legacy::{AdminCommand, AdminCommandKind};
 use crate::peers::placement_wire::SetLeaving;
 use crate::peers::wire::RequestBody;
-use crate::settings::Settings;
 
 /// Attempts to transfer leadership. A transfer fails while the other node lacks log entries.
 const TRANSFER_ATTEMPTS_MAX: usize = 10;
@@ -113,16 +112,6 @@ impl Command {
             | Command::ActivateFormat(_) => Ok(()),
         }
     }
-}
-
-/// See [`Operator::command_all`].
-pub(crate) fn command(
-    schema: &Schema,
-    settings: &Settings,
-    at: &Address,
-    command: Command,
-) -> Result<(), String> {
-    Operator::new(schema, settings, at.clone()).command_all(command)
 }
 
 impl Operator<'_> {

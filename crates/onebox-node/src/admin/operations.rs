@@ -55,7 +55,22 @@ pub(crate) struct Route {
     pub(crate) execute: fn(&Operator<'_>, &TextFields) -> Outcome<Value>,
 }
 
-impl Operator<'_> {
+impl<'o> Operator<'o> {
+    /// Returns an operator without a tenant.
+    #[must_use]
+    pub fn new(schema: &'o Schema, settings: &'o Settings, at: Address) -> Operator<'o> {
+        Operator { schema, settings, at, tenant: "" }
+    }
+
+    /// Returns an operator that uses another node.
+    pub(crate) fn through(&self, at: Address) -> Operator<'o> {
+        Operator { at, ..*self }
+    }
+
+    pub(crate) fn client_of(&self, partition: u32) -> AdminClient<'o> {
+        AdminClient { settings: self.settings, schema: self.schema, partition }
+    }
+
     /// Checks and executes a request.
     ///
     /// # Errors
@@ -67,7 +82,7 @@ impl Operator<'_> {
 
     /// Returns the client of the first partition.
     pub(super) fn client(&self) -> AdminClient<'_> {
-        AdminClient { settings: self.settings, schema: self.schema, partition: 0 }
+        self.client_of(0)
     }
 }
 
