@@ -10,3 +10,11 @@ pub(crate) fn ignores_unknown_fields(name: &str) -> bool {
         || ["cluster", "stuck", "schema", "relay", "batch", "rows", "count"].contains(&name)
         || ["events", "request", "traffic", "changes", "recording", "faults"].contains(&name)
 }
+
+impl crate::Declaration {
+    /// Returns true if each failure of a command has the code `FAILED_PRECONDITION`.
+    #[must_use]
+    pub fn has_one_error_code(&self) -> bool {
+        matches!(self.admin_name(), Some("timers" | "workflows"))
+    }
+}

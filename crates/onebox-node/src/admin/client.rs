@@ -6,6 +6,7 @@ use onebox_gateway::erased;
 use onebox_service::Schema;
 
 use crate::admin::address::{Address, Route};
+use crate::admin::error::OperationError;
 use crate::admin::leader_search::{Leader, NoLeader, find_leader};
 use crate::admin::relay_client::RelayClient;
 use crate::admin::status::{ClusterStatus, cluster_status};
@@ -55,6 +56,18 @@ impl AdminClient<'_> {
             "partition {} has no stable leader; check the status and retry",
             self.partition
         ))
+    }
+
+    /// Like [`Self::ask_leader`]. Returns the encoded response.
+    pub(super) async fn response_of_leader(
+        self,
+        address: &Address,
+        body: &RequestBody,
+    ) -> Result<Vec<u8>, OperationError> {
+        match self.ask_leader(address, body).await? {
+            ReplyMessage::Refused(it) => Err(OperationError::Refused(it.refusal(self.schema))),
+            reply => Ok(super::placement::response_of(Some(reply))?),
+        }
     }
 
     /// Returns the leader, or `None` while there is none.
@@ -134,4 +147,11 @@ pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, String>>) -> Resu
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
     erased::block_on(&runtime, work)
+}
+
+/// Like [`block_on`], for an operation.
+pub(super) fn complete<T>(
+    work: impl Future<Output = Result<T, OperationError>>,
+) -> Result<T, OperationError> {
+    block_on(async { Ok(work.await) })?
 }

@@ -12,6 +12,7 @@ use crate::admin::client::{
     AdminClient, CHANGE_QUERIES_MAX, LEADER_ATTEMPTS_MAX, LEADER_RETRY_INTERVAL, STATUS_INTERVAL,
     block_on,
 };
+use crate::admin::error::OperationError;
 use crate::admin::status::ClusterStatus;
 use crate::admin::{Address, Operator};
 use crate::peers::AdminResponse;
@@ -134,7 +135,7 @@ impl Operator<'_> {
                      `cluster plan`"
                         .to_owned(),
                 ),
-                _ => first.execute_in_all(at, command).await,
+                _ => Ok(first.execute_in_all(at, command).await?),
             }
         })
     }
@@ -145,7 +146,7 @@ impl AdminClient<'_> {
         self,
         address: &Address,
         command: Command,
-    ) -> Result<(), String> {
+    ) -> Result<(), OperationError> {
         let partitions = self.status(address).await?.partitions;
         if matches!(command, Command::Remove(_)) && partitions > self.status(address).await?.homes {
             self.confirm_partitions(address, partitions).await?;
@@ -164,16 +165,17 @@ impl AdminClient<'_> {
             };
             match outcome {
                 Ok(Ok(())) => {}
-                Ok(Err(Refusal { message: error, .. })) | Err(error) if partitions == 1 => {
-                    return Err(error);
+                Ok(Err(refusal)) if partitions == 1 => {
+                    return Err(OperationError::Refused(refusal));
                 }
+                Err(error) if partitions == 1 => return Err(error.into()),
                 // A partition whose first write came after the upgrade has activated the newest
                 // version by itself.
                 Ok(Err(refusal)) if Reason::AlreadyActive.explains(&refusal) => {
-                    already_active.push(refusal.message)
+                    already_active.push(refusal)
                 }
                 Ok(Err(Refusal { message: error, .. })) | Err(error) => {
-                    return Err(format!("partition {partition} of {partitions}: {error}"));
+                    return Err(format!("partition {partition} of {partitions}: {error}").into());
                 }
             }
         }
@@ -183,7 +185,7 @@ impl AdminClient<'_> {
         if already_active.len() < partitions as usize {
             Ok(())
         } else {
-            Err(already_active.swap_remove(0))
+            Err(OperationError::Refused(already_active.swap_remove(0)))
         }
     }
 

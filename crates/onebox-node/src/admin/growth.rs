@@ -2,11 +2,12 @@
 
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
-use onebox_service::Format;
+use onebox_service::{Code, Format};
+use prost::Message;
 
 use crate::admin::Address;
-use crate::admin::client::{AdminClient, block_on};
-use crate::admin::placement::decode_response;
+use crate::admin::client::{AdminClient, complete};
+use crate::admin::error::{OperationError, refuse};
 
 /// Adds partitions until the cluster has `total`. Returns the number of partitions that accept
 /// tenants; repeat the call until that is `total`.
@@ -17,23 +18,27 @@ pub(super) fn add_partitions(
     client: AdminClient<'_>,
     at: &Address,
     total: u32,
-) -> Result<u32, String> {
-    block_on(async {
+) -> Result<u32, OperationError> {
+    complete(async {
         let status = client.status(at).await?;
         let growth = client.grow(at, GrowthCommand::add(status.homes, total)).await?;
         match growth.partitions().max(status.homes) {
-            all if all > total => Err(format!(
-                "the cluster has {all} partitions already, and none can be removed; name a total above {all}"
-            )),
+            all if all > total => refuse(
+                Code::FailedPrecondition,
+                format!(
+                    "the cluster has {all} partitions already, and none can be removed; name a total above {all}"
+                ),
+            ),
             _ => Ok(growth.open.max(status.homes).min(status.partitions)),
         }
     })
 }
 
 impl AdminClient<'_> {
-    async fn grow(self, at: &Address, command: GrowthCommand) -> Result<Growth, String> {
-        let reply = self.ask_leader(at, &PartitionCommand::Growth(command).into()).await?;
-        decode_response(Some(reply))
+    async fn grow(self, at: &Address, command: GrowthCommand) -> Result<Growth, OperationError> {
+        let response =
+            self.response_of_leader(at, &PartitionCommand::Growth(command).into()).await?;
+        Growth::decode(&response[..]).map_err(|error| error.to_string().into())
     }
 
     /// Fails if the cluster has more than the `known` partitions. The node that has reported that

@@ -12,8 +12,8 @@ use onebox_admin::{Operation, TextFields};
 use onebox_service::{Code, Outcome, Refusal, Schema};
 use serde_json::{Value, json};
 
-use super::Address;
 use super::client::AdminClient;
+use super::{Address, OperationError};
 use crate::settings::Settings;
 
 /// The operations of each capability.
@@ -46,7 +46,10 @@ pub trait Execute: Operation {
     ///
     /// # Errors
     /// A leader has refused a command, or has not responded.
-    fn execute(operator: &Operator<'_>, request: Self::Request) -> Result<Self::Response, String>;
+    fn execute(
+        operator: &Operator<'_>,
+        request: Self::Request,
+    ) -> Result<Self::Response, OperationError>;
 }
 
 /// An [`Execute`] without its types.
@@ -77,7 +80,7 @@ impl<'o> Operator<'o> {
     /// Those of [`Execute`].
     pub fn call<O: Execute>(&self, _: O, request: O::Request) -> Result<O::Response, String> {
         O::check(&request)?;
-        O::execute(self, request)
+        Ok(O::execute(self, request)?)
     }
 
     /// Returns the client of the first partition.
@@ -99,6 +102,13 @@ impl Route {
 fn execute<O: Execute>(operator: &Operator<'_>, fields: &TextFields) -> Outcome<Value> {
     let request = onebox_admin::from_text::<O>(fields).and_then(|it| O::check(&it).map(|()| it));
     let request = request.map_err(|error| Refusal::platform(Code::InvalidArgument, error))?;
-    let response = O::execute(operator, request);
-    Ok(json!(response.map_err(|error| Refusal::platform(Code::FailedPrecondition, error))?))
+    Err(match O::execute(operator, request) {
+        Ok(response) => return Ok(json!(response)),
+        Err(error) if O::DECLARATION.has_one_error_code() => {
+            Refusal::platform(Code::FailedPrecondition, error)
+        }
+        Err(OperationError::Refused(refusal)) => refusal,
+        Err(error) if O::DECLARATION.is_command() => Refusal::platform(Code::Unknown, error),
+        Err(error) => Refusal::platform(Code::Unavailable, error),
+    })
 }

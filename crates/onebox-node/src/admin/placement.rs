@@ -7,6 +7,7 @@ use onebox_service::Format;
 use prost::Message;
 
 use crate::admin::client::{AdminClient, LEADER_RETRY_INTERVAL, block_on};
+use crate::admin::error::OperationError;
 use crate::admin::{Address, Command, Operator};
 use crate::peers::placement_wire::SetLeaving;
 use crate::peers::wire::{ReplyMessage, RequestBody};
@@ -28,9 +29,9 @@ pub fn remove_placed(
 }
 
 impl AdminClient<'_> {
-    pub(super) async fn plan(self, at: &Address) -> Result<Plan, String> {
-        let response = response_of(Some(self.ask_leader(at, &RequestBody::Plan(())).await?))?;
-        serde_json::from_slice(&response).map_err(|error| format!("invalid plan: {error}"))
+    pub(super) async fn plan(self, at: &Address) -> Result<Plan, OperationError> {
+        let response = self.response_of_leader(at, &RequestBody::Plan(())).await?;
+        serde_json::from_slice(&response).map_err(|error| format!("invalid plan: {error}").into())
     }
 
     /// Returns the roster before a change, or `None` if the format of the cluster has no roster.

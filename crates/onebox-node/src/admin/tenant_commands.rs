@@ -7,7 +7,8 @@ use onebox_service::WRONG_PARTITION;
 use prost::Message;
 
 use crate::admin::Operator;
-use crate::admin::client::{CHANGE_QUERIES_MAX, STATUS_INTERVAL, block_on};
+use crate::admin::client::{CHANGE_QUERIES_MAX, STATUS_INTERVAL, complete};
+use crate::admin::error::OperationError;
 use crate::peers::wire::{ReplyMessage, RequestBody};
 
 impl Operator<'_> {
@@ -18,15 +19,19 @@ impl Operator<'_> {
     ///
     /// # Panics
     /// The command concerns the whole partition. [`Self::command_all`] sends those.
-    pub fn command<R: Message + Default>(&self, command: PartitionCommand) -> Result<R, String> {
+    pub fn command<R: Message + Default>(
+        &self,
+        command: PartitionCommand,
+    ) -> Result<R, OperationError> {
         let response = send(self, command.into())?;
-        R::decode(&response[..]).map_err(|error| format!("invalid response of the leader: {error}"))
+        R::decode(&response[..])
+            .map_err(|error| format!("invalid response of the leader: {error}").into())
     }
 }
 
-fn send(operator: &Operator<'_>, body: RequestBody) -> Result<Vec<u8>, String> {
+fn send(operator: &Operator<'_>, body: RequestBody) -> Result<Vec<u8>, OperationError> {
     let Operator { at: ref address, tenant, .. } = *operator;
-    block_on(async {
+    complete(async {
         let status = operator.client().status(address).await?;
         let mut partition = home_partition(tenant, status.homes);
         // Every partition would accept the default tenant, which never leaves its home.
@@ -44,14 +49,16 @@ fn send(operator: &Operator<'_>, body: RequestBody) -> Result<Vec<u8>, String> {
                     let other = refusal.detail[..].try_into().map(u32::from_be_bytes);
                     match other.ok().filter(|other| *other != partition) {
                         Some(other) if refusal.kind == WRONG_PARTITION => partition = other,
-                        _ => return Err(refusal.message),
+                        _ => return Err(OperationError::Refused(refusal.refusal(client.schema))),
                     }
                 }
-                other => return Err(format!("the leader sent an unexpected reply: {other:?}")),
+                other => {
+                    return Err(format!("the leader sent an unexpected reply: {other:?}").into());
+                }
             }
             tokio::time::sleep(STATUS_INTERVAL).await;
         }
-        Err("the tenant is moving to another partition; retry".to_owned())
+        Err("the tenant is moving to another partition; retry".to_owned().into())
     })
 }
 

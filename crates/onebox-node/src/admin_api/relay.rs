@@ -153,7 +153,8 @@ impl Relay {
                 Ok(Reply::Retry(_)) => {}
                 Ok(_) | Err(_) => {
                     let message = format!("node {node:x} did not respond; retry");
-                    return Err(Refusal::platform(Code::Unavailable, message));
+                    let code = if is_command { Code::Unknown } else { Code::Unavailable };
+                    return Err(Refusal::platform(code, message));
                 }
             }
         }

@@ -6,12 +6,12 @@ use onebox_admin::{
 use onebox_gateway::check_tenant_name;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
-use onebox_service::Timestamp;
+use onebox_service::{Code, Timestamp};
 
 use super::{Execute, Operator, Route};
 use crate::access::authentication::{create_api_key, seconds_since_1970};
-use crate::admin::client::block_on;
-use crate::admin::placement::response_of;
+use crate::admin::client::{block_on, complete};
+use crate::admin::error::{OperationError, refuse};
 use crate::peers::wire::{ReplyMessage, RequestBody};
 
 pub(super) const ROUTES: &[Route] =
@@ -20,13 +20,15 @@ pub(super) const ROUTES: &[Route] =
 const DAY_SECONDS: u64 = 24 * 3_600;
 
 impl Execute for ListApiKeys {
-    fn execute(operator: &Operator<'_>, _: Empty) -> Result<ApiKeyList, String> {
-        let at = &operator.at;
+    fn execute(operator: &Operator<'_>, _: Empty) -> Result<ApiKeyList, OperationError> {
+        // Another node may lack the newest key, but can still list the others without a leader.
+        let leader = block_on(operator.client().leader(&operator.at))?;
+        let at = leader.as_ref().map_or(&operator.at, |leader| &leader.address);
         match block_on(operator.client().request(at, RequestBody::ApiKeys(())))?.response.reply {
             Some(ReplyMessage::ApiKeys(it)) => {
                 Ok(ApiKeyList { keys: it.keys.into_iter().map(describe).collect() })
             }
-            other => Err(format!("the node at {at} did not return its API keys: {other:?}")),
+            other => Err(format!("the node at {at} did not return its API keys: {other:?}").into()),
         }
     }
 }
@@ -36,32 +38,41 @@ impl Execute for CreateApiKey {
         new.tenants.iter().try_for_each(|tenant| check_tenant_name(tenant))
     }
 
-    fn execute(operator: &Operator<'_>, new: NewApiKey) -> Result<Token, String> {
+    fn execute(operator: &Operator<'_>, new: NewApiKey) -> Result<Token, OperationError> {
         let expires_at =
             new.days.map_or(0, |days| seconds_since_1970() + u64::from(days) * DAY_SECONDS);
-        let (key, token) = create_api_key(new.name, new.tenants, new.roles, expires_at)?;
+        let (key, token) = create_api_key(new.name, new.tenants, new.roles, expires_at)
+            .or_else(|error| refuse(Code::InvalidArgument, error))?;
         if operator.call(ListApiKeys, Empty {})?.keys.len() >= API_KEYS_MAX {
-            return Err(format!("there are {API_KEYS_MAX} API keys already; revoke unused ones"));
+            return refuse(
+                Code::ResourceExhausted,
+                format!("there are {API_KEYS_MAX} API keys already; revoke unused ones"),
+            );
         }
         set(operator, key).map(|_| Token { token })
     }
 }
 
 impl Execute for RevokeApiKey {
-    fn execute(operator: &Operator<'_>, ApiKeyId { id }: ApiKeyId) -> Result<Empty, String> {
+    fn execute(
+        operator: &Operator<'_>,
+        ApiKeyId { id }: ApiKeyId,
+    ) -> Result<Empty, OperationError> {
         if !operator.call(ListApiKeys, Empty {})?.keys.iter().any(|key| key.id == id) {
-            return Err(format!("there is no API key {id}; `keys list` prints all"));
+            return refuse(
+                Code::NotFound,
+                format!("there is no API key {id}; `keys list` prints all"),
+            );
         }
         // The nodes reject the token from their next heartbeat on.
         set(operator, ApiKey { id, ..ApiKey::default() })
     }
 }
 
-fn set(operator: &Operator<'_>, key: ApiKey) -> Result<Empty, String> {
+fn set(operator: &Operator<'_>, key: ApiKey) -> Result<Empty, OperationError> {
     // To write the same key again changes nothing.
     let body = PartitionCommand::SetApiKey(key).into();
-    response_of(Some(block_on(operator.client().ask_leader(&operator.at, &body))?))
-        .map(|_| Empty {})
+    complete(operator.client().response_of_leader(&operator.at, &body)).map(|_| Empty {})
 }
 
 fn describe(key: ApiKey) -> onebox_admin::ApiKey {

@@ -7,8 +7,9 @@ use onebox_admin::{
 use onebox_replica::capabilities::growth::PARTITIONS_MAX;
 
 use super::{Execute, Operator, Route};
-use crate::admin::client::block_on;
-use crate::admin::{self, Command, growth};
+use crate::admin::client::complete;
+use crate::admin::error::OperationError;
+use crate::admin::{Command, growth};
 
 pub(super) const ROUTES: &[Route] = &[
     Route::of(GetPlan),
@@ -19,8 +20,8 @@ pub(super) const ROUTES: &[Route] = &[
 ];
 
 impl Execute for GetPlan {
-    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Plan, String> {
-        block_on(operator.client().plan(&operator.at))
+    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Plan, OperationError> {
+        complete(operator.client().plan(&operator.at))
     }
 }
 
@@ -30,30 +31,33 @@ impl Execute for AddPartitions {
         is_valid.then_some(()).ok_or_else(|| format!("field total: use 1 to {PARTITIONS_MAX}"))
     }
 
-    fn execute(operator: &Operator<'_>, new: PartitionTotal) -> Result<OpenPartitions, String> {
+    fn execute(
+        operator: &Operator<'_>,
+        new: PartitionTotal,
+    ) -> Result<OpenPartitions, OperationError> {
         let open = growth::add_partitions(operator.client(), &operator.at, new.total)?;
         Ok(OpenPartitions { open })
     }
 }
 
 impl Execute for PauseOutgoing {
-    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Empty, String> {
+    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Empty, OperationError> {
         command_all(operator, Command::Pause)
     }
 }
 
 impl Execute for ResumeOutgoing {
-    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Empty, String> {
+    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Empty, OperationError> {
         command_all(operator, Command::Resume)
     }
 }
 
 impl Execute for ActivateApply {
-    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Empty, String> {
+    fn execute(operator: &Operator<'_>, _: Empty) -> Result<Empty, OperationError> {
         command_all(operator, Command::Activate)
     }
 }
 
-fn command_all(operator: &Operator<'_>, command: Command) -> Result<Empty, String> {
-    admin::command(operator.schema, operator.settings, &operator.at, command).map(|()| Empty {})
+fn command_all(operator: &Operator<'_>, command: Command) -> Result<Empty, OperationError> {
+    complete(operator.client().execute_in_all(&operator.at, command)).map(|()| Empty {})
 }

@@ -8,11 +8,12 @@ use onebox_replica::capabilities::imports::{self, FORGOTTEN_MARKS_MAX, ImportLis
 use onebox_service::{Time, Timestamp};
 
 use super::{Execute, Operator, Route};
+use crate::admin::error::OperationError;
 
 pub(super) const ROUTES: &[Route] = &[Route::of(ListImports), Route::of(ForgetImport)];
 
 impl Execute for ListImports {
-    fn execute(operator: &Operator<'_>, query: ImportQuery) -> Result<ImportPage, String> {
+    fn execute(operator: &Operator<'_>, query: ImportQuery) -> Result<ImportPage, OperationError> {
         let list = imports::ListImports { tenant: operator.tenant.into(), from: query.from };
         let ImportList { imports, next } = operator.command(PartitionCommand::ListImports(list))?;
         let imports = imports.into_iter().map(|(name, import)| Import {
@@ -28,7 +29,7 @@ impl Execute for ListImports {
 }
 
 impl Execute for ForgetImport {
-    fn execute(operator: &Operator<'_>, import: ImportName) -> Result<RowsLeft, String> {
+    fn execute(operator: &Operator<'_>, import: ImportName) -> Result<RowsLeft, OperationError> {
         let tenant = operator.tenant.to_owned();
         let step = imports::ForgetImport { tenant, name: import.name, marks: FORGOTTEN_MARKS_MAX };
         let imports::Import { rows, .. } =

@@ -7,11 +7,12 @@ use onebox_service::outside_call::{CallQueue, DueCall};
 use onebox_service::{Time, Timestamp};
 
 use super::{Execute, Operator, Route};
+use crate::admin::error::OperationError;
 
 pub(super) const ROUTES: &[Route] = &[Route::of(ListOutsideCalls)];
 
 impl Execute for ListOutsideCalls {
-    fn execute(operator: &Operator<'_>, _: Empty) -> Result<OutsideCallList, String> {
+    fn execute(operator: &Operator<'_>, _: Empty) -> Result<OutsideCallList, OperationError> {
         let list = PartitionCommand::ListCalls(ListCalls { tenant: operator.tenant.into() });
         let CallList { queues, calls } = operator.command(list)?;
         let endpoints = queues.into_iter().map(|CallQueue { endpoint, last, waiting, unknown }| {

@@ -9,6 +9,7 @@ use onebox_replica::capabilities::workflows::{self, RunOperation, WorkflowComman
 use onebox_service::workflow::WakeAction;
 
 use super::{Execute, Operator, Route};
+use crate::admin::error::OperationError;
 
 pub(super) const ROUTES: &[Route] = &[Route::of(ChangeTimer), Route::of(DecideRun)];
 
@@ -17,7 +18,7 @@ impl Execute for ChangeTimer {
         timer_id(&change.id).map(drop)
     }
 
-    fn execute(operator: &Operator<'_>, change: TimerChange) -> Result<Empty, String> {
+    fn execute(operator: &Operator<'_>, change: TimerChange) -> Result<Empty, OperationError> {
         let action = match change.action {
             TimerChangeAction::Retry => TimerAction::Retry,
             TimerChangeAction::Cancel => TimerAction::Cancel,
@@ -44,7 +45,7 @@ impl Execute for DecideRun {
         Ok(())
     }
 
-    fn execute(operator: &Operator<'_>, decision: Decision) -> Result<Empty, String> {
+    fn execute(operator: &Operator<'_>, decision: Decision) -> Result<Empty, OperationError> {
         let Decision { action, run, next_entry: next } = decision;
         let action = match action {
             DecisionAction::Retry => WakeAction::Retry,

@@ -163,8 +163,8 @@ impl Runs<'_, '_> {
 
     fn send<R: Message + Default>(&self, operation: RunOperation) -> Result<R, String> {
         let operator = self.operator()?;
-        operator
-            .command(PartitionCommand::Workflows(WorkflowCommand::new(operator.tenant, operation)))
+        let command = WorkflowCommand::new(operator.tenant, operation);
+        Ok(operator.command(PartitionCommand::Workflows(command))?)
     }
 
     fn operator(&self) -> Result<Operator<'_>, String> {
