@@ -165,8 +165,10 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
         Ok(version) => version,
         Err(error) => {
             let cluster =
-                Cluster::named_in(matches).filter(|_| !needs_project(matches)).ok_or(error)?;
-            Version::load(&versions::pull(&cluster.connect()?)?)?
+                Cluster::named_in(matches).filter(|_| !needs_project(matches)).ok_or(&error)?;
+            let pulled = cluster.connect().and_then(|admin| versions::pull(&admin));
+            let explain = |why| format!("{error}\nThe service cannot be pulled, either: {why}");
+            Version::load(&pulled.map_err(explain)?)?
         }
     };
     if VERBS_OF_STORED_CODE.contains(&name) {

@@ -72,12 +72,17 @@ fn a_route_and_its_verb_have_the_same_json() {
 }
 
 #[test]
-fn a_node_that_ignores_tokens_creates_no_key_and_does_not_pause() {
+fn a_node_that_ignores_tokens_takes_keys_and_pauses_only_from_a_gateway_node() {
     let folder = TestFolder::new("no-tokens");
-    let node = Server::start(&folder.join("data"), &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")]);
-    for (name, body) in [("keys", json!({ "name": "thief" })), ("pause", json!({}))] {
+    let node = cluster(
+        folder.join("data").to_str().unwrap(),
+        &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")],
+    );
+    let gateway = ready(start(&[], &["gateway", "--peers", &node.peer_address().to_string()]));
+    for (name, body) in [("keys", json!({ "name": "shop" })), ("pause", json!({}))] {
         let request = Request::post(format!("/onebox/v1/admin/{name}"), &body);
         assert_eq!(node.connect().request(&request).status, 403, "{name}");
+        gateway.connect().succeed(&request);
     }
 }
 

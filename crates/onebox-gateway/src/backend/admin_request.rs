@@ -9,6 +9,8 @@ pub struct AdminRequest {
     pub name: String,
     /// True for POST. Other requests must change nothing.
     pub is_command: bool,
+    /// True if another node has checked the caller.
+    pub is_forwarded: bool,
     /// The name of the caller.
     pub caller: String,
     /// The tenant from the header `Onebox-Tenant`.

@@ -31,8 +31,9 @@ pub(crate) async fn handle(
     let name = request.route.variables.pop().unwrap_or_default().1.into_owned();
     let (caller, tenant) = (headers.caller.name, headers.tenant);
     let permit = gateway.acquire_call()?;
-    let response =
-        gateway.backend.admin(AdminRequest { name, is_command, caller, tenant, parameters });
+    let request =
+        AdminRequest { name, is_command, is_forwarded: false, caller, tenant, parameters };
+    let response = gateway.backend.admin(request);
     let bytes = response.await.map_err(|refusal| Problem::from_refusal(refusal, None))?;
     let reply = gateway.local_reply(ADMIN_PATH, Ok(Content { status: StatusCode::OK, bytes }));
     Ok(reply.with_call_permit(permit, !is_command))

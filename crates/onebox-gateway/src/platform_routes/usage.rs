@@ -1,7 +1,7 @@
 //! The admin routes for the usage and the quotas of tenants.
 
 use http::StatusCode;
-use onebox_admin::{Quota, QuotaChange, TenantUsage, UsageReport};
+use onebox_admin::{NewQuota, Quota, QuotaChange, TenantUsage, UsageReport};
 use onebox_service::Refusal;
 use onebox_service::identifiers::check_tenant_name;
 use onebox_service::usage;
@@ -44,7 +44,7 @@ pub(crate) async fn change_quota(
     let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
     let QuotaChange { tenant, quota, reset } =
         parse_json(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
-    let Quota { requests_per_second, bytes, keys, subscriptions, messages } = quota;
+    let NewQuota { requests_per_second, bytes, keys, subscriptions, messages } = quota;
     let quota = usage::Quota { requests_per_second, bytes, keys, subscriptions, messages };
     let change = usage::QuotaChange { tenant, quota, reset };
     change.tenant.as_deref().map_or(Ok(()), check_tenant_name).map_err(Problem::invalid)?;

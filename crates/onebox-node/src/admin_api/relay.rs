@@ -141,7 +141,7 @@ impl Relay {
             Some(node) => vec![node],
             None => self.peers.known().into_iter().map(|peer| peer.node).collect(),
         };
-        let AdminRequest { name, is_command, caller, tenant, parameters } = request;
+        let AdminRequest { name, is_command, caller, tenant, parameters, .. } = request;
         let operation = AdminOperation { name, is_command, caller, tenant, parameters };
         for node in nodes {
             let body = RequestBody::AdminOperation(operation.clone());

@@ -68,7 +68,8 @@ impl ForwardedRequests {
             if declaration.is_none_or(|it| it.runs_on == RunsOn::ThisNode) {
                 return unsupported();
             }
-            let request = AdminRequest { name, is_command, caller, tenant, parameters };
+            let request =
+                AdminRequest { name, is_command, is_forwarded: true, caller, tenant, parameters };
             let done = |response| Reply::Done { response, repeated: false };
             backend.admin(request).await.map_or_else(Reply::Refused, done)
         });

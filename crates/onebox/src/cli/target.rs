@@ -147,8 +147,9 @@ impl Target {
         // Any other host may name the service itself, and a proxy may need it.
         let host = at.split_once("://").map_or(&at[..], |(_, host)| host).trim_end_matches('/');
         let is_anonymous = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
+        let is_reported = self.at.first().is_some_and(|named| named.trim() != at);
         let shares_port = context.position.is_some();
-        Ok(if shares_port && is_anonymous {
+        Ok(if shares_port && (is_anonymous || is_reported) {
             client.of_service(context.schema().name)
         } else {
             client

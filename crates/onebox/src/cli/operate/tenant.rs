@@ -6,7 +6,9 @@ mod rebalance;
 
 use std::process::ExitCode;
 
-use onebox_admin::{ChangeQuota, GetUsage, QuotaChange, TenantUsage, UsageQuery, UsageReport};
+use onebox_admin::{
+    ChangeQuota, GetUsage, NewQuota, QuotaChange, TenantUsage, UsageQuery, UsageReport,
+};
 use onebox_service::usage::REPORTED_TENANTS_MAX;
 
 use crate::cli::admin_api::AdminApi;
@@ -138,7 +140,7 @@ fn row(tenant: &TenantUsage) -> [String; 9] {
 
 fn change_quota(api: &AdminApi, arguments: &Quota) -> Result<(), String> {
     let Quota { requests_per_second, bytes, keys, subscriptions, messages, reset, .. } = *arguments;
-    let quota = onebox_admin::Quota { requests_per_second, bytes, keys, subscriptions, messages };
+    let quota = NewQuota { requests_per_second, bytes, keys, subscriptions, messages };
     let quota =
         api.call(ChangeQuota, &QuotaChange { tenant: arguments.name.clone(), quota, reset })?;
     let limits = [
