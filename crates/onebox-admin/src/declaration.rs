@@ -108,6 +108,14 @@ impl Declaration {
         self.verb != "GET"
     }
 
+    /// Returns true if the header `Onebox-Tenant` selects the tenant of the operation.
+    #[must_use]
+    pub fn reads_tenant_header(&self) -> bool {
+        // The operations about tenants themselves name them in a field.
+        matches!(self.runs_on, RunsOn::TenantReplica | RunsOn::TenantLeader | RunsOn::NamedNode)
+            && !matches!(self.service, "Tenants" | "Nodes")
+    }
+
     /// Returns true if a node that ignores tokens refuses the operation.
     #[must_use]
     pub fn needs_token(&self) -> bool {

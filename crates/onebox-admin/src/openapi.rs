@@ -34,13 +34,15 @@ fn route(main: &Declaration) -> Value {
         json!({ "application/json": { "schema": any } })
     };
     let text = schema(Kind::Text);
-    let mut parameters = vec![json!({ "name": "Onebox-Tenant", "in": "header", "schema": text })];
+    let tenant = json!({ "name": "Onebox-Tenant", "in": "header", "schema": text });
+    let mut parameters = Vec::from_iter(main.reads_tenant_header().then_some(tenant));
     if main.path.contains("{name}") {
         parameters.push(json!({ "name": "name", "in": "path", "required": true, "schema": text }));
     }
     let query = all.clone().filter(|it| !it.is_command()).flat_map(|it| it.request.fields);
     parameters.extend(query.map(query_parameter));
     let refusals = Vec::from_iter(all.clone().flat_map(|it| it.refusals).copied()).join(", ");
+    let error = json!({ "properties": { "code": text, "reason": text, "detail": text } });
     let mut route = json!({
         "operationId": main.name,
         "tags": [main.service],
@@ -53,7 +55,7 @@ fn route(main: &Declaration) -> Value {
             },
             "default": {
                 "description": format!("An error as in RFC 9457. {refusals}").trim_end(),
-                "content": { "application/problem+json": { "schema": { "type": "object" } } },
+                "content": { "application/problem+json": { "schema": error } },
             },
         },
     });
@@ -67,13 +69,16 @@ fn route(main: &Declaration) -> Value {
     route
 }
 
-fn query_parameter(&Field { name, about, kind, .. }: &Field) -> Value {
+fn query_parameter(&Field { name, about, kind, presence }: &Field) -> Value {
     let mut schema = schema(kind);
     let is_map = matches!(kind, Kind::Map(_));
     if is_map {
         schema["propertyNames"] = json!({ "pattern": format!("^{name}\\.") });
     }
-    json!({ "name": name, "in": "query", "description": about, "schema": schema, "explode": is_map })
+    json!({
+        "name": name, "in": "query", "description": about, "schema": schema, "explode": is_map,
+        "required": presence == Presence::Required,
+    })
 }
 
 fn object(shape: &Shape, schema: fn(&Field) -> Value) -> Value {

@@ -79,12 +79,13 @@ fn check_names(operation: &Declaration, given: &TextFields) -> Result<(), String
         // A node adds `node` when it forwards an operation.
         name == "node" || fields.iter().any(|field| field.name == name || is_entry(field))
     };
-    let Some(unknown) = given.keys().find(|name| !is_known(name)) else { return Ok(()) };
+    let unknown = given.iter().find(|(name, text)| !is_known(name) && !text.is_empty());
+    let Some((unknown, _)) = unknown else { return Ok(()) };
     let names = Vec::from_iter(fields.iter().map(|field| field.name)).join(", ");
-    Err(format!(
-        "unknown field {unknown:.40}: use {}; the header Onebox-Tenant selects the tenant",
-        if names.is_empty() { "none" } else { &names }
-    ))
+    let names = if names.is_empty() { "none" } else { &names };
+    let hint =
+        operation.reads_tenant_header().then_some("; the header Onebox-Tenant selects the tenant");
+    Err(format!("unknown field {unknown:.40}: use {names}{}", hint.unwrap_or_default()))
 }
 
 fn parse(kind: Kind, text: &str) -> Result<Value, String> {
@@ -117,6 +118,7 @@ mod tests {
     fn a_request_survives_its_texts() {
         let rows = RowQuery {
             r#where: [("sku".into(), String::new()), ("name".into(), " a,b ".into())].into(),
+            table: "products".into(),
             order: Some(RowQueryOrder::Descending),
             ..RowQuery::default()
         };
@@ -136,7 +138,7 @@ mod tests {
 
     #[test]
     fn only_a_released_route_ignores_an_unknown_field() {
-        assert_eq!(error(ListRows, &[("tenant", "acme")]), None);
+        assert_eq!(error(ListRows, &[("table", "a"), ("tenant", "acme")]), None);
         assert!(error(CreateApiKey, &[("name", "a"), ("tenant", "acme")]).is_some());
     }
 }

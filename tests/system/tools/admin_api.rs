@@ -65,6 +65,8 @@ fn a_route_and_its_verb_have_the_same_json() {
     // Without its tenants, the key would be valid for all.
     let misspelled = json!({ "name": "shop", "tenant": "a" });
     assert_eq!(client.request(&Request::post(path, &misspelled)).status, 400);
+    let with_header = Request::post(path, &json!({ "name": "shop" })).with("Onebox-Tenant", "a");
+    assert_eq!(client.request(&with_header).status, 400);
     let listed = client.succeed(&Request::get(path));
     assert_eq!(listed["keys"][0]["tenants"], json!(["a", "b"]));
     let printed = run(&["keys", "list", "--json", "--at", data.to_str().unwrap()]).unwrap();

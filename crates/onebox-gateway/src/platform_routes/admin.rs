@@ -3,6 +3,7 @@
 //! A command needs a JSON body, which a page of another origin cannot send without a permission.
 
 use http::{Method, StatusCode};
+use onebox_admin::Declaration;
 
 use crate::backend::admin_request::AdminRequest;
 use crate::protocols::json::{self, RoutedRequest, parse_json};
@@ -29,6 +30,16 @@ pub(crate) async fn handle(
         query.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
     };
     let name = request.route.variables.pop().unwrap_or_default().1.into_owned();
+    // A caller could take the header for a restriction, and create a key for all tenants.
+    if let Some(operation) = Declaration::find(is_command, &name, &parameters)
+        && is_command
+        && operation.needs_token()
+        && !operation.reads_tenant_header()
+        && request.parts.headers.contains_key("onebox-tenant")
+    {
+        let message = "the header Onebox-Tenant does not restrict this operation; remove it";
+        return Err(Problem::invalid(message));
+    }
     let (caller, tenant) = (headers.caller.name, headers.tenant);
     let permit = gateway.acquire_call()?;
     let request =

@@ -52,7 +52,10 @@ impl AdminApi {
 
     /// Returns the problems with the deliveries, timers and runs of some local partitions.
     pub(super) fn stuck_work(&self, partitions: &[u32]) -> Vec<Problem> {
-        let handles = partitions.iter().filter_map(|&partition| self.partitions.get(partition));
+        let handles = self.partitions.all().filter(|it| match partitions {
+            [] => !it.is_remote(),
+            named => named.contains(&it.partition),
+        });
         let stuck = Vec::from_iter(handles.map(|it| lock(&it.stuck).clone()));
         problems::of_census(&stuck, self.schema().name, &self.address())
     }
