@@ -10,7 +10,8 @@ use onebox_service::{Code, Timestamp};
 
 use super::{Execute, Operator, Route};
 use crate::access::authentication::{create_api_key, seconds_since_1970};
-use crate::admin::client::{block_on, complete};
+use crate::admin::Address;
+use crate::admin::client::{STATUS_INTERVAL, block_on, complete};
 use crate::admin::error::{OperationError, refuse};
 use crate::peers::wire::{ReplyMessage, RequestBody};
 
@@ -18,18 +19,15 @@ pub(super) const ROUTES: &[Route] =
     &[Route::of(ListApiKeys), Route::of(CreateApiKey), Route::of(RevokeApiKey)];
 
 const DAY_SECONDS: u64 = 24 * 3_600;
+/// The queries for a committed key. A node that lags for longer gets the key later.
+const KEY_QUERIES_MAX: usize = 40;
 
 impl Execute for ListApiKeys {
     fn execute(operator: &Operator<'_>, _: Empty) -> Result<ApiKeyList, OperationError> {
         // Another node may lack the newest key, but can still list the others without a leader.
         let leader = block_on(operator.client().leader(&operator.at))?;
-        let at = leader.as_ref().map_or(&operator.at, |leader| &leader.address);
-        match block_on(operator.client().request(at, RequestBody::ApiKeys(())))?.response.reply {
-            Some(ReplyMessage::ApiKeys(it)) => {
-                Ok(ApiKeyList { keys: it.keys.into_iter().map(describe).collect() })
-            }
-            other => Err(format!("the node at {at} did not return its API keys: {other:?}").into()),
-        }
+        let keys = keys_at(operator, leader.as_ref().map_or(&operator.at, |it| &it.address))?;
+        Ok(ApiKeyList { keys: keys.into_iter().map(describe).collect() })
     }
 }
 
@@ -64,15 +62,32 @@ impl Execute for RevokeApiKey {
                 format!("there is no API key {id}; `keys list` prints all"),
             );
         }
-        // The nodes reject the token from their next heartbeat on.
         set(operator, ApiKey { id, ..ApiKey::default() })
     }
 }
 
+fn keys_at(operator: &Operator<'_>, at: &Address) -> Result<Vec<ApiKey>, String> {
+    match block_on(operator.client().request(at, RequestBody::ApiKeys(())))?.response.reply {
+        Some(ReplyMessage::ApiKeys(message)) => Ok(message.keys),
+        other => Err(format!("the node at {at} did not return its API keys: {other:?}")),
+    }
+}
+
+/// Writes a key, or removes one that has only an id.
 fn set(operator: &Operator<'_>, key: ApiKey) -> Result<Empty, OperationError> {
     // To write the same key again changes nothing.
-    let body = PartitionCommand::SetApiKey(key).into();
-    complete(operator.client().response_of_leader(&operator.at, &body)).map(|_| Empty {})
+    let body = PartitionCommand::SetApiKey(key.clone()).into();
+    complete(operator.client().response_of_leader(&operator.at, &body))?;
+    // A node reads the keys at its next heartbeat, and the caller may use the token at once.
+    let is_outdated =
+        |keys: Vec<ApiKey>| keys.iter().any(|it| it.id == key.id) == (key.created_at == 0);
+    for _ in 0..KEY_QUERIES_MAX {
+        if !keys_at(operator, &operator.at).is_ok_and(is_outdated) {
+            break;
+        }
+        std::thread::sleep(STATUS_INTERVAL);
+    }
+    Ok(Empty {})
 }
 
 fn describe(key: ApiKey) -> onebox_admin::ApiKey {
