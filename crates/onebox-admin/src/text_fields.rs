@@ -94,7 +94,7 @@ fn parse(kind: Kind, text: &str) -> Result<Value, String> {
         Kind::Bool => onebox_input::switch(text).map(Value::from),
         Kind::Integer => Ok(text.parse::<u64>().map_err(|_| "use a whole number")?.into()),
         Kind::Enum(names) if names.contains(&text) => Ok(text.into()),
-        Kind::Enum(names) => Err(format!("use one of {}", names.join(", "))),
+        Kind::Enum(names) => Err(format!("use {}", names.join(" or "))),
         Kind::List(inner) => {
             text.split_terminator(',').map(|it| parse(*inner, it.trim())).collect()
         }
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn an_invalid_field_is_named() {
-        assert_eq!(error(ChangeTimer, &[]).unwrap(), "field action: use one of retry, cancel");
+        assert_eq!(error(ChangeTimer, &[]).unwrap(), "field action: use retry or cancel");
         assert_eq!(error(CreateApiKey, &[]).unwrap(), "field name: it is missing");
         let days = error(CreateApiKey, &[("name", "a"), ("days", "-1")]);
         assert_eq!(days.unwrap(), "field days: use a whole number");

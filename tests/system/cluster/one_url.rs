@@ -235,7 +235,9 @@ fn the_verbs_are_refused_without_the_token_of_an_administrator() {
     }
 
     let (client, peer) = (nodes[1].address(), nodes[1].peer_address());
-    admin.check_refused(&format!("pause --at {client}"), &format!("as a URL: http://{client}"));
+    admin.succeed(&format!("resume --at {client}"));
+    let stranger = Operator { token: Default::default(), ..admin.clone() };
+    stranger.check_refused(&format!("pause --at {client}"), "ONEBOX_TOKEN");
     admin.check_refused(&format!("pause --at http://{peer}"), "A peer address has no scheme");
     admin.check_refused(&format!("pause --at http://{client}/other"), "check that the URL");
     admin.check_refused("cluster init", "name its peer address");

@@ -157,9 +157,9 @@ async function testLookup() {
 
   // A table with a count of several steps would take too long to fill.
   const steps = { "": { count: 100_000, next: "01" }, "01": { count: 7, next: null } };
-  const isCount = url => url.href.includes("/count?table=reports&");
+  const isCount = url => /\/count\?table=reports(&|$)/.test(url.href);
   await page.route(isCount, route =>
-    route.fulfill({ json: steps[new URL(route.request().url()).searchParams.get("from")] }));
+    route.fulfill({ json: steps[new URL(route.request().url()).searchParams.get("from") ?? ""] }));
   await page.reload();
   await click("link", /^reports ?100,000\+$/);
   await see(".tabs a", /^reports100,007$/);
