@@ -27,8 +27,9 @@ struct Kind {
 type Opened = Result<Arc<dyn Transport>, String>;
 
 trait Transport: Send + Sync {
-    /// Ends with `Completion::Posted` once the receiver has the event durably, or else with
-    /// `Completion::Failed`. It runs on a network thread, so it must not block, and needs a timeout.
+    /// Sends `post.event.json`, a CloudEvent whose `subject` is the tenant. Ends with
+    /// `Completion::Posted` once the receiver has it durably, or else with a `Failure`, whose kind
+    /// decides about parking. It needs a timeout, and `erased::spawn_blocking` for work that blocks.
     fn post(self: Arc<Self>, post: Post) -> Pending<Completion>;
 }
 
