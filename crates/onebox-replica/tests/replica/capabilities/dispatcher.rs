@@ -406,9 +406,10 @@ fn a_slow_commit_does_not_make_a_webhook_store_each_event() {
     courier.add_webhook();
     let (mut now, mut commands) = (0, 0);
     while courier.posted.len() < 100 {
-        let mut next = None;
-        let perform = &mut |task, action| next = Some((task, action));
+        let mut actions = Vec::new();
+        let perform = &mut |task, action| actions.push((task, action));
         courier.dispatcher.poll(now, courier.harness.replica.view(), perform).unwrap();
+        let next = actions.into_iter().find(|(task, _)| task.kind == TaskKind::Webhook);
         let (task, action) = next.expect("the webhook has work");
         let is_command = matches!(action, Action::Execute(..));
         commands += usize::from(is_command);
