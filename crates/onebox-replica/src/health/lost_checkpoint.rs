@@ -3,13 +3,16 @@
 //! The log stores only the members with which it began, so the replica cannot determine whether it
 //! has peers. It waits for a leader. All peers may have lost their checkpoints, too. Only the archive
 //! has a state then, and only a start reads that state.
+//!
+//! If this replica has the longest log, it refuses every candidate, and cannot lead either. Without a
+//! leader, it therefore fetches the snapshot from a candidate.
 
 use onebox_service::{Fault, FaultKind};
 use onebox_store::LogIndex;
 
-use crate::StopReason;
 use crate::consensus::Consensus;
 use crate::limits::LOST_CHECKPOINT_TICKS_MAX;
+use crate::{PeerId, StopReason};
 
 /// The operation in the fault of a replica that has no source for its state.
 pub const REBUILD_CHECKPOINT: &str = "rebuild the checkpoint from";
@@ -18,13 +21,19 @@ pub const REBUILD_CHECKPOINT: &str = "rebuild the checkpoint from";
 pub(crate) struct LostCheckpoint {
     /// The entry before the log.
     last: LogIndex,
-    /// The last tick with an active leader.
+    /// The last tick with an active leader, or with a chunk of a snapshot.
     leader_at: u64,
+    /// The last peer that has campaigned since there was a leader.
+    pub(crate) candidate: Option<PeerId>,
 }
 
 impl LostCheckpoint {
     pub(crate) fn new(last: LogIndex) -> LostCheckpoint {
-        LostCheckpoint { last, leader_at: 0 }
+        LostCheckpoint { last, leader_at: 0, candidate: None }
+    }
+
+    pub(crate) fn record_progress(&mut self, ticks: u64) {
+        self.leader_at = ticks;
     }
 
     /// Returns the reason to stop if no leader has been active for too long.
@@ -36,6 +45,7 @@ impl LostCheckpoint {
     ) -> Result<(), StopReason> {
         if consensus.has_active_leader() {
             self.leader_at = ticks;
+            self.candidate = None;
         }
         let is_overdue = ticks - self.leader_at >= LOST_CHECKPOINT_TICKS_MAX;
         if is_overdue && consensus.is_sole_voter() && self.leader_at == 0 {

@@ -60,6 +60,12 @@ impl Replica {
                     // The leader sends the dropped entries again.
                     return;
                 }
+                if message.kind == RaftMessageKind::RequestPreVote as i32
+                    && !self.consensus.has_active_leader()
+                    && let Some(lost) = &mut self.lost_checkpoint
+                {
+                    lost.candidate = Some(from);
+                }
                 self.consensus.receive(from, message)
             }
             Some(PeerBody::SnapshotRequired(required)) => {

@@ -58,7 +58,7 @@ impl Replica {
             // A later leader may have had the entries. If this replica then leads, no peer would
             // send it the snapshot.
             self.snapshot_receiver.cancel_if_reached(self.consensus.applied_index());
-        } else if self.consensus.leader().is_some() {
+        } else if self.snapshot_source().is_some() {
             // The snapshot must reach the start of this replica's log. Otherwise installing the
             // snapshot would remove entries that this replica has acknowledged.
             let (applied, last) = (self.consensus.applied_index(), self.consensus.last_index());
@@ -69,10 +69,14 @@ impl Replica {
         }
     }
 
+    fn snapshot_source(&self) -> Option<PeerId> {
+        self.lost_checkpoint.as_ref().and_then(|lost| lost.candidate).or(self.consensus.leader())
+    }
+
     pub(super) fn request_snapshot_chunk(&mut self) {
-        let leader = self.consensus.leader().filter(|leader| *leader != self.consensus.id());
+        let source = self.snapshot_source().filter(|source| *source != self.consensus.id());
         let diverged_at = self.diverged_at();
-        let request = self.snapshot_receiver.next_request(leader, diverged_at, self.ticks);
+        let request = self.snapshot_receiver.next_request(source, diverged_at, self.ticks);
         if let Some((to, request)) = request {
             self.send(to, PeerBody::SnapshotRequest(request));
         }
@@ -84,6 +88,9 @@ impl Replica {
             && let Role::AwaitingSnapshot(Some(divergence)) = &mut self.role
         {
             divergence.record_progress(self.ticks);
+        }
+        if let Some(lost) = self.lost_checkpoint.as_mut().filter(|_| job.is_some()) {
+            lost.record_progress(self.ticks);
         }
         self.effects.jobs.extend(job.map(Job::Import));
     }

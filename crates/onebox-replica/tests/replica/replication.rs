@@ -5,6 +5,7 @@ mod confirmation;
 mod damaged_history;
 mod divergence;
 mod joining;
+mod lost_checkpoint;
 mod memory_quorum;
 mod pipeline;
 mod readiness;
