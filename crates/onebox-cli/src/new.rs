@@ -38,6 +38,7 @@ const TYPESCRIPT_FILES: &[(&str, &str)] = &[
     ("web/index.html", include_str!("../template/typescript/index.html")),
     ("web/page.js", include_str!("../template/typescript/page.js")),
     ("schema.lock", include_str!("../template/schema.lock")),
+    ("runtime.lock", include_str!("../template/typescript/runtime.lock")),
     (".gitignore", "/cluster-data\n/data\n/generated\n/mirror-data\n/node_modules\n"),
     (".dockerignore", ".git\ncluster-data\ndata\ngenerated\nmirror-data\nnode_modules\n"),
     (".github/workflows/ci.yml", include_str!("../template/typescript/deploy/ci.yml")),

@@ -11,6 +11,7 @@ use flate2::read::{ZlibDecoder, ZlibEncoder};
 use onebox_schema::SchemaErrors;
 use onebox_schema::load::Checked;
 use onebox_service::function::registry::MODULE_BYTES_MAX;
+use onebox_service::function::services::FORMAT_5_MAGIC;
 use prost::Message;
 
 use crate::limits::BUNDLE_CONTENT_BYTES_MAX;
@@ -32,6 +33,9 @@ pub struct Bundle {
     /// The files below `/web/`, by their relative paths.
     #[prost(btree_map = "string, bytes", tag = "4")]
     pub web: BTreeMap<String, Vec<u8>>,
+    /// The first version of `apply` in each version of the runtime. Empty for runtime 1.
+    #[prost(btree_map = "uint32, uint32", tag = "5")]
+    pub runtimes: BTreeMap<u32, u32>,
 }
 
 /// The files of a schema.
@@ -61,7 +65,7 @@ impl Bundle {
     /// It is too large, or a file cannot be served.
     pub fn to_code(&self) -> Result<Vec<u8>, String> {
         self.check_paths()?;
-        let (content, mut code) = (self.encode_to_vec(), MAGIC.to_vec());
+        let (content, mut code) = (self.encode_to_vec(), self.magic().to_vec());
         check_size("before", content.len(), BUNDLE_CONTENT_BYTES_MAX)?;
         let compressed =
             ZlibEncoder::new(&content[..], Compression::default()).read_to_end(&mut code);
@@ -69,8 +73,13 @@ impl Bundle {
         check_size("after", code.len(), MODULE_BYTES_MAX).map(|()| code)
     }
 
+    /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
+    fn magic(&self) -> &'static [u8] {
+        if self.runtimes.is_empty() { MAGIC } else { FORMAT_5_MAGIC }
+    }
+
     pub(crate) fn from_code(code: &[u8]) -> Result<Bundle, String> {
-        let compressed = code.strip_prefix(MAGIC).ok_or(
+        let compressed = code.strip_prefix(MAGIC).or_else(|| code.strip_prefix(FORMAT_5_MAGIC)).ok_or(
             "it is no bundle of this release of onebox; create one with `onebox build --out FILE`",
         )?;
         let damaged = |error: String| format!("the bundle is damaged: {error}; build it again");

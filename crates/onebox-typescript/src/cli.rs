@@ -29,6 +29,9 @@ enum Verb {
         /// Writes the bundle to this file, which ONEBOX_SERVICE can name
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
+        /// Selects the newest JavaScript runtime, from the newest version of apply on
+        #[arg(long)]
+        upgrade_runtime: bool,
     },
     /// Checks the schema and the types, and runs the specs
     Check,
@@ -111,7 +114,10 @@ pub fn own_verbs() -> Command {
 
 fn run(verb: Verb) -> Result<(), String> {
     match verb {
-        Verb::Build { out } => {
+        Verb::Build { out, upgrade_runtime } => {
+            if upgrade_runtime {
+                crate::project::upgrade_runtime(&Project::open()?)?;
+            }
             let version = open()?.version;
             let heap = version.program.new_engine()?.image_bytes() >> 10;
             out.map_or(Ok(()), |file| write(&file, &version.code))?;

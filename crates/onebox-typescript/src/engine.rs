@@ -4,11 +4,14 @@
 //! the `operation`s of the host. A `program` keeps idle engines, and a `session` is one use of an
 //! engine. `values` converts messages. `host` passes each operation to `tables`, `effects` or
 //! `flow`. `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
+//! `globals` has the parts of the web platform, and `legacy` runs `apply` without them.
 
 mod effects;
 mod flow;
+mod globals;
 mod hooks;
 pub(crate) mod host;
+mod legacy;
 pub(crate) mod operation;
 pub(crate) mod program;
 pub(crate) mod session;

@@ -4,6 +4,7 @@
 //! its content changes. The nodes of a local cluster build at the same time.
 
 mod identifiers;
+mod runtime_lock;
 mod tools;
 mod types;
 
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs};
 
+pub(crate) use self::runtime_lock::upgrade_runtime;
 pub(crate) use self::tools::check_types;
 use crate::bundle::{Bundle, SchemaSource};
 use crate::schema::LoadedSchema;
@@ -59,6 +61,7 @@ fn build(folder: &Path) -> Result<Bundle, String> {
              variable, and commit the file"
         ));
     }
+    let runtimes = runtime_lock::read_or_create(folder, checked.model.versions.1)?.0;
     LoadedSchema::of(&schema, Some(checked))?;
     write(&folder.join(LOCK), &lock)?;
     write(&folder.join("generated/schema.ts"), &types)?;
@@ -77,7 +80,7 @@ fn build(folder: &Path) -> Result<Bundle, String> {
         |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
     let web =
         files_in(&folder.join("web"))?.into_iter().map(read).collect::<Result<_, String>>()?;
-    Ok(Bundle { schema, script, source_map, web })
+    Ok(Bundle { schema, script, source_map, web, runtimes })
 }
 
 fn read_schema(folder: &Path) -> Result<SchemaSource, String> {

@@ -180,6 +180,9 @@ impl Pushed for PushedService {
     fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
         let (old, new) = (self.load(old)?, self.load(new)?);
         let mut losses = meaning::renamed(old.loaded, new.loaded);
+        let versions = *new.loaded.versions.start()..=*old.loaded.versions.end();
+        let change = |version| old.program.runtimes.change(&new.program.runtimes, version);
+        losses.extend(versions.rev().find_map(change));
         let mut missing = new.program.missing_code()?;
         if !missing.is_empty() {
             let implemented = old.program.implemented_code()?;

@@ -20,6 +20,7 @@ use crate::engine::program::Program;
 use crate::engine::session::Session;
 use crate::limits::{GENEROUS, REQUEST};
 use crate::message::Message;
+use crate::runtimes::Runtimes;
 use crate::schema::LoadedSchema;
 use crate::schema::method::{Body, Method, redact};
 
@@ -38,9 +39,11 @@ impl Version {
     /// # Errors
     /// The bundle is invalid.
     pub fn load(code: &[u8]) -> Result<Arc<Version>, String> {
-        let Bundle { schema, script, source_map, .. } = Bundle::from_code(code)?;
+        let Bundle { schema, script, source_map, runtimes, .. } = Bundle::from_code(code)?;
+        let runtimes = Runtimes(runtimes);
+        runtimes.check_is_known()?;
         let loaded = LoadedSchema::of(&schema, None)?;
-        let program = Program::new(loaded, script, source_map);
+        let program = Program::new(loaded, script, source_map, runtimes);
         Ok(Arc::new(Version {
             id: ModuleId::of(code),
             code: code.to_vec(),

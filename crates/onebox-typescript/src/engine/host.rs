@@ -70,6 +70,7 @@ impl Session {
             ),
             (Put | Delete, Scope::Apply(rows)) => self.write_table(rows, operation, arguments),
             (Put | Delete, _) => cannot("write rows; write them in the apply of an event"),
+            (Load, _) => self.load_module(&arguments[0]),
             (EncodeToken, _) => self.encode_token(arguments),
             (DecodeToken, _) => self.decode_token(arguments),
             (DryRun, Scope::Feature(tx)) => self.dry_run(tx, &arguments[0]),

@@ -14,6 +14,7 @@ use super::operation::{self, Entry, Operation};
 use super::session::Session;
 use super::stack::{self, SCRIPT_FILE};
 use crate::limits::{IMAGE_BYTES_MAX, KEPT_HEAP_BYTES_MAX, START};
+use crate::runtimes::{FIRST_RUNTIME, Runtimes};
 use crate::schema::LoadedSchema;
 use crate::schema::table::{Accessor, Table};
 
@@ -23,6 +24,18 @@ pub(crate) struct Program {
     pub(super) source_map: String,
     bytecode: OnceLock<Result<Bytecode, String>>,
     idle: Mutex<Vec<Idle>>,
+    pub(crate) runtimes: Runtimes,
+    pub(super) globals: Globals,
+    /// The same script, for the versions of `apply` that have the first runtime.
+    pub(super) older: OnceLock<Arc<Program>>,
+}
+
+/// The presence of the globals of runtime 2.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Globals {
+    Absent,
+    AtTopLevel,
+    Present,
 }
 
 /// The parts of the runtime. Each request copies the heap, so an engine has only the first parts.
@@ -39,14 +52,36 @@ impl Program {
         schema: &'static LoadedSchema,
         script: String,
         source_map: String,
+        runtimes: Runtimes,
     ) -> Arc<Program> {
+        let is_first = runtimes.of_version(u32::MAX) == FIRST_RUNTIME;
         Arc::new(Program {
             schema,
             script,
             source_map,
             bytecode: OnceLock::new(),
             idle: Mutex::default(),
+            runtimes,
+            globals: if is_first { Globals::Absent } else { Globals::Present },
+            older: OnceLock::new(),
         })
+    }
+
+    /// Returns this script in the first runtime.
+    pub(super) fn with_globals(&self, globals: Globals) -> Arc<Program> {
+        let mut program = Program::new(
+            self.schema,
+            self.script.clone(),
+            self.source_map.clone(),
+            Runtimes::default(),
+        );
+        Arc::get_mut(&mut program).expect("the program is new").globals = globals;
+        program
+    }
+
+    /// Returns the runtime of all code but the older versions of `apply`.
+    pub(crate) fn runtime(&self) -> u32 {
+        self.runtimes.of_version(u32::MAX)
     }
 
     /// Begins a request.
@@ -87,7 +122,8 @@ impl Program {
     /// Returns the other functions that the schema needs.
     pub(crate) fn implemented_code(self: &Arc<Self>) -> Result<Vec<String>, String> {
         let missing = self.missing_code()?;
-        let needed = Program::new(self.schema, String::new(), String::new()).missing_code()?;
+        let needed = Program::new(self.schema, String::new(), String::new(), Runtimes::default())
+            .missing_code()?;
         Ok(needed.into_iter().filter(|it| !missing.contains(it)).collect())
     }
 
@@ -113,7 +149,8 @@ impl Program {
         });
         let machine = Machine::new(operation::names(&self.schema.shapes.properties), START);
         let session = Session::new(self, machine, false);
-        let missing = self.run_top_level(&session, [runtime(parts), script.as_ref()?]);
+        let missing =
+            self.run_top_level(&session, [runtime(parts, self.globals), script.as_ref()?]);
         let missing = missing.map_err(|stopped| session.describe(stopped))?;
         Ok((session, missing))
     }
@@ -146,11 +183,22 @@ impl Program {
     }
 }
 
-fn runtime(parts: usize) -> &'static Bytecode {
-    static COMPILED: [OnceLock<Bytecode>; RUNTIME.len()] = [const { OnceLock::new() }; _];
-    COMPILED[parts - 1].get_or_init(|| {
+fn runtime(parts: usize, globals: Globals) -> &'static Bytecode {
+    static COMPILED: [[OnceLock<Bytecode>; 3]; RUNTIME.len()] =
+        [const { [const { OnceLock::new() }; _] }; _];
+    COMPILED[parts - 1][globals as usize].get_or_init(|| {
+        let added = match globals {
+            Globals::Absent => "",
+            Globals::AtTopLevel => {
+                concat!(include_str!("runtime/legacy.js"), include_str!("runtime/globals.js"))
+            }
+            Globals::Present => include_str!("runtime/globals.js"),
+        };
+        if globals != Globals::Absent {
+            super::globals::compile();
+        }
         let source = format!(
-            "({{ Start(host, description) {{ {} return root; }} }})",
+            "({{ Start(host, description) {{ {} {added} return root; }} }})",
             RUNTIME[..parts].concat()
         );
         Machine::new([].into_iter(), START)

@@ -12,7 +12,7 @@ use onebox_service::{Code, Outcome, Refusal, Rows, Tx, untyped};
 
 use super::flow::FlowState;
 use super::host::Scope;
-use super::operation::{self, Entry};
+use super::operation::{self, Entry, Operation};
 use super::program::Program;
 use super::stack;
 use super::tables::Scans;
@@ -90,8 +90,11 @@ impl Session {
         entry: Entry,
         arguments: [&Js<'m>; N],
     ) -> Result<Js<'m>, Stopped> {
-        self.machine().call(operation::of_entry(entry), arguments, &mut |_, _| {
-            self.fail("a value of a message cannot call onebox")
+        self.machine().call(operation::of_entry(entry), arguments, &mut |number, arguments| {
+            match Operation::ALL[usize::from(number)] {
+                Operation::Load => self.load_module(&arguments[0]),
+                _ => self.fail("a value of a message cannot call onebox"),
+            }
         })
     }
 
@@ -118,6 +121,9 @@ impl Session {
         event: &[Value],
         rows: &mut Rows<'_>,
     ) -> Result<(), Stopped> {
+        if let Some(older) = self.program.older_for(rows) {
+            return self.apply_in(older, position, event, rows);
+        }
         let shape = &self.schema.events[position].shape;
         for (_, ids) in shape.fields.iter().zip(event).filter(|(field, _)| field.is_new_id) {
             ids.items().iter().for_each(|id| untyped::note_new_id(rows, id.integer() as u64));

@@ -23,6 +23,8 @@ use crate::{
 
 /// The tenants of one trial. Each request looks up all of them.
 pub const TRIAL_TENANTS_MAX: usize = 20;
+/// The first line of a bundle that the nodes of format 4 cannot run.
+pub const FORMAT_5_MAGIC: &[u8] = b"onebox service 2\n";
 
 /// The part of the registry that each request reads.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -135,7 +137,11 @@ impl Registry {
         if service.pushed().is_none() {
             return Ok(Err(rejected("the leader runs a Rust build, which takes no pushes".into())));
         }
-        if let Err(problem) = format::active(space)?.require(Format::V4, "a push") {
+        let (needed, action) = match command.code.starts_with(FORMAT_5_MAGIC) {
+            true => (Format::V5, "a push of this bundle"),
+            false => (Format::V4, "a push"),
+        };
+        if let Err(problem) = format::active(space)?.require(needed, action) {
             return Ok(Err(rejected(problem)));
         }
         Ok(match command.verb() {

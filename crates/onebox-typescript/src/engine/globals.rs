@@ -1,0 +1,38 @@
+//! The globals of the web platform, such as `URL`.
+//!
+//! Each request copies the heap of its engine. A module of the folder `globals` therefore enters the
+//! heap only when the script uses it. The module ends with one statement `export { … };`.
+
+use std::sync::LazyLock;
+
+use onebox_quickjs::{Bytecode, Machine, Stopped, Value as Js};
+
+use super::session::Session;
+use crate::limits::START;
+
+const MODULES: &[(&str, &str)] = &[("exception", include_str!("globals/exception.js"))];
+
+static COMPILED: LazyLock<Vec<Bytecode>> = LazyLock::new(|| {
+    let compiler = Machine::new([].into_iter(), START);
+    Vec::from_iter(MODULES.iter().map(|(name, source)| {
+        let function =
+            format!("(host, load) => {{ {} }}", source.replace("\nexport {", "\nreturn {"));
+        compiler.compile(c"onebox", &function).unwrap_or_else(|stopped| {
+            panic!("the module {name} is invalid: {:?}", compiler.take_stop(stopped))
+        })
+    }))
+});
+
+/// Compiles the modules, so that no request spends its time on that.
+pub(super) fn compile() {
+    LazyLock::force(&COMPILED);
+}
+
+impl Session {
+    /// Returns the function that creates the exports of a module.
+    pub(super) fn load_module<'m>(&'m self, name: &Js<'m>) -> Result<Js<'m>, Stopped> {
+        let name = self.text(name)?;
+        let position = MODULES.iter().position(|it| it.0 == name).expect("the module exists");
+        self.machine().run(&COMPILED[position], &mut |_, _| unreachable!("no function is called"))
+    }
+}
