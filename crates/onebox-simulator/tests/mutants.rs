@@ -133,6 +133,7 @@ const MEMORY_MUTANTS: &[(&str, u64)] = &[
 const CAPABILITY_MUTANTS: &[(&str, u64)] = &[
     ("writes during the copy of a move lost", 10),
     ("idempotency keys not moved", 10),
+    ("compaction omits the stay before a move", 10),
     ("mark of an import ignored", 10),
     ("late command of a move accepted", 10),
     ("cut without the sends", 10),
@@ -159,6 +160,7 @@ const NEEDED_CAPABILITIES: &[(&str, &[Capability])] = &[
     ("unavailable node", &[SecondService]),
     ("mirror", &[Mirror, Moves]),
     ("backup", &[Backups, Moves]),
+    ("the stay before", &[Moves, Archive]),
     ("move", &[Moves]),
     ("cut without", &[Moves]),
     ("cut keeps", &[Moves]),
@@ -199,6 +201,7 @@ const SAMPLE: &[&str] = &[
     "sessions refer to an erased tenant",
     "writes during the copy of a move lost",
     "idempotency keys not moved",
+    "compaction omits the stay before a move",
     "mark of an import ignored",
     "cut without the sends",
     "cut without the arrivals",

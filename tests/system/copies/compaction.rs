@@ -287,7 +287,7 @@ fn a_subscription_before_a_move_keeps_the_originals_of_the_new_partition() {
 }
 
 #[test]
-fn a_moved_tenant_is_copied_and_an_erased_tenant_is_dropped() {
+fn a_moved_tenant_is_compacted_and_an_erased_tenant_is_dropped() {
     let (_turn, folder) = (turn(), TestFolder::new("compaction-tenants"));
     let (archive, data) = (folder.join("archive"), shown(&folder.join("data")));
     let url = &format!("file://{}", archive.display());
@@ -312,19 +312,35 @@ fn a_moved_tenant_is_copied_and_an_erased_tenant_is_dropped() {
     change(1);
     let moved = tenant_command(&server, "move acme --to-partition 1");
     assert!(moved.ends_with("is in partition 1\n"), "{moved}");
-    // The rules could not apply this sum, because it is negative.
+    // Without the earlier events, this sum could not be applied, because it is negative.
     change(-2);
     change(-3);
     let copied = "copied without rules: 1";
-    assert_eq!(compact(), format!("4 of 5 events; {copied}; 2 of 2 events; {copied}"));
+    assert_eq!(
+        compact(),
+        format!("4 of 5 events; {copied}; 2 of 2 events; {copied}; 3 of 7 events")
+    );
+    change(4);
+    assert!(compact().ends_with("; 3 of 8 events"));
+    run(&["archive", "compact", "--from", url, "--from-originals"]).unwrap();
+    change(1);
+    run(&["backup", "--to", url, "--at", &data]).unwrap();
+    let measured = run(&["archive", "compact", "--from", url, "--measure"]).unwrap();
+    assert!(measured.contains("with 3 of 9 events"), "{measured}");
+    // The tenant returns after its originals are gone, and records no further event.
+    run(&["archive", "drop-originals", "--from", url, "--yes"]).unwrap();
+    change(1);
+    tenant_command(&server, "move acme --to-partition 0");
+    let returned = compact();
+    assert!(returned.ends_with(&format!("; 8 of 15 events; {copied}")), "{returned}");
 
     let streams = archive.join(file_names(&archive).into_iter().find(|it| it.len() == 8).unwrap());
     let newest = || {
-        let numbers = file_names(&streams.join("0/streams")).len();
-        all_files(&streams.join(format!("0/compacted/{numbers}")))
+        let manifest = file_names(&streams.join("0/streams")).into_iter().min().unwrap();
+        all_files(&streams.join("0/compacted").join(manifest.split_once('-').unwrap().1))
     };
     assert!(newest().contains("confidential"));
     run(&["tenant", "erase", "acme", "--yes", "--rows-only", "--at", &data]).unwrap();
-    assert_eq!(compact(), "0 of 5 events; 0 of 2 events");
+    assert_eq!(compact(), "0 of 15 events; 0 of 10 events");
     assert!(!newest().contains("confidential"));
 }

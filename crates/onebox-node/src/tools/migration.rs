@@ -208,11 +208,15 @@ impl MigrationClient {
 
     /// Returns a replay from the beginning, or `None` if no tenant awaits events.
     fn begin(&self, tenants: &[Vec<ListedTenant>]) -> Result<Option<Replay>, String> {
-        let feeder = Feeder::new(tenants, REPLAY_EVENTS_MAX);
+        let mut feeder = Feeder::new(tenants, REPLAY_EVENTS_MAX);
         if feeder.is_empty() {
             return Ok(None);
         }
-        Ok(Some(Replay { feeder, sources: self.sources()?, is_at_end: false }))
+        let sources = self.sources()?;
+        for (partition, source) in (0..).zip(&sources) {
+            source.compacted.iter().for_each(|events| feeder.expect_compacted(partition, events));
+        }
+        Ok(Some(Replay { feeder, sources, is_at_end: false }))
     }
 
     /// Returns the beginning of the events of each partition.

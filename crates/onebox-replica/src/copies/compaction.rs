@@ -10,17 +10,21 @@
 //! the number of events.
 //!
 //! Rules need all events of a tenant, and the comparison needs its rows. A tenant that has moved
-//! lacks one of them in each partition, so its events are copied without rules.
+//! lacks one of them in each partition, so its events are first copied without rules. When all
+//! partitions have such streams, [`Compaction::join_moved`] compacts it in its present partition.
 
 pub mod event_replay;
 pub mod generator;
 mod give_up;
+mod moved;
 pub(crate) mod stream;
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use onebox_service::compaction::{self, Cursor, StreamEvent};
+use onebox_service::format::{self, Format};
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::mutant::mutant;
 use onebox_service::{
@@ -30,6 +34,7 @@ use onebox_store::keys::Keys;
 use onebox_store::state::{Chain, State};
 use onebox_store::{Disk, LogIndex, Term};
 
+use self::moved::EarlierStays;
 use self::stream::{CompactedStream, EventTotals, StreamBatch, StreamManifest, StreamTenant};
 use super::archived_state::{ArchivedState, Moment, Progress, RebuildOptions};
 use super::compaction::event_replay::{
@@ -136,19 +141,48 @@ impl Compaction<'_> {
     /// # Errors
     /// The rules are wrong, or a fault occurred. After a fault, the stream may exist nevertheless.
     pub fn run(&mut self, options: CompactionOptions) -> Result<Compacted, CompactionError> {
+        self.publish_next(options, &[])
+    }
+
+    /// Like [`Self::run`], and adds the earlier events of the tenants that have arrived from other
+    /// partitions. `streams` has the newest stream of each partition, including this one. Returns
+    /// `None` if the streams have these events for no tenant.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn join_moved(
+        &mut self,
+        options: CompactionOptions,
+        streams: &[CompactedStream],
+    ) -> Result<Option<Compacted>, CompactionError> {
+        let own = CompactedStream::open(&self.archive, &self.scratch.keys())?;
+        if EarlierStays::find(own.as_ref(), streams).is_empty() {
+            return Ok(None);
+        }
+        self.publish_next(CompactionOptions { from_originals: false, ..options }, streams).map(Some)
+    }
+
+    fn publish_next(
+        &mut self,
+        options: CompactionOptions,
+        streams: &[CompactedStream],
+    ) -> Result<Compacted, CompactionError> {
         let (keys, archive) = (self.scratch.keys(), self.archive.clone());
         let newest = archive.find_stream()?;
         let target = self.select_checkpoint(options.until)?;
+        let previous = newest.clone().filter(|_| !options.from_originals);
+        let previous =
+            previous.map(|(owner, it)| CompactedStream::of(owner, &keys, it)).transpose()?;
+        let earlier = EarlierStays::find(previous.as_ref(), streams);
         if let Some((_, newest)) = &newest {
+            let has_other_events = options.from_originals || !earlier.is_empty();
             let end = newest.checkpoint().index;
-            if target.index < end || (target.index == end && !options.from_originals) {
+            if target.index < end || (target.index == end && !has_other_events) {
                 return Ok(Compacted::UpToDate(newest.clone()));
             }
         }
-        let previous = newest.clone().filter(|_| !options.from_originals);
-        let previous = previous.map(|(owner, it)| CompactedStream::of(owner, &keys, it));
         let checkpoint = self.import(target)?;
-        let groups = self.apply_rules(previous.transpose()?, &checkpoint)?;
+        let groups = self.apply_rules(previous, &earlier, &checkpoint)?;
 
         let own = newest.filter(|(owner, _)| owner.descriptor == archive.descriptor);
         let (own, objects) = (own.map(|(_, it)| it), (options.run, options.part_bytes));
@@ -184,8 +218,14 @@ impl Compaction<'_> {
     /// The originals are given up, an `apply` failed, or a fault occurred.
     pub fn replay_originals(&mut self, stream: &CompactedStream) -> Result<(), CompactionError> {
         let mut originals = Originals::new(&self.archive, self.scratch.keys(), LogIndex(0))?;
+        let mut begun = BTreeSet::new();
         let mut next = || {
-            let records = originals.read(stream.index())?;
+            let mut records = originals.read(stream.index())?;
+            // The first events of a tenant that has arrived are in another log.
+            if let Some(records) = &mut records {
+                begun.extend(records.iter().filter(|it| it.first == 1).map(|it| it.tenant));
+                records.retain(|it| begun.contains(&it.tenant));
+            }
             let batch = |it: RecordEvents| StreamBatch::new(it.tenant, it.events);
             Ok(records.map(|records| records.into_iter().map(batch).collect()))
         };
@@ -222,6 +262,7 @@ impl Compaction<'_> {
     fn apply_rules(
         &mut self,
         previous: Option<CompactedStream>,
+        earlier: &EarlierStays<'_>,
         checkpoint: &Checkpoint,
     ) -> Result<Groups, CompactionError> {
         let mut groups = Groups {
@@ -238,10 +279,18 @@ impl Compaction<'_> {
         if let Some(mut stream) = previous {
             groups.original = stream.manifest().original;
             for (id, old) in stream.tenants() {
-                let tenant = checkpoint.tenant(*id, old.first_event)?;
+                let first_event = if earlier.contains(*id) { 1 } else { old.first_event };
+                groups.original.events += old.first_event - first_event;
+                let tenant = checkpoint.tenant(*id, first_event)?;
                 let last_event = old.last_event;
                 groups.tenants.insert(*id, tenant.map(|new| StreamTenant { last_event, ..new }));
             }
+            earlier.read(|tenant, events| {
+                groups.original.bytes +=
+                    events.iter().map(|it| it.data().len() as u64).sum::<u64>();
+                (self.progress)(CompactionProgress::Read(groups.position));
+                groups.add(&**self.service, tenant, events)
+            })?;
             while let Some(batch) = stream.next_batch()? {
                 groups.add(&**self.service, batch.tenant(), batch.events)?;
                 (self.progress)(CompactionProgress::Read(groups.position));
@@ -254,6 +303,7 @@ impl Compaction<'_> {
             }
             (self.progress)(CompactionProgress::Read(groups.position));
         }
+        groups.add_idle_arrivals(checkpoint)?;
         Ok(groups)
     }
 
@@ -408,6 +458,19 @@ impl Checkpoint {
         Ok(Residence::of(self.rows(), id)?.origin.is_some())
     }
 
+    fn last_event(&self, id: TenantId) -> Result<u64, Fault> {
+        let row = self.rows().get(&rows::key(id, row_numbers::TENANT_ROW, &()))?;
+        Ok(row.map_or(0, |row| TenantRow::decode(&row).last_event))
+    }
+
+    /// Returns true if the stream may receive the events from before the arrival of a tenant.
+    fn can_join(&self, id: TenantId) -> Result<bool, Fault> {
+        let space = self.rows();
+        Ok(self.has_arrived(id)?
+            && directory::tenant(space, &directory::tenant_name(space, id)?)? == Some(id)
+            && format::active(space)? >= Format::V5)
+    }
+
     /// Fails if the stream lacks a tenant that has recorded events here. Returns the tenants that
     /// are not erased, and cannot be checked because their keys are destroyed.
     fn check_tenants(&self, stream: &CompactedStream) -> Result<Vec<TenantId>, Fault> {
@@ -418,10 +481,7 @@ impl Checkpoint {
             }
             if self.0.executor.writer.state.keys().is_destroyed(id) {
                 unreadable.push(id);
-            } else if let Some(row) = space.get(&rows::key(id, row_numbers::TENANT_ROW, &()))?
-                && TenantRow::decode(&row).last_event > 0
-                && !self.has_arrived(id)?
-            {
+            } else if self.last_event(id)? > 0 && !self.has_arrived(id)? {
                 return Err(self.lacking_events(id));
             }
         }
@@ -480,6 +540,7 @@ impl Checkpoint {
             last_event: first_event - 1,
             last_id: counter.map_or(0, u64::from_be_bytes),
             has_moved: first_event > 1 || tenant_removal::is_removed(space, id)?,
+            awaits_earlier_events: first_event > 1 && self.can_join(id)?,
         }))
     }
 }
@@ -498,7 +559,7 @@ impl Groups {
     /// Extends the range of original events of a tenant.
     fn count(&mut self, checkpoint: &Checkpoint, record: &RecordEvents) -> Result<(), Fault> {
         let RecordEvents { tenant: id, first, ref events } = *record;
-        if let std::collections::btree_map::Entry::Vacant(vacant) = self.tenants.entry(id) {
+        if let Entry::Vacant(vacant) = self.tenants.entry(id) {
             vacant.insert(checkpoint.tenant(id, first)?);
         }
         let Some(Some(tenant)) = self.tenants.get_mut(&id) else { return Ok(()) };
@@ -511,6 +572,18 @@ impl Groups {
         }
         tenant.last_event += events.len() as u64;
         self.original.add(events);
+        Ok(())
+    }
+
+    /// Adds an empty range of events for each tenant that has recorded none since its arrival.
+    fn add_idle_arrivals(&mut self, checkpoint: &Checkpoint) -> Result<(), Fault> {
+        for id in directory::tenant_ids(checkpoint.rows())? {
+            if let Entry::Vacant(vacant) = self.tenants.entry(id)
+                && checkpoint.can_join(id)?
+            {
+                vacant.insert(checkpoint.tenant(id, checkpoint.last_event(id)? + 1)?);
+            }
+        }
         Ok(())
     }
 

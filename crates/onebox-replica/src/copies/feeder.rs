@@ -14,6 +14,7 @@ use onebox_service::migration::step::{PastEvent, Replay};
 use onebox_store::keys::Keys;
 use prost::Message;
 
+use self::compacted::Beginning;
 pub use self::compacted::CompactedEvents;
 use crate::capabilities::migrations::{ListedTenant, MigrationCommand, TenantReplay, Verb};
 use crate::limits::{REPLAY_BYTES_MAX, REPLAY_EVENTS_MAX};
@@ -49,6 +50,7 @@ struct Waiting {
     id: u64,
     /// The position after all collected events.
     position: EventPosition,
+    beginning: Beginning,
 }
 
 #[derive(Debug, Default)]
@@ -64,7 +66,13 @@ impl Feeder {
         let (mut tenants, mut names) = (Vec::new(), BTreeMap::new());
         for (partition, tenant, position) in waiting(partitions) {
             names.insert(&tenant.name, tenants.len());
-            tenants.push(Waiting { name: tenant.name.clone(), partition, id: tenant.id, position });
+            tenants.push(Waiting {
+                name: tenant.name.clone(),
+                partition,
+                id: tenant.id,
+                position,
+                beginning: Beginning::default(),
+            });
         }
         let ids = all(partitions)
             .filter_map(|(partition, it)| Some(((partition, it.id), *names.get(&it.name)?)))
@@ -99,7 +107,8 @@ impl Feeder {
             let record = record?;
             let known = self.ids.get(&(partition, record.tenant.0));
             let Some(&tenant) = known.filter(|_| record.event_count > 0) else { continue };
-            for event in record.private()?.events() {
+            let compacted = self.tenants[tenant].beginning.last_event;
+            for event in record.private()?.events().filter(|it| it.number > compacted) {
                 let position = self.tenants[tenant].position;
                 let is_next = event.number == position.last_event + 1 && position.stream == 0;
                 if event.number > position.last_event && !is_next {

@@ -24,6 +24,8 @@ pub enum ArchivePath {
     ContinuedCompaction,
     /// A compaction found that another compaction had published its stream.
     CompetingCompaction,
+    /// A compaction added the events from before the move of a tenant.
+    JoinedMove,
     /// The entries before a compacted stream were given up.
     OriginalsGivenUp,
     /// Pruning replaced chunks with fewer ones.
@@ -36,7 +38,7 @@ pub enum ArchivePath {
 
 impl ArchivePath {
     /// All rare paths.
-    pub const ALL: [ArchivePath; 13] = [
+    pub const ALL: [ArchivePath; 14] = [
         ArchivePath::Trim,
         ArchivePath::Read,
         ArchivePath::FetchedState,
@@ -46,6 +48,7 @@ impl ArchivePath {
         ArchivePath::ChildTimeline,
         ArchivePath::ContinuedCompaction,
         ArchivePath::CompetingCompaction,
+        ArchivePath::JoinedMove,
         ArchivePath::OriginalsGivenUp,
         ArchivePath::JoinedChunks,
         ArchivePath::PrunedCheckpoints,
@@ -65,6 +68,7 @@ impl fmt::Display for ArchivePath {
             ArchivePath::ChildTimeline => "timelines with a parent",
             ArchivePath::ContinuedCompaction => "compactions of an earlier stream",
             ArchivePath::CompetingCompaction => "competing compactions",
+            ArchivePath::JoinedMove => "compactions of moved tenants",
             ArchivePath::OriginalsGivenUp => "deletions of original entries",
             ArchivePath::JoinedChunks => "prunings that joined chunks",
             ArchivePath::PrunedCheckpoints => "prunings that deleted checkpoints",

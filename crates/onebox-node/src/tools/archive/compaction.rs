@@ -80,6 +80,19 @@ impl<'a> Workspace<'a> {
         result
     }
 
+    /// Returns the newest stream of each partition that has one.
+    ///
+    /// # Errors
+    /// The store failed, or a stream is damaged.
+    pub fn streams(&self, cluster: &ClusterArchive) -> Result<Vec<CompactedStream>, String> {
+        let mut streams = Vec::new();
+        for (partition, archive) in (0..).zip(&cluster.partitions) {
+            let stream = CompactedStream::open(archive, &self.keyring.keys(partition));
+            streams.extend(stream.map_err(|fault| fault.to_string())?);
+        }
+        Ok(streams)
+    }
+
     /// Checks that no named subscription still needs the entries up to `last` of a partition.
     ///
     /// # Errors

@@ -29,7 +29,7 @@ pub struct StreamTenant {
     /// The name, if the checkpoint has it.
     #[prost(string, optional, tag = "2")]
     pub name: Option<String>,
-    /// The number of the first original event. Above 1 if the tenant came from another partition.
+    /// The number of the first original event. Above 1 if other stays have the earlier events.
     #[prost(uint64, tag = "3")]
     pub first_event: u64,
     /// The number of the last original event.
@@ -39,9 +39,12 @@ pub struct StreamTenant {
     /// has the highest id.
     #[prost(uint64, tag = "5")]
     pub last_id: u64,
-    /// The tenant has arrived or left, so its later events were copied without rules.
+    /// The tenant has left or lacks earlier events, so its last events were copied without rules.
     #[prost(bool, tag = "6")]
     pub has_moved: bool,
+    /// The partition serves the tenant, and can compact it once it has the earlier events.
+    #[prost(bool, tag = "7")]
+    pub awaits_earlier_events: bool,
 }
 
 /// Consecutive events of one tenant.

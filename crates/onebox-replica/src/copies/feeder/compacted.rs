@@ -9,7 +9,7 @@ use onebox_service::migration::progress::EventPosition;
 use onebox_service::migration::step::PastEvent;
 use onebox_service::{Fault, FaultKind, TenantId};
 
-use super::{Added, Feeder};
+use super::{Added, Feeder, Waiting};
 use crate::copies::compaction::stream::{CompactedStream, StreamBatch, StreamTenant};
 
 /// A position in the compacted stream of a partition.
@@ -45,7 +45,29 @@ impl CompactedEvents {
     }
 }
 
+/// The part of a stream that stands for the first events of a tenant. After a move, other streams
+/// and logs have these events, too. The greatest value is the best source.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Beginning {
+    pub(super) last_event: u64,
+    is_compacted: bool,
+    /// The partition and the id.
+    place: (u32, u64),
+}
+
 impl Feeder {
+    /// Announces the stream of a partition. Call it for all streams before adding any event.
+    pub fn expect_compacted(&mut self, partition: u32, events: &CompactedEvents) {
+        for tenant in events.tenants.iter().filter(|tenant| tenant.first_event == 1) {
+            let place = (partition, tenant.id);
+            let found =
+                Beginning { last_event: tenant.last_event, is_compacted: !tenant.has_moved, place };
+            if let Some(at) = self.ids.get(&place) {
+                self.tenants[*at].beginning = self.tenants[*at].beginning.max(found);
+            }
+        }
+    }
+
     /// Adds the next batch of a partition's compacted stream, or the end of a tenant.
     ///
     /// # Errors
@@ -60,7 +82,12 @@ impl Feeder {
         };
         let stream = events.stream.index().0;
         let known = self.ids.get(&(partition, id)).copied();
-        let tenant = known.filter(|at| self.tenants[*at].position.last_event < last_event);
+        let tenant = known.filter(|at| {
+            let Waiting { position, beginning, .. } = self.tenants[*at];
+            let is_replaced =
+                last_event <= beginning.last_event && beginning.place != (partition, id);
+            position.last_event < last_event && first_event <= last_event && !is_replaced
+        });
         if let Some(waiting) = tenant.map(|at| &self.tenants[at]) {
             let position = waiting.position;
             if position.last_event + 1 < first_event {

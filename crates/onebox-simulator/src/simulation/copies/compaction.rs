@@ -1,6 +1,8 @@
 //! Compacts a copy of the archive at the end of a run, in several steps, and gives up its
 //! originals. Store faults, power losses and competing compactions interrupt the steps.
 
+mod moved;
+
 use std::collections::BTreeMap;
 
 use onebox_replica::Bootstrap;
@@ -40,9 +42,18 @@ struct Rehearsal<'s> {
     keyring: Keyring,
 }
 
+/// The copy of the store in which a rehearsal has compacted one partition.
+pub(crate) struct CompactedCopy {
+    archive: ClusterArchive,
+    partition: usize,
+}
+
 impl Simulation {
-    pub(crate) fn check_compaction(&self, partition: usize) -> Result<(), Violation> {
-        let Some(archive) = &self.archive else { return Ok(()) };
+    pub(crate) fn check_compaction(
+        &self,
+        partition: usize,
+    ) -> Result<Option<CompactedCopy>, Violation> {
+        let Some(archive) = &self.archive else { return Ok(None) };
         let random = &mut Random::stream(self.options.seed, "compaction", partition as u64);
         let (archive, keyring) = (archive.copy(self.timeline), self.erasures.keyring.original());
         let mut rehearsal = Rehearsal { simulation: self, archive, partition, keyring };
@@ -52,12 +63,12 @@ impl Simulation {
         });
         let mut checkpoints = checkpoints.map_err(|fault| (COMPLETE, fault.to_string()))?;
         checkpoints.retain(|it| !self.partitions[partition].checker.is_migrating_at(it.index));
-        let Some(newest) = checkpoints.first() else { return Ok(()) };
+        let Some(newest) = checkpoints.first() else { return Ok(None) };
         if self.is_partial(partition, self.partitions[partition].archived.last()) {
             // The command refuses this, too.
             self.tally
                 .skip("the compaction", "the archive ends before the erasure of a destroyed key");
-            return Ok(());
+            return Ok(None);
         }
         // The first compaction still has the keys of the tenants that are erased later.
         let first = checkpoints[random.index(checkpoints.len())].index;
@@ -76,7 +87,8 @@ impl Simulation {
         if !gives_up_first {
             rehearsal.give_up(random)?;
         }
-        rehearsal.check_restore(random).map_err(|what| (USABLE, what))
+        rehearsal.check_restore(random).map_err(|what| (USABLE, what))?;
+        Ok(Some(CompactedCopy { archive: rehearsal.archive, partition }))
     }
 }
 
@@ -159,7 +171,8 @@ impl Rehearsal<'_> {
         }
         let mut expected = self.events_until(index);
         for (id, tenant) in stream.tenants() {
-            if Some((tenant.first_event, tenant.last_event)) != expected.remove(id) {
+            let range = (tenant.first_event, tenant.last_event);
+            if Some(range).filter(|(first, last)| first <= last) != expected.remove(id) {
                 return Err((COMPLETE, format!("the stream has {tenant:?}")));
             }
         }

@@ -36,6 +36,7 @@ impl Simulation {
     pub(crate) fn check_archive(&mut self, has_wrong_hashes: bool) -> Result<(), Violation> {
         let Some(archive) = self.archive.clone() else { return Ok(()) };
         let mut random = Random::stream(self.options.seed, "restore", 0);
+        let mut compacted = Vec::new();
         for partition in 0..self.partitions.len() {
             self.check_uploads(partition)?;
             let archived = &self.partitions[partition].archived;
@@ -65,9 +66,9 @@ impl Simulation {
             let mut restored = restore(moments[1])?;
             self.check_new_timeline(&mut restored)?;
             restored.machine.kill();
-            self.check_compaction(partition)?;
+            compacted.extend(self.check_compaction(partition)?);
         }
-        Ok(())
+        self.check_moved_tenants(compacted)
     }
 
     pub(crate) fn verify(

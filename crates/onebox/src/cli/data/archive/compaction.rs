@@ -81,7 +81,7 @@ pub(super) fn run(context: &Context<'_>, action: &Action) -> Result<ExitCode, St
             for partition in 0..run.cluster.partitions.len() {
                 run.compact(partition, arguments)?;
             }
-            Ok(ExitCode::SUCCESS)
+            run.join_moved().map(|()| ExitCode::SUCCESS)
         }
         Action::DropOriginals(arguments) => {
             let cluster = arguments.source.open(context, None)?;
@@ -149,20 +149,25 @@ impl Run<'_> {
     fn compact(&self, partition: usize, arguments: &Compact) -> Result<(), String> {
         let options = Workspace::options(arguments.from_originals)?;
         let (compacted, took) = self.in_partition(partition, |work| work.run(options))?;
-        let (stream, rows) = match compacted {
-            Compacted::Published(stream, rows) => (stream, rows),
-            Compacted::UpToDate(stream) => {
-                let stream = describe(&stream);
-                return print(&format!("partition {partition}: no checkpoint is after {stream}\n"));
-            }
-            Compacted::Overtaken => {
-                return print(&format!("partition {partition}: another compaction was faster\n"));
-            }
-        };
-        print(&format!("partition {partition}: {}", summary(&stream, rows, took)))?;
-        if arguments.measure {
+        print_result(partition, &compacted, took)?;
+        if let Compacted::Published(stream, _) = compacted
+            && arguments.measure
+        {
             let ((), took) = self.in_partition(partition, |work| work.replay_originals(&stream))?;
             print(&format!("  replay of the original events: {:.2} s\n", took.as_secs_f64()))?;
+        }
+        Ok(())
+    }
+
+    fn join_moved(&self) -> Result<(), String> {
+        let streams = self.workspace.streams(&self.cluster)?;
+        for partition in 0..self.cluster.partitions.len() {
+            let options = Workspace::options(false)?;
+            let joined = self.in_partition(partition, |work| work.join_moved(options, &streams))?;
+            if let (Some(compacted), took) = joined {
+                print("with the earlier events of moved tenants:\n")?;
+                print_result(partition, &compacted, took)?;
+            }
         }
         Ok(())
     }
@@ -226,6 +231,15 @@ fn progress_text(step: CompactionProgress) -> String {
         CompactionProgress::Replayed(events) => format!("replayed {} events", grouped(events)),
         CompactionProgress::Compared(rows) => format!("compared {} rows", grouped(rows)),
     }
+}
+
+fn print_result(partition: usize, compacted: &Compacted, replay: Duration) -> Result<(), String> {
+    let text = match compacted {
+        Compacted::Published(stream, rows) => summary(stream, *rows, replay),
+        Compacted::UpToDate(stream) => format!("no checkpoint is after {}\n", describe(stream)),
+        Compacted::Overtaken => "another compaction was faster\n".to_owned(),
+    };
+    print(&format!("partition {partition}: {text}"))
 }
 
 fn summary(stream: &CompactedStream, rows: u64, replay: Duration) -> String {
