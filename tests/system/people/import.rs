@@ -217,6 +217,28 @@ fn a_changed_secret_is_not_skipped_silently() {
 }
 
 #[test]
+fn a_dry_run_prints_no_secret() {
+    let folder = TestFolder::new("import-dry-secrets");
+    let binary = Path::new(INVENTORY).with_file_name("auth");
+    let wrong_types = "{\"name\":\"bo\",\"password\":987654321}\n\
+                       {\"name\":\"cy\",\"password\":[\"987654321\"]}\n";
+    let lines = format!("{}\n{wrong_types}", json!({"name": "ann", "password": "x987654321"}));
+    for (name, text, options) in [
+        ("a.csv", "name,password\nann,x987654321\n", &[][..]),
+        ("b.csv", "name\nann\n", &["--set", "password=x987654321"]),
+        ("c.jsonl", &lines, &[]),
+    ] {
+        fs::write(folder.join(name), text).unwrap();
+        let mut command = command_of(&[], &binary.to_string_lossy(), &[]);
+        command.args(["import", "CreateUser", "--dry-run"]).arg(folder.join(name)).args(options);
+        let output = command.output().unwrap();
+        let shown = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(shown.contains(r#""name":"ann""#) && shown.contains("(secret)"), "{shown}");
+        assert!(!shown.contains("987654321"), "{shown}");
+    }
+}
+
+#[test]
 fn a_mended_row_without_a_key_warns_about_its_original() {
     let folder = TestFolder::new("import-warning");
     let server = Server::start(&folder.join("data"), &[]);

@@ -124,9 +124,12 @@ fn ask(Question { doubt, option, answers, is_optional }: &Question) -> Option<St
     Some(answer.trim().to_owned()).filter(|answer| !answer.is_empty())
 }
 
-fn check(batches: Batches<'_>, report: &mut Report) -> Result<End, String> {
-    for batch in batches {
-        batch?.iter().try_for_each(|row| report.add(row, None))?;
+fn check(mut batches: Batches<'_>, report: &mut Report) -> Result<End, String> {
+    while let Some(batch) = batches.next() {
+        for row in &batch? {
+            report.add(row, None)?;
+            report.add_example(row, &batches.conversion)?;
+        }
         report.show_progress()?;
     }
     Ok(End::Complete)

@@ -9,6 +9,7 @@ use onebox_input::table::{Row, Table};
 use onebox_service::{BadRequest, MethodId, Service};
 
 use super::reading::Reading;
+use crate::web::formats;
 
 pub(super) struct Conversion<'s> {
     pub(super) table: Table,
@@ -43,6 +44,19 @@ impl Conversion<'_> {
             return Ok(Content { has_secrets: bytes != request, bytes });
         }
         Ok(Content { bytes: request, has_secrets: false })
+    }
+
+    /// Returns the JSON of a valid request for the terminal.
+    pub(super) fn without_secrets(&self, json: &str) -> Result<String, String> {
+        let request = self.service.request_from_json(self.method, json.as_bytes(), &[]);
+        let request = request.map_err(|bad| bad.to_string())?;
+        let schema = self.service.schema();
+        Ok(match self.service.redact_request(self.method, &request) {
+            Cow::Borrowed(_) => json.to_owned(),
+            Cow::Owned(rest) => {
+                (formats(schema).body)(schema.info(self.method).request, &rest).to_string()
+            }
+        })
     }
 
     /// Returns the method and the request of the last [`Self::content`].

@@ -15,6 +15,7 @@ use serde_json::value::RawValue;
 
 use super::Args;
 use super::batches::{ConvertedRow, Unsent};
+use super::conversion::Conversion;
 use crate::cli::develop::call::SECRETS_WARNING;
 use crate::cli::develop::row_calls::{Outcome, name_of_file};
 use crate::cli::process::logging::print_error;
@@ -106,14 +107,23 @@ impl Report {
                 self.imported += 1;
                 self.has_imported_mended_rows |= row.is_mended;
             }
-            (Ok(call), None) => {
-                self.imported += 1;
-                if self.requests.len() < EXAMPLES_MAX {
-                    let call: BTreeMap<&str, &RawValue> =
-                        serde_json::from_str(call).map_err(|error| error.to_string())?;
-                    self.requests.push(format!("{}\n", call["request"]));
-                }
-            }
+            (Ok(_), None) => self.imported += 1,
+        }
+        Ok(())
+    }
+
+    /// Keeps the first requests of a dry run.
+    pub(super) fn add_example(
+        &mut self,
+        row: &ConvertedRow,
+        conversion: &Conversion<'_>,
+    ) -> Result<(), String> {
+        if let Ok(call) = &row.call
+            && self.requests.len() < EXAMPLES_MAX
+        {
+            let call: BTreeMap<&str, &RawValue> =
+                serde_json::from_str(call).map_err(|error| error.to_string())?;
+            self.requests.push(conversion.without_secrets(call["request"].get())? + "\n");
         }
         Ok(())
     }
