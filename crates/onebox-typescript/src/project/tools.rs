@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-const ESBUILD_FLAGS: [&str; 9] = [
+const ESBUILD_FLAGS: &[&str] = &[
     "--bundle",
     "--format=iife",
     "--platform=browser",
@@ -18,6 +18,8 @@ const ESBUILD_FLAGS: [&str; 9] = [
     "--legal-comments=none",
     // `"sideEffects": false` in package.json would drop all code of the service.
     "--ignore-annotations",
+    // Any bundle can reach production, and the specs must test the code that runs there.
+    "--define:process.env.NODE_ENV=\"production\"",
     "--log-level=error",
 ];
 const SOURCE_MAP: &str = "//# sourceMappingURL=data:application/json;base64,";
@@ -27,16 +29,20 @@ pub(super) fn bundle(
     folder: &Path,
     files: impl Iterator<Item = String>,
 ) -> Result<(String, String), String> {
-    let imports = String::from_iter(
-        files.map(|file| format!("import {};\n", serde_json::json!(format!("./src/{file}")))),
-    );
-    let output = run(folder, "esbuild", &ESBUILD_FLAGS, &imports)?;
+    let output = run(folder, "esbuild", ESBUILD_FLAGS, &entry(files))?;
     let (script, map) =
         output.rsplit_once(SOURCE_MAP).ok_or("esbuild has written no source map")?;
     let map = STANDARD
         .decode(map.trim())
         .map_err(|error| format!("the source map is invalid: {error}"))?;
     Ok((script.to_owned(), String::from_utf8_lossy(&map).into_owned()))
+}
+
+/// Returns a module that imports these files of `src`.
+fn entry(files: impl Iterator<Item = String>) -> String {
+    String::from_iter(
+        files.map(|file| format!("import {};\n", serde_json::json!(format!("./src/{file}")))),
+    )
 }
 
 pub(crate) fn check_types(folder: &Path) -> Result<(), String> {
