@@ -72,37 +72,68 @@ fn run(folder: &Path, tool: &str, arguments: &[&str], input: &str) -> Result<Str
     }
 }
 
-/// The last resort is `PATH`.
+/// The last resorts are `PATH`, and a tool that is too old for the settings of a new project.
 fn find_or_install(folder: &Path, tool: &str) -> Result<PathBuf, String> {
-    if find(folder, tool).is_none() && is_listed(folder, tool) {
+    // A project with its own old TypeScript has a tsconfig.json for it.
+    let own =
+        folder.canonicalize().ok().filter(|_| tool == "tsc").map(|it| it.join("node_modules"));
+    let fits = |modules: &PathBuf| Some(modules) == own.as_ref() || !is_too_old(modules, tool);
+    let find = || installations(folder, tool).into_iter().find(fits);
+    if find().is_none() && is_listed(folder, tool) {
         install(folder).map_err(|error| {
             format!("cannot install {tool} with `npm install` in the project: {error}")
         })?;
     }
-    Ok(find(folder, tool).unwrap_or_else(|| tool.into()))
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_in_path = std::env::split_paths(&path).any(|it| it.join(tool).exists());
+    let old = || installations(folder, tool).into_iter().next().filter(|_| !is_in_path);
+    Ok(find().or_else(old).map_or_else(|| tool.into(), |it| it.join(".bin").join(tool)))
 }
 
-/// Searches as Node does, from the project and then from this program. After a global installation,
-/// this program's package can be a sibling of the package `onebox`, which has the tools.
-fn find(folder: &Path, tool: &str) -> Option<PathBuf> {
+/// Returns the folders `node_modules` with a tool. Searches as Node does, from the project and then
+/// from this program. After a global installation, this program's package can be a sibling of the
+/// package `onebox`, which has the tools.
+fn installations(folder: &Path, tool: &str) -> Vec<PathBuf> {
     let starts =
         Vec::from_iter([folder.canonicalize(), std::env::current_exe()].into_iter().flatten());
     starts
         .iter()
         .flat_map(|it| it.ancestors())
-        .flat_map(|it| [it.to_owned(), it.join("node_modules/onebox")])
-        .map(|it| it.join("node_modules/.bin").join(tool))
-        .find(|path| path.exists())
+        .flat_map(|it| [it.join("node_modules"), it.join("node_modules/onebox/node_modules")])
+        .filter(|modules| modules.join(".bin").join(tool).exists())
+        .collect()
+}
+
+/// Returns the package of a tool, and its first version that knows ES2024.
+fn package_of(tool: &str) -> (&str, [u32; 2]) {
+    if tool == "tsc" { ("typescript", [5, 7]) } else { (tool, [0, 24]) }
+}
+
+fn is_too_old(modules: &Path, tool: &str) -> bool {
+    let (package, oldest) = package_of(tool);
+    manifest(&modules.join(package))["version"].as_str().is_some_and(|version| {
+        version.split('.').map_while(|part| part.parse::<u32>().ok()).lt(oldest)
+    })
 }
 
 fn is_listed(folder: &Path, tool: &str) -> bool {
+    manifest(folder)["devDependencies"][package_of(tool).0].is_string()
+}
+
+fn manifest(folder: &Path) -> serde_json::Value {
     let text = onebox_input::text::read(folder.join("package.json")).unwrap_or_default();
-    let manifest: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-    manifest["devDependencies"][if tool == "tsc" { "typescript" } else { tool }].is_string()
+    serde_json::from_str(&text).unwrap_or_default()
 }
 
 /// Runs no script of any package, because the user has not started this installation.
 fn install(folder: &Path) -> io::Result<()> {
+    let root = folder.canonicalize()?;
+    for (lock, manager) in [("pnpm-lock.yaml", "pnpm"), ("yarn.lock", "yarn"), ("bun.lock", "bun")]
+    {
+        if root.ancestors().any(|it| it.join(lock).exists() && it.join("package.json").exists()) {
+            return Err(io::Error::other(format!("it uses {manager}; run `{manager} install`")));
+        }
+    }
     let mut npm = Command::new("npm");
     npm.args(["install", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"]);
     match npm.current_dir(folder).output() {
