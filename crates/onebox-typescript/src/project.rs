@@ -7,6 +7,7 @@ mod identifiers;
 mod runtime_lock;
 mod tools;
 mod types;
+mod unit_tests;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -66,7 +67,7 @@ fn build(folder: &Path) -> Result<Bundle, String> {
     write(&folder.join(LOCK), &lock)?;
     write(&folder.join("generated/schema.ts"), &types)?;
     write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
-    let is_code = |path: &String| path.ends_with(".ts") && !path.ends_with(".d.ts");
+    write(&folder.join("generated/outside.ts"), include_str!("project/outside.ts"))?;
     let sources = files_in(&folder.join("src"))?;
     // esbuild would replace the bytes of another encoding without an error.
     let is_text = |path: &&PathBuf| {
@@ -75,7 +76,8 @@ fn build(folder: &Path) -> Result<Bundle, String> {
     for path in sources.values().filter(is_text) {
         onebox_input::text::read(path).map_err(unreadable(path))?;
     }
-    let (script, source_map) = tools::bundle(folder, sources.into_keys().filter(is_code))?;
+    let files = unit_tests::service_files(folder, &sources)?;
+    let (script, source_map) = tools::bundle(folder, files.into_iter())?;
     let read =
         |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
     let web =

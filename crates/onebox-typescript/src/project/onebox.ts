@@ -1,5 +1,6 @@
 // The API of onebox for a service. Each build writes this file. Do not edit.
 
+import "./outside.js";
 import type { $Reads, $Writes } from "./schema.ts";
 
 declare const types: unique symbol;

@@ -1,6 +1,7 @@
 //! Runs esbuild and tsc, which npm has installed for the project or for onebox itself. If a tool
 //! is missing and the project's package.json lists it, npm installs the project's packages first.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -36,6 +37,27 @@ pub(super) fn bundle(
         .decode(map.trim())
         .map_err(|error| format!("the source map is invalid: {error}"))?;
     Ok((script.to_owned(), String::from_utf8_lossy(&map).into_owned()))
+}
+
+/// Returns the imports of each file that these files of `src` need, by paths relative to the
+/// project. A package that is not followed keeps its name.
+pub(super) fn imports(
+    folder: &Path,
+    files: impl Iterator<Item = String>,
+    follows_packages: bool,
+) -> Result<BTreeMap<String, Vec<String>>, String> {
+    let mut flags = ESBUILD_FLAGS.to_vec();
+    flags.extend(["--external:#onebox", "--external:#schema", "--format=esm"]);
+    flags.extend(["--outfile=/dev/null", "--metafile=/dev/stdout"]);
+    flags.extend((!follows_packages).then_some("--packages=external"));
+    let graph: serde_json::Value =
+        serde_json::from_str(&run(folder, "esbuild", &flags, &entry(files))?)
+            .map_err(|error| format!("the metafile of esbuild is invalid: {error}"))?;
+    let inputs = graph["inputs"].as_object().into_iter().flatten().map(|(file, input)| {
+        let imports = input["imports"].as_array().into_iter().flatten();
+        (file.clone(), imports.filter_map(|it| it["path"].as_str().map(str::to_owned)).collect())
+    });
+    Ok(inputs.collect())
 }
 
 /// Returns a module that imports these files of `src`.
