@@ -85,7 +85,8 @@ fn develop(
     loop {
         stop.check()?;
         let started = Instant::now();
-        watcher.add_new_folders();
+        let mut inputs = if is_pushed { push::inputs()? } else { watcher.inputs_of_cargo(None) };
+        watcher.add(&inputs);
         let build = match (is_pushed, &running) {
             (false, _) => build::build(folder, is_first, stop)?,
             (true, Some(_)) => Build::Done { binary: server::path(), is_unchanged: true },
@@ -95,6 +96,10 @@ fn develop(
             },
         };
         stop.check()?;
+        let mut has_failed = matches!(build, Build::Failed(_));
+        if let (false, Build::Done { binary, .. }) = (is_pushed, &build) {
+            inputs = watcher.inputs_of_cargo(Some(binary));
+        }
         let mut question = match build {
             Build::Failed(question) => question,
             Build::Done { is_unchanged: true, .. } if running.is_some() => None,
@@ -124,8 +129,10 @@ fn develop(
             }
         };
         if let Some(service) = running.as_mut().filter(|_| is_pushed) {
-            question = push_and_check(service, started, stop)?;
+            let failure = push_and_check(service, started, stop)?.err();
+            (has_failed, question) = (failure.is_some(), failure.flatten());
         }
+        watcher.finish(inputs, has_failed);
         is_first = false;
         if let Some(question) = question {
             print(match question {
@@ -164,15 +171,14 @@ fn push_and_check(
     service: &mut Running,
     started: Instant,
     stop: &Stop,
-) -> Result<Option<Question>, String> {
+) -> Result<Result<(), Option<Question>>, String> {
     match push::run(&["push", "--unchecked", "--accept-loss", "--at", &service.url()])? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
-        Err(question) => return Ok(question),
+        Err(question) => return Ok(Err(question)),
     }
     stop.check()?;
     service.follow_schema()?;
-    push::run(&["check"])?.iter().for_each(|summary| print(summary));
-    Ok(None)
+    Ok(push::run(&["check"])?.map(|summary| print(&summary)))
 }
 
 /// Waits for a change of the files, for the end of the service, for a signal, or for the answer `y`

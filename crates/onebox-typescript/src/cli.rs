@@ -13,7 +13,7 @@ use onebox_service::Service;
 use onebox_service::older_build::OlderBuild;
 
 use self::versions::Waivers;
-use crate::project::{Project, check_types};
+use crate::project::{self, Project, check_types};
 use crate::pushed::PushedService;
 use crate::version::Version;
 use crate::workload::ScriptWorkload;
@@ -29,6 +29,9 @@ enum Verb {
         /// Writes the bundle to this file, which ONEBOX_SERVICE can name
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
+        /// Only lists the files and folders that the build reads
+        #[arg(long, conflicts_with_all = ["out", "upgrade_runtime"])]
+        inputs: bool,
         /// Selects the newest JavaScript runtime, from the newest version of apply on
         #[arg(long)]
         upgrade_runtime: bool,
@@ -114,9 +117,12 @@ pub fn own_verbs() -> Command {
 
 fn run(verb: Verb) -> Result<(), String> {
     match verb {
-        Verb::Build { out, upgrade_runtime } => {
+        Verb::Build { inputs: true, .. } => project::inputs(&project::location()?)?
+            .iter()
+            .try_for_each(|path| print_line(&path.to_string_lossy())),
+        Verb::Build { out, inputs: false, upgrade_runtime } => {
             if upgrade_runtime {
-                crate::project::upgrade_runtime(&Project::open()?)?;
+                project::upgrade_runtime(&Project::open()?)?;
             }
             let version = open()?.version;
             let heap = version.program.new_engine()?.image_bytes() >> 10;

@@ -4,6 +4,7 @@
 //! its content changes. The nodes of a local cluster build at the same time.
 
 mod identifiers;
+mod inputs;
 mod runtime_lock;
 mod tools;
 mod types;
@@ -14,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs};
 
+pub(crate) use self::inputs::inputs;
 pub(crate) use self::runtime_lock::upgrade_runtime;
 pub(crate) use self::tools::check_types;
 use crate::bundle::{Bundle, SchemaSource};
@@ -36,8 +38,7 @@ pub(crate) struct Project {
 impl Project {
     /// Builds the project or reads the bundle that `ONEBOX_SERVICE` names. The default is `.`.
     pub(crate) fn open() -> Result<Project, String> {
-        let path = env::var_os("ONEBOX_SERVICE").filter(|it| !it.is_empty());
-        let path = path.map_or(Ok(".".into()), onebox_input::path::read)?;
+        let path = location()?;
         if path.is_dir() {
             return Ok(Project {
                 version: Version::load(&build(&path)?.to_code()?)?,
@@ -49,6 +50,12 @@ impl Project {
         let failed = |why| format!("cannot use {} from ONEBOX_SERVICE: {why}", path.display());
         Ok(Project { folder: None, version: version.map_err(failed)? })
     }
+}
+
+/// Returns the folder or the bundle of the service.
+pub(crate) fn location() -> Result<PathBuf, String> {
+    let path = env::var_os("ONEBOX_SERVICE").filter(|it| !it.is_empty());
+    path.map_or(Ok(".".into()), onebox_input::path::read)
 }
 
 fn build(folder: &Path) -> Result<Bundle, String> {

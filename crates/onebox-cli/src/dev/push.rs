@@ -1,5 +1,7 @@
 //! Builds a TypeScript project, and pushes it to the running service.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::process::Command;
 
 use super::{Question, print, question_for};
@@ -17,4 +19,9 @@ pub(super) fn run(arguments: &[&str]) -> Result<Result<String, Option<Question>>
         true => Ok(String::from_utf8_lossy(&ran.stdout).trim_end().to_owned()),
         false => Err(question_for(&problems)),
     })
+}
+
+/// Returns the files and folders that a build reads.
+pub(super) fn inputs() -> Result<BTreeSet<PathBuf>, String> {
+    Ok(run(&["build", "--inputs"])?.unwrap_or_default().lines().map(PathBuf::from).collect())
 }
