@@ -18,6 +18,7 @@ use self::stop::Stop;
 use crate::{legacy, schema, server};
 
 mod build;
+pub(crate) mod clock;
 mod files;
 mod push;
 mod service;
@@ -85,6 +86,7 @@ fn develop(
     loop {
         stop.check()?;
         let started = Instant::now();
+        running.take_if(|service| service.has_old_clock());
         let mut inputs = if is_pushed { push::inputs()? } else { watcher.inputs_of_cargo(None) };
         watcher.add(&inputs);
         let build = match (is_pushed, &running) {
@@ -132,7 +134,11 @@ fn develop(
             let failure = push_and_check(service, started, stop)?.err();
             (has_failed, question) = (failure.is_some(), failure.flatten());
         }
+        inputs.extend(clock::file(&data));
         watcher.finish(inputs, has_failed);
+        if running.as_ref().is_some_and(Running::has_old_clock) {
+            continue;
+        }
         is_first = false;
         if let Some(question) = question {
             print(match question {

@@ -56,6 +56,9 @@ enum Verb {
         /// Requests for a service without data, one on each line: AddItem {"name": "Apple"}
         #[arg(long, value_name = "FILE")]
         preset: Option<PathBuf>,
+        /// Only moves the clock of the service forward, for example by 30d, from a second terminal
+        #[arg(long, value_name = "DURATION", conflicts_with = "preset", value_parser = onebox_input::duration)]
+        advance: Option<std::time::Duration>,
     },
     /// Decides whether the build protects the data of the service in this folder
     #[command(args_conflicts_with_subcommands = true)]
@@ -90,7 +93,8 @@ fn main() -> ExitCode {
     }
     let result = match verb {
         Verb::New { name, language, dir, git } => create(&name, language, dir, git.as_deref()),
-        Verb::Dev { preset } => dev::run(Path::new("."), preset.as_ref()),
+        Verb::Dev { advance: Some(by), .. } => dev::clock::advance(Path::new("."), by),
+        Verb::Dev { preset, advance: None } => dev::run(Path::new("."), preset.as_ref()),
         Verb::Other(arguments) => Err(server::run(arguments.into_iter())),
         Verb::Verbs => Err(server::run(["--help".into()].into_iter())),
         Verb::Schema { action: None, .. } => Err(server::run(std::env::args_os().skip(1))),

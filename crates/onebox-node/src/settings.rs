@@ -148,6 +148,8 @@ declare_settings! {
         prepare_threads: usize = 2,
         /// for development: runs functions in an interpreter, and logs each row that they touch
         interpret_functions: bool = false,
+        /// for development: adds this to the clock of a node without peers; log time never returns
+        clock_ahead_seconds: u64 = 0,
         /// size of a log segment
         segment_bytes: u64 = 64 << 20,
         /// caches for rows, blocks and indexes; the default grows with cache_percent, and shrinks

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Event, Question, print, question_for};
+use super::{Event, Question, clock, print, question_for};
 
 /// The result of a start.
 pub(super) enum Start {
@@ -27,6 +27,8 @@ pub(super) struct Running {
     address: String,
     service: Child,
     events: Child,
+    seconds_ahead: u64,
+    _clock_lock: Option<std::fs::File>,
 }
 
 impl Running {
@@ -37,7 +39,14 @@ impl Running {
         events: &Sender<Event>,
     ) -> Result<Start, String> {
         let has_data = data.exists();
-        let mut service = Command::new(binary)
+        let (seconds_ahead, mut command) = (clock::wanted(data), Command::new(binary));
+        // A service on an older release knows no such setting.
+        if seconds_ahead > 0 {
+            print(&clock::describe(seconds_ahead));
+            command.env("ONEBOX_CLOCK_AHEAD_SECONDS", seconds_ahead.to_string());
+            command.env("ONEBOX_CLOCK_LEAP_DAYS_MAX", (2 * clock::AHEAD_DAYS_MAX).to_string());
+        }
+        let mut service = command
             .arg("serve")
             .arg("--data")
             .arg(data)
@@ -71,7 +80,20 @@ impl Running {
         };
         let events = follow_events(binary, data, !has_data)?;
         let (binary, data) = (binary.to_owned(), data.to_owned());
-        Ok(Start::Ready(Running { schema: lock_of(&data), binary, data, address, service, events }))
+        Ok(Start::Ready(Running {
+            schema: lock_of(&data),
+            _clock_lock: clock::confirm(&data, seconds_ahead),
+            binary,
+            data,
+            address,
+            service,
+            events,
+            seconds_ahead,
+        }))
+    }
+
+    pub(super) fn has_old_clock(&self) -> bool {
+        clock::wanted(&self.data) > self.seconds_ahead
     }
 
     /// Prints the further events with the current schema, after a push.

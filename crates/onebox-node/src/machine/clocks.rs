@@ -1,5 +1,6 @@
 //! The machine's clocks.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use onebox_replica::{Clock, Stopwatch, Work};
@@ -13,6 +14,9 @@ const SINCE_BOOT: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
 const SINCE_BOOT: ClockId = ClockId::Monotonic;
 
+/// The microseconds by which the wall clock of this process is ahead of the machine's.
+static AHEAD: AtomicU64 = AtomicU64::new(0);
+
 /// Reads the wall clock and the uptime of this process.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clocks {
@@ -24,9 +28,13 @@ impl Clocks {
         Clocks { started: since_boot() }
     }
 
+    pub(crate) fn set_ahead(seconds: u64) {
+        AHEAD.store(micros(Duration::from_secs(seconds)), Ordering::Relaxed);
+    }
+
     pub(crate) fn read(self) -> Clock {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros);
-        Clock { wall: Time(wall), uptime: self.uptime() }
+        Clock { wall: Time(wall + AHEAD.load(Ordering::Relaxed)), uptime: self.uptime() }
     }
 
     /// Microseconds since the process started.

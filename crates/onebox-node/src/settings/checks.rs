@@ -41,6 +41,12 @@ impl Settings {
             ));
         }
         self.replicas_by_partition(PARTITIONS_MAX).map_err(SettingsError)?;
+        if self.clock_ahead_seconds > 0 && !self.peer_listen.is_empty() {
+            return refuse("clock_ahead_seconds is only for a node without peer_listen".to_owned());
+        }
+        if self.clock_ahead_seconds > u64::from(u32::MAX) {
+            return refuse(format!("clock_ahead_seconds must be at most {}", u32::MAX));
+        }
         if self.cache_percent > 80 {
             return refuse(format!(
                 "cache_percent is {}; it must be at most 80",

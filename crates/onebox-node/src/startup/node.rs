@@ -61,6 +61,7 @@ pub fn serve(
     stop: Pin<Box<dyn Future<Output = ()> + Send>>,
 ) -> Result<Exit, StartError> {
     settings.check()?;
+    Clocks::set_ahead(settings.clock_ahead_seconds);
     let http = Arc::new(OutgoingHttp::new(settings)?);
     let transports = Transports::open(settings)?;
     let kafka = Kafka::new(&settings.kafka)?;
