@@ -13,6 +13,7 @@ pub(crate) mod rules;
 pub(crate) mod run_specs;
 pub(crate) mod saved_journals;
 pub(crate) mod scenario;
+pub(crate) mod spec_output;
 pub(crate) mod spec_report;
 pub(crate) mod terminal_text;
 pub(crate) mod testing;

@@ -111,6 +111,7 @@ impl Session {
             (Log, _) => {
                 let line =
                     String::from_iter(self.text(&arguments[0])?.chars().take(LOG_CHARACTERS_MAX));
+                onebox::generic_server::note_spec_output(&line);
                 tracing::debug!(target: "onebox::typescript", trace_of = "function", "{line}");
                 Ok(machine.undefined())
             }

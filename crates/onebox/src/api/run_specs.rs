@@ -8,6 +8,8 @@ use std::thread;
 use onebox_service::{Fault, Service, Spec};
 use onebox_spec::{Modes, Runner, SpecResult};
 
+use super::spec_output::{self, Shown};
+
 /// Runs all specs on `jobs` threads. Returns their verdicts in the order of the specs.
 ///
 /// # Errors
@@ -17,6 +19,7 @@ pub(crate) fn run_specs(
     specs: &[Spec],
     modes: Modes,
     jobs: usize,
+    shown: Shown,
 ) -> Result<Vec<SpecResult>, Fault> {
     let next = AtomicUsize::new(0);
     let work = || -> Result<Vec<(usize, SpecResult)>, Fault> {
@@ -25,7 +28,7 @@ pub(crate) fn run_specs(
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
             let Some(spec) = specs.get(index) else { return Ok(verdicts) };
-            verdicts.push((index, runner.run(spec, modes)));
+            verdicts.push((index, spec_output::run(&mut runner, spec, modes, shown)));
         }
     };
     let mut verdicts = thread::scope(|scope| {

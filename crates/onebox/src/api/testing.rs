@@ -14,6 +14,7 @@ use onebox_spec::{Catalogue, Modes, Sandbox, coverage, text};
 
 use crate::api::run_specs::require_distinct;
 use crate::api::run_specs::{cores, run_specs};
+use crate::api::spec_output::Shown;
 use crate::api::spec_report;
 use crate::api::spec_report::Colours;
 
@@ -90,8 +91,8 @@ fn check_passed(
     specs: &[Spec],
 ) -> Result<(), String> {
     require_distinct(specs)?;
-    let verdicts =
-        run_specs(service, specs, Modes::All, cores()).map_err(|fault| fault.to_string())?;
+    let verdicts = run_specs(service, specs, Modes::All, cores(), Shown::Failed)
+        .map_err(|fault| fault.to_string())?;
     let report = spec_report::to_text(catalogue, specs, &verdicts, Colours::none());
     if verdicts.iter().all(Result::is_ok) { Ok(()) } else { Err(format!("\n{report}")) }
 }

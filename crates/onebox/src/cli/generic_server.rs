@@ -16,6 +16,7 @@ use super::context::{Context, NewWorkload, read_settings};
 use super::target::{Target, client_at, for_clients};
 use super::{process, terminal, verbs};
 pub use crate::api::json::{Scalar, bad_variable, parse_with};
+pub use crate::api::spec_output::note_spec_output;
 pub use crate::api::testing::check_project;
 pub use crate::web::media_type;
 

@@ -19,6 +19,7 @@ use onebox_spec::{Catalogue, Modes, Runner, SpecResult, coverage, page, text};
 
 use crate::api::functions;
 use crate::api::run_specs::{cores, require_distinct, run_specs};
+use crate::api::spec_output::Shown;
 use crate::api::spec_report::{self, Colours};
 use crate::cli::context::Context;
 use crate::cli::develop::function::read_module;
@@ -96,7 +97,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         None if arguments.trace => run_traced(service, &specs)?,
         None => {
             let modes = if arguments.plain { Modes::PlainOnly } else { Modes::All };
-            run_specs(service, &specs, modes, jobs).map_err(|fault| fault.to_string())?
+            run_specs(service, &specs, modes, jobs, Shown::All)
+                .map_err(|fault| fault.to_string())?
         }
     };
     let report = match arguments.json {
