@@ -1,6 +1,7 @@
 //! `call`: sends requests to a running service.
 
 mod file;
+mod request;
 mod stream;
 mod wait;
 
@@ -11,8 +12,9 @@ use std::time::SystemTime;
 
 use onebox_service::{MethodId, Schema, Service};
 
+use self::request::Request;
 use super::row_calls::ImportName;
-use crate::api::http_client::{Codec, HttpRequest};
+use crate::api::http_client::Codec;
 use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
 use crate::cli::target::TenantTarget;
@@ -59,7 +61,7 @@ pub(crate) struct Args {
 
 /// A valid call.
 struct Call {
-    request: HttpRequest,
+    request: Request,
     is_write: bool,
     /// The canonical request without its secret fields.
     content: Vec<u8>,
@@ -83,10 +85,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let key = key.map_or_else(|| format!("call-{:?}", SystemTime::now()), str::to_owned);
     if arguments.wait {
         let (query, api) = (wait::query_of(service, method)?, connect()?.awaiting_runs());
-        let response = api.exchange(request, is_write.then_some(&key))?;
+        let response = request.send(&api, is_write.then_some(&key))?.body;
         return wait::until_done((service, &codec), &api, query, response);
     }
-    print_response(&connect()?.exchange(request, is_write.then_some(&key))?)?;
+    print_response(&request.send(&connect()?, is_write.then_some(&key))?.body)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -107,7 +109,10 @@ fn parse(service: &dyn Service, codec: &Codec, method: &str, json: &str) -> Resu
     })?;
     let content = service.redact_request(id, &encoded).into_owned();
     Ok(Call {
-        request: codec.request(id, &encoded)?,
+        request: match schema.info(id).routes {
+            [] => Request::without_route(method, json),
+            [..] => Request::Route(codec.request(id, &encoded)?),
+        },
         is_write: !schema.info(id).read_only,
         has_secrets: content != encoded,
         content,

@@ -1,6 +1,7 @@
 //! Sends rows of an import on a stream, until each has a final outcome.
 //!
-//! Invariant: each call names its import and its row, so it can be sent any number of times.
+//! Invariant: each call that writes has a row of an import or an idempotency key, so it can be sent
+//! any number of times.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

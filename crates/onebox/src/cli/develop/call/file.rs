@@ -6,18 +6,17 @@
 //! Invariant: the key depends on the name of the file, and on the number and the content of the
 //! line. The key of e124071 lacks the part after `@`, and a replica looks that key up, too.
 
-use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::process::ExitCode;
 
 use onebox_input::table::Identities;
-use serde_json::value::RawValue;
 
+use super::request::response_of;
 use super::{Call, SECRETS_WARNING, print_response, split_line};
 use crate::api::http_client::HttpResponse;
 use crate::cli::admin_api::AdminApi;
-use crate::cli::develop::row_calls::{self, ImportName, Success};
+use crate::cli::develop::row_calls::{self, ImportName};
 use crate::cli::process::logging::print_error;
 
 pub(super) struct CallFile {
@@ -124,7 +123,7 @@ impl Line {
             }
         }
         loop {
-            match api.try_exchange(request.clone(), is_write.then_some(&self.key(attempt))) {
+            match request.send(api, is_write.then_some(&self.key(attempt))) {
                 Err(failure) if failure.is_stored_refusal => attempt += 1,
                 response => return Ok(response?),
             }
@@ -135,13 +134,6 @@ impl Line {
         let middle = if attempt == 1 { String::new() } else { format!("-{attempt}") };
         format!("{}{middle}{}", self.key.0, self.key.1)
     }
-}
-
-fn response_of(success: &Success) -> Result<HttpResponse, String> {
-    let line: BTreeMap<&str, &RawValue> = serde_json::from_slice(&success.0)
-        .map_err(|error| format!("the response of the node is not JSON: {error}"))?;
-    let body = success.0.slice_ref(line["response"].get().as_bytes());
-    Ok(HttpResponse { body, is_repeated: success.is_repeated() })
 }
 
 fn hash(text: &str) -> u64 {

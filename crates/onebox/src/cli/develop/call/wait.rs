@@ -17,9 +17,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Returns the name of the method that reads the runs of a method.
 pub(super) fn query_of(service: &dyn Service, method: &str) -> Result<&'static str, String> {
     let query = service.query_of_runs(find_method(service.schema(), method)?);
-    let query = query.map(|id| service.schema().info(id)).filter(|info| !info.routes.is_empty());
+    let query = query.map(|id| service.schema().info(id));
     query.map(|info| info.name).ok_or_else(|| {
-        format!("cannot wait for {method}: --wait needs a workflow whose `get_run` has a route")
+        format!("cannot wait for {method}: --wait needs a workflow with a method `get_run`")
     })
 }
 
@@ -44,6 +44,6 @@ pub(super) fn until_done(
         }
         std::thread::sleep(PAUSE);
         let read = parse(service, codec, query, &json!({ "run": run["run"] }).to_string())?;
-        response = api.exchange(read.request, None)?;
+        response = read.request.send(api, None)?.body;
     }
 }
