@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use onebox::generic_server::media_type;
+use onebox::generic_server::{folder_of_index, media_type};
 use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
 use onebox_service::pushed::{Published, Pushed, ServiceChange};
@@ -145,7 +145,7 @@ fn publication(version: &Arc<Version>) -> Published {
     for (path, content) in Bundle::from_code(&version.code).expect("the version is loaded").web {
         let path = &*format!("/web/{path}").leak();
         files.extend(
-            (path == "/web/index.html").then(|| ("/web/", media_type(path), content.clone())),
+            folder_of_index(path).map(|folder| (folder, media_type(path), content.clone())),
         );
         files.push((path, media_type(path), content));
     }

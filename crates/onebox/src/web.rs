@@ -20,7 +20,6 @@ use crate::api::web_file::WebFile;
 use crate::clients::{openapi, typescript};
 use crate::console;
 
-const INDEX: &str = "/web/index.html";
 const DOCS: &str = include_str!("web/docs.html");
 const DOCS_MODULES: &[WebFile] = &[
     WebFile { path: "/docs/curl.js", content: include_bytes!("web/docs/curl.js") },
@@ -140,7 +139,8 @@ pub(crate) fn pages(service: &Arc<dyn Service>, files: &'static [WebFile]) -> Ve
         media_type: media_type(file.path),
         content: Arc::new(|| file.content.to_vec()),
     };
-    pages.extend(files.iter().find(|file| file.path == INDEX).map(|index| page("/web/", index)));
+    let indexes = files.iter().filter_map(|file| Some(page(folder_of_index(file.path)?, file)));
+    pages.extend(indexes.filter(|index| files.iter().all(|file| file.path != index.path)));
     pages.push(page(console::PATH, &console::INDEX));
     pages.extend(
         files.iter().chain(console::FILES).chain(DOCS_MODULES).map(|file| page(file.path, file)),
@@ -148,17 +148,33 @@ pub(crate) fn pages(service: &Arc<dyn Service>, files: &'static [WebFile]) -> Ve
     pages
 }
 
+/// Returns `/web/docs/` for `/web/docs/index.html`.
+pub fn folder_of_index(path: &str) -> Option<&str> {
+    path.strip_suffix("index.html").filter(|it| it.starts_with("/web/") && it.ends_with('/'))
+}
+
 /// Returns the media type of a file.
 pub fn media_type(path: &str) -> &'static str {
-    match path.rsplit_once('.').map_or("", |(_, extension)| extension) {
+    match &path.rsplit_once('.').map_or("", |(_, extension)| extension).to_lowercase()[..] {
         "html" => "text/html; charset=utf-8",
         "css" => "text/css; charset=utf-8",
         "js" | "mjs" => "text/javascript; charset=utf-8",
-        "json" => "application/json",
+        "json" | "map" => "application/json",
         "txt" => "text/plain; charset=utf-8",
         "svg" => "image/svg+xml",
         "png" => "image/png",
-        "jpg" => "image/jpeg",
+        "jpg" | "jpeg" => "image/jpeg",
+        "gif" => "image/gif",
+        "avif" => "image/avif",
+        "mp4" => "video/mp4",
+        "webm" => "video/webm",
+        "mp3" => "audio/mpeg",
+        "pdf" => "application/pdf",
+        "xml" => "application/xml",
+        "webmanifest" => "application/manifest+json",
+        "ttf" => "font/ttf",
+        "otf" => "font/otf",
+        "woff" => "font/woff",
         "webp" => "image/webp",
         "ico" => "image/x-icon",
         "woff2" => "font/woff2",

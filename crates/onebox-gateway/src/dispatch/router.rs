@@ -43,7 +43,8 @@ pub fn router(
 fn with_routes(gateway: Gateway, files: Vec<Page>) -> HttpRouter {
     let gateway = Arc::new(gateway);
     let pages = [gateway.backend.pages(), files].concat();
-    let mounted = BTreeSet::from_iter(pages.iter().map(|it| it.path).chain([metrics_page::PATH]));
+    let paths = pages.iter().map(|it| it.path).chain(pages::redirected(&pages));
+    let mounted = BTreeSet::from_iter(paths.chain([metrics_page::PATH]));
     let shares = Arc::new(Shares::new(Arc::clone(&gateway)));
     let layers = with_layers(&gateway, pages, Arc::clone(&shares));
     let cors = Shortcut::new(&gateway.settings.cors_origins);

@@ -4,7 +4,7 @@
 /// creates it.
 #[derive(Debug, Clone, Copy)]
 pub struct WebFile {
-    /// The path, for example `/web/index.html`. `index.html` is also the page `/web/`.
+    /// The path, for example `/web/index.html`. An `index.html` is also the page of its folder.
     pub path: &'static str,
     /// The content of the file.
     pub content: &'static [u8],

@@ -18,7 +18,7 @@ use super::{process, terminal, verbs};
 pub use crate::api::json::{Scalar, bad_variable, parse_with};
 pub use crate::api::spec_output::note_spec_output;
 pub use crate::api::testing::check_project;
-pub use crate::web::media_type;
+pub use crate::web::{folder_of_index, media_type};
 
 /// The flags that select a running cluster.
 #[derive(clap::Args)]
