@@ -10,7 +10,7 @@ use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
 use onebox_schema::SchemaErrors;
 use onebox_schema::load::Checked;
-use onebox_service::function::registry::MODULE_BYTES_MAX;
+use onebox_service::function::registry::BUNDLE_BYTES_MAX;
 use onebox_service::function::services::FORMAT_5_MAGIC;
 use prost::Message;
 
@@ -70,7 +70,7 @@ impl Bundle {
         let compressed =
             ZlibEncoder::new(&content[..], Compression::default()).read_to_end(&mut code);
         compressed.map_err(|error| error.to_string())?;
-        check_size("after", code.len(), MODULE_BYTES_MAX).map(|()| code)
+        check_size("after", code.len(), BUNDLE_BYTES_MAX).map(|()| code)
     }
 
     /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
@@ -83,7 +83,7 @@ impl Bundle {
             "it is no bundle of this release of onebox; create one with `onebox build --out FILE`",
         )?;
         let damaged = |error: String| format!("the bundle is damaged: {error}; build it again");
-        check_size("after", code.len(), MODULE_BYTES_MAX)?;
+        check_size("after", code.len(), BUNDLE_BYTES_MAX)?;
         let mut content = Vec::new();
         let mut reader = ZlibDecoder::new(compressed).take(BUNDLE_CONTENT_BYTES_MAX as u64 + 1);
         reader.read_to_end(&mut content).map_err(|error| damaged(error.to_string()))?;

@@ -2,8 +2,11 @@
 //!
 //! A command needs a JSON body, which a page of another origin cannot send without a permission.
 
+use std::time::Duration;
+
 use http::{Method, StatusCode};
 use onebox_admin::{Declaration, TextFields};
+use onebox_service::function::registry::BUNDLE_BYTES_MAX;
 
 use crate::backend::admin_request::AdminRequest;
 use crate::protocols::json::{self, RoutedRequest, parse_json};
@@ -11,6 +14,11 @@ use crate::request::permissions::{IMPORT_ROLE, check_admin, check_import};
 use crate::request::problem::Problem;
 use crate::request::targets::ADMIN_PATH;
 use crate::state::gateway::{Content, Gateway, Reply};
+
+/// The body with a bundle in Base64.
+const PUSH_BYTES_MAX: usize = BUNDLE_BYTES_MAX / 2 * 3;
+/// The upload of that body, at about 1 Mbit/s.
+const PUSH_TIME_MAX: Duration = Duration::from_secs(120);
 
 pub(crate) async fn handle(
     gateway: &Gateway,
@@ -27,8 +35,13 @@ pub(crate) async fn handle(
     headers.reject_consistency(ADMIN_PATH)?;
     let parameters = if is_command {
         json::reject_query(&request)?;
-        let deadline = request.started + headers.timeout;
-        let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
+        let (mut bytes_max, mut time) = (gateway.settings.body_bytes_max, headers.timeout);
+        if name == "versions" {
+            (bytes_max, time) = (bytes_max.max(PUSH_BYTES_MAX), time.max(PUSH_TIME_MAX));
+        }
+        let deadline = request.started + time;
+        let (body, _bytes_permit) =
+            json::read_json_up_to(gateway, &mut request, deadline, bytes_max).await?;
         parse_json(&body).map_err(Problem::bad_request)?
     } else {
         let query = json::parse_query(request.parts.uri.query().unwrap_or_default())?;

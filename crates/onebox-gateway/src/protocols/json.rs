@@ -52,13 +52,22 @@ pub(crate) fn response_json(
 }
 
 /// Reads a JSON body, which may be empty.
-pub(crate) async fn read_json(
+pub(crate) fn read_json(
     gateway: &Gateway,
     request: &mut RoutedRequest<'_>,
     deadline: Instant,
+) -> impl Future<Output = Result<(Bytes, Permit), Box<Problem>>> {
+    read_json_up_to(gateway, request, deadline, gateway.settings.body_bytes_max)
+}
+
+/// Like [`read_json`], with another limit.
+pub(crate) async fn read_json_up_to(
+    gateway: &Gateway,
+    request: &mut RoutedRequest<'_>,
+    deadline: Instant,
+    bytes_max: usize,
 ) -> Result<(Bytes, Permit), Box<Problem>> {
     check_media_type(&request.parts.headers)?;
-    let bytes_max = gateway.settings.body_bytes_max;
     let limits = BodyLimits { bytes_max, in_flight: &gateway.request_bytes, deadline };
     let (body, permit) = request.body.read(&limits).await?;
     // Browsers send bodies without a media type to other origins without asking for permission.

@@ -88,10 +88,16 @@ pub(crate) async fn prepare_activation(
     registries: &[Registry],
     Activation { module, caller, tenants }: Activation<'_>,
 ) -> Outcome<Vec<FunctionCommand>> {
-    let mut commands = Vec::new();
+    let (mut commands, mut changes) = (Vec::new(), BTreeMap::new());
     for (handle, registry) in partitions.all().zip(registries) {
-        let change = change(partitions, (handle, registry), fetch(handle, module).await?).await?;
-        let change = ServiceChange { tenants: tenants.to_vec(), ..change };
+        // Bundles are large, and most partitions have the same two.
+        let is_stored = registry.modules.iter().any(|it| it.id() == module);
+        let base = registry.serving_module().map(|it| it.id().0);
+        if !is_stored || !changes.contains_key(&base) {
+            let new = fetch(handle, module).await?;
+            changes.insert(base, change(partitions, (handle, registry), new).await?);
+        }
+        let change = ServiceChange { tenants: tenants.to_vec(), ..changes[&base].clone() };
         commands.push(of_service(Verb::Activate, (module, caller), registry, change));
     }
     Ok(commands)

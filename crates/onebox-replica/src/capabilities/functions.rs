@@ -1,7 +1,7 @@
 //! Stores, activates and deactivates the modules of functions and of pushed services.
 //! `onebox-service` has their rows.
 
-use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
+use onebox_service::function::registry::{self, FunctionCommand, MODULE_BYTES_MAX, Registry, Verb};
 use onebox_service::{Fault, Format, TenantId, format, version};
 
 use super::seam::{
@@ -13,12 +13,13 @@ use crate::log::entry::RecordKind;
 
 impl Command for FunctionCommand {
     fn policy(&self) -> Policy {
+        let is_large = self.module.service.is_some() && self.code.len() > MODULE_BYTES_MAX;
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: None,
-            needs_disk_space: false,
-            needs_room: Room::ForResponse,
+            needs_format: is_large.then_some((Format::V5, "a bundle of more than 512 KiB")),
+            needs_disk_space: is_large,
+            needs_room: if is_large { Room::InEntry } else { Room::ForResponse },
             after_fault: AfterFault::Retry,
         }
     }

@@ -22,6 +22,8 @@ pub(crate) use self::codec::Codec;
 pub(crate) const STREAM_PATH: &str = "/onebox/v1/calls";
 /// The time limit of an attempt. A node without a leader responds within this time.
 const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(5);
+/// The time limit of an attempt that can carry a large bundle.
+const BUNDLE_TIME_MAX: Duration = Duration::from_secs(150);
 /// The wait for a run, which must end before its attempt does.
 const PREFERRED_WAIT: &str = "wait=3";
 /// The time limit of a request, including all retries.
@@ -44,6 +46,13 @@ pub(crate) struct HttpRequest {
 }
 
 impl HttpRequest {
+    fn attempt_time_max(&self) -> Duration {
+        match self.path.strip_prefix("/onebox/v1/admin/versions") {
+            Some(query) if !query.is_empty() || self.body.len() > 256 << 10 => BUNDLE_TIME_MAX,
+            Some(_) | None => ATTEMPT_TIME_MAX,
+        }
+    }
+
     fn media_type(&self) -> &'static str {
         let is_stream = self.path == STREAM_PATH;
         if is_stream { "application/x-ndjson" } else { "application/json" }
@@ -165,7 +174,7 @@ impl HttpClient {
         loop {
             let address = &self.nodes[*node % self.nodes.len()];
             let attempt = self.attempt(address, request, key);
-            let outcome = tokio::time::timeout(ATTEMPT_TIME_MAX, attempt).await;
+            let outcome = tokio::time::timeout(request.attempt_time_max(), attempt).await;
             let what = format!("{} {}", request.method, request.path);
             let late =
                 || format!("timeout at {address}; `cluster status` shows whether it has a leader");

@@ -17,6 +17,8 @@ use crate::{Bytes, Code, Fault, Key, Keyspace, KeyspaceMut, Outcome, Refusal, Te
 
 /// The maximum size of a module.
 pub const MODULE_BYTES_MAX: usize = 512 << 10;
+/// The maximum size of the bundle of a TypeScript service. Below format 5, it is that of a module.
+pub const BUNDLE_BYTES_MAX: usize = 8 << 20;
 /// The maximum number of stored modules. A further module replaces the oldest inactive module, or
 /// else the oldest module that serves no method.
 pub const MODULES_MAX: usize = 16;
@@ -209,7 +211,10 @@ impl Registry {
     }
 
     fn with_stored(&self, command: &FunctionCommand) -> Outcome<Registry> {
-        check_size(&command.code).map_err(|why| Refusal::platform(Code::InvalidArgument, why))?;
+        if command.module.service.is_none() || command.code.len() > BUNDLE_BYTES_MAX {
+            check_size(&command.code)
+                .map_err(|why| Refusal::platform(Code::InvalidArgument, why))?;
+        }
         if ModuleId::of(&command.code) != command.module.id() {
             return Err(Refusal::platform(Code::InvalidArgument, "the module has another hash"));
         }
