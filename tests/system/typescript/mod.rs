@@ -9,6 +9,7 @@ mod library;
 mod load;
 mod nodes;
 mod ports;
+mod projects;
 mod provider_calls;
 mod provider_webhooks;
 mod pushes;

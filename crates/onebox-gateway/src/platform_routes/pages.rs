@@ -56,7 +56,6 @@ fn respond(page: &Page, (content, tag): &(Bytes, String), request: &HeaderMap) -
     }
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(page.media_type));
-    headers.insert(header::CONTENT_LENGTH, content.len().into());
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     headers.insert(header::ETAG, tag.parse().expect("digits are valid in a header"));
     if matches!(page.path, "/console" | "/console/") {
