@@ -110,9 +110,20 @@ fn mistakes_in_the_setup_of_kafka_are_named() {
 
 #[test]
 fn a_kafka_partition_without_a_leader_holds_up_no_other() {
-    let folder = TestFolder::new("kafka-leaderless");
-    let cluster = MockCluster::new(1).unwrap();
+    check_partition_with_leader("kafka-leaderless", None);
+}
+
+#[test]
+fn a_kafka_leader_that_does_not_respond_holds_up_no_other() {
+    check_partition_with_leader("kafka-unreachable", Some(2));
+}
+
+/// Broker 2 is down.
+fn check_partition_with_leader(name: &str, leader: Option<i32>) {
+    let folder = TestFolder::new(name);
+    let cluster = MockCluster::new(2).unwrap();
     cluster.create_topic("counts", 2, 1).unwrap();
+    (0..2).for_each(|partition| cluster.partition_leader("counts", partition, Some(1)).unwrap());
     let address = cluster.bootstrap_servers();
     let topic = Topic::new(&address, "counts");
     let node = start(&folder.join("data"), &[(BROKERS, &address)]);
@@ -121,7 +132,8 @@ fn a_kafka_partition_without_a_leader_holds_up_no_other() {
     node.kill();
 
     (0..2).for_each(|partition| topic.write(partition, &["a"]));
-    cluster.partition_leader("counts", 1, None).unwrap();
+    cluster.broker_down(2).unwrap();
+    cluster.partition_leader("counts", 1, leader).unwrap();
     let node = start(&folder.join("data"), &[(BROKERS, &address)]);
     await_output(&node, "consumer list", "offsets: 0:1 1:0\n");
     await_output(&node, "consumer list", "partition 1 has no leader");

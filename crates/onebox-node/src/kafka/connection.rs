@@ -59,11 +59,11 @@ pub(super) fn count_partitions(client: &Client<Reports>, topic: &str) -> Result<
     find_leaders(client, topic).map(|partitions| partitions.len() as u32)
 }
 
-/// Returns for each partition of a topic whether it has a leader.
+/// Returns the leader of each partition of a topic, or a negative number.
 pub(super) fn find_leaders(
     client: &Client<Reports>,
     topic: &str,
-) -> Result<BTreeMap<u32, bool>, String> {
+) -> Result<BTreeMap<u32, i32>, String> {
     let metadata = client.fetch_metadata(Some(topic), BROKER_TIMEOUT);
     let metadata = metadata.map_err(|_| "no broker responds")?;
     let topic = metadata.topics().first().ok_or("the broker has not described the topic")?;
@@ -74,7 +74,7 @@ pub(super) fn find_leaders(
         None if topic.partitions().is_empty() => Err("it has no partitions yet".to_owned()),
         None => {
             let partitions = topic.partitions().iter();
-            Ok(partitions.map(|it| (it.id().cast_unsigned(), it.leader() >= 0)).collect())
+            Ok(partitions.map(|it| (it.id().cast_unsigned(), it.leader())).collect())
         }
     }
 }

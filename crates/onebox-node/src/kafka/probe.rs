@@ -1,6 +1,7 @@
 //! Looks up offsets and single records of a topic. It has a client of its own, because a request
 //! would otherwise wait behind a fetch, and a seek would discard the records that were read ahead.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -22,6 +23,8 @@ const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 /// The time for which an error waits for the next report of a connection.
 const REPORT_WAIT: Duration = Duration::from_millis(10);
+/// The wait for a leader that has failed before. No partition is read meanwhile.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Probe {
     client: BaseConsumer<Reports>,
@@ -45,13 +48,25 @@ impl Probe {
     pub(super) fn bounds(&mut self) -> Result<ByPartition<Range<u64>>, Failure> {
         // Reports would pile up in a client that never reads a record.
         while self.client.poll(Duration::ZERO).is_some() {}
-        let has_leader =
+        let leaders =
             find_leaders(self.client.client(), &self.topic).map_err(|it| self.explain(it))?;
-        let (led, leaderless): (Vec<u32>, Vec<u32>) =
-            has_leader.keys().copied().partition(|it| has_leader[it]);
-        self.leaderless = leaderless;
-        let starts = self.list_all(&led, EARLIEST)?;
-        let ends = self.list_all(&led, LATEST)?;
+        let (mut bounds, mut failed) = (ByPartition::new(), None);
+        // Kafka can name a leader that this node does not reach, which must not stop the others.
+        for leader in BTreeSet::from_iter(leaders.values().filter(|it| **it >= 0)) {
+            let led = Vec::from_iter(leaders.keys().copied().filter(|it| leaders[it] == *leader));
+            let has_failed = led.iter().all(|it| self.leaderless.contains(it));
+            match self.bounds_of(led, if has_failed { RETRY_TIMEOUT } else { BROKER_TIMEOUT }) {
+                Ok(found) => bounds.extend(found),
+                Err(failure) => failed = Some(failure),
+            }
+        }
+        self.leaderless = leaders.into_keys().filter(|it| !bounds.contains_key(it)).collect();
+        failed.filter(|_| bounds.is_empty()).map_or(Ok(bounds), Err)
+    }
+
+    fn bounds_of(&self, led: Vec<u32>, wait: Duration) -> Result<ByPartition<Range<u64>>, Failure> {
+        let starts = self.list_all(&led, EARLIEST, wait)?;
+        let ends = self.list_all(&led, LATEST, wait)?;
         let bounds = led.into_iter().map(|it| match starts.get(&it).zip(ends.get(&it)) {
             Some((start, end)) => Ok((it, *start..*end)),
             None => Err(failure(format!("partition {it} has no offsets yet"))),
@@ -63,7 +78,10 @@ impl Probe {
         &self,
         times_ms: &ByPartition<u64>,
     ) -> Result<ByPartition<u64>, Failure> {
-        self.list_offsets(times_ms.iter().map(|(it, ms)| (*it, ms.cast_signed().saturating_add(1))))
+        self.list_offsets(
+            times_ms.iter().map(|(it, ms)| (*it, ms.cast_signed().saturating_add(1))),
+            BROKER_TIMEOUT,
+        )
     }
 
     /// Converts the first records of each range.
@@ -110,15 +128,21 @@ impl Probe {
         Ok(found)
     }
 
-    fn list_all(&self, partitions: &[u32], time: i64) -> Result<ByPartition<u64>, Failure> {
-        let all = self.list_offsets(partitions.iter().map(|partition| (*partition, time)));
-        if let Some(all) = all.ok().filter(|all| all.len() == partitions.len()) {
-            return Ok(all);
+    fn list_all(
+        &self,
+        partitions: &[u32],
+        time: i64,
+        wait: Duration,
+    ) -> Result<ByPartition<u64>, Failure> {
+        let began = Instant::now();
+        let all = self.list_offsets(partitions.iter().map(|partition| (*partition, time)), wait);
+        if began.elapsed() >= wait || all.as_ref().is_ok_and(|all| all.len() == partitions.len()) {
+            return all;
         }
         // The mock cluster of kcat responds correctly only for one partition at a time.
         let mut all = ByPartition::new();
         for &partition in partitions {
-            all.extend(self.list_offsets(std::iter::once((partition, time)))?);
+            all.extend(self.list_offsets(std::iter::once((partition, time)), wait)?);
         }
         Ok(all)
     }
@@ -126,13 +150,13 @@ impl Probe {
     fn list_offsets(
         &self,
         times: impl Iterator<Item = (u32, i64)>,
+        wait: Duration,
     ) -> Result<ByPartition<u64>, Failure> {
         let times = partition_list(&self.topic, times)?;
         if times.count() == 0 {
             return Ok(ByPartition::new());
         }
-        let offsets =
-            self.client.offsets_for_times(times, BROKER_TIMEOUT).map_err(|it| self.explain(it))?;
+        let offsets = self.client.offsets_for_times(times, wait).map_err(|it| self.explain(it))?;
         for offset in offsets.elements() {
             offset
                 .error()

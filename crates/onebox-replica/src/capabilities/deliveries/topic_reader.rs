@@ -219,7 +219,7 @@ fn require_leaders(broker: &dyn Broker, is_needed: impl Fn(u32) -> bool) -> Resu
     let Some(partition) = broker.leaderless().iter().find(|it| is_needed(**it)) else {
         return Ok(());
     };
-    let error = format!("partition {partition} has no leader; check the brokers of its replicas");
+    let error = format!("partition {partition} has no leader that responds; check its brokers");
     Err(Failure::new(FailureKind::Temporary, error))
 }
 
