@@ -50,6 +50,7 @@ pub use author::tx::{Read, Reader, Rows, Tx};
 pub use author::{added_index, compaction, feature, prepare, pushed, service, spec, table, tx};
 pub use interfaces::{attempt, request_rules, usage, webhook};
 pub use legacy::released_texts;
+pub use platform::calendar::{self, Calendar, Weekday};
 pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
 pub use platform::message::{ReplyRequest, Sendable, To};
 pub use platform::script::{Hook, ScriptInstalled};

@@ -4,6 +4,7 @@
 //! A capability consists of events, the rows that their `apply` writes, and the methods of `Tx` and
 //! `Spec` that record or expect these events. `events` lists the ids of all these events.
 
+pub mod calendar;
 pub mod canvas;
 pub mod delivery;
 pub mod delivery_rows;

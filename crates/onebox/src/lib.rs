@@ -33,6 +33,7 @@ pub use cli::verbs::{GROUPS as VERB_GROUPS, command as command_line};
 pub use legacy::*;
 #[cfg(feature = "hooks")]
 pub use onebox_script::{ScriptError, Scripts};
+pub use onebox_service::calendar::{Calendar, Weekday};
 pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
 pub use onebox_service::outside_call::EndpointRequest;
 pub use onebox_service::{

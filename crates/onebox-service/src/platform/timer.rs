@@ -22,8 +22,8 @@ use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 pub use crate::storage::row_numbers::{DUE, TIMER};
 use crate::{
-    Apply, Backoff, Code, Duration, Fault, FaultKind, Feature, Keyspace, Read, Refusal, TenantId,
-    Time, Timestamp,
+    Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Keyspace, Outcome, Read,
+    Refusal, TenantId, Time, Timestamp,
 };
 
 /// The prefix of type names in `google.protobuf.Any`.
@@ -82,6 +82,9 @@ pub struct TimerSet {
     /// once.
     #[prost(bool, tag = "4")]
     pub catches_up: bool,
+    /// The times at which the request is due again, instead of an interval. Needs format 5.
+    #[prost(message, optional, boxed, tag = "5")]
+    pub calendar: Option<Box<Calendar>>,
 }
 
 /// The event that removes a timer before it is due.
@@ -160,6 +163,9 @@ pub struct Timer {
     /// The time at which the request should have executed first. Retries do not change it.
     #[prost(fixed64, tag = "8")]
     pub planned: u64,
+    /// See [`TimerSet::calendar`].
+    #[prost(message, optional, boxed, tag = "9")]
+    pub calendar: Option<Box<Calendar>>,
 }
 
 /// Identifies a timer within its tenant: a hash of its request.
@@ -322,18 +328,32 @@ impl TimerSet {
     /// Returns the event that sets the timer in this row, if the row is a timer.
     pub fn of_row(key: &[u8], value: &[u8]) -> Option<TimerSet> {
         let head = keyspace::key(keyspace::tenant_of(key)?, PLATFORM_TABLE, TIMER, &());
-        let Timer { request, every_micros, catches_up, planned, .. } =
+        let Timer { request, every_micros, catches_up, planned, calendar, .. } =
             key.starts_with(&head).then(|| decode(value))?.ok()?;
-        Some(TimerSet { at: Some(Time(planned).into()), request, every_micros, catches_up })
+        Some(TimerSet {
+            at: Some(Time(planned).into()),
+            request,
+            every_micros,
+            catches_up,
+            calendar,
+        })
     }
 }
 
 impl Timer {
-    /// Returns the event for a success at the log time `now`.
+    /// Returns true if the timer has an interval or a calendar.
     #[must_use]
-    pub fn fired(&self, now: Time) -> TimerFired {
-        let planned = if self.every_micros > 0 { self.next_time(now) } else { 0 };
-        TimerFired { request: self.request.clone(), planned }
+    pub fn repeats(&self) -> bool {
+        self.every_micros > 0 || self.calendar.is_some()
+    }
+
+    /// Returns the event for a success at the log time `now`.
+    ///
+    /// # Errors
+    /// A temporary refusal if only a later build has the time zone of the timer.
+    pub fn fired(&self, now: Time) -> Outcome<TimerFired> {
+        let planned = if self.repeats() { self.next_time(now)? } else { 0 };
+        Ok(TimerFired { request: self.request.clone(), planned })
     }
 
     /// Returns the event for a refusal or a failure at the log time `now`. `has_method` is false if
@@ -344,8 +364,10 @@ impl Timer {
         let is_failure = refusal.kind.is_empty()
             && matches!(refusal.code, Code::Internal | Code::ResourceExhausted);
         let is_refused = !is_failure && !refusal.is_temporary();
-        let (due, planned) = if is_refused && self.every_micros > 0 {
-            let next = self.next_time(now);
+        let (due, planned) = if is_refused
+            && self.repeats()
+            && let Ok(next) = self.next_time(now)
+        {
             (next, next)
         } else if is_refused {
             (0, self.planned)
@@ -367,13 +389,20 @@ impl Timer {
     }
 
     /// Returns the next time of a repeating timer.
-    fn next_time(&self, now: Time) -> u64 {
+    fn next_time(&self, now: Time) -> Outcome<u64> {
+        if let Some(calendar) = &self.calendar {
+            let skipped = if self.catches_up { Time(0) } else { now };
+            return match calendar.next_time(Time(self.planned), skipped) {
+                Ok(next) => Ok(next.0),
+                Err(refusal) => Err(Refusal::platform(Code::Unavailable, refusal.message)),
+            };
+        }
         let next = self.planned.saturating_add(self.every_micros);
         if self.catches_up || next > now.0 {
-            return next;
+            return Ok(next);
         }
         let missed = (now.0 - next) / self.every_micros + 1;
-        next.saturating_add(missed.saturating_mul(self.every_micros))
+        Ok(next.saturating_add(missed.saturating_mul(self.every_micros)))
     }
 }
 
@@ -388,6 +417,7 @@ impl Apply for TimerSet {
             request: self.request,
             every_micros: self.every_micros,
             catches_up: self.catches_up,
+            calendar: self.calendar,
             ..Timer::default()
         };
         replace(rows, id, before.as_ref(), Some(timer));
@@ -506,6 +536,7 @@ impl Tx<'_> {
             request: Some(AnyRequest::of(request)),
             every_micros,
             catches_up: missed == Missed::CatchUp,
+            calendar: None,
         });
     }
 

@@ -54,9 +54,8 @@ pub fn fire(
     recorded: &mut RecordedEvents,
 ) -> Result<Vec<u8>, Failure> {
     let request = timer.request.as_ref().map_or(&[][..], |request| &request.value);
-    run(service, method, request, keyspace, context, recorded, |tx| {
-        tx.record(timer.fired(context.now))
-    })
+    let fired = timer.fired(context.now).map_err(Failure::Refused)?;
+    run(service, method, request, keyspace, context, recorded, |tx| tx.record(fired))
 }
 
 /// Like [`execute`], with the standby version of a rebuild. Returns `None` if the tenant has no

@@ -4,6 +4,7 @@
 //! invariants that the history checks: about idempotency keys, timers, messages, webhooks, outside
 //! calls and workflows.
 
+mod calendar_times;
 pub(crate) mod calls_have_one_result;
 pub(crate) mod history;
 pub(crate) mod keys_live_their_time;

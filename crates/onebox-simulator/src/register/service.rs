@@ -146,6 +146,7 @@ impl Service for Registers {
                 let interval = Duration::from_secs(INTERVAL_SECONDS);
                 match request.remainder {
                     0 => tx.schedule(first, &fired),
+                    _ if fired.follows_calendar() => fired.schedule_on_calendar(tx),
                     1 => tx.schedule_every(first, interval, Missed::Skip, &fired),
                     _ => tx.schedule_every(first, interval, Missed::CatchUp, &fired),
                 }

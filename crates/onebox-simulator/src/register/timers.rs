@@ -1,6 +1,9 @@
 //! The part of the register service that timers call.
 
-use onebox_service::{Feature, Method, MethodId, Outcome, Read, Request, Spec, Tx};
+use onebox_service::{
+    Calendar, Duration, Feature, Method, MethodId, Missed, Outcome, Read, Request, Spec, Tx,
+    Weekday,
+};
 use prost::Message;
 
 use crate::register::cells::Written;
@@ -17,6 +20,27 @@ const TIMER_SENDS_ONE_IN: u64 = 4;
 pub(crate) struct Fired {
     #[prost(uint64, tag = "1")]
     pub(crate) timer: u64,
+}
+
+impl Fired {
+    pub(crate) fn follows_calendar(self) -> bool {
+        self.timer.is_multiple_of(4)
+    }
+
+    /// Begins in the past, so that a run of seconds meets short months and changes of clocks.
+    pub(crate) fn schedule_on_calendar(self, tx: &mut Tx<'_>) {
+        let calendar = match tx.random() % 3 {
+            0 => Calendar::daily("00:00", "America/Santiago"),
+            1 => Calendar::weekly(&[Weekday::Sunday], "02:30", "Europe/Berlin"),
+            _ => Calendar::monthly(&[1, 31], "02:15", "Australia/Lord_Howe"),
+        };
+        let after = tx.now() - Duration::from_days((tx.random() % 400) as i64);
+        let missed = if tx.random().is_multiple_of(4) { Missed::Skip } else { Missed::CatchUp };
+        // An older format refuses the calendar.
+        if tx.schedule_on(after, calendar, missed, &self).is_err() {
+            tx.schedule(after, &self);
+        }
+    }
 }
 
 impl Request for Fired {

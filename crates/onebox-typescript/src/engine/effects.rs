@@ -6,6 +6,7 @@
 use std::rc::Rc;
 
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
+use onebox_service::calendar::{self, Calendar, WEEKDAYS};
 use onebox_service::message::{MessageSent, ReplyTemplate};
 use onebox_service::timer::{AnyRequest, TimerSet};
 use onebox_service::workflow::untyped::signal;
@@ -26,6 +27,13 @@ impl Session {
         let machine = self.machine();
         match operation {
             Operation::Record => drop(self.record(tx, arguments)?),
+            Operation::Schedule if arguments[5].kind() != JsKind::Absent => {
+                return match calendar::schedule(tx, self.timer(arguments)?) {
+                    Ok(first) => machine.bigint(i128::from(first.seconds) * 1_000_000_000),
+                    Err(it) => machine
+                        .array([it.code.name(), &it.message].map(|text| machine.string(text))),
+                };
+            }
             Operation::Schedule => tx.record(self.timer(arguments)?),
             Operation::Cancel => untyped::cancel(tx, self.request(arguments)?.1),
             Operation::Send => {
@@ -94,7 +102,7 @@ impl Session {
         Ok((target, AnyRequest::new(&target.request.public_full_name, bytes)))
     }
 
-    /// Takes a time, a method, a request, an interval, and whether the timer catches up.
+    /// Takes a time, a method, a request, an interval, whether the timer catches up, and a calendar.
     pub(super) fn timer<'m>(&'m self, arguments: &[Js<'m>]) -> Result<TimerSet, Stopped> {
         let (target, request) = self.request(&arguments[1..])?;
         if target.method.is_none_or(|id| self.schema.info.info(id).read_only)
@@ -114,7 +122,22 @@ impl Session {
             request: Some(request),
             every_micros: every.unwrap_or(0),
             catches_up: arguments[4].kind() == JsKind::Boolean(true),
+            calendar: self.optional(&arguments[5], Self::calendar)?.map(Box::new),
         })
+    }
+
+    /// Takes the texts of a period, a time, a zone and the days. An unreadable day becomes the
+    /// invalid day 0.
+    fn calendar<'m>(&'m self, parts: &Js<'m>) -> Result<Calendar, Stopped> {
+        let texts = parts.items()?.map(|it| self.text(&it?)).collect::<Result<Vec<_>, _>>()?;
+        let [every, at, zone, days @ ..] = &texts[..] else {
+            return self.fail("a calendar needs `every`, `at` and `timeZone`");
+        };
+        let days = days.iter().map(|day| match &every[..] {
+            "week" => WEEKDAYS.iter().position(|name| name == day).map_or(0, |it| it as u32 + 1),
+            _ => day.parse().unwrap_or(0),
+        });
+        Ok(Calendar::new(every, days.collect(), at, zone))
     }
 
     /// Takes a method, a request, a tenant, and the method and the request of a reply.

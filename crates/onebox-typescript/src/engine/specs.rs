@@ -119,7 +119,7 @@ impl Session {
         Ok(match call {
             "records" => self.encoded_event(arguments)?,
             "installs" => self.installation(arguments)?.into(),
-            "schedules" => self.timer(arguments)?.into(),
+            "schedules" | "schedulesOn" => self.timer(arguments)?.into(),
             "cancels" => TimerCancelled { request: Some(self.request(arguments)?.1) }.into(),
             "sends" => self.sent_message(arguments)?.1.into(),
             "calls" => SpecStep { party: text(2)?, ..step(StepKind::Call)? }.into(),

@@ -101,6 +101,13 @@ export interface Reader extends Tables {
 
 /** `every` repeats a timer. With `catchUp`, it also fires for each time that it has missed. */
 type Repetition = { every?: Duration; catchUp?: boolean };
+export type Weekday = `${"mon" | "tues" | "wednes" | "thurs" | "fri" | "satur" | "sun"}day`;
+/** Local times, such as `at: "09:30"`. A month that lacks a day uses its last day. */
+export type Calendar = { at: string; timeZone: string } & (
+  | { every: "day" }
+  | { every: "week"; on: Weekday | readonly Weekday[] }
+  | { every: "month"; on: number | readonly number[] }
+);
 /** The request that receives the result, in its fields `response` and `refusal`. */
 type Reply<T> = [Method<T, unknown>, Input<T>];
 type Delivery<T> = { tenant?: string; reply?: Reply<T> };
@@ -118,6 +125,14 @@ export interface Tx extends Reader {
   random(): bigint;
   /** Executes a request later, exactly once. An equal request moves the timer. */
   schedule<T>(at: Timestamp, method: Method<T, unknown>, request: Input<T>, how?: Repetition): void;
+  /** Repeats a request, and returns its first time. Refuses an invalid zone, time or day. */
+  scheduleOn<T>(
+    after: Timestamp,
+    calendar: Calendar,
+    method: Method<T, unknown>,
+    request: Input<T>,
+    how?: { catchUp?: boolean },
+  ): Timestamp;
   /** Cancels the timer of an equal request. */
   cancel<T>(method: Method<T, unknown>, request: Input<T>): void;
   /** Sends a message to this service or an imported one. The default is the same tenant. */
@@ -225,6 +240,13 @@ export interface When<Response> {
 export interface Spec {
   records<T>(type: Event<T>, event: Input<T>, ...more: Input<T>[]): Spec;
   schedules<T>(at: Timestamp, method: Method<T, unknown>, request: Input<T>, how?: Repetition): Spec;
+  schedulesOn<T>(
+    first: Timestamp,
+    calendar: Calendar,
+    method: Method<T, unknown>,
+    request: Input<T>,
+    how?: { catchUp?: boolean },
+  ): Spec;
   installs(hook: Hook<unknown, unknown>, source: string): Spec;
   cancels<T>(method: Method<T, unknown>, request: Input<T>): Spec;
   sends<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): Spec;

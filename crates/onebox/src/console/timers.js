@@ -13,8 +13,10 @@ export async function render({ tenant, failed = "", from }) {
     toolbar(input("tenant", "Tenant", "default"),
       tabs("failed", failed, [["", "All"], ["true", "Failed"]])),
     card(null, table(timers, {
-      Due: ({ due, everyMicros }) =>
-        [due ? time(due) : "–", everyMicros > 0 && note("every ", duration(everyMicros))],
+      Due: ({ due, everyMicros, calendar }) => [
+        due ? time(due) : "–",
+        calendar ? note(calendar) : everyMicros > 0 && note("every ", duration(everyMicros)),
+      ],
       Request: ({ type }) => shortName(type),
       Data: ({ data, run, purpose }) =>
         run ? [`${purpose} `, link(`run ${run}`, { page: "workflows", run })] : fields(data),

@@ -26,7 +26,7 @@ pub(super) fn export(
     })?;
     let mut case = recorded.case(service, method, got, &events);
     // A timer without an interval is removed before its feature runs.
-    let fired = recorded.timer.as_ref().filter(|timer| timer.every_micros == 0);
+    let fired = recorded.timer.as_ref().filter(|timer| !timer.repeats());
     let fired = fired.map(|timer| Bytes::from(timer.encode_to_vec()));
     for key in keys.into_inner() {
         let value = executor.writer.state.get(&key)?.filter(|value| Some(value) != fired.as_ref());

@@ -111,7 +111,7 @@ impl World {
     pub(super) fn fire_next_timer(&mut self) {
         let timer = self.timers().into_iter().min_by_key(|timer| timer.due).unwrap();
         let wake = Wake::of(&timer.request.as_ref().unwrap().value).unwrap();
-        self.request(move |tx| tx.record(timer.fired(Time(0)))).unwrap();
+        self.request(move |tx| tx.record(timer.fired(Time(0)).unwrap())).unwrap();
         self.wake(wake).unwrap();
     }
 

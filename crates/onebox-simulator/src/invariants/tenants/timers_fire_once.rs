@@ -8,8 +8,9 @@ use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::timer::{
     AnyRequest, PARKED, TimerCancelled, TimerFailed, TimerFired, TimerId, TimerSet,
 };
-use onebox_service::{Event, Time};
+use onebox_service::{Calendar, Event, Time};
 
+use super::calendar_times;
 use crate::report::verdict::Violation;
 
 const INVARIANT: &str = "timers fire once and in time";
@@ -24,7 +25,7 @@ const NEVER: Time = Time(u64::MAX);
 #[derive(Debug, Default)]
 pub(crate) struct Timers(BTreeMap<TimerId, Timer>);
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Timer {
     due: Time,
     /// The time for which the request executes next. A failure delays only `due`.
@@ -32,11 +33,18 @@ struct Timer {
     /// The interval of a repeating timer, or 0.
     every: u64,
     catches_up: bool,
+    calendar: Option<Box<Calendar>>,
 }
 
 impl Timer {
     /// Returns the time that follows an execution at `now`, or 0.
-    fn next(self, now: Time) -> u64 {
+    fn next(&self, now: Time) -> u64 {
+        if let Some(calendar) = &self.calendar {
+            return calendar_times::next(
+                calendar,
+                if self.catches_up { self.planned } else { now.0.max(self.planned) },
+            );
+        }
         let since = if self.catches_up { 0 } else { now.0.saturating_sub(self.planned) };
         let steps = since.checked_div(self.every);
         steps.map_or(0, |steps| self.planned.saturating_add((steps + 1).saturating_mul(self.every)))
@@ -54,11 +62,17 @@ impl Timers {
         let id = |request: Option<AnyRequest>| TimerId::of(&request.unwrap_or_default());
         for event in private.events() {
             if event.id == TimerSet::ID {
-                let TimerSet { at, request, every_micros: every, catches_up } = decode(event.data)?;
+                let TimerSet { at, request, every_micros: every, catches_up, calendar } =
+                    decode(event.data)?;
                 let at = at.and_then(|at| at.to_log_time()).unwrap_or_default();
+                if let Some(calendar) = &calendar
+                    && calendar_times::next(calendar, at.0.saturating_sub(1)) != at.0
+                {
+                    return Err((INVARIANT, format!("{} is no time of `{calendar}`", at.0)));
+                }
                 self.0.insert(
                     id(request),
-                    Timer { due: at.max(time), planned: at.0, every, catches_up },
+                    Timer { due: at.max(time), planned: at.0, every, catches_up, calendar },
                 );
             } else if event.id == TimerCancelled::ID {
                 self.0.remove(&id(decode::<TimerCancelled>(event.data)?.request));
@@ -66,7 +80,7 @@ impl Timers {
                 let TimerFired { request, planned } = decode(event.data)?;
                 let (id, due) = (id(request), Time(planned).max(time));
                 let timer = self.take(time, id)?;
-                check_next(timer, time, planned)?;
+                check_next(&timer, time, planned)?;
                 self.0.extend((planned > 0).then_some((id, Timer { due, planned, ..timer })));
             } else if event.id == TimerFailed::ID {
                 let TimerFailed { request, due, planned, message, .. } = decode(event.data)?;
@@ -76,7 +90,7 @@ impl Timers {
                 let (id, due) = (id(request), if due > 0 { Time(due) } else { NEVER });
                 let timer = self.take(time, id)?;
                 if planned != timer.planned {
-                    check_next(timer, time, planned)?;
+                    check_next(&timer, time, planned)?;
                 }
                 self.0.insert(id, Timer { due, planned, ..timer });
             }
@@ -109,7 +123,7 @@ impl Timers {
     }
 }
 
-fn check_next(timer: Timer, now: Time, planned: u64) -> Result<(), Violation> {
+fn check_next(timer: &Timer, now: Time, planned: u64) -> Result<(), Violation> {
     match timer.next(now) {
         next if next == planned => Ok(()),
         next => Err((INVARIANT, format!("{timer:?} continues at {planned} instead of {next}"))),

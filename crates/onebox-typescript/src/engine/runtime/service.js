@@ -83,6 +83,12 @@ function dryRun(work) {
   return fits ? result : undefined;
 }
 
+/** @type {Code} Returns the arguments of `host.Schedule`. */
+function onCalendar(time, { every, at, timeZone, on = [] }, method, request, how) {
+  const calendar = [every, at, timeZone].concat(on).map(String);
+  return [time, method, request, undefined, how?.catchUp, calendar];
+}
+
 /** @param {number} millis @returns {(count: number | bigint) => bigint} */
 function unit(millis) {
   return (count) => BigInt(Math.round(Number(count) * millis)) * 1_000_000n;
@@ -97,6 +103,10 @@ const tx = {
   random: host.Random,
   record: host.Record,
   schedule: (at, method, request, it) => host.Schedule(at, method, request, it?.every, it?.catchUp),
+  scheduleOn(...values) {
+    const first = host.Schedule(...onCalendar(...values));
+    return typeof first === "bigint" ? first : api.refuse(...first);
+  },
   cancel: host.Cancel,
   send: (method, request, it) => host.Send(method, request, it?.tenant, ...(it?.reply ?? [])),
   callEndpoint: (call, request, it) => host.CallEndpoint(call, request, ...it.reply),

@@ -10,6 +10,7 @@ const flattened = {
   given: (type, first, ...more) => [first, ...more].map((event) => [type, event]),
   records: (...values) => flattened.given(...values),
   schedules: (at, method, request, it) => [[at, method, request, it?.every, it?.catchUp]],
+  schedulesOn: (...values) => [onCalendar(...values)],
   sends: (method, request, it) => [[method, request, it?.tenant, ...(it?.reply ?? [])]],
   calls: (method, request, it) => [[method, request, it?.tenant]],
 };

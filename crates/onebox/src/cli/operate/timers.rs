@@ -96,6 +96,9 @@ fn describe(catalogue: &Catalogue, timer: &Timer, out: &mut String) {
     if timer.every_micros > 0 {
         let _ = write!(out, ", every {} s", timer.every_micros / 1_000_000);
     }
+    if let Some(calendar) = &timer.calendar {
+        let _ = write!(out, ", {calendar}");
+    }
     if timer.failures > 0 {
         let code = code_name(timer);
         let _ = write!(out, "\n    failed {} times: {code}: {}", timer.failures, timer.message);
@@ -116,6 +119,7 @@ fn to_json(catalogue: &Catalogue, timer: &Timer) -> Value {
         "purpose": wake.as_ref().map(Wake::purpose_of_timer),
         "request": message.map(|message| json_of(message, &request.value)),
         "everyMicros": timer.every_micros,
+        "calendar": timer.calendar.as_ref().map(ToString::to_string),
         "failures": timer.failures,
         "code": has_failed.then(|| code_name(timer)),
         "error": has_failed.then_some(&timer.message),
