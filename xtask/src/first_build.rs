@@ -8,8 +8,8 @@ use crate::dist::output;
 /// The libraries that take longest to compile.
 const LARGE: [&str; 6] =
     ["mlua-sys", "object_store", "parquet", "rdkafka-sys", "tokio-postgres", "wasmtime"];
-/// Large, too, but the generic server answers SQL queries with it.
-const SQLITE: &str = "libsqlite3-sys";
+/// Large, too, but the generic server needs them for SQL queries and for `Intl`.
+const OF_SERVER: [&str; 2] = ["libsqlite3-sys", "icu_provider"];
 
 /// Returns the problems.
 pub(crate) fn check() -> Result<Vec<String>, String> {
@@ -19,7 +19,7 @@ pub(crate) fn check() -> Result<Vec<String>, String> {
     let tests = libraries(&["--workspace"])?;
     let mut problems = Vec::from_iter(compiled("`cargo install`", &installed, &LARGE));
     for (command, own) in [("the first command", &first), ("`cargo test`", &quick)] {
-        problems.extend(compiled(command, own, &LARGE).chain(compiled(command, own, &[SQLITE])));
+        problems.extend(compiled(command, own, &LARGE).chain(compiled(command, own, &OF_SERVER)));
         for (package, features) in own.difference(&tests) {
             let others = tests.iter().filter(|other| other.0 == *package).map(|other| &other.1);
             problems.push(format!(

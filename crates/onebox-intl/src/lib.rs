@@ -1,0 +1,1 @@
+//! Time zones and locale data for the `Intl` of TypeScript services.
