@@ -53,6 +53,7 @@ pub use legacy::released_texts;
 pub use platform::calendar::{self, Calendar, Weekday};
 pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
 pub use platform::message::{ReplyRequest, Sendable, To};
+pub use platform::person_erasure::PersonErased;
 pub use platform::script::{Hook, ScriptInstalled};
 pub use platform::timer::Missed;
 pub use platform::{
@@ -65,7 +66,8 @@ pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;
 pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
-pub use storage::{format, keyspace, row_numbers, version};
+pub use storage::person::PersonKeys;
+pub use storage::{format, keyspace, person, row_numbers, version};
 pub use values::backoff::Backoff;
 pub use values::budget::{Budget, MethodLimits, Resource, RowCounts};
 pub use values::caller::{ANONYMOUS, Address, Caller};

@@ -14,5 +14,6 @@ pub mod kafka;
 pub mod message;
 pub mod ordering;
 pub mod outside_call;
+pub(crate) mod person_erasure;
 pub mod script;
 pub mod timer;

@@ -6,5 +6,6 @@
 pub mod format;
 pub mod key_fields;
 pub mod keyspace;
+pub mod person;
 pub mod row_numbers;
 pub mod version;

@@ -14,6 +14,7 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
 
+use onebox_service::person::KeyAddress;
 use onebox_service::{Fault, FaultKind, TenantId};
 
 use crate::keys::Keys;
@@ -97,6 +98,14 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// The keyring cannot be written. The caller may retry.
     fn destroy_keys(&self, _tenants: &[TenantId]) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    /// Removes the keys of persons from the keyring, durably, and then from [`Keys::persons`].
+    ///
+    /// # Errors
+    /// The keyring cannot be written. The caller may retry.
+    fn destroy_person_keys(&self, _addresses: &[KeyAddress]) -> Result<(), Fault> {
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use aes_gcm_siv::aead::Aead;
 use aes_gcm_siv::{Aes256GcmSiv, KeyInit};
-use onebox_service::{Fault, FaultKind, TenantId, keyspace};
+use onebox_service::{Fault, FaultKind, PersonKeys, TenantId, keyspace};
 
 pub use self::tree::{KeyTree, Secret};
 
@@ -25,10 +25,10 @@ const CACHED_KEYS_MAX: usize = 16_384;
 /// The bytes that a section adds to its content: tenant, length and the tag of the cipher.
 pub(crate) const SECTION_OVERHEAD_BYTES: usize = 24;
 
-/// The keys of one partition at one time. A later destruction does not change this value. The
-/// default stands for data without encryption.
+/// The keys of one partition at one time. A later destruction changes only its keys of persons.
+/// The default stands for data without encryption.
 #[derive(Clone, Default)]
-pub struct Keys(Option<Arc<PartitionKeys>>);
+pub struct Keys(Option<Arc<PartitionKeys>>, Option<PersonKeys>);
 
 struct PartitionKeys {
     tree: KeyTree,
@@ -65,14 +65,29 @@ pub type Section = (TenantId, Option<Vec<u8>>);
 impl Keys {
     /// Selects the keys of a partition.
     pub fn new(tree: &KeyTree, partition: u32) -> Keys {
+        if !tree.encrypts_all() {
+            return Keys::default();
+        }
         let destroyed = tree.destroyed().filter(|(of, _)| *of == partition).map(|(_, id)| id);
-        Keys(Some(Arc::new(PartitionKeys {
+        let keys = PartitionKeys {
             tree: tree.clone(),
             id: tree.id(),
             partition,
             destroyed: destroyed.collect(),
             cached: Mutex::default(),
-        })))
+        };
+        Keys(Some(Arc::new(keys)), None)
+    }
+
+    /// Adds the keys of persons.
+    #[must_use]
+    pub fn with_persons(self, persons: PersonKeys) -> Keys {
+        Keys(self.0, Some(persons))
+    }
+
+    /// Returns the keys of persons. A node can have them without encryption.
+    pub fn persons(&self) -> Option<&PersonKeys> {
+        self.1.as_ref()
     }
 
     /// Returns true if data is encrypted.
@@ -92,7 +107,9 @@ impl Keys {
     pub fn check_id(&self, stored: u64, object: &str) -> Result<(), Fault> {
         let detail = match (stored, self.id()) {
             (stored, own) if stored == own => return Ok(()),
-            (0, _) => "its cluster has no encryption; remove the setting keyring".to_owned(),
+            (0, _) => "its cluster has no encryption; remove the setting keyring, or use a \
+                       keyring from `keyring create --persons-only`"
+                .to_owned(),
             (_, 0) => format!("it needs the keyring {stored:016x}; set keyring and master_key"),
             (_, own) => format!("it needs the keyring {stored:016x}, not {own:016x}"),
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
 use onebox_service::keyspace::{EachRow, scan_overlay_backward};
-use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut};
+use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys};
 
 pub(super) struct Overlay<K> {
     base: K,
@@ -68,6 +68,10 @@ impl<K: Keyspace> Keyspace for Overlay<K> {
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         scan_overlay_backward(&self.written, &self.base, (from, to), each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.base.person_keys()
     }
 }
 

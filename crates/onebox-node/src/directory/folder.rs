@@ -9,6 +9,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use onebox_service::person::KeyAddress;
 use onebox_service::{Fault, FaultKind, TenantId};
 use onebox_store::keys::Keys;
 use onebox_store::log::is_segment;
@@ -202,6 +203,11 @@ impl Disk for Folder {
 
     fn keys(&self) -> Keys {
         self.keyring.keys(self.partition)
+    }
+
+    fn destroy_person_keys(&self, addresses: &[KeyAddress]) -> Result<(), Fault> {
+        let destroyed = self.keyring.destroy_persons(addresses);
+        destroyed.map_err(|detail| Fault::new(FaultKind::Keyring, "destroy", "keys", detail))
     }
 
     fn destroy_keys(&self, tenants: &[TenantId]) -> Result<(), Fault> {

@@ -1,4 +1,4 @@
-//! The keyring file of a service: the keys of all tenants, encrypted under a master key.
+//! The keyring file of a service: the keys of tenants and persons, encrypted under a master key.
 //!
 //! Invariant: each change reads the file again under a lock, and only removes keys. A rotation and an
 //! erasure at the same time therefore keep each other's result.
@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_service::person::{KeyAddress, PersonKeys};
 use onebox_service::{Schema, TenantId};
 use onebox_store::keys::{self, KeyTree, Keys, Secret};
 
@@ -21,12 +22,18 @@ use crate::directory::identity::{entropy, write_secret_durably};
 use crate::machine::mutex::lock;
 use crate::settings::Settings;
 
-/// The magic and the format version.
-const HEADER: &[u8; 12] = b"oneboxkr\x01\0\0\0";
+/// The file begins with these bytes and its version.
+const MAGIC: &[u8] = b"oneboxkr";
 
 /// An open keyring. The default stands for a node without encryption.
 #[derive(Clone, Default)]
-pub struct Keyring(Option<Arc<(KeyringFile, Mutex<KeyTree>)>>);
+pub struct Keyring(Option<Arc<OpenKeyring>>);
+
+struct OpenKeyring {
+    file: KeyringFile,
+    tree: Mutex<KeyTree>,
+    persons: PersonKeys,
+}
 
 struct KeyringFile {
     folder: PathBuf,
@@ -48,7 +55,8 @@ impl Keyring {
         }
         let file = KeyringFile::locate(schema, settings)?;
         let (tree, _) = file.lock().and_then(|_lock| file.read())?;
-        Ok(Keyring(Some(Arc::new((file, Mutex::new(tree))))))
+        let persons = tree.person_keys();
+        Ok(Keyring(Some(Arc::new(OpenKeyring { file, tree: Mutex::new(tree), persons }))))
     }
 
     /// Creates the keyring of a new cluster. Returns its path.
@@ -56,13 +64,29 @@ impl Keyring {
     /// # Errors
     /// The file exists or cannot be written, or the master key cannot be read.
     pub fn create(schema: &Schema, settings: &Settings) -> Result<PathBuf, String> {
+        Keyring::create_with(schema, settings, &KeyTree::new(entropy()?))
+    }
+
+    /// Creates a keyring for the personal fields of a cluster without encryption. Returns its path.
+    ///
+    /// # Errors
+    /// As for [`Keyring::create`].
+    pub fn create_for_persons(schema: &Schema, settings: &Settings) -> Result<PathBuf, String> {
+        Keyring::create_with(schema, settings, &KeyTree::for_persons(entropy()?))
+    }
+
+    fn create_with(
+        schema: &Schema,
+        settings: &Settings,
+        tree: &KeyTree,
+    ) -> Result<PathBuf, String> {
         let file = KeyringFile::locate(schema, settings)?;
         Folder::open(&file.folder).map_err(|fault| fault.to_string())?;
         let _lock = file.lock()?;
         if file.path().try_exists().map_err(|error| file.failure("read", error))? {
             return Err(file.failure("create", "it exists, and its data may still need it"));
         }
-        file.write(&KeyTree::new(entropy()?), &file.master_keys[0]).map(|()| file.path())
+        file.write(tree, &file.master_keys[0]).map(|()| file.path())
     }
 
     /// Encrypts the keyring under the first master key. A node may use the file meanwhile.
@@ -77,43 +101,69 @@ impl Keyring {
 
     /// Logs an error if an erasure could not destroy its key. The node serves all the same.
     pub(crate) fn report_if_unwritable(&self) {
-        if let Some(Err(error)) = self.0.as_deref().map(|(file, _)| file.check_replaceable()) {
+        if let Some(Err(error)) = self.0.as_deref().map(|open| open.file.check_replaceable()) {
             tracing::error!(error, "no erasure of a tenant can complete");
         }
     }
 
-    /// Returns all keys, or `None` without encryption.
+    /// Returns all keys, or `None` without a keyring.
     pub fn tree(&self) -> Option<KeyTree> {
-        self.0.as_deref().map(|(_, tree)| lock(tree).clone())
+        self.0.as_deref().map(|open| lock(&open.tree).clone())
     }
 
     pub(crate) fn keys(&self, partition: u32) -> Keys {
-        self.0.as_deref().map_or_else(Keys::default, |(_, tree)| Keys::new(&lock(tree), partition))
+        let Some(open) = self.0.as_deref() else { return Keys::default() };
+        Keys::new(&lock(&open.tree), partition).with_persons(open.persons.clone())
     }
 
     /// Returns the id of the keyring, and the ascending tenant ids of a partition without a key.
     pub(crate) fn destroyed(&self, partition: u32) -> (u64, Vec<u64>) {
-        let Some((_, tree)) = self.0.as_deref() else { return (0, Vec::new()) };
-        let tree = lock(tree);
+        let Some(open) = self.of_tenants() else { return (0, Vec::new()) };
+        let tree = lock(&open.tree);
         let own = tree.destroyed().filter(|(of, _)| *of == partition);
         let mut ids = Vec::from_iter(own.map(|(_, tenant)| tenant.0));
         ids.sort_unstable();
         (tree.id(), ids)
     }
 
-    /// Destroys keys in the file, durably, and then in memory.
+    /// Destroys the keys of tenants.
     pub(crate) fn destroy(&self, partition: u32, tenants: &[TenantId]) -> Result<(), String> {
-        let Some((file, own)) = self.0.as_deref() else { return Ok(()) };
-        let _lock = file.lock()?;
-        let (mut stored, master_key) = file.read()?;
-        if stored.id() != lock(own).id() {
-            return Err(file.failure("change", "another keyring has replaced it; put it back"));
-        }
-        tenants.iter().for_each(|tenant| stored.destroy(partition, *tenant));
-        file.write(&stored, &master_key)?;
-        // Another process may have removed keys from the file that this process still needs.
-        tenants.iter().for_each(|tenant| lock(own).destroy(partition, *tenant));
+        let Some(open) = self.of_tenants() else { return Ok(()) };
+        open.change(|tree| tenants.iter().for_each(|tenant| tree.destroy(partition, *tenant)))?;
         tracing::info!(?tenants, "destroyed the keys of erased tenants");
+        Ok(())
+    }
+
+    /// Destroys the keys of persons.
+    pub(crate) fn destroy_persons(&self, addresses: &[KeyAddress]) -> Result<(), String> {
+        let Some(open) = self.0.as_deref() else { return Ok(()) };
+        open.change(|tree| tree.destroy_persons(addresses))?;
+        tracing::info!(count = addresses.len(), "destroyed the keys of erased persons");
+        Ok(())
+    }
+
+    fn of_tenants(&self) -> Option<&OpenKeyring> {
+        self.0.as_deref().filter(|open| open.persons.encrypts_all())
+    }
+}
+
+impl OpenKeyring {
+    /// Destroys keys in the file, durably, and then in memory.
+    fn change(&self, destroy: impl Fn(&mut KeyTree)) -> Result<(), String> {
+        let _lock = self.file.lock()?;
+        let (mut stored, master_key) = self.file.read()?;
+        if stored.id() != self.persons.id() {
+            return Err(self
+                .file
+                .failure("change", "another keyring has replaced it; put it back"));
+        }
+        destroy(&mut stored);
+        self.file.write(&stored, &master_key)?;
+        // Another process may have removed keys from the file that this process still needs.
+        let mut own = lock(&self.tree).clone();
+        destroy(&mut own);
+        self.persons.replace(own.persons());
+        *lock(&self.tree) = own;
         Ok(())
     }
 }
@@ -150,10 +200,15 @@ impl KeyringFile {
     /// Returns the content, and the master key that fits.
     fn read(&self) -> Result<(KeyTree, Secret), String> {
         let bytes = fs::read(self.path()).map_err(|error| self.missing(&error))?;
-        let parts = bytes.strip_prefix(HEADER).and_then(<[u8]>::split_first_chunk);
-        let (nonce, content) = parts.ok_or_else(|| self.failure("read", "unknown format"))?;
-        let open =
-            |key: &Secret| Some((KeyTree::decode(&keys::decrypt(key, *nonce, content)?), *key));
+        let unknown = || self.failure("read", "unknown format");
+        let Some([version @ (1 | 2), 0, 0, 0, rest @ ..]) = bytes.strip_prefix(MAGIC) else {
+            return Err(unknown());
+        };
+        let (nonce, content) = rest.split_first_chunk().ok_or_else(unknown)?;
+        let open = |key: &Secret| {
+            let content = keys::decrypt(key, *nonce, content)?;
+            Some((KeyTree::decode_file(u32::from(*version), &content)?, *key))
+        };
         if let Some(opened) = self.master_keys.iter().find_map(open) {
             return Ok(opened);
         }
@@ -166,8 +221,9 @@ impl KeyringFile {
     /// Replaces the file, and then overwrites the old file with zeros.
     fn write(&self, tree: &KeyTree, master_key: &Secret) -> Result<(), String> {
         let nonce = entropy()?;
-        let bytes =
-            [HEADER, &nonce, &keys::encrypt(master_key, nonce, &tree.encode())[..]].concat();
+        let (version, content) = tree.encode_file();
+        let content = keys::encrypt(master_key, nonce, &content);
+        let bytes = [MAGIC, &version.to_le_bytes(), &nonce, &content].concat();
         self.check_replaceable()?;
         let old = OpenOptions::new().write(true).open(self.path());
         let written = write_secret_durably(&self.folder, &self.name, &bytes).and_then(|()| {

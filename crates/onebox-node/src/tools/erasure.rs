@@ -73,7 +73,7 @@ impl Erasure<'_> {
                 self.forget(client, partitions).await?;
             }
             text += &format!("complete: {}\n", Timestamp::from(Clocks::start().read().wall));
-            Ok(keyring.tree().map(|tree| sign(&tree, text)))
+            Ok(keyring.tree().filter(KeyTree::encrypts_all).map(|tree| sign(&tree, text)))
         })
     }
 
@@ -101,7 +101,7 @@ impl Erasure<'_> {
             }
             exists |= !status.ids.is_empty();
         }
-        match (exists, keyring.tree().is_some(), self.rows_only) {
+        match (exists, keyring.keys(0).is_enabled(), self.rows_only) {
             (false, ..) => Err(format!("there is no tenant {name:?}; `tenant list` prints all")),
             (true, false, false) => Err(format!(
                 "the cluster has no encryption, so its log, archive and backups would keep the data \

@@ -1,7 +1,7 @@
 //! Rows that a leader writes, and logs as they are.
 
 use onebox_service::keyspace::EachRow;
-use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut};
+use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys};
 
 /// The rows that a command wrote, in order.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -48,6 +48,10 @@ impl Keyspace for LoggedKeyspace<'_> {
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         self.space.scan_backward(from, to, each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.space.person_keys()
     }
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::ops::Range;
 
 use onebox_service::keyspace::{self, EachRow};
-use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, TenantId};
+use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys, TenantId};
 use onebox_store::state::State;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -110,6 +110,10 @@ impl Keyspace for GroupedWrites<'_> {
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         self.state.scan_backward(from, to, each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.state.person_keys()
     }
 }
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use onebox_service::keyspace::EachRow;
 use onebox_service::mutant::mutant;
-use onebox_service::{Bytes, Fault, Keyspace};
+use onebox_service::{Bytes, Fault, Keyspace, PersonKeys};
 
 use crate::limits::WATCH_RANGES_MAX;
 
@@ -109,5 +109,9 @@ impl Keyspace for RecordingReads<'_> {
         self.below.scan_backward(from, to, &mut |key, value| {
             each(key, value).map_break(|()| self.ranges.borrow_mut()[position].start = key.to_vec())
         })
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.below.person_keys()
     }
 }

@@ -5,7 +5,7 @@
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
 use crate::storage::keyspace::EachRow;
-use crate::{Bytes, Fault, Keyspace, KeyspaceMut};
+use crate::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys};
 
 /// The numbers of the fields. A value follows its key.
 const KEY: u32 = 1;
@@ -63,6 +63,10 @@ impl Keyspace for Logging<'_> {
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         self.below.scan_backward(from, to, each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.below.person_keys()
     }
 }
 

@@ -5,7 +5,7 @@ use crate::platform::journal::{WorkflowAdvanced, WorkflowExpired};
 use crate::platform::message::{DeliveryRefused, MessageSent};
 use crate::platform::outside_call::EndpointCalled;
 use crate::platform::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
-use crate::{Apply, Event, EventId, Rows, ScriptInstalled};
+use crate::{Apply, Event, EventId, PersonErased, Rows, ScriptInstalled};
 
 /// The smallest id of an event of the platform. Schemas use smaller ids.
 pub const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;
@@ -35,6 +35,7 @@ events! {
     // `WorkflowAdvanced` has 15, and its own implementation.
     WorkflowExpired = 16;
     EndpointCalled = 17;
+    PersonErased = 18;
 }
 
 /// Applies an event of the platform. Returns false if the event belongs to the service.
@@ -63,6 +64,7 @@ pub(crate) fn apply(event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result
         WorkflowAdvanced::ID => decoded::<WorkflowAdvanced>(bytes, rows),
         WorkflowExpired::ID => decoded::<WorkflowExpired>(bytes, rows),
         EndpointCalled::ID => decoded::<EndpointCalled>(bytes, rows),
+        PersonErased::ID => decoded::<PersonErased>(bytes, rows),
         EventId(id) if id >= PLATFORM_EVENT_ID_MIN => {
             Err(format!("event {id} of onebox is unknown to this build"))
         }

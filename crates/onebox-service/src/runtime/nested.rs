@@ -6,7 +6,7 @@
 use crate::author::context::RecordedEvents;
 use crate::runtime::prefetch::Overlay;
 use crate::storage::keyspace::EachRow;
-use crate::{Bytes, Caller, Fault, Keyspace, KeyspaceMut, Tx};
+use crate::{Bytes, Caller, Fault, Keyspace, KeyspaceMut, PersonKeys, Tx};
 
 struct Buffered<'a> {
     below: &'a dyn Keyspace,
@@ -53,6 +53,10 @@ impl Keyspace for Buffered<'_> {
 
     fn rehearse_write(&self, key: &[u8]) -> Result<(), Fault> {
         self.below.rehearse_write(key)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.rows.person_keys()
     }
 }
 

@@ -10,7 +10,7 @@ use std::ops::{Bound, ControlFlow};
 use crate::author::context::{Context, RecordedEvents};
 use crate::runtime::execute::execute;
 use crate::storage::keyspace::{EachRow, scan_overlay_backward};
-use crate::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId, Service};
+use crate::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId, PersonKeys, Service};
 
 /// Runs a request to read its rows. Discards the result and does not change `keyspace`.
 pub fn prefetch(
@@ -87,6 +87,10 @@ impl Keyspace for Overlay<'_> {
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         scan_overlay_backward(&self.written, self.below, (from, to), each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.below.person_keys()
     }
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use foundationdb_tuple::{Element, PackResult, TupleDepth, TuplePack, TupleUnpack};
 
 use super::key_fields::{KeyFields, first_zero};
-use crate::{Fault, TenantId};
+use crate::{Fault, PersonKeys, TenantId};
 
 /// An immutable, shared byte string.
 pub type Bytes = Arc<[u8]>;
@@ -55,6 +55,12 @@ pub trait Keyspace {
     /// Returns a fault if a row cannot be read.
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         reversed(|each| self.scan(from, to, each), each)
+    }
+
+    /// Returns the keys of persons, if the node has a keyring. A keyspace that wraps another one must
+    /// forward this method.
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        None
     }
 
     /// Runs the code of the service that a write of `key` would run, and changes nothing. A buffer

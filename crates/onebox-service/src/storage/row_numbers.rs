@@ -94,6 +94,8 @@ row_numbers! {
     IMPORT_NOTES = 82;
     /// The last imports that received notes before their first mark.
     NEW_IMPORTS = 83;
+    /// The time of the erasure of each erased person, by id.
+    ERASED_PERSON = 85;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 
@@ -179,4 +181,10 @@ row_numbers! {
     RECOVERED = 77;
     /// The log time of the last restore or recovery. A tenant that has moved since has a copy.
     RESTORED_AT = 84;
+    /// The keys that seal new values of personal fields.
+    SEALING = 86;
+    /// The keys of erased persons that `OBSOLETE_KEY` still lacks, by tenant and address.
+    UNLISTED_KEY = 87;
+    /// The addresses of the keys of erased persons, numbered from 1.
+    OBSOLETE_KEY = 88;
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use onebox_service::keyspace::{EachRow, is_of_platform};
-use onebox_service::{Bytes, Fault, Keyspace};
+use onebox_service::{Bytes, Fault, Keyspace, PersonKeys};
 
 use super::StatePosition;
 use super::checkpoint::CheckpointReader;
@@ -119,5 +119,9 @@ impl Keyspace for View {
         let ranges = self.0.runs.iter().flat_map(|run| run.ranges_backward(from, to));
         let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
         merge_scan::scan_backward(sources, &self.0.checkpoint, from, to, each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.keys().persons()
     }
 }

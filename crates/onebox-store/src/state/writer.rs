@@ -5,7 +5,7 @@
 
 use onebox_service::keyspace::{EachRow, split_last_number};
 use onebox_service::mutant::mutant;
-use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, Time, usage};
+use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys, Time, usage};
 
 use super::digest::{Chain, removal_hash, row_hash};
 use super::lookup::Purpose;
@@ -322,6 +322,10 @@ impl Keyspace for State {
         sources
             .extend(self.previous.as_ref().map(|it| RowSource::new(it.rows.range(from, to).rev())));
         merge_scan::scan_backward(sources, &self.checkpoint, from, to, each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.keys().persons()
     }
 }
 

@@ -9,8 +9,8 @@ use onebox_service::keyspace::{self, EachRow, end_of_prefix};
 use onebox_service::timer::PLATFORM_EVENT_ID_MIN;
 use onebox_service::version::{self, FIRST_VERSION};
 use onebox_service::{
-    Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, Schema, Service, TableInfo, TenantId,
-    added_index, canvas, execute,
+    Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Schema, Service, TableInfo,
+    TenantId, added_index, canvas, execute,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -163,6 +163,10 @@ impl Keyspace for OneTenant<'_> {
         let first = foundationdb_tuple::pack(&self.tenant.0);
         let end = end_of_prefix(first.clone());
         self.space.scan_backward(from.max(&first[..]), to.min(&end[..]), each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.space.person_keys()
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use onebox_service::execute::RecordedEvents;
 use onebox_service::keyspace::EachRow;
-use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId};
+use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId, PersonKeys};
 use onebox_store::state::State;
 use prost::Message;
 
@@ -59,6 +59,10 @@ impl Keyspace for Traced<'_> {
             self.keys.borrow_mut().insert(key.to_vec());
             each(key, value)
         })
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.state.person_keys()
     }
 }
 

@@ -20,7 +20,9 @@ use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, KeyParts, PLATFORM_TABLE};
 use crate::storage::row_numbers::OUTDATED_ROW;
 use crate::values::failure::Abort;
-use crate::{Budget, Bytes, Code, Fault, Keyspace, KeyspaceMut, Refusal, TableInfo, TenantId};
+use crate::{
+    Budget, Bytes, Code, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal, TableInfo, TenantId,
+};
 
 /// The rows that a scan reads from each of the two tables at once.
 const SCAN_PAGE: Quantum = Quantum { rows_max: 16, bytes_max: u32::MAX };
@@ -241,6 +243,10 @@ impl<S: Deref<Target: Keyspace>> Keyspace for Converting<'_, S> {
     fn rehearse_write(&self, key: &[u8]) -> Result<(), Fault> {
         // A read converts the same old row as the first write.
         self.split(key).map_or(Ok(()), |_| self.get(key).map(drop))
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.space.person_keys()
     }
 }
 

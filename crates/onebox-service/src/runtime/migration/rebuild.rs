@@ -16,7 +16,10 @@ use crate::author::tx::{Access, Ids};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, PLATFORM_TABLE};
 use crate::values::failure::guarded;
-use crate::{Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, Rows, Service, TenantId, Time};
+use crate::{
+    Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Rows, Service, TenantId,
+    Time,
+};
 
 /// The id of a scratch table is the id of its original plus this number.
 pub const SCRATCH_TABLES: u32 = 1 << 31;
@@ -72,6 +75,10 @@ impl<S: Deref<Target: Keyspace>> Keyspace for Scratch<S> {
             }
             Some(Cow::Borrowed(_)) | None => self.space.scan_backward(from, to, each),
         }
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.space.person_keys()
     }
 }
 
