@@ -16,6 +16,7 @@ mod nested;
 pub mod prefetch;
 pub(crate) mod read_access;
 mod steps;
+mod unguessable;
 #[doc(hidden)]
 pub mod untyped;
 pub mod workflow;

@@ -24,6 +24,8 @@ pub(crate) const KEPT_HEAP_BYTES_MAX: usize = 8 << 20;
 pub(crate) const NESTING_MAX: usize = 100;
 /// Bytes of memory for one message from a script. Its parts can refer to the same large value.
 pub(crate) const MESSAGE_MEMORY_BYTES_MAX: usize = 64 << 20;
+/// Bytes of one input of `URL`, `TextEncoder`, `TextDecoder`, `atob` and `btoa`.
+pub(crate) const CONVERTED_BYTES_MAX: usize = 8 << 20;
 /// Loaded modules that a process keeps.
 pub(crate) const LOADED_MODULES_MAX: usize = 16;
 

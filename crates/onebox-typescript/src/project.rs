@@ -69,7 +69,8 @@ fn build(folder: &Path) -> Result<Bundle, String> {
              variable, and commit the file"
         ));
     }
-    let runtimes = runtime_lock::read_or_create(folder, checked.model.versions.1)?.0;
+    let runtimes = runtime_lock::read_or_create(folder, checked.model.versions.1)?;
+    runtime_lock::write_types(folder, &runtimes)?;
     LoadedSchema::of(&schema, Some(checked))?;
     write(&folder.join(LOCK), &lock)?;
     write(&folder.join("generated/schema.ts"), &types)?;
@@ -89,7 +90,7 @@ fn build(folder: &Path) -> Result<Bundle, String> {
         |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
     let web =
         files_in(&folder.join("web"))?.into_iter().map(read).collect::<Result<_, String>>()?;
-    Ok(Bundle { schema, script, source_map, web, runtimes })
+    Ok(Bundle { schema, script, source_map, web, runtimes: runtimes.0 })
 }
 
 fn read_schema(folder: &Path) -> Result<SchemaSource, String> {

@@ -3,6 +3,9 @@
 //! Each request copies the heap of its engine. A module of the folder `globals` therefore enters the
 //! heap only when the script uses it. The module ends with one statement `export { … };`.
 
+mod conversions;
+mod random;
+
 use std::sync::LazyLock;
 
 use onebox_quickjs::{Bytecode, Machine, Stopped, Value as Js};
@@ -10,7 +13,13 @@ use onebox_quickjs::{Bytecode, Machine, Stopped, Value as Js};
 use super::session::Session;
 use crate::limits::START;
 
-const MODULES: &[(&str, &str)] = &[("exception", include_str!("globals/exception.js"))];
+const MODULES: &[(&str, &str)] = &[
+    ("clone", include_str!("globals/clone.js")),
+    ("crypto", include_str!("globals/crypto.js")),
+    ("encoding", include_str!("globals/encoding.js")),
+    ("exception", include_str!("globals/exception.js")),
+    ("url", include_str!("globals/url.js")),
+];
 
 static COMPILED: LazyLock<Vec<Bytecode>> = LazyLock::new(|| {
     let compiler = Machine::new([].into_iter(), START);

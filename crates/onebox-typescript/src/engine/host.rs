@@ -71,6 +71,10 @@ impl Session {
             (Put | Delete, Scope::Apply(rows)) => self.write_table(rows, operation, arguments),
             (Put | Delete, _) => cannot("write rows; write them in the apply of an event"),
             (Load, _) => self.load_module(&arguments[0]),
+            (ConvertText, _) => self.convert_text(arguments),
+            (RandomBytes, scope) => self
+                .random_bytes(scope, &arguments[0])?
+                .map_or_else(|| cannot("draw random values; draw them in a feature"), Ok),
             (EncodeToken, _) => self.encode_token(arguments),
             (DecodeToken, _) => self.decode_token(arguments),
             (DryRun, Scope::Feature(tx)) => self.dry_run(tx, &arguments[0]),

@@ -92,6 +92,7 @@ impl Session {
     ) -> Result<Js<'m>, Stopped> {
         self.machine().call(operation::of_entry(entry), arguments, &mut |number, arguments| {
             match Operation::ALL[usize::from(number)] {
+                Operation::ConvertText => self.convert_text(arguments),
                 Operation::Load => self.load_module(&arguments[0]),
                 _ => self.fail("a value of a message cannot call onebox"),
             }

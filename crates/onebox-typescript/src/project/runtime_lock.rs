@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use super::{LOCK, Project, unreadable, write};
-use crate::runtimes::{NEWEST_RUNTIME, Runtimes};
+use crate::runtimes::{FIRST_RUNTIME, NEWEST_RUNTIME, Runtimes};
 
 const FILE: &str = "runtime.lock";
 const HEAD: &str =
@@ -30,6 +30,15 @@ pub(super) fn read_or_create(folder: &Path, newest_version: u32) -> Result<Runti
     };
     let lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
     lines.map(entry).collect::<Result<_, _>>().map(Runtimes)
+}
+
+/// Declares the globals. A project of the first runtime may have its own declarations.
+pub(super) fn write_types(folder: &Path, runtimes: &Runtimes) -> Result<(), String> {
+    let text = match runtimes.of_version(u32::MAX) {
+        FIRST_RUNTIME => "// `onebox build --upgrade-runtime` adds globals such as URL.\n",
+        _ => include_str!("globals.d.ts"),
+    };
+    write(&folder.join("generated/globals.d.ts"), text)
 }
 
 /// Gives the newest version of `apply` the newest runtime.

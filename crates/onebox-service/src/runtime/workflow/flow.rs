@@ -250,6 +250,15 @@ impl<'a> Flow<'a> {
         self.number("random", |_| random)
     }
 
+    /// The journal keeps the seed, because a move gives the tenant another hash key.
+    pub(super) fn draw_entropy(&self) -> crate::Entropy {
+        let drawn = self.replay.borrow_mut().draw("entropy", &[]).to_le_bytes();
+        let step = self.take_step(Entry::new(EntryKind::Transaction, "entropy"), |tx, _, step| {
+            step.data = crate::runtime::unguessable::seed(tx, &drawn).to_vec();
+        });
+        crate::Entropy::new(&step.data)
+    }
+
     /// Waits for a duration, from this call on.
     pub fn sleep(&self, duration: Duration) -> impl Future<Output = ()> {
         self.sleep_to(move |now| Time(now.0.saturating_add(duration.to_micros())))

@@ -81,6 +81,11 @@ pub fn transact(
     flow.take_transaction(name, work).map(|entry| entry.data)
 }
 
+/// Takes a step that draws entropy which callers cannot guess.
+pub fn draw_entropy(flow: &Flow<'_>) -> crate::Entropy {
+    flow.draw_entropy()
+}
+
 /// Notes that the function waits for a signal.
 pub fn expect_signal(flow: &Flow<'_>, event: &EventInfo) {
     flow.mark(Entry { event: event.id.0, ..Entry::new(EntryKind::Wait, event.name) });

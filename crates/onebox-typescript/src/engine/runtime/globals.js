@@ -23,4 +23,10 @@ function provide(module, ...names) {
   }
 }
 
+provide("clone", "structuredClone");
+provide("crypto", "crypto");
+provide("encoding", "TextEncoder", "TextDecoder", "atob", "btoa");
 provide("exception", "DOMException");
+provide("url", "URL", "URLSearchParams");
+Object.assign(globalThis, { self: globalThis });
+provided.push("self");

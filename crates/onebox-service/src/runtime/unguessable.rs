@@ -1,0 +1,25 @@
+//! Random bytes that a caller cannot guess, and that a replay of the request draws again.
+//!
+//! One result of [`Tx::random`] reveals all others of its request. These bytes therefore also depend
+//! on the tenant's hash key, which no response contains. A tenant lacks that key in its first entry.
+
+use crate::storage::keyspace::{self, PLATFORM_TABLE};
+use crate::storage::row_numbers::TENANT_ROW;
+use crate::values::failure::or_abort;
+use crate::{Entropy, Read, Tx};
+
+/// The row of a tenant begins with its hash key.
+const HASH_KEY_BYTES: usize = 32;
+
+/// Returns new entropy at each call. Anybody who can read the log can compute it.
+pub fn draw_entropy(tx: &mut Tx<'_>) -> Entropy {
+    let drawn = [tx.random(), tx.now().0].map(u64::to_le_bytes);
+    Entropy::new(&seed(tx, drawn.as_flattened()))
+}
+
+pub(super) fn seed(tx: &Tx<'_>, drawn: &[u8]) -> [u8; 32] {
+    let row =
+        or_abort(tx.keyspace().get(&keyspace::key(tx.tenant(), PLATFORM_TABLE, TENANT_ROW, &())));
+    let key = row.as_ref().map_or(&[][..], |row| &row[..HASH_KEY_BYTES]);
+    blake3::derive_key("onebox entropy of a request, version 1", &[key, drawn].concat())
+}
