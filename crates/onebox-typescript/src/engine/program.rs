@@ -192,7 +192,9 @@ fn runtime(parts: usize, globals: Globals) -> &'static Bytecode {
             Globals::AtTopLevel => {
                 concat!(include_str!("runtime/legacy.js"), include_str!("runtime/globals.js"))
             }
-            Globals::Present => include_str!("runtime/globals.js"),
+            Globals::Present => {
+                concat!(include_str!("runtime/globals.js"), include_str!("runtime/values.js"))
+            }
         };
         if globals != Globals::Absent {
             super::globals::compile();

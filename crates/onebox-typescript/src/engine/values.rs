@@ -1,7 +1,7 @@
 //! Converts messages to the objects of a script, and back.
 //!
 //! Invariant: no value is rounded, wrapped or converted to another type, except to a `float`. A
-//! value that does not fit its field stops the script.
+//! value that does not fit its field stops the script. Runtime 1 lacks the checks behind `is_exact`.
 
 use onebox::{Struct, StructValue, Timestamp};
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
@@ -9,6 +9,7 @@ use onebox_schema::model::well_known::Form;
 use prost::Message as _;
 
 use super::operation::{Entry, of_property};
+use super::program::Globals;
 use super::session::Session;
 use crate::limits::{MESSAGE_MEMORY_BYTES_MAX, NESTING_MAX};
 use crate::message::shape::{Field, Integer, Kind, Label, Shape};
@@ -17,6 +18,8 @@ use crate::message::{Message, Value, at};
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 /// `Number.MAX_SAFE_INTEGER`.
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
+/// A `float` holds each integer up to this one.
+const FLOAT_INTEGER_MAX: f32 = 16_777_216.0;
 
 impl Session {
     pub(crate) fn number(&self, number: usize) -> Js<'_> {
@@ -176,8 +179,10 @@ impl<'m> Reading<'m> {
         }
         self.bytes += shape.fields.len() * size_of::<Value>();
         let (mut message, names) = (shape.empty(), &self.session.schema.shapes.properties);
+        let mut found = 0;
         for (position, field) in shape.fields.iter().enumerate() {
             let Some(value) = self.property(object, field)? else { continue };
+            found += 1;
             let name = &names[field.property];
             if let Some(rival) = shape.rival(&message, position) {
                 return misfit(format!(
@@ -191,8 +196,49 @@ impl<'m> Reading<'m> {
                 message[position] = value;
             }
         }
+        if found < shape.fields.len() && (found == 0 || shape.is_map_entry) && self.is_exact() {
+            self.check_omissions(shape, object)?;
+        }
         self.depth -= 1;
         Ok(message)
+    }
+
+    fn is_exact(&self) -> bool {
+        self.session.program.globals == Globals::Present
+    }
+
+    /// A `Map`, a `Date` or a decimal would become an empty message, and `undefined` in a map 0.
+    fn check_omissions(&self, shape: &Shape, object: &Js<'m>) -> Read<()> {
+        if shape.is_map_entry {
+            return misfit("lacks its key or its value; delete the entry".to_owned());
+        }
+        match self.session.helper(Entry::ClassOf, [object])? {
+            class if class.kind() == JsKind::Absent => Ok(()),
+            class => misfit(format!(
+                "is an instance of {}, which has no field of {}",
+                text(&class)?,
+                shape.name
+            )),
+        }
+    }
+
+    fn map(&self, entries: Vec<Value>) -> Read<Value> {
+        let count = entries.len();
+        let map = Value::map(entries);
+        if map.items().len() < count && self.is_exact() {
+            return misfit("has a key twice, as a number and as a bigint".to_owned());
+        }
+        Ok(map)
+    }
+
+    fn json(&self, value: &Js<'m>) -> Read<String> {
+        match self.session.helper(Entry::ToJson, [value])? {
+            problem if problem.kind() == JsKind::Array => misfit(format!(
+                "{}, which JSON cannot hold; convert it to a plain object, an array or a text",
+                text(&problem.item(0)?)?
+            )),
+            json => text(&json),
+        }
     }
 
     /// Returns `None` if the object does not set the field.
@@ -220,7 +266,7 @@ impl<'m> Reading<'m> {
             Label::List | Label::PackedList => self.items(&field.kind, value).map(Value::List),
             Label::Map => match self.session.helper(Entry::FromMap, [value])? {
                 entries if entries.kind() == JsKind::Array => {
-                    self.items(&field.kind, &entries).map(Value::map)
+                    self.items(&field.kind, &entries).and_then(|it| self.map(it))
                 }
                 _ => wrong_type("a Map", value),
             },
@@ -253,6 +299,11 @@ impl<'m> Reading<'m> {
             (Kind::Float | Kind::Double, JsKind::Number(number)) if number.is_nan() => {
                 Value::Float(f64::NAN)
             }
+            (Kind::Float, JsKind::Number(number)) if self.is_exact() && !fits_float(number) => {
+                return misfit(format!(
+                    "is {number:?}, which a float cannot hold; use a double, or call Math.fround()"
+                ));
+            }
             (Kind::Float, JsKind::Number(number)) => Value::Float((number as f32).into()),
             (Kind::Double, JsKind::Number(number)) => Value::Float(number),
             (Kind::Float | Kind::Double, _) => return wrong_type("a number", value),
@@ -260,9 +311,7 @@ impl<'m> Reading<'m> {
             (Kind::Bytes, JsKind::Uint8Array) => Value::Bytes(value.to_bytes()?),
             (Kind::Bytes, _) => return wrong_type("a Uint8Array", value),
             (Kind::Struct, _) => {
-                let object = serde_json::from_str::<Struct>(&text(
-                    &self.session.helper(Entry::ToJson, [value])?,
-                )?);
+                let object = serde_json::from_str::<Struct>(&self.json(value)?);
                 Value::Bytes(
                     object
                         .or_else(|error| misfit(format!("is no Struct: {error}")))?
@@ -270,7 +319,7 @@ impl<'m> Reading<'m> {
                 )
             }
             (Kind::Json, _) => {
-                let json = text(&self.session.helper(Entry::ToJson, [value])?)?;
+                let json = self.json(value)?;
                 let value = serde_json::from_str::<StructValue>(&json)
                     .or_else(|error| misfit(format!("is no Value: {error}")))?;
                 Value::Bytes(value.encode_to_vec())
@@ -306,6 +355,14 @@ fn integer(declared: Integer, value: &Js<'_>) -> Read<i128> {
             misfit(format!("is outside of the range from {} to {}", range.start(), range.end()))
         }
     }
+}
+
+/// Even 0.1 needs rounding, so a fraction may lose digits. An integer must stay, or print the same.
+fn fits_float(number: f64) -> bool {
+    let narrow = number as f32;
+    f64::from(narrow) == number
+        || (narrow.is_normal()
+            && (narrow.abs() < FLOAT_INTEGER_MAX || narrow.to_string().parse() == Ok(number)))
 }
 
 fn text(value: &Js<'_>) -> Read<String> {

@@ -329,7 +329,7 @@ interface Api {
   call<T>(method: Method<T, unknown>, request: Input<T>): Call;
   /** `list` names a method and the values that select its items, like `GetStock 7`. */
   pageTokens(list: string): { encode(position: bigint[]): string; decode(token: string): bigint[] };
-  /** Converts a `Date`, or a text like "2030-01-31T12:00:00Z", to the millisecond. */
+  /** Converts a `Date`, or a text like "2030-01-31T12:00:00Z". */
   time(date: string | Date): Timestamp;
   toDate(time: Timestamp): Date;
   seconds(count: number | bigint): Duration;

@@ -3,7 +3,7 @@
 
 {
   const prototypes = [Date, Number, BigInt, String, Array].map((it) => it.prototype);
-  const objects = [globalThis, api, root, Date, ...prototypes];
+  const objects = [globalThis, Date, ...prototypes];
   const saved = objects.map((it) => Object.getOwnPropertyDescriptors(it));
   const { Finish } = root;
   root.Finish = () => {
