@@ -122,7 +122,7 @@ fn run(verb: Verb) -> Result<(), String> {
             .try_for_each(|path| print_line(&path.to_string_lossy())),
         Verb::Build { out, inputs: false, upgrade_runtime } => {
             if upgrade_runtime {
-                project::upgrade_runtime(&Project::open()?)?;
+                project::upgrade_runtime()?;
             }
             let version = open()?.version;
             let heap = version.program.new_engine()?.image_bytes() >> 10;

@@ -5,6 +5,7 @@
 //! engine. `values` converts messages. `host` passes each operation to `tables`, `effects` or
 //! `flow`. `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
 //! `globals` has the parts of the web platform, and `legacy` runs `apply` without them.
+//! `prepare` runs the steps around a feature, and `secrets` hashes and signs for them.
 
 mod effects;
 mod flow;
@@ -13,7 +14,9 @@ mod hooks;
 pub(crate) mod host;
 mod legacy;
 pub(crate) mod operation;
+mod prepare;
 pub(crate) mod program;
+mod secrets;
 pub(crate) mod session;
 mod specs;
 mod stack;

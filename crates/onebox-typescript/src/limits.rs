@@ -26,6 +26,10 @@ pub(crate) const NESTING_MAX: usize = 100;
 pub(crate) const MESSAGE_MEMORY_BYTES_MAX: usize = 64 << 20;
 /// Bytes of one input of `URL`, `TextEncoder`, `TextDecoder`, `atob` and `btoa`.
 pub(crate) const CONVERTED_BYTES_MAX: usize = 8 << 20;
+/// KiB of memory for the hash of one password.
+pub(crate) const PASSWORD_MEMORY_KIB_MAX: u64 = 256 << 10;
+/// Passes over that memory.
+pub(crate) const PASSWORD_PASSES_MAX: u64 = 10;
 /// Loaded modules that a process keeps.
 pub(crate) const LOADED_MODULES_MAX: usize = 16;
 
@@ -35,6 +39,11 @@ pub(crate) const REQUEST: Limits = Limits {
     memory_bytes: MEMORY_BYTES_MAX,
     stack_bytes: STACK_BYTES_MAX,
 };
+/// The step `prepare` has a thread of its own, for slow work.
+pub(crate) const PREPARE: Limits =
+    Limits { steps: 20 * STEPS_MAX, time: Duration::from_secs(10), ..REQUEST };
+/// The step `finish` runs on a network thread.
+pub(crate) const FINISH: Limits = Limits { steps: 100_000, ..REQUEST };
 /// The top level of a script has passed these limits at its push, on any processor.
 pub(crate) const START: Limits = Limits { time: Duration::from_secs(10), ..REQUEST };
 /// The limits of work that must not be refused: a committed event without rows, and a workload.

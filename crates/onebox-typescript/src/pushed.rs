@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 use onebox::generic_server::{folder_of_index, media_type};
 use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
+use onebox_service::prepare::LoadedStep;
 use onebox_service::pushed::{Published, Pushed, ServiceChange};
 use onebox_service::untyped::PlatformRows;
 use onebox_service::version::FIRST_VERSION;
@@ -105,11 +106,10 @@ impl PushedService {
         read_only: bool,
     ) -> Outcome<(Arc<Version>, MethodId)> {
         let (version, name) = (self.version_of(rows), self.schema().info(id).name);
-        match version
-            .schema()
-            .method(name)
-            .filter(|own| version.schema().info(*own).read_only == read_only)
-        {
+        match version.schema().method(name).filter(|own| {
+            version.schema().info(*own).read_only == read_only
+                || version.preparation(*own).is_some()
+        }) {
             Some(own) => Ok((version, own)),
             None => Err(Refusal::platform(
                 Code::Unimplemented,
@@ -120,6 +120,10 @@ impl PushedService {
 
     fn method(&self, id: MethodId) -> &'static Method {
         self.state().api.method(id.0.into()).1
+    }
+
+    fn schema_and_method(&self, id: MethodId) -> (&'static LoadedSchema, &'static Method) {
+        self.state().api.method(id.0.into())
     }
 
     /// A leader executes a version before it publishes it. Samples and traces omit its secrets,
@@ -263,6 +267,21 @@ impl Service for PushedService {
     fn query(&self, id: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         let (version, own) = self.code_of(id, reader, true)?;
         version.query(own, reader, request)
+    }
+
+    fn run_loaded_step(&self, step: LoadedStep<'_>) -> Outcome<Vec<u8>> {
+        let published = self.published();
+        let version = match step.module.filter(|id| published.id != Some(*id)) {
+            Some(id) => self.find(id).map(|it| it as Arc<dyn Service>),
+            None => Some(Arc::clone(&published.service)),
+        };
+        let name = self.schema().info(step.method).name;
+        let Some((method, version)) = version.and_then(|it| Some((it.schema().method(name)?, it)))
+        else {
+            let message = "the version of the service is changing; the request had no effect";
+            return Err(Refusal::platform(Code::Unavailable, message));
+        };
+        version.run_loaded_step(LoadedStep { method, ..step })
     }
 
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {

@@ -7,6 +7,7 @@ pub(crate) mod change;
 pub(crate) mod declared;
 pub(crate) mod meaning;
 pub(crate) mod method;
+pub(crate) mod prepared;
 pub(crate) mod table;
 pub(crate) mod target;
 mod webhook;
@@ -18,7 +19,6 @@ use std::sync::{Mutex, PoisonError};
 use onebox::private::ContractRules;
 use onebox_schema::load::Checked;
 use onebox_schema::model::{Hook, Model, Origin, Piece};
-use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
 use onebox_service::{Code, EventId, EventInfo, Refusal, RefusalInfo, Schema};
 
@@ -138,6 +138,20 @@ impl LoadedSchema {
         }
     }
 
+    /// Checks the rules of a contract for the secret fields that do not reach the leader.
+    pub(crate) fn check_secrets(
+        &self,
+        method: &Method,
+        request: Vec<u8>,
+    ) -> Result<Vec<u8>, onebox_service::BadRequest> {
+        let Some(rules) = self.rules.as_ref().filter(|_| method.prepared.is_some()) else {
+            return Ok(request);
+        };
+        let position = self.methods.iter().position(|it| it.name == method.name);
+        let id = onebox_service::MethodId(position.expect("the schema has the method") as u16);
+        rules.check_secrets(id, request)
+    }
+
     pub(crate) fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>> {
         let refusal = self.refusals.iter().find(|refusal| refusal.info.name == kind)?;
         refusal.shape.to_json(detail, self.has_json_numbers).ok()
@@ -185,10 +199,7 @@ fn check_is_supported(model: &Model) -> Result<(), String> {
             return refuse(format!("table {} has a migration", table.name));
         }
     }
-    match model.messages.iter().flat_map(|it| it.fields()).find(|it| options::field(it).prepared) {
-        Some(field) => refuse(format!("{} is a prepared field", field.full_name())),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 fn leak(text: &str) -> &'static str {

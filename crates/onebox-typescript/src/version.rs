@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use onebox_quickjs::Limits;
 use onebox_service::function::ModuleId;
+use onebox_service::prepare::LoadedStep;
 use onebox_service::request_rules::RequestRules;
 use onebox_service::webhook::WebhookInfo;
 use onebox_service::workflow::{self, Wake, untyped};
@@ -18,9 +19,9 @@ use crate::bundle::Bundle;
 use crate::engine::host::Scope;
 use crate::engine::program::Program;
 use crate::engine::session::Session;
-use crate::limits::{GENEROUS, REQUEST};
+use crate::limits::{FINISH, GENEROUS, PREPARE, REQUEST};
 use crate::message::Message;
-use crate::runtimes::Runtimes;
+use crate::runtimes::{FIRST_RUNTIME, Runtimes};
 use crate::schema::LoadedSchema;
 use crate::schema::method::{Body, Method, redact};
 
@@ -44,6 +45,14 @@ impl Version {
         runtimes.check_is_known()?;
         let loaded = LoadedSchema::of(&schema, None)?;
         let program = Program::new(loaded, script, source_map, runtimes);
+        if let Some(method) = loaded.methods.iter().find(|it| it.prepared.is_some())
+            && program.runtime() == FIRST_RUNTIME
+        {
+            return Err(format!(
+                "the prepared field of {} needs runtime 2; run `onebox build --upgrade-runtime`",
+                method.name
+            ));
+        }
         Ok(Arc::new(Version {
             id: ModuleId::of(code),
             code: code.to_vec(),
@@ -60,6 +69,10 @@ impl Version {
 
     fn method(&self, id: MethodId) -> &'static Method {
         &self.loaded.methods[usize::from(id.0)]
+    }
+
+    fn schema_and_method(&self, id: MethodId) -> (&'static LoadedSchema, &'static Method) {
+        (self.loaded, self.method(id))
     }
 
     fn session(&self, limits: Limits) -> Outcome<Rc<Session>> {
@@ -154,8 +167,29 @@ impl Service for Version {
                 let result = session.run(id.0.into(), &request, &mut Scope::Query(reader));
                 result.unwrap_or_else(|stopped| session.unwind(stopped))
             }
+            Body::Feature if method.prepared.is_some() => {
+                let session = self.session(REQUEST)?;
+                let input = session.read_input(method, &request, reader);
+                Ok([&self.id.0[..], &input.unwrap_or_else(|stopped| session.unwind(stopped))]
+                    .concat())
+            }
             Body::Feature | Body::Workflow { .. } => onebox::private::not_read_only(&method.name),
         }
+    }
+
+    fn run_loaded_step(&self, step: LoadedStep<'_>) -> Outcome<Vec<u8>> {
+        let LoadedStep { input, entropy, signer, .. } = step;
+        let method = self.method(step.method);
+        let request = decode(method, step.request)?;
+        let session = self.session(if entropy.is_some() { PREPARE } else { FINISH })?;
+        let result = match entropy {
+            Some(entropy) => {
+                session.prepare_request(method, request, &input[self.id.0.len()..], entropy, signer)
+            }
+            None => session.finish_response(method, &request, input, signer),
+        };
+        // As in Rust, only the output of the node has the error, which may quote a secret.
+        Ok(result.unwrap_or_else(|stopped| panic!("{}", session.describe(stopped))))
     }
 
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
@@ -195,16 +229,21 @@ macro_rules! forward_to_method {
         fn webhook(&self, id: MethodId) -> Option<&'static WebhookInfo> {
             self.method(id).webhook
         }
+        fn preparation(&self, id: MethodId) -> Option<onebox_service::Preparation> {
+            Some(onebox_service::Preparation::loaded(id, self.method(id).prepared.as_ref()?))
+        }
         fn request_from_json(
             &self,
             id: MethodId,
             body: &[u8],
             variables: &[(&str, &str)],
         ) -> Result<Vec<u8>, BadRequest> {
-            self.method(id).request_from_json(body, variables)
+            let (schema, method) = self.schema_and_method(id);
+            schema.check_secrets(method, method.request_from_json(body, variables)?)
         }
         fn request_from_binary(&self, id: MethodId, body: &[u8]) -> Result<Vec<u8>, BadRequest> {
-            self.method(id).request_from_binary(body)
+            let (schema, method) = self.schema_and_method(id);
+            schema.check_secrets(method, method.request_from_binary(body)?)
         }
         fn check_times(&self, id: MethodId, request: &[u8]) -> Result<(), BadRequest> {
             self.method(id).check_times(request)

@@ -34,8 +34,8 @@ pub(super) fn start(backend: &NodeBackend, steps: Preparation, call: Call) -> Pe
         let late = "the deadline passed while the request was prepared; the request had no effect";
         // The read has cached the placement of the tenant.
         let handle = partitions.of_tenant(&call.tenant);
-        let request = match prepared {
-            Ok(Ok(request)) => request,
+        let (steps, request) = match prepared {
+            Ok(Ok(prepared)) => prepared,
             Ok(Err(refusal)) => return unprepared(&handle, refusal),
             Err(_) => {
                 return unprepared(&handle, Refusal::platform(Code::DeadlineExceeded, late));
@@ -58,17 +58,18 @@ fn unprepared(handle: &PartitionHandle, refusal: Refusal) -> Answer {
     refused_locally(handle, refusal)
 }
 
-/// Returns the request for the feature.
+/// Returns the steps of the version that has run `read`, and the request for the feature.
 async fn prepare(
     partitions: &Partitions,
     threads: &PrepareThreads,
     steps: Preparation,
     call: &Call,
-) -> Outcome<Vec<u8>> {
+) -> Outcome<(Preparation, Vec<u8>)> {
     let (service, tenant) = (Arc::clone(partitions.service()), &call.tenant);
     let (handle, public) = (partitions.of_tenant(tenant), steps.public_part(&*service, &call.body));
     let read = |handle, _| read(handle, call, public.clone());
     let input = redirects::follow(partitions, tenant, call.deadline, read).await?;
+    let steps = steps.after_read(&input);
     let (request, signer) = (call.body.clone(), handle.client_ids.signer(tenant));
     let work = move || {
         let seed = entropy::<32>().map_err(unavailable)?;
@@ -76,7 +77,7 @@ async fn prepare(
     };
     // A flood of logins must not fill the queue of another method.
     let method = partitions.service().schema().info(call.method).name;
-    threads.run(&format!("{tenant}/{method}"), work).await?
+    threads.run(&format!("{tenant}/{method}"), work).await?.map(|request| (steps, request))
 }
 
 async fn read(handle: Arc<PartitionHandle>, call: &Call, body: Vec<u8>) -> Outcome<Vec<u8>> {

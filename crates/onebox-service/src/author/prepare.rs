@@ -10,7 +10,8 @@
 
 use prost::Message;
 
-use crate::values::failure::guarded;
+use crate::interfaces::function_runtime::ModuleId;
+use crate::values::failure::{Failure, guarded};
 use crate::{Code, Feature, Method, MethodId, Outcome, Reader, Refusal, Service};
 
 /// The steps before and after a feature whose request has a field marked `prepared`.
@@ -95,25 +96,74 @@ impl Signer {
 #[derive(Clone, Copy)]
 pub struct Preparation {
     method: MethodId,
-    steps: &'static dyn EncodedSteps,
+    steps: Steps,
+}
+
+#[derive(Clone, Copy)]
+enum Steps {
+    Compiled(&'static dyn EncodedSteps),
+    /// [`Service::run_loaded_step`] has the code. The module is known after `read`.
+    Loaded(&'static dyn PreparedField, Option<ModuleId>),
+}
+
+/// The `prepared` field of a request.
+#[doc(hidden)]
+pub trait PreparedField: Sync {
+    /// Returns the request without the field, if it has the field.
+    fn remove_output(&self, request: &[u8]) -> Option<Vec<u8>>;
+}
+
+/// The step `prepare` or `finish` of a service whose code is loaded at run time.
+#[doc(hidden)]
+pub struct LoadedStep<'a> {
+    pub method: MethodId,
+    /// The module that has run `read`. The result of `read` begins with this id.
+    pub module: Option<ModuleId>,
+    pub request: &'a [u8],
+    /// The result of `read`, or the response.
+    pub input: &'a [u8],
+    /// Only `prepare` has it.
+    pub entropy: Option<&'a mut Entropy>,
+    pub signer: &'a Signer,
 }
 
 impl Preparation {
     /// Returns the steps of a method.
     pub fn of<P: Prepare + Sync>(steps: &'static P) -> Preparation {
-        Preparation { method: P::ID, steps }
+        Preparation { method: P::ID, steps: Steps::Compiled(steps) }
+    }
+
+    #[doc(hidden)]
+    pub fn loaded(method: MethodId, field: &'static dyn PreparedField) -> Preparation {
+        Preparation { method, steps: Steps::Loaded(field, None) }
+    }
+
+    /// Binds the later steps to the version of a pushed service that has run `read`.
+    #[doc(hidden)]
+    pub fn after_read(mut self, input: &[u8]) -> Preparation {
+        if let Steps::Loaded(_, module) = &mut self.steps {
+            *module = input.first_chunk().copied().map(ModuleId);
+        }
+        self
+    }
+
+    fn remove_output(self, request: &[u8]) -> Option<Vec<u8>> {
+        match self.steps {
+            Steps::Compiled(steps) => steps.remove_output(request),
+            Steps::Loaded(field, _) => field.remove_output(request),
+        }
     }
 
     /// Returns true if a request has its `prepared` field.
     pub fn has_output(self, request: &[u8]) -> bool {
-        self.steps.remove_output(request).is_some()
+        self.remove_output(request).is_some()
     }
 
     /// Returns a request without its secret fields and its `prepared` field. This part is the
     /// request of `read`, and identifies the request under an idempotency key.
     pub fn public_part(self, service: &dyn Service, request: &[u8]) -> Vec<u8> {
         let request = service.redact_request(self.method, request);
-        self.steps.remove_output(&request).unwrap_or_else(|| request.into_owned())
+        self.remove_output(&request).unwrap_or_else(|| request.into_owned())
     }
 
     /// Runs `prepare` on the result of `read`. Returns the request for the feature.
@@ -128,7 +178,22 @@ impl Preparation {
         mut entropy: Entropy,
         signer: &Signer,
     ) -> Outcome<Vec<u8>> {
-        match guarded(|| Ok(self.steps.prepare(request, input, &mut entropy, signer))) {
+        let prepared = guarded(|| match self.after_read(input).steps {
+            Steps::Compiled(steps) => Ok(steps.prepare(request, input, &mut entropy, signer)),
+            Steps::Loaded(_, module) => {
+                let step = LoadedStep {
+                    method: self.method,
+                    module,
+                    request,
+                    input,
+                    entropy: Some(&mut entropy),
+                    signer,
+                };
+                service.run_loaded_step(step).map(Some).map_err(Failure::Refused)
+            }
+        });
+        match prepared {
+            Err(Failure::Refused(refusal)) => Err(refusal),
             Ok(Some(request)) => Ok(service.redact_request(self.method, &request).into_owned()),
             Ok(None) | Err(_) => Err(self.failure(service, "prepare", Code::Internal)),
         }
@@ -147,7 +212,20 @@ impl Preparation {
     ) -> Outcome<Vec<u8>> {
         // The result must not depend on whether the response is a stored one.
         let response = service.redact_response(self.method, response);
-        let finished = guarded(|| Ok(self.steps.finish(request, &response, signer)));
+        let finished = guarded(|| match self.steps {
+            Steps::Compiled(steps) => Ok(steps.finish(request, &response, signer)),
+            Steps::Loaded(_, module) => {
+                let step = LoadedStep {
+                    method: self.method,
+                    module,
+                    request,
+                    input: &response,
+                    entropy: None,
+                    signer,
+                };
+                Ok(service.run_loaded_step(step).ok())
+            }
+        });
         finished.ok().flatten().ok_or_else(|| self.failure(service, "finish", Code::Unknown))
     }
 

@@ -158,7 +158,11 @@ pub fn check_again(
     }
     with_active(service, space, method, |active, method| {
         authorize(active, method, caller)?;
-        let known = active.request_from_binary(method, request);
+        // The secret fields have stayed in the gateway, so their rules would fail here.
+        let known = match active.preparation(method) {
+            Some(_) => Ok(active.redact_request(method, request).into_owned()),
+            None => active.request_from_binary(method, request),
+        };
         let known =
             known.map_err(|bad| Refusal::platform(Code::InvalidArgument, bad.to_string()))?;
         if known.len() < request.len() {

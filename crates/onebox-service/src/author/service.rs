@@ -12,7 +12,7 @@ use prost::DecodeError;
 use crate::author::added_index::AddedIndex;
 use crate::author::compaction::CompactionRule;
 use crate::author::lifetime::Lifetime;
-use crate::author::prepare::Preparation;
+use crate::author::prepare::{LoadedStep, Preparation};
 use crate::author::pushed::Pushed;
 use crate::interfaces::function_runtime::Runtime;
 use crate::interfaces::request_rules::RequestRules;
@@ -49,6 +49,12 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the steps around the feature of `method`, if its request has a `prepared` field.
     fn preparation(&self, _method: MethodId) -> Option<Preparation> {
         None
+    }
+
+    /// Returns the prepared request, or the finished response.
+    #[doc(hidden)]
+    fn run_loaded_step(&self, _step: LoadedStep<'_>) -> Outcome<Vec<u8>> {
+        unreachable!("the steps of this service are compiled")
     }
 
     /// Returns the option `webhook` of a method. Only signed requests may reach such a method.
@@ -192,6 +198,12 @@ macro_rules! forward_to_service {
         }
         fn preparation(&self, method: $crate::MethodId) -> Option<$crate::Preparation> {
             self.service.preparation(method)
+        }
+        fn run_loaded_step(
+            &self,
+            step: $crate::prepare::LoadedStep<'_>,
+        ) -> $crate::Outcome<Vec<u8>> {
+            self.service.run_loaded_step(step)
         }
         fn apply(
             &self,

@@ -18,6 +18,7 @@ const MODULES: &[(&str, &str)] = &[
     ("crypto", include_str!("globals/crypto.js")),
     ("encoding", include_str!("globals/encoding.js")),
     ("exception", include_str!("globals/exception.js")),
+    ("prepare", include_str!("globals/prepare.js")),
     ("url", include_str!("globals/url.js")),
 ];
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use onebox::Random;
 use onebox::workflow::Flow;
 use onebox_quickjs::{Stopped, Value as Js};
-use onebox_service::{Caller, Code, Read, Reader, Refusal, Rows, Time, Tx};
+use onebox_service::{Caller, Code, Entropy, Read, Reader, Refusal, Rows, Signer, Time, Tx};
 
 use super::operation::Operation;
 use super::session::Session;
@@ -22,6 +22,8 @@ pub(crate) enum Scope<'s, 't> {
     TopLevel,
     Feature(&'s mut Tx<'t>),
     Query(&'s Reader<'t>),
+    Prepare(&'s Signer, &'s mut Entropy),
+    Finish(&'s Signer),
     Apply(&'s mut Rows<'t>),
     Workflow(&'s Flow<'t>),
     Workload(&'s mut Random),
@@ -34,6 +36,7 @@ impl Scope<'_, '_> {
         match self {
             Scope::Feature(tx) => Some(*tx),
             Scope::Query(reader) => Some(*reader),
+            Scope::Prepare(..) | Scope::Finish(_) => None,
             Scope::Apply(rows) => Some(*rows),
             Scope::TopLevel | Scope::Workflow(_) | Scope::Workload(_) => None,
         }
@@ -44,6 +47,8 @@ impl Scope<'_, '_> {
             Scope::TopLevel => "code outside of a request",
             Scope::Feature(_) => "a feature",
             Scope::Query(_) => "a query",
+            Scope::Prepare(..) => "the step prepare",
+            Scope::Finish(_) => "the step finish",
             Scope::Apply(_) => "apply",
             Scope::Workflow(_) => "a workflow outside of flow.transact",
             Scope::Workload(_) => "a workload",
@@ -75,6 +80,13 @@ impl Session {
             (RandomBytes, scope) => self
                 .random_bytes(scope, &arguments[0])?
                 .map_or_else(|| cannot("draw random values; draw them in a feature"), Ok),
+            (Secrets, scope) => self.use_secrets(scope, arguments),
+            (Now, Scope::Prepare(..) | Scope::Finish(_)) => {
+                cannot("read the time; return it from the step read")
+            }
+            (Random, Scope::Prepare(_, entropy)) => {
+                machine.bigint(u64::from_le_bytes(entropy.bytes()).into())
+            }
             (EncodeToken, _) => self.encode_token(arguments),
             (DecodeToken, _) => self.decode_token(arguments),
             (DryRun, Scope::Feature(tx)) => self.dry_run(tx, &arguments[0]),

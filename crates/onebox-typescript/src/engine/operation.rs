@@ -20,7 +20,7 @@ functions! {
     /// A function of the host.
     Operation:
     Get Scan Next Page IsComplete Put Delete EncodeToken DecodeToken
-    Load ConvertText RandomBytes
+    Load ConvertText RandomBytes Secrets
     DryRun FindScript RunScript InstallScript
     Now Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow
@@ -32,7 +32,7 @@ functions! {
 functions! {
     /// A function of the runtime.
     Entry:
-    Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf
+    Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf PreparedStep
     Retention Begin Advance Work Undo
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

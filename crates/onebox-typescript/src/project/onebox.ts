@@ -153,6 +153,40 @@ export interface Tx extends Reader {
   installScript(hook: Hook<unknown, unknown>, source: string, refuse?: RefuseScript): void;
 }
 
+declare const prepared: unique symbol;
+/** A method whose request has a `prepared` field of this type. */
+export type Prepared<T> = { readonly [prepared]: T };
+
+/** Uses a key of the tenant that is in neither the log nor a backup. */
+export interface Signer {
+  /** Returns a MAC of 64 hexadecimal digits. */
+  sign(text: string): string;
+  /** Compares in constant time. */
+  verify(text: string, signature: string): boolean;
+}
+
+/** The cost of Argon2id. Default: 19,456 KiB and 2 passes. */
+export type PasswordCost = { memoryKib?: number; passes?: number };
+
+export interface Secrets extends Signer {
+  /** Returns a text with the cost, a new salt and the hash. */
+  hashPassword(password: string, cost?: PasswordCost): string;
+  /** Without a hash, it takes the time of `cost` and returns false. */
+  verifyPassword(password: string, hash: string | undefined, cost?: PasswordCost): boolean;
+}
+
+/** The steps before and after a feature. Only the feature can refuse. */
+export interface Preparation<Request, Response, Result, Read> {
+  /** The message that `read` returns. */
+  input?: Message<Read>;
+  /** Lacks the secret fields. The rows can change before the feature runs. */
+  read?(reader: Reader, request: Request): Input<Read>;
+  /** Computes the `prepared` field. Only this step receives the secret fields. */
+  prepare(request: Request, input: NoInfer<Read>, secrets: Secrets): Input<Result>;
+  /** Returns a response that is not stored. Also runs for a repeated idempotency key. */
+  finish?(response: Response, prepared: Result, signer: Signer): Input<Response>;
+}
+
 export interface Refused {
   /** The full name of the refusal, or its code. */
   readonly refusal: string;
@@ -306,6 +340,11 @@ interface Api {
     method: Method<T, R>,
     run: (tx: Tx, request: NoInfer<T>) => Exactly<Given, NoInfer<R>>,
   ): void;
+  /** Implements the steps around a feature whose request has a `prepared` field. */
+  prepare<T, R, Result, Read = undefined>(
+    method: Method<T, R> & Prepared<Result>,
+    steps: Preparation<NoInfer<T>, NoInfer<R>, NoInfer<Result>, Read>,
+  ): void;
   /** Implements a read-only method. */
   query<T, R, Given extends Partly<R>>(
     method: Method<T, R>,
@@ -342,6 +381,7 @@ declare const onebox: Api;
 
 export const { feature, query, apply, workflow, specs, workload, call, pageTokens } = onebox;
 export const { asRefusal, isFlowError, time, toDate, seconds, minutes, hours, days } = onebox;
+export const { prepare } = onebox;
 // With this annotation, TypeScript treats the code after a call as unreachable.
 export const refuse: Api["refuse"] = onebox.refuse;
 

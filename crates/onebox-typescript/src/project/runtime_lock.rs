@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::{LOCK, Project, unreadable, write};
+use super::{LOCK, read_schema, unreadable, write};
 use crate::runtimes::{FIRST_RUNTIME, NEWEST_RUNTIME, Runtimes};
 
 const FILE: &str = "runtime.lock";
@@ -42,22 +42,22 @@ pub(super) fn write_types(folder: &Path, runtimes: &Runtimes) -> Result<(), Stri
 }
 
 /// Gives the newest version of `apply` the newest runtime.
-pub(crate) fn upgrade_runtime(Project { folder, version, .. }: &Project) -> Result<(), String> {
-    let folder = folder.as_ref().ok_or("cannot upgrade a bundle; upgrade its project")?;
-    if version.program.runtime() == NEWEST_RUNTIME {
+pub(crate) fn upgrade_runtime() -> Result<(), String> {
+    let path = std::env::var_os("ONEBOX_SERVICE").filter(|it| !it.is_empty());
+    let folder = &path.map_or(Ok(".".into()), onebox_input::path::read)?;
+    let checked = read_schema(folder)?.check().map_err(|errors| errors.to_string())?;
+    let newest = checked.model.versions.1;
+    let mut runtimes = read_or_create(folder, newest)?;
+    if runtimes.of_version(newest) == NEWEST_RUNTIME {
         return Ok(());
     }
-    let newest = *version.loaded.versions.end();
-    let path = folder.join(LOCK);
-    let lock = onebox_input::text::read(&path).map_err(unreadable(&path))?;
-    if lock.lines().any(|line| line == format!("released {newest}")) {
+    if checked.lock.lines().any(|line| line == format!("released {newest}")) {
         return Err(format!(
             "version {newest} of apply is released, and keeps its runtime; set newest_version of \
              the service to {}, and repeat the command",
             newest + 1
         ));
     }
-    let mut runtimes = version.program.runtimes.clone();
     runtimes.0.insert(NEWEST_RUNTIME, newest);
     store(folder, &runtimes)
 }

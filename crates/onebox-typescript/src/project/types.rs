@@ -35,9 +35,11 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
     for owner in [model].into_iter().chain(&model.imports) {
         for method in &owner.methods {
             let (descriptor, request) = (&method.descriptor, method.descriptor.input());
+            let prepared = crate::schema::prepared::field_of(&request)
+                .map_or_else(String::new, |it| format!(" & onebox.Prepared<{}>", names.field(&it)));
             let _ = writeln!(
                 text,
-                "\n{}export const {} = {:?} as onebox.Method<{}, {}>;",
+                "\n{}export const {} = {:?} as onebox.Method<{}, {}>{prepared};",
                 comment(&descriptor.parent_file(), descriptor.path()),
                 names.of(descriptor.full_name()),
                 request.full_name(),

@@ -9,6 +9,7 @@ use onebox_service::{BadRequest, MethodInfo, MethodLimits, Route, Verb};
 
 use super::declared::Declared;
 use super::leak;
+use super::prepared::Prepared;
 use crate::message::shape::{Shape, ShapeRef, Shapes};
 use crate::message::{Message, Value};
 
@@ -19,6 +20,7 @@ pub(crate) struct Method {
     pub(crate) request: ShapeRef,
     pub(crate) response: ShapeRef,
     pub(crate) body: Body,
+    pub(crate) prepared: Option<Prepared>,
     pub(crate) webhook: Option<&'static WebhookInfo>,
     /// The position of the method that reads the run in the response.
     pub(crate) query_of_runs: Option<usize>,
@@ -58,6 +60,7 @@ impl Method {
             request: shapes.of(&descriptor.input()),
             response: shapes.of(&descriptor.output()),
             body,
+            prepared: Prepared::of(&descriptor.input(), shapes),
             webhook: method.webhook().as_ref().map(super::webhook::info),
             query_of_runs: model.methods.iter().position(reads_runs),
             has_rules: method.follows.is_none(),

@@ -21,6 +21,7 @@ impl Session {
             Scope::Feature(tx) => untyped::draw_entropy(tx),
             Scope::Workflow(flow) => workflow::untyped::draw_entropy(flow),
             Scope::Workload(random) => Entropy::new(&random.next_u64().to_le_bytes()),
+            Scope::Prepare(_, entropy) => Entropy::new(&entropy.bytes::<32>()),
             _ => return Ok(None),
         };
         let bytes = std::iter::repeat_with(|| entropy.bytes::<64>()).flatten().take(count);

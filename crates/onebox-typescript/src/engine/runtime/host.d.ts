@@ -8,7 +8,12 @@ type Code = (...values: Foreign[]) => Foreign;
 /** The name of the request or event, the name for errors, and the function that registers code. */
 type Slot = [type: string, name: string, role: string];
 type Accessor = [name: string, kind: string, index: number, count: number];
-type Description = { methods: Slot[]; events: Slot[]; tables: [string, Accessor[]][] };
+type Description = {
+  methods: Slot[];
+  prepared: Slot[];
+  events: Slot[];
+  tables: [string, Accessor[]][];
+};
 
 type Failed = [refusal: string, reason: string, isOutcomeUnknown: boolean, number: number];
 type Settled = [value: Foreign] | Failed;

@@ -6,6 +6,8 @@
 let schema = JSON.parse(description);
 /** @type {Code[]} */
 const methods = [];
+/** @type {Record<string, Foreign>} */
+const preparations = {};
 /** @type {Code[]} */
 const appliers = [];
 
@@ -133,6 +135,13 @@ const tx = {
 /** @type {Record<string, Code>} */
 const api = {
   feature: (method, code) => void register("feature", method, code),
+  prepare(method, steps) {
+    if (!schema?.prepared.some(([type]) => type === method) || preparations[method]) {
+      throw new Error(`prepare() needs a prepared field in ${method}, and must occur once`);
+    }
+    if (!steps.read !== !steps.input) throw new Error("prepare() needs both input and read");
+    preparations[method] = steps;
+  },
   query: (method, code) => void register("query", method, code),
   workflow: (method, code) => void register("workflow", method, code),
   apply: (event, code) => void register("apply", event, code),
@@ -166,12 +175,17 @@ const root = {
   Finish() {
     const missing = [
       ...(schema?.methods.filter((it, at) => !methods[at] && it[2] !== "declared") ?? []),
+      ...(schema?.prepared.filter(([type]) => !preparations[type]) ?? []),
       ...(schema?.events.filter((_, at) => !appliers[at]) ?? []),
     ];
     schema = undefined;
     return missing.map(([, name, role]) => `${role}(${name})`);
   },
   Run: (position, request) => refusing(methods[position] ?? unimplemented, tx, request),
+  PreparedStep(method, step, first, second) {
+    if (!preparations[method]) throw new Error(`the code lacks prepare() for ${method}`);
+    return load("prepare").run[step](preparations[method], first, second, tx);
+  },
   Work: (work) => refusing(work, tx),
   Apply(position, event) {
     const code = appliers[position];

@@ -1,0 +1,92 @@
+//! Hashes passwords with Argon2id, and signs with the key of the tenant.
+//!
+//! Invariant: only the step `prepare` spends the time of a hash, and no hash exceeds the limits.
+
+use argon2::{Config, Variant, Version};
+use constant_time_eq::constant_time_eq;
+use onebox_quickjs::{Stopped, Value as Js};
+
+use super::host::{Arguments, Scope};
+use super::session::Session;
+use crate::limits::{PASSWORD_MEMORY_KIB_MAX, PASSWORD_PASSES_MAX};
+
+const SALT_BYTES: usize = 16;
+const NO_HASH: &str = "the second argument of verifyPassword() is no result of hashPassword()";
+
+impl Session {
+    /// Takes the name of a function, and its arguments.
+    pub(super) fn use_secrets<'m>(
+        &'m self,
+        scope: &mut Scope<'_, '_>,
+        [name, first, second, third, ..]: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let machine = self.machine();
+        let (name, text) = (self.text(name)?, self.text(first)?);
+        let result =
+            match (&name[..], scope) {
+                ("hashPassword", Scope::Prepare(_, entropy)) => {
+                    let cost =
+                        Cost { memory_kib: self.unsigned(second)?, passes: self.unsigned(third)? };
+                    hash(&text, entropy.bytes(), cost).map(|it| machine.string(&it))
+                }
+                ("verifyPassword", Scope::Prepare(..)) => {
+                    verify(&text, &self.text(second)?).map(|it| Ok(machine.boolean(it)))
+                }
+                ("sign", Scope::Prepare(signer, _) | Scope::Finish(signer)) => {
+                    Ok(machine.bytes(&signer.sign(text.as_bytes())))
+                }
+                ("equal", _) => Ok(Ok(machine
+                    .boolean(constant_time_eq(text.as_bytes(), self.text(second)?.as_bytes())))),
+                _ => Err(format!("only the step prepare can call {name}()")),
+            };
+        result.unwrap_or_else(|problem| self.fail(problem))
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Cost {
+    memory_kib: u64,
+    passes: u64,
+}
+
+impl Cost {
+    /// Reads a PHC string, like `$argon2id$v=19$m=19456,t=2,p=1$SALT$HASH`.
+    fn of_hash(hash: &str) -> Option<Cost> {
+        let (memory, rest) = hash.split('$').nth(3)?.strip_prefix("m=")?.split_once(",t=")?;
+        Some(Cost {
+            memory_kib: memory.parse().ok()?,
+            passes: rest.split_once(',')?.0.parse().ok()?,
+        })
+    }
+
+    fn check(self) -> Result<(), String> {
+        let Cost { memory_kib, passes } = self;
+        if memory_kib <= PASSWORD_MEMORY_KIB_MAX && passes <= PASSWORD_PASSES_MAX {
+            return Ok(());
+        }
+        Err(format!(
+            "the hash needs {memory_kib} KiB and {passes} passes, and the limits are \
+             {PASSWORD_MEMORY_KIB_MAX} and {PASSWORD_PASSES_MAX}"
+        ))
+    }
+}
+
+fn hash(password: &str, salt: [u8; SALT_BYTES], cost: Cost) -> Result<String, String> {
+    cost.check()?;
+    let config = Config {
+        variant: Variant::Argon2id,
+        version: Version::Version13,
+        mem_cost: cost.memory_kib as u32,
+        time_cost: cost.passes as u32,
+        lanes: 1,
+        hash_length: 32,
+        ..Config::default()
+    };
+    argon2::hash_encoded(password.as_bytes(), &salt, &config)
+        .map_err(|error| format!("cannot hash the password: {error}"))
+}
+
+fn verify(password: &str, hash: &str) -> Result<bool, String> {
+    Cost::of_hash(hash).ok_or(NO_HASH)?.check()?;
+    argon2::verify_encoded(hash, password.as_bytes()).map_err(|error| format!("{NO_HASH}: {error}"))
+}
