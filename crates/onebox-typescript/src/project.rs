@@ -5,6 +5,7 @@
 
 mod identifiers;
 mod inputs;
+mod missing_globals;
 mod runtime_lock;
 mod tools;
 mod types;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use std::{env, fs};
 
 pub(crate) use self::inputs::inputs;
+pub(crate) use self::missing_globals::check_globals;
 pub(crate) use self::runtime_lock::upgrade_runtime;
 pub(crate) use self::tools::check_types;
 use crate::bundle::{Bundle, SchemaSource};

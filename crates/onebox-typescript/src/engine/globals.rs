@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 
 use onebox_quickjs::{Bytecode, Machine, Stopped, Value as Js};
 
+use super::operation::Entry;
 use super::session::Session;
 use crate::limits::START;
 
@@ -39,6 +40,12 @@ pub(super) fn compile() {
 }
 
 impl Session {
+    /// Returns `typeof` of a global or of its member. Needs the engine of specs.
+    pub(crate) fn type_of(&self, path: &str) -> Result<String, String> {
+        let found = self.machine().string(path).and_then(|it| self.helper(Entry::TypeOf, [&it]));
+        found.and_then(|it| self.text(&it)).map_err(|stopped| self.describe(stopped))
+    }
+
     /// Returns the function that creates the exports of a module.
     pub(super) fn load_module<'m>(&'m self, name: &Js<'m>) -> Result<Js<'m>, Stopped> {
         let name = self.text(name)?;

@@ -32,7 +32,7 @@ functions! {
 functions! {
     /// A function of the runtime.
     Entry:
-    Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf PreparedStep
+    Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf PreparedStep
     Retention Begin Advance Work Undo
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

@@ -20,8 +20,8 @@ use crate::schema::table::{Accessor, Table};
 
 pub(crate) struct Program {
     pub(crate) schema: &'static LoadedSchema,
-    script: String,
-    pub(super) source_map: String,
+    pub(crate) script: String,
+    pub(crate) source_map: String,
     bytecode: OnceLock<Result<Bytecode, String>>,
     idle: Mutex<Vec<Idle>>,
     pub(crate) runtimes: Runtimes,

@@ -30,7 +30,26 @@ pub(super) fn bundle(
     folder: &Path,
     files: impl Iterator<Item = String>,
 ) -> Result<(String, String), String> {
-    let output = run(folder, "esbuild", ESBUILD_FLAGS, &entry(files))?;
+    split_source_map(&run(folder, "esbuild", ESBUILD_FLAGS, &entry(files))?)
+}
+
+/// Applies `--define` flags to a script, and removes the branches that they rule out.
+pub(super) fn simplify(
+    folder: &Path,
+    script: &str,
+    defines: &[String],
+) -> Result<(String, String), String> {
+    let mut flags = vec![
+        "--minify-syntax",
+        "--sourcemap=inline",
+        "--sources-content=false",
+        "--log-level=error",
+    ];
+    flags.extend(defines.iter().map(String::as_str));
+    split_source_map(&run(folder, "esbuild", &flags, script)?)
+}
+
+fn split_source_map(output: &str) -> Result<(String, String), String> {
     let (script, map) =
         output.rsplit_once(SOURCE_MAP).ok_or("esbuild has written no source map")?;
     let map = STANDARD
@@ -142,7 +161,7 @@ fn is_listed(folder: &Path, tool: &str) -> bool {
     manifest(folder)["devDependencies"][package_of(tool).0].is_string()
 }
 
-fn manifest(folder: &Path) -> serde_json::Value {
+pub(super) fn manifest(folder: &Path) -> serde_json::Value {
     let text = onebox_input::text::read(folder.join("package.json")).unwrap_or_default();
     serde_json::from_str(&text).unwrap_or_default()
 }

@@ -60,6 +60,9 @@ const seen = (method, request, response, caller) => ({
   is: (/** @type {string} */ other) => other === method,
 });
 
+root.TypeOf = (/** @type {string} */ path) =>
+  typeof path.split(".").reduce((/** @type {Foreign} */ it, name) => it?.[name], globalThis);
+
 api.call = (method, request) => [method, request];
 api.workload = (create) => {
   if (newWorkload) throw new Error("workload() occurs twice");
