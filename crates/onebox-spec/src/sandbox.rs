@@ -32,7 +32,7 @@ use self::inputs::{Place, Sequel};
 use crate::{dialogue, text};
 
 /// The seed of `random()` in all specs.
-const SEED: u64 = 1;
+const SEED: u64 = onebox_service::untyped::SECRET_OF_SPECS;
 const IN_MEMORY: &str = "reading the in-memory state cannot fail";
 /// Maximum number of given events and requests in a spec. Each of them uses one sequence number,
 /// and a session accepts only a limited range of unacknowledged sequence numbers.

@@ -20,8 +20,7 @@ impl HashKey {
 
     /// Derives a key from a secret random number. The same tenant gets the same key.
     pub(crate) fn derive(secret: u64, tenant: TenantId) -> HashKey {
-        let material = [secret.to_le_bytes(), tenant.0.to_le_bytes()].concat();
-        HashKey(blake3::derive_key("onebox 2026 hash key of a tenant", &material))
+        HashKey(onebox_service::untyped::derive_hash_key(secret, tenant))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<HashKey, String> {

@@ -6,10 +6,18 @@
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::TENANT_ROW;
 use crate::values::failure::or_abort;
-use crate::{Entropy, Read, Tx};
+use crate::{Entropy, Read, TenantId, Tx};
 
 /// The row of a tenant begins with its hash key.
 const HASH_KEY_BYTES: usize = 32;
+/// The secret of each log entry in a spec.
+pub const SECRET_OF_SPECS: u64 = 1;
+
+/// Derives the hash key of a tenant from the secret of its first entry.
+pub fn derive_hash_key(secret: u64, tenant: TenantId) -> [u8; HASH_KEY_BYTES] {
+    let material = [secret.to_le_bytes(), tenant.0.to_le_bytes()].concat();
+    blake3::derive_key("onebox 2026 hash key of a tenant", &material)
+}
 
 /// Returns new entropy at each call. Anybody who can read the log can compute it.
 pub fn draw_entropy(tx: &mut Tx<'_>) -> Entropy {
@@ -20,6 +28,9 @@ pub fn draw_entropy(tx: &mut Tx<'_>) -> Entropy {
 pub(super) fn seed(tx: &Tx<'_>, drawn: &[u8]) -> [u8; 32] {
     let row =
         or_abort(tx.keyspace().get(&keyspace::key(tx.tenant(), PLATFORM_TABLE, TENANT_ROW, &())));
-    let key = row.as_ref().map_or(&[][..], |row| &row[..HASH_KEY_BYTES]);
+    let key = row.as_ref().map(|row| &row[..HASH_KEY_BYTES]);
+    // A spec must have the same result in each tenant.
+    let key =
+        key.filter(|it| **it != derive_hash_key(SECRET_OF_SPECS, tx.tenant())).unwrap_or_default();
     blake3::derive_key("onebox entropy of a request, version 1", &[key, drawn].concat())
 }

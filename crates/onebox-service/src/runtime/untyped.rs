@@ -5,7 +5,7 @@
 use std::ops::RangeBounds;
 use std::panic::resume_unwind;
 
-pub use super::unguessable::draw_entropy;
+pub use super::unguessable::{SECRET_OF_SPECS, derive_hash_key, draw_entropy};
 use crate::author::table::{Cursor, Entry, keys_of_range, replace_entries, row_of_entry};
 use crate::platform::message::MessageSent;
 use crate::platform::outside_call::{EndpointCalled, record_call};
