@@ -245,7 +245,7 @@ impl<'c> Comparison<'c> {
             ),
             None => self.model.service.parent_file().error(format!(
                 "table `{}` (id {id}, message {}) was removed, but stored rows can exist; restore it, \
-                 and only stop writing to it",
+                 and drop it with `replaced_in_version`",
                 old.name, old.row
             )),
         }

@@ -41,8 +41,7 @@ pub mod workflows;
 pub(crate) use messages::{
     inner_message, is_optional, is_scalar, is_singular, is_time, value_kind,
 };
-pub use migrations::Origin;
-pub(crate) use migrations::equal_indexes;
+pub use migrations::{Origin, equal_indexes};
 pub use replies::ReplyFields;
 pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;

@@ -65,7 +65,7 @@ pub(crate) fn http(method: &MethodDescriptor) -> Option<HttpRule> {
     option(&method.options(), "google.api.http")
 }
 
-pub(crate) fn event(message: &MessageDescriptor) -> Option<EventOptions> {
+pub fn event(message: &MessageDescriptor) -> Option<EventOptions> {
     option(&message.options(), "onebox.event")
 }
 

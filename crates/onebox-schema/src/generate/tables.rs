@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::model::{Index, KeyField, KeyKind, Model, Origin, Table, equal_indexes, names};
+use crate::model::{Index, KeyField, KeyKind, Model, Table, equal_indexes, names};
 
 /// Returns the generated code of all tables.
 pub(crate) fn text(model: &Model) -> String {
@@ -90,17 +90,16 @@ fn lifetime_text(model: &Model, table: &Table) -> String {
             equal_indexes(table, source)
         ),
     };
-    let converts = |new: &Table| {
-        new.origin == Origin::Converted(table.name.clone()) && model.filled_in(new).is_some()
-    };
-    let conversion = match model.tables.iter().any(converts) {
+    let conversion = match model.converted_from(table).next().is_some() {
         true => "Some(onebox_private::Conversion::of::<Self>())",
         false => "None",
     };
     format!(
         "const LIFETIME: onebox_private::Lifetime = onebox_private::Lifetime {{ origin: \
-         onebox_private::Origin::{origin}, replaced_in: {:?}, conversion: {conversion} }};\n",
-        table.replaced_in
+         onebox_private::Origin::{origin}, replaced_in: {:?}, conversion: {conversion}, \
+         is_dropped: {} }};\n",
+        table.replaced_in,
+        model.is_dropped(table)
     )
 }
 

@@ -16,12 +16,12 @@ pub enum Origin {
 
 impl Model {
     /// Returns the table from which a table is converted.
-    pub(crate) fn source_of(&self, table: &Table) -> Option<&Table> {
+    pub fn source_of(&self, table: &Table) -> Option<&Table> {
         self.tables.iter().find(|source| table.origin == Origin::Converted(source.name.clone()))
     }
 
     /// Returns the version whose migration fills a table, unless the build supports no older one.
-    pub(crate) fn filled_in(&self, table: &Table) -> Option<u32> {
+    pub fn filled_in(&self, table: &Table) -> Option<u32> {
         let version = match table.origin {
             Origin::Empty => None,
             Origin::Rebuilt(version) => Some(version),
@@ -29,10 +29,22 @@ impl Model {
         };
         version.filter(|version| *version > self.versions.0)
     }
+
+    /// Returns the tables that the migration of this build converts from a table.
+    pub fn converted_from(&self, source: &Table) -> impl Iterator<Item = &Table> {
+        let origin = Origin::Converted(source.name.clone());
+        self.tables.iter().filter(move |it| it.origin == origin && self.filled_in(it).is_some())
+    }
+
+    /// Returns true if the migration of this build ends a table, and fills none.
+    pub fn is_dropped(&self, table: &Table) -> bool {
+        table.replaced_in.is_some_and(|version| version > self.versions.0)
+            && self.tables.iter().all(|other| self.filled_in(other).is_none())
+    }
 }
 
 /// Returns the number of the source's index that equals each index of a converted table; 0 for none.
-pub(crate) fn equal_indexes(table: &Table, source: &Table) -> Vec<u32> {
+pub fn equal_indexes(table: &Table, source: &Table) -> Vec<u32> {
     let equal = |index: &super::Index| {
         let mut numbered = (1..).zip(&source.indexes);
         numbered.find(|(_, old)| old.unique == index.unique && same(&old.fields, &index.fields))
@@ -68,13 +80,23 @@ fn check_versions(model: &Model, table: &Table) -> Result<(), String> {
         }
     }
     let first = model.tables.iter().find_map(|new| Some((new, model.filled_in(new)?)));
-    let pending = first.map(|(_, version)| version);
-    if table.replaced_in.is_some_and(|version| version > oldest && Some(version) != pending) {
-        return Err("is replaced, but no table of that version is `converted_from` it or has \
-                    `rebuilt_in_version`; declare the new table"
-            .to_owned());
+    let replaced_in = |table: &Table| table.replaced_in.filter(|version| *version > oldest);
+    let first_replaced = model.tables.iter().filter_map(replaced_in).min();
+    let Some(version) = first.map(|(_, version)| version).or(first_replaced) else { return Ok(()) };
+    if let Some(own) = replaced_in(table).filter(|own| *own != version) {
+        return Err(format!(
+            "is replaced in version {own}, and other tables change in version {version}; finish \
+             the older migration, and raise oldest_version first"
+        ));
     }
-    let Some((first, version)) = first else { return Ok(()) };
+    if let Some(index) = table.indexes.iter().find(|index| index.since_version == version) {
+        return Err(format!(
+            "gets the index `{}` in version {version}, which also replaces tables; add the index \
+             in another version",
+            index.name
+        ));
+    }
+    let Some((first, _)) = first else { return Ok(()) };
     let is_source = |new: &Table| new.origin == Origin::Converted(table.name.clone());
     if table.replaced_in == Some(version)
         && matches!(first.origin, Origin::Converted(_))
@@ -85,13 +107,6 @@ fn check_versions(model: &Model, table: &Table) -> Result<(), String> {
                     back` could not restore it; convert it, or remove replaced_in_version"
                 .to_owned(),
         );
-    }
-    if let Some(index) = table.indexes.iter().find(|index| index.since_version == version) {
-        return Err(format!(
-            "gets the index `{}` in version {version}, which also replaces tables; add the index \
-             in another version",
-            index.name
-        ));
     }
     match model.filled_in(table) {
         Some(own) if own != version => Err(format!(

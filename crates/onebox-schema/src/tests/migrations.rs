@@ -42,11 +42,12 @@ fn check(releases: &[String], expected: Expect) {
 fn invalid_options_name_their_remedy() {
     let old = &format!("{OLD} {REPLACED}");
     let one = |tables: &[&str]| [schema((1, 2), tables)];
+    check(&one(&[old]), expect!["compiles"]);
     check(
-        &one(&[old]),
+        &[schema((1, 3), &[&format!("{OLD} replaced_in_version: 3"), REBUILT])],
         expect![[r#"
-        shop.proto:2: table `old` is replaced, but no table of that version is
-        `converted_from` it or has `rebuilt_in_version`; declare the new table
+        shop.proto:2: table `old` is replaced in version 3, and other tables change in
+        version 2; finish the older migration, and raise oldest_version first
     "#]],
     );
     check(
@@ -90,8 +91,6 @@ fn invalid_options_name_their_remedy() {
     check(
         &one(&[old, &format!("{CONVERTED} rebuilt_in_version: 2")]),
         expect![[r#"
-        shop.proto:2: table `old` is replaced, but no table of that version is
-        `converted_from` it or has `rebuilt_in_version`; declare the new table
         shop.proto:3: table of T2: it has rebuilt_in_version and converted_from; remove one
     "#]],
     );
@@ -140,7 +139,7 @@ fn a_replaced_table_can_be_removed_with_its_version() {
         &after(&[schema((1, 2), &[plain])]),
         expect![[r#"
         shop.proto:1: table `old` (id 1, message T1) was removed, but stored rows can exist;
-        restore it, and only stop writing to it
+        restore it, and drop it with `replaced_in_version`
         shop.proto:2: table `new` changes the migration of the released version 2; restore
         its options, and make the change in version 3
     "#]],

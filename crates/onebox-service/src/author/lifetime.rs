@@ -15,12 +15,14 @@ pub struct Lifetime {
     pub replaced_in: Option<u32>,
     /// Present if other tables are converted from this one.
     pub conversion: Option<Conversion>,
+    /// True if the migration that ends this table fills no other one.
+    pub is_dropped: bool,
 }
 
 impl Lifetime {
     /// The lifetime of a table that no migration concerns.
     pub const UNLIMITED: Lifetime =
-        Lifetime { origin: Origin::Empty, replaced_in: None, conversion: None };
+        Lifetime { origin: Origin::Empty, replaced_in: None, conversion: None, is_dropped: false };
 
     /// Returns the version whose migration fills the table.
     pub(crate) fn filled_in(&self) -> Option<u32> {

@@ -45,10 +45,12 @@ impl Migration {
     pub fn after(schema: &'static Schema, version: u32) -> Option<Migration> {
         let of_table = |table: &TableInfo| {
             let kind = match table.lifetime.origin {
-                Origin::Rebuilt(_) => Kind::Rebuild,
-                Origin::Converted(_) | Origin::Empty => Kind::Conversion,
+                // The standby version of a rebuild keeps a dropped table current for the way back.
+                Origin::Rebuilt(_) | Origin::Empty => Kind::Rebuild,
+                Origin::Converted(_) => Kind::Conversion,
             };
-            let version = table.lifetime.filled_in().filter(|filled| *filled > version)?;
+            let dropped_in = table.lifetime.replaced_in.filter(|_| table.lifetime.is_dropped);
+            let version = table.lifetime.filled_in().or(dropped_in).filter(|it| *it > version)?;
             Some(Migration { version, kind, schema })
         };
         schema.tables.iter().filter_map(of_table).min_by_key(|migration| migration.version)

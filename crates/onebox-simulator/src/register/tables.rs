@@ -60,7 +60,7 @@ impl<const ID: u32> Row for Part<ID> {
             _ => Origin::Converted(Source::of::<Self>(CONVERTED_IN, Cell::TABLE, &[BY_VALUE])),
         },
         replaced_in: if ID < 4 { Some(REBUILT_IN) } else { None },
-        conversion: None,
+        ..Lifetime::UNLIMITED
     };
 
     fn pack_key(&self, out: &mut Vec<u8>) {

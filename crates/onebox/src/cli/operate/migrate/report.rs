@@ -168,6 +168,7 @@ fn headline(migration: Migration) -> String {
     let (new, old) = (names(&mut migration.new_tables()), names(&mut migration.old_tables()));
     match migration.kind {
         Kind::Conversion => format!("version {} converts {old} to {new}\n", migration.version),
+        Kind::Rebuild if new.is_empty() => format!("version {} drops {old}\n", migration.version),
         Kind::Rebuild => {
             let replaced = if old.is_empty() { old } else { format!(", in place of {old}") };
             format!("version {} builds {new} from the events{replaced}\n", migration.version)
