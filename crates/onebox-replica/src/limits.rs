@@ -294,6 +294,8 @@ pub const MIGRATION_PROBLEM_BYTES_MAX: usize = KIB;
 pub const REPLAY_EVENTS_MAX: usize = 256;
 /// Bytes of events at which such a command ends early.
 pub const REPLAY_BYTES_MAX: usize = 128 * KIB;
+/// Rows or events in one step of a migration in TypeScript. A power of 4.
+pub const SCRIPT_STEP_ITEMS_MAX: usize = 64;
 /// Bytes of new events that a leader keeps for the tenants that a rebuild has not caught up with.
 pub const RECENT_EVENTS_BYTES_MAX: usize = 16 * MIB;
 /// Reads that a leader runs with both versions of a rebuild in one tick, and as many writes.

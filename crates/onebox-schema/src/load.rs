@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use protox::file::{File, FileResolver};
 
+use crate::declaration::Declaration;
 pub use crate::generate::sendable::sendable_methods;
 pub use crate::generate::tables::{Lookup, lookups};
 use crate::lock::{Lock, LockFile};
-use crate::model::{self, Model};
+use crate::model::{self, Model, Origin, Table};
 use crate::source::own_requests::{self, RequestCopy};
 use crate::source::{self, Sources};
 use crate::{SchemaErrors, compatibility, next_lock, public_names};
@@ -61,7 +62,21 @@ impl Checked {
     /// Checks that this schema can replace one that has stored data, whether or not it was
     /// released.
     pub fn check_replaces(&self, running: &Checked) -> Result<(), SchemaErrors> {
-        let stored = Lock { released: None, ..running.locked.built.clone() };
+        let mut stored = Lock { released: None, ..running.locked.built.clone() };
+        // Each leader checks that the migration of such a table has not begun, or is cancelled.
+        let tables = &self.locked.built.tables;
+        stored.tables.retain(|id, table| table.filled_in.is_none() || tables.contains_key(id));
+        let is_skipped = |table: &&Table| {
+            table.origin != Origin::Empty
+                && self.model.filled_in(table).is_none()
+                && !stored.tables.contains_key(&table.id)
+        };
+        if let Some(table) = self.model.tables.iter().find(is_skipped) {
+            return Err(SchemaErrors::new(vec![table.row.error(format!(
+                "table `{}` would stay empty; raise oldest_version only after `migrate finish`",
+                table.name
+            ))]));
+        }
         for old in running.locked.release.iter().chain([&stored]) {
             let errors = compatibility::check(old, &self.locked.built, &self.public);
             if !errors.is_empty() {

@@ -16,4 +16,5 @@ pub mod pushed;
 pub mod service;
 pub mod spec;
 pub mod table;
+pub(crate) mod table_script;
 pub mod tx;

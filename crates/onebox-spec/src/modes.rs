@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use onebox_replica::copies::event_replay::events_of;
-use onebox_service::compaction::StreamEvent;
+use onebox_service::compaction::{StreamEvent, has_rule};
 use onebox_service::spec::{Spec, Then};
 use onebox_service::{Caller, EncodedEvent, MethodId};
 use prost::bytes::Buf;
@@ -80,7 +80,7 @@ fn compacted(runner: &mut Runner, spec: &Spec, run: &SpecRun) -> SpecResult {
     let [given, recorded] = run.events();
     let all = [&given[..], &recorded].concat();
     // Rules need all events of a tenant, and given rows have no events.
-    if !spec.rows.is_empty() || all.iter().all(|it| service.compaction_rule(it.id()).is_none()) {
+    if !spec.rows.is_empty() || !all.iter().any(|it| has_rule(&**service, it.id())) {
         return Ok(());
     }
     let tenant = set_up_from(replay_sandbox, spec, &run.given_entries).map_err(&invalid)?;

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use onebox_service::migration::serving_versions;
 use onebox_service::older_build::OlderBuild;
 use onebox_service::spec::Then;
 use onebox_service::{Code, Fault, Service, Spec};
@@ -19,7 +20,7 @@ pub fn failures_with_older_versions(
     specs: &[Spec],
 ) -> Result<Vec<String>, Fault> {
     let mut failures = Vec::new();
-    let (oldest, newest) = service.versions().into_inner();
+    let (oldest, newest) = serving_versions(&**service).into_inner();
     for version in oldest..newest {
         let older = Arc::new(OlderBuild { service: Arc::clone(service), version });
         let mut sandbox = Sandbox::new(older)?;

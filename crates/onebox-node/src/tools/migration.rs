@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use onebox_replica::TimelineId;
 use onebox_replica::archive::Archive;
+use onebox_replica::capabilities::migrations::Replayed;
 pub use onebox_replica::capabilities::migrations::{ListedTenant, Listing, MigrationCommand, Verb};
 use onebox_replica::copies::second_site::Primary;
 use onebox_replica::copies::{Added, CompactedEvents, CompactedStream, Feeder};
@@ -282,7 +283,12 @@ impl MigrationClient {
             let events: usize = command.replays.iter().map(|it| it.replay.events.len()).sum();
             let rate = listings[partition as usize].partition.rows_per_second.max(1);
             let end = Instant::now() + Duration::from_secs(events as u64) / rate;
-            self.send(partition, command)?;
+            loop {
+                let response = self.send(partition, command.clone())?;
+                if !Replayed::decode(&response[..]).map_err(|it| it.to_string())?.is_partial {
+                    break;
+                }
+            }
             std::thread::sleep(end.saturating_duration_since(Instant::now()));
         }
         Ok(())

@@ -34,17 +34,17 @@ impl Command for FunctionCommand {
                 registry::code(&leader.entry().writer.state, self.module.id())?.to_vec();
         }
         // This call only checks the command, so it does not need the log time.
-        if registry.after(&self, leader.clock().wall).map_err(CommandError::Refused)?.is_none() {
-            return Ok(Response::done(&registry));
-        }
+        let after = registry.after(&self, leader.clock().wall).map_err(CommandError::Refused)?;
+        let Some(after) = after else { return Ok(Response::done(&registry)) };
         let writer = leader.entry().writer;
         registry.admit(&self, &*writer.service, &writer.state)?.map_err(CommandError::Refused)?;
+        let newest = super::migrations::pushes::admit(&mut leader.entry(), &registry, &after)?;
         let mut entry = leader.begin_entry()?;
         entry.log(TenantId::PLATFORM, &self)?;
-        if let (Verb::Activate, Some(change)) = (self.verb(), &self.module.service)
-            && change.version > version::active(&entry.writer.state)?
+        if let (Verb::Activate, Some(newest)) = (self.verb(), newest)
+            && newest > version::active(&entry.writer.state)?
         {
-            entry.log(TenantId::PLATFORM, &Version(change.version))?;
+            entry.log(TenantId::PLATFORM, &Version(newest))?;
         }
         Ok(Response::done(&Registry::read(&entry.writer.state)?))
     }

@@ -10,17 +10,20 @@
 
 pub(crate) mod commands;
 pub(crate) mod comparison;
+mod copied_steps;
+pub(crate) mod pushes;
 pub(crate) mod recent_events;
 pub(crate) mod schedule;
 pub(crate) mod steps;
 
-use onebox_service::migration::progress::{PartitionProgress, TenantProgress};
+use onebox_service::migration::progress::{EventPosition, PartitionProgress, TenantProgress};
 use onebox_service::migration::step::Replay;
 use prost::{Enumeration, Message};
 
 pub use self::comparison::Compared;
 
-/// An admin command. The response to `List` is a [`Listing`]. The other responses are empty.
+/// An admin command. The response to `List` is a [`Listing`], and that to `Replay` is [`Replayed`].
+/// The other responses are empty.
 #[derive(Clone, PartialEq, Message)]
 pub struct MigrationCommand {
     /// A [`Verb`].
@@ -81,6 +84,29 @@ pub struct TenantReplay {
     /// The events.
     #[prost(message, required, tag = "2")]
     pub replay: Replay,
+    /// The position after each event. The leader of a script can pause at each of them.
+    #[prost(message, repeated, tag = "3")]
+    pub positions: Vec<EventPosition>,
+}
+
+impl TenantReplay {
+    /// Drops the events up to a position, if further events follow it.
+    fn resume_at(&mut self, position: EventPosition) {
+        let applied = self.positions.iter().position(|it| *it == position).map(|at| at + 1);
+        if let Some(applied) = applied.filter(|applied| *applied < self.replay.events.len()) {
+            self.positions.drain(..applied);
+            self.replay.events.drain(..applied);
+            self.replay.from = position;
+        }
+    }
+}
+
+/// The response to [`Verb::Replay`].
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Replayed {
+    /// The leader has applied only some events. A repetition of the command continues after them.
+    #[prost(bool, tag = "1")]
+    pub is_partial: bool,
 }
 
 /// The progress of a partition and of some of its tenants.

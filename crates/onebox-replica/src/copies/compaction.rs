@@ -259,12 +259,20 @@ impl Compaction<'_> {
         Ok(Checkpoint(state))
     }
 
+    /// Groups and replayed rows have no modules, so the checkpoint selects the code of a pushed
+    /// service.
+    fn code_at(&self, checkpoint: &Checkpoint) -> Result<Arc<dyn Service>, Fault> {
+        let pushed = self.service.pushed();
+        pushed.map_or_else(|| Ok(Arc::clone(self.service)), |it| it.active(checkpoint.rows()))
+    }
+
     fn apply_rules(
         &mut self,
         previous: Option<CompactedStream>,
         earlier: &EarlierStays<'_>,
         checkpoint: &Checkpoint,
     ) -> Result<Groups, CompactionError> {
+        let service = self.code_at(checkpoint)?;
         let mut groups = Groups {
             rows: Scratch::create(self.scratch, "groups.", &self.states)?,
             tenants: BTreeMap::new(),
@@ -289,17 +297,17 @@ impl Compaction<'_> {
                 groups.original.bytes +=
                     events.iter().map(|it| it.data().len() as u64).sum::<u64>();
                 (self.progress)(CompactionProgress::Read(groups.position));
-                groups.add(&**self.service, tenant, events)
+                groups.add(&*service, tenant, events)
             })?;
             while let Some(batch) = stream.next_batch()? {
-                groups.add(&**self.service, batch.tenant(), batch.events)?;
+                groups.add(&*service, batch.tenant(), batch.events)?;
                 (self.progress)(CompactionProgress::Read(groups.position));
             }
         }
         while let Some(records) = originals.read(checkpoint.0.position().index)? {
             for record in records {
                 groups.count(checkpoint, &record)?;
-                groups.add(&**self.service, record.tenant, record.events)?;
+                groups.add(&*service, record.tenant, record.events)?;
             }
             (self.progress)(CompactionProgress::Read(groups.position));
         }
@@ -382,10 +390,7 @@ impl Compaction<'_> {
     ) -> Result<TableDigest, CompactionError> {
         let mut reader = stream.clone();
         let mut next = || Ok(reader.next_batch()?.map(|batch| vec![batch]));
-        // The replayed rows have no modules, so the checkpoint selects the code of a pushed
-        // service.
-        let pushed = self.service.pushed().map(|it| it.active(checkpoint.rows())).transpose()?;
-        let service = &**pushed.as_ref().unwrap_or(self.service);
+        let service = &*self.code_at(checkpoint)?;
         let (replayed, mut digest) =
             (self.replay(service, stream, version, &mut next)?, Default::default());
         let (schema, states) = (service.schema(), [checkpoint.rows(), &replayed.state]);

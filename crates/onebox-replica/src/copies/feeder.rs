@@ -55,7 +55,7 @@ struct Waiting {
 
 #[derive(Debug, Default)]
 struct Batch {
-    replays: BTreeMap<u64, Replay>,
+    replays: BTreeMap<u64, TenantReplay>,
     events: usize,
     bytes: usize,
 }
@@ -128,7 +128,10 @@ impl Feeder {
         let Waiting { partition, id, ref mut position, .. } = self.tenants[tenant];
         let from = std::mem::replace(position, to);
         let batch = self.open.entry(partition).or_default();
-        let replay = batch.replays.entry(id).or_insert(Replay { from, ..Replay::default() });
+        let replay = Replay { from, ..Replay::default() };
+        let first = TenantReplay { tenant: id, replay, positions: Vec::new() };
+        let TenantReplay { replay, positions, .. } = batch.replays.entry(id).or_insert(first);
+        positions.extend(event.is_some().then_some(to));
         batch.events += 1;
         batch.bytes += event.as_ref().map_or(0, Message::encoded_len);
         replay.events.extend(event);
@@ -139,8 +142,8 @@ impl Feeder {
     }
 
     fn close(&mut self, partition: u32) {
-        let replays = self.open.remove(&partition).unwrap_or_default().replays.into_iter();
-        let replays = replays.map(|(tenant, replay)| TenantReplay { tenant, replay }).collect();
+        let replays = self.open.remove(&partition).unwrap_or_default().replays;
+        let replays = replays.into_values().collect();
         self.complete.push_back((partition, MigrationCommand { replays, ..Verb::Replay.into() }));
     }
 

@@ -199,7 +199,7 @@ impl Replay<'_> {
         let mut got =
             state.with_rollback(|state| recorded.run(service, method, limits, state, events))?;
         // A push activates its version of `apply`, so pushed features need not support an older one.
-        let newest = *service.versions().end();
+        let newest = *onebox_service::migration::serving_versions(service).start();
         if service.logs_rows()
             && got.as_ref().is_err_and(|it| it.code == Code::Internal)
             && version::active(state)? < newest

@@ -119,7 +119,10 @@ pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), F
     let (supported, active) =
         (crate::capabilities::versions::supported(service, state)?, version::active(state)?);
     let migration = PartitionProgress::read(state)?;
-    check_same_migration(service, &migration)?;
+    // The first bundle of a pushed service is not the one that runs.
+    if service.pushed().is_none() {
+        check_same_migration(service, &migration)?;
+    }
     let migrating = migration.version;
     let needed = if !supported.contains(&active) && state.chain() != Chain::default() {
         format!("apply version {active} is active")

@@ -379,7 +379,7 @@ fn events_and_tables_cannot_be_removed() {
         "",
         expect![[r#"
             shop.proto:1: table `rows` (id 3, message Row) was removed, but stored rows can
-            exist; restore it, and only stop writing to it
+            exist; restore it, and drop it with `replaced_in_version`
         "#]],
     );
 }

@@ -120,6 +120,14 @@ impl Compactor<'_> {
         Group { space: self.space, key, time: self.time, version: self.version }
     }
 
+    /// Like [`Compactor::group`], for an encoded key.
+    #[doc(hidden)]
+    pub fn group_encoded(&mut self, stage: u8, key: &[u8]) -> Group<'_> {
+        let mut group = self.group(stage, &());
+        group.key.extend_from_slice(key);
+        group
+    }
+
     /// Returns the version of `apply` with which the current event was recorded.
     pub fn version(&self) -> u32 {
         self.version
@@ -140,9 +148,13 @@ impl Group<'_> {
     /// # Panics
     /// If the event cannot be decoded.
     pub fn last<E: Event>(&self) -> Option<E> {
+        Some(E::decode(&self.last_encoded(E::ID)?[..]).expect("a rule has encoded the event"))
+    }
+
+    #[doc(hidden)]
+    pub fn last_encoded(&self, id: EventId) -> Option<Vec<u8>> {
         let events = Events::of_row(&or_abort(self.space.get(&self.key))?);
-        let event = events.iter().rfind(|event| event.id() == E::ID)?;
-        Some(E::decode(event.data()).expect("a rule has encoded the event"))
+        events.into_iter().rfind(|event| event.id() == id).map(|event| event.data)
     }
 
     /// Appends an event.
@@ -150,6 +162,11 @@ impl Group<'_> {
     /// # Panics
     /// If the group has reached [`GROUP_BYTES_MAX`].
     pub fn push(&mut self, event: &impl Event) {
+        self.push_encoded(encoded(event));
+    }
+
+    #[doc(hidden)]
+    pub fn push_encoded(&mut self, event: (EventId, Vec<u8>)) {
         let earlier = or_abort(self.space.get(&self.key)).unwrap_or_default();
         assert!(
             earlier.len() < GROUP_BYTES_MAX,
@@ -160,7 +177,7 @@ impl Group<'_> {
 
     /// Replaces all events by this event.
     pub fn keep_only(&mut self, event: &impl Event) {
-        or_abort(self.space.put(&self.key, &self.encode(event)));
+        or_abort(self.space.put(&self.key, &self.encode(encoded(event))));
     }
 
     /// Drops all events.
@@ -168,10 +185,19 @@ impl Group<'_> {
         or_abort(self.space.delete(&self.key));
     }
 
-    fn encode<E: Event>(&self, event: &E) -> Vec<u8> {
-        let event = StreamEvent::new(self.time, self.version, E::ID, event.encode_to_vec());
+    fn encode(&self, (id, data): (EventId, Vec<u8>)) -> Vec<u8> {
+        let event = StreamEvent::new(self.time, self.version, id, data);
         Events { events: vec![event] }.encode_to_vec()
     }
+}
+
+fn encoded<E: Event>(event: &E) -> (EventId, Vec<u8>) {
+    (E::ID, event.encode_to_vec())
+}
+
+/// Returns true if an event has the option `compact`.
+pub fn has_rule(service: &dyn Service, event: EventId) -> bool {
+    service.compaction_rule(event).is_some() || service.compacts_by_script(event)
 }
 
 /// Passes the next event of a tenant to its rule, or keeps an event without a rule. `position` must
@@ -185,12 +211,18 @@ pub fn add(
     (tenant, position): (TenantId, u64),
     event: StreamEvent,
 ) -> Result<(), Failure> {
-    let Some(rule) = service.compaction_rule(event.id()) else {
-        return keep(space, (tenant, position), event).map_err(Failure::Fault);
-    };
+    let id = event.id();
+    let script =
+        if service.compacts_by_script(id) { service.table_script(space, tenant)? } else { None };
     let mut stream = Compactor { space, tenant, time: event.time(), version: event.version };
-    guarded(|| rule(event.data(), &mut stream).map_err(Failure::Bug))
-        .map_err(|failure| with_event_name(service, event.id(), failure))
+    let has_run = guarded(|| match service.compaction_rule(id) {
+        Some(rule) => rule(event.data(), &mut stream).map(|()| true).map_err(Failure::Bug),
+        None => Ok(script.is_some_and(|script| script.compact(id, event.data(), &mut stream))),
+    });
+    if !has_run.map_err(|failure| with_event_name(service, id, failure))? {
+        keep(space, (tenant, position), event)?;
+    }
+    Ok(())
 }
 
 /// Like [`add`], but keeps the event even if it has a rule.

@@ -76,13 +76,19 @@ pub struct Source {
     pub(crate) table: u32,
     /// For each index of the new table, the number of the equal index of the source.
     pub(crate) indexes: &'static [u32],
-    pub(crate) entries: IndexEntries,
+    /// `None` for a table of a script.
+    pub(crate) entries: Option<IndexEntries>,
 }
 
 impl Source {
+    /// Describes the source of a table whose rows have no Rust type.
+    pub const fn in_script(version: u32, table: u32, indexes: &'static [u32]) -> Source {
+        Source { version, table, indexes, entries: None }
+    }
+
     /// Describes the source of the table with rows of type `R`.
     pub const fn of<R: Row>(version: u32, table: u32, indexes: &'static [u32]) -> Source {
-        Source { version, table, indexes, entries: table::index_entries::<R> }
+        Source { version, table, indexes, entries: Some(table::index_entries::<R>) }
     }
 }
 
@@ -124,21 +130,28 @@ impl NewRows {
     }
 }
 
+/// The code that converts the rows of a table.
+#[derive(Debug, Clone, Copy)]
+pub struct Conversion(pub(crate) Option<CompiledConversion>);
+
 /// The functions of [`Convert`], for encoded rows.
 #[derive(Debug, Clone, Copy)]
-pub struct Conversion {
+pub(crate) struct CompiledConversion {
     pub(crate) convert: fn(&[u8], &mut NewRows),
     pub(crate) restore: fn(&NewRows) -> Vec<u8>,
     pub(crate) entries: IndexEntries,
 }
 
 impl Conversion {
+    /// The conversion of a table whose code is a [`TableScript`](crate::TableScript).
+    pub const IN_SCRIPT: Conversion = Conversion(None);
+
     /// Returns the conversion of the table with rows of type `R`.
     pub const fn of<R: Convert>() -> Conversion {
-        Conversion {
+        Conversion(Some(CompiledConversion {
             convert: |row, new| table::decode::<R>(row).convert(new),
             restore: |new| R::restore(new).encode_to_vec(),
             entries: table::index_entries::<R>,
-        }
+        }))
     }
 }

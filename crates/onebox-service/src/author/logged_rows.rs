@@ -2,10 +2,13 @@
 //!
 //! Invariant: the list has every write in its order, so a copy gives the leader's hash of the rows.
 
+use std::panic::resume_unwind;
+
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
-use crate::storage::keyspace::EachRow;
-use crate::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys};
+use crate::storage::keyspace::{EachRow, PLATFORM_TABLE, split};
+use crate::values::failure::Abort;
+use crate::{Bytes, Code, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal};
 
 /// The numbers of the fields. A value follows its key.
 const KEY: u32 = 1;
@@ -19,6 +22,18 @@ pub(crate) type Write<'r> = (&'r [u8], Option<&'r [u8]>);
 pub(crate) struct Logging<'k> {
     pub(crate) below: &'k mut dyn KeyspaceMut,
     pub(crate) rows: Vec<u8>,
+    /// A write to a table of the service unwinds if the list would exceed this size.
+    pub(crate) bytes_max: usize,
+    /// True after such a write.
+    pub(crate) is_full: bool,
+}
+
+/// Repeats the writes of a list.
+pub(crate) fn copy(writes: &[Write<'_>], space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
+    writes.iter().try_for_each(|(key, value)| match value {
+        Some(value) => space.put(key, value),
+        None => space.delete(key),
+    })
 }
 
 /// Decodes a list. Returns `None` if it is invalid.
@@ -40,7 +55,23 @@ fn next_field<'r>(rows: &mut &'r [u8]) -> Option<(u32, &'r [u8])> {
     Some((number, rows.split_off(..length)?))
 }
 
-impl Logging<'_> {
+impl<'k> Logging<'k> {
+    pub(crate) fn new(below: &'k mut dyn KeyspaceMut, bytes_max: usize) -> Logging<'k> {
+        Logging { below, rows: Vec::with_capacity(256), bytes_max, is_full: false }
+    }
+
+    /// Rows of the platform pass, because a migration stores its failure in one.
+    fn check_room(&mut self, key: &[u8], value: &[u8]) {
+        if self.rows.len() + key.len() + value.len() > self.bytes_max
+            && split(key).is_some_and(|key| key.table != PLATFORM_TABLE)
+        {
+            self.is_full = true;
+            let message = format!("the written rows exceed {} bytes", self.bytes_max);
+            let refusal = Refusal::platform(Code::ResourceExhausted, message);
+            resume_unwind(Box::new(Abort::Refused(refusal)));
+        }
+    }
+
     fn add(&mut self, field: u32, bytes: &[u8]) {
         encode_key(field, WireType::LengthDelimited, &mut self.rows);
         encode_varint(bytes.len() as u64, &mut self.rows);
@@ -72,12 +103,14 @@ impl Keyspace for Logging<'_> {
 
 impl KeyspaceMut for Logging<'_> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+        self.check_room(key, value);
         self.add(KEY, key);
         self.add(VALUE, value);
         self.below.put(key, value)
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
+        self.check_room(key, &[]);
         self.add(DELETED_KEY, key);
         self.below.delete(key)
     }

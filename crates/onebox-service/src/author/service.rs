@@ -20,7 +20,10 @@ use crate::interfaces::webhook::WebhookInfo;
 use crate::storage::version::FIRST_VERSION;
 use crate::values::budget::MethodLimits;
 use crate::values::failure::Failure;
-use crate::{Caller, Code, EventId, MethodId, Outcome, Reader, Refusal, Rows, Spec, Tx};
+use crate::{
+    Caller, Code, EventId, Fault, Keyspace, MethodId, Outcome, Reader, Refusal, Rows, Spec,
+    TableScript, TenantId, Tx,
+};
 
 /// A service with its features, queries and `apply` functions. Implemented by generated code.
 pub trait Service: Send + Sync + 'static {
@@ -71,6 +74,22 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the compaction rule of an event, if it has one.
     fn compaction_rule(&self, _event: EventId) -> Option<CompactionRule> {
         None
+    }
+
+    /// Returns true if the [`TableScript`] may have a compaction rule for an event.
+    #[doc(hidden)]
+    fn compacts_by_script(&self, _event: EventId) -> bool {
+        false
+    }
+
+    /// Returns the script that serves a tenant, or `None` for a service in Rust.
+    #[doc(hidden)]
+    fn table_script(
+        &self,
+        _space: &dyn Keyspace,
+        _tenant: TenantId,
+    ) -> Result<Option<Box<dyn TableScript>>, Fault> {
+        Ok(None)
     }
 
     /// Returns true if the log also stores the rows of each request, and followers run no `apply`.
@@ -189,6 +208,16 @@ macro_rules! forward_to_service {
         }
         fn compaction_rule(&self, event: $crate::EventId) -> Option<$crate::CompactionRule> {
             self.service.compaction_rule(event)
+        }
+        fn compacts_by_script(&self, event: $crate::EventId) -> bool {
+            self.service.compacts_by_script(event)
+        }
+        fn table_script(
+            &self,
+            space: &dyn $crate::Keyspace,
+            tenant: $crate::TenantId,
+        ) -> Result<Option<Box<dyn $crate::TableScript>>, $crate::Fault> {
+            self.service.table_script(space, tenant)
         }
         fn webhook(
             &self,

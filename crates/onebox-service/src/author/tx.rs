@@ -513,11 +513,15 @@ impl<'a> Rows<'a> {
     /// Applies one event, and raises the id counter to the highest new id in the event.
     pub fn apply<E: Apply>(&mut self, event: E) {
         event.new_ids(&mut |id| self.ids.created(id));
-        let needed = event.needed_version();
-        if needed > self.access.newest_event.get().0 {
-            self.access.newest_event.set((needed, E::ID));
-        }
+        self.note_needed_version(E::ID, event.needed_version());
         event.apply(self);
+    }
+
+    #[inline]
+    pub(crate) fn note_needed_version(&self, event: EventId, needed: u32) {
+        if needed > self.access.newest_event.get().0 {
+            self.access.newest_event.set((needed, event));
+        }
     }
 
     pub(crate) fn note_new_id(&mut self, id: u64) {

@@ -13,8 +13,10 @@ use crate::author::tx::{Access, Ids};
 use crate::platform::events;
 use crate::platform::timer::Timer;
 use crate::runtime::function;
+use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::shape::Shape;
 pub use crate::runtime::read_access::with_reader;
+use crate::runtime::read_access::with_reader_of;
 use crate::storage::keyspace::{PLATFORM_TABLE, split};
 use crate::values::budget::UNLIMITED;
 pub use crate::values::failure::Failure;
@@ -70,8 +72,10 @@ pub fn execute_standby(
 ) -> Option<Result<Vec<u8>, Failure>> {
     let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
     let call = (method, request, |_: &mut Tx<'_>| {});
+    let info = with_active(service, keyspace, method, |it, own| it.schema().info(own)).ok()?;
+    recorded.clear();
     let (result, _) = shape.write(keyspace, &context.budget, |keyspace| {
-        run_feature(service, call, keyspace, (context, Some(shape.version)), recorded)
+        run_feature(service, call, info, keyspace, (context, Some(shape.version)), recorded)
     });
     Some(result)
 }
@@ -86,30 +90,44 @@ fn run(
     before: impl FnOnce(&mut Tx<'_>),
 ) -> Result<Vec<u8>, Failure> {
     let call = (method, request, before);
-    if service.logs_rows() && format::active(keyspace)? >= Format::V4 {
-        let mut logging = Logging { below: keyspace, rows: Vec::with_capacity(256) };
-        let response = run_feature(service, call, &mut logging, (context, None), recorded).0?;
-        return keep_rows(logging.rows, context, recorded).map(|()| response);
-    }
-    let Some(shape) = Shape::of(service, keyspace, context.tenant).map_err(Failure::Fault)? else {
-        return run_feature(service, call, keyspace, (context, None), recorded).0;
+    recorded.clear();
+    let (schema, info) =
+        with_active(service, keyspace, method, |it, own| (it.schema(), it.schema().info(own)))?;
+    let shape = Shape::in_schema(service, schema, keyspace, context.tenant)?;
+    let serve = |keyspace: &mut dyn KeyspaceMut, recorded: &mut RecordedEvents| match &shape {
+        None => run_feature(service, call, info, keyspace, (context, None), recorded),
+        Some(shape) => shape.write(keyspace, &context.budget, |keyspace| {
+            run_feature(service, call, info, keyspace, (context, Some(shape.version)), recorded)
+        }),
     };
-    let (result, newest_event) = shape.write(keyspace, &context.budget, |keyspace| {
-        run_feature(service, call, keyspace, (context, Some(shape.version)), recorded)
-    });
+    let finish = |keyspace: &mut dyn KeyspaceMut, recorded: &RecordedEvents, newest_event| {
+        let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
+        shape.as_ref().map_or(Ok(()), |shape| shape.finish(keyspace, events, newest_event))
+    };
+    if !service.logs_rows() || format::active(keyspace)? < Format::V4 {
+        let (result, newest_event) = serve(keyspace, recorded);
+        let response = result?;
+        return finish(keyspace, recorded, newest_event).map(|()| response);
+    }
+    let mut logging = Logging::new(keyspace, usize::MAX);
+    let (result, newest_event) = serve(&mut logging, recorded);
     let response = result?;
-    let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
-    shape.finish(service, keyspace, events, newest_event)?;
+    // Too many rows of a standby version end that version, and not the request.
+    logging.bytes_max = room_for_rows(&logging.rows, context, recorded)?;
+    finish(&mut logging, recorded, newest_event)?;
+    recorded.rows = Some(logging.rows);
     Ok(response)
 }
 
-/// The size of a log entry has a bound, and the budget does not count keys.
-fn keep_rows(
-    rows: Vec<u8>,
+/// Returns the size that the logged rows may reach. The size of a log entry has a bound, and the
+/// budget does not count keys.
+fn room_for_rows(
+    rows: &[u8],
     context: &Context<'_>,
-    recorded: &mut RecordedEvents,
-) -> Result<(), Failure> {
-    let bytes = rows.len() + recorded.iter().map(|(_, event)| event.len()).sum::<usize>();
+    recorded: &RecordedEvents,
+) -> Result<usize, Failure> {
+    let event_bytes = recorded.iter().map(|(_, event)| event.len()).sum::<usize>();
+    let bytes = rows.len() + event_bytes;
     let max = context.budget.bytes_max;
     if bytes > max as usize {
         let message = format!(
@@ -117,25 +135,22 @@ fn keep_rows(
         );
         return Err(Failure::Refused(Refusal::platform(Code::ResourceExhausted, message)));
     }
-    recorded.rows = Some(rows);
-    Ok(())
+    Ok(max as usize - event_bytes)
 }
 
 /// Also returns [`Access::newest_event`].
 fn run_feature(
     service: &dyn Service,
     (method, request, before): (MethodId, &[u8], impl FnOnce(&mut Tx<'_>)),
+    info: &MethodInfo,
     keyspace: &mut dyn KeyspaceMut,
     (context, version): (&Context<'_>, Option<u32>),
     recorded: &mut RecordedEvents,
 ) -> (Result<Vec<u8>, Failure>, (u32, EventId)) {
-    recorded.clear();
-    let info =
-        with_active(service, keyspace, method, |service, method| service.schema().info(method));
     let mut tx = Tx::new(service.schema().name, keyspace, context, version, recorded);
     let result = guarded(|| {
         before(&mut tx);
-        tx.access().restrict(info.map_err(Failure::Fault)?.limits);
+        tx.access().restrict(info.limits);
         let outcome = function::execute(service, method, &mut tx, request);
         let response = tx.access().charge_outcome(outcome)?;
         match tx.finish() {
@@ -200,14 +215,18 @@ fn answer_query(
     context: &Context<'_>,
     arrival: Arrival,
 ) -> (Result<Vec<u8>, Failure>, QueryUse) {
-    let counted = with_reader(service, keyspace, context, |reader| {
+    let active = with_active(service, keyspace, method, |it, method| {
+        (it.schema(), it.schema().info(method), it.request_rules(method))
+    });
+    let (schema, info, rules) = match active {
+        Ok(active) => active,
+        Err(fault) => return (Err(fault.into()), QueryUse::default()),
+    };
+    let counted = with_reader_of(service, schema, keyspace, context, |reader| {
         let mut is_affected_by_rules = false;
         let result = guarded(|| {
             check_again(service, keyspace, method, (context.caller, request))?
                 .map_err(Failure::Refused)?;
-            let (info, rules) = with_active(service, keyspace, method, |it, method| {
-                (it.schema().info(method), it.request_rules(method))
-            })?;
             // The step `read` of a feature cannot refuse.
             let rules = rules.filter(|_| arrival == Arrival::New && info.read_only);
             let admitted = rules.map_or(Ok(None), |rules| rules.admit(request, context.now));
@@ -271,7 +290,7 @@ pub fn apply<'e>(
         apply_all(service, events.iter().copied(), keyspace, &access)
     })?;
     let events = events.into_iter().map(|(id, bytes)| (now, id, bytes));
-    shape.finish(service, keyspace, events, access.newest_event())
+    shape.finish(keyspace, events, access.newest_event())
 }
 
 /// Writes the [logged rows](RecordedEvents::rows) of one request, instead of [`apply`].
@@ -299,16 +318,15 @@ pub fn copy_rows(
         if let Some(event) = events.find(|id| !has_event(id)) {
             return lacks("event", event.0);
         }
-        if let Some(key) =
-            writes.iter().filter_map(|it| split(it.0)).find(|it| !has_table(it.table))
+        if let Some(key) = writes
+            .iter()
+            .filter_map(|it| split(it.0))
+            .find(|it| !has_table(it.table & !SCRATCH_TABLES))
         {
             return lacks("table", key.table);
         }
     }
-    Ok(writes.into_iter().try_for_each(|(key, value)| match value {
-        Some(value) => space.put(key, value),
-        None => space.delete(key),
-    })?)
+    Ok(logged_rows::copy(&writes, space)?)
 }
 
 fn apply_all<'e>(

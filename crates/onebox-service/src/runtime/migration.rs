@@ -7,12 +7,16 @@
 //! This file finds the migration of a schema. [`progress`] has the rows, [`step`] the
 //! background work, and `shape.rs` selects the tables of a request.
 
+mod code;
 mod conversion;
 mod obstacle;
 pub mod progress;
+pub mod pushes;
 mod rebuild;
 pub(crate) mod shape;
 pub mod step;
+
+use std::ops::RangeInclusive;
 
 pub use self::obstacle::Obstacle;
 pub use self::rebuild::SCRATCH_TABLES;
@@ -89,6 +93,16 @@ impl Migration {
         let canvases = self.schema.tables.iter().filter(|table| table.is_canvas);
         !self.new_tables().chain(self.old_tables()).chain(canvases).any(|table| table.id == id)
     }
+}
+
+/// Returns the versions of `apply` with which the features of a build can run. A push activates its
+/// newest version, unless a migration leads to that version.
+pub fn serving_versions(service: &dyn Service) -> RangeInclusive<u32> {
+    let (oldest, newest) = service.versions().into_inner();
+    if !service.logs_rows() {
+        return oldest..=newest;
+    }
+    pushes::last_version_before_migration(service, oldest.max(newest - 1))..=newest
 }
 
 /// Calls `read` with the encoded rows that a query of a tenant sees, and with the version of `apply`

@@ -1,10 +1,11 @@
 //! Opens the tables of a tenant for reading, with the version of `apply` that serves the tenant.
 
 use crate::author::context::Context;
+use crate::author::pushed::active_schema;
 use crate::author::tx::Access;
 use crate::runtime::migration::shape::Shape;
 use crate::values::failure::{Failure, guarded};
-use crate::{Keyspace, Reader, Service};
+use crate::{Keyspace, Reader, Schema, Service};
 
 /// Calls `read` with the read access that a query has.
 ///
@@ -16,7 +17,18 @@ pub fn with_reader<T>(
     context: &Context<'_>,
     read: impl FnOnce(&Reader<'_>) -> T,
 ) -> Result<T, Failure> {
-    let shape = Shape::of(service, keyspace, context.tenant).map_err(Failure::Fault)?;
+    with_reader_of(service, active_schema(service, keyspace)?, keyspace, context, read)
+}
+
+/// Like [`with_reader`], for a caller that has the active schema.
+pub(crate) fn with_reader_of<T>(
+    service: &dyn Service,
+    schema: &'static Schema,
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+    read: impl FnOnce(&Reader<'_>) -> T,
+) -> Result<T, Failure> {
+    let shape = Shape::in_schema(service, schema, keyspace, context.tenant)?;
     let access = Access::new(context, shape.as_ref().map(|shape| shape.version));
     let read = |keyspace: &dyn Keyspace| {
         guarded(|| Ok(read(&Reader::new(keyspace, context.caller, access))))

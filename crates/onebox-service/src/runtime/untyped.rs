@@ -31,6 +31,7 @@ pub trait Table {
 
 /// Returns the row with these fields in the primary key (index 0) or in a unique index.
 pub fn get(read: &dyn Read, table: &TableInfo, index: u32, fields: &[u8]) -> Option<Bytes> {
+    table.lifetime.check_read(table.name, read);
     let value = read.get(table.id, index, &|out| out.extend_from_slice(fields))?;
     Some(if index == 0 { value } else { row_of_entry(read, table.id, &value) })
 }
@@ -38,6 +39,7 @@ pub fn get(read: &dyn Read, table: &TableInfo, index: u32, fields: &[u8]) -> Opt
 /// Like [`Rows::put`].
 pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
     let (info, primary) = (table.info(), &keys[0]);
+    info.lifetime.check_write(info.name, rows);
     if !info.indexes.is_empty() {
         let stale = stored_entries(rows, table, primary).unwrap_or_default();
         let fresh = entries(rows, info, keys);
@@ -49,6 +51,7 @@ pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
 /// Like [`Rows::delete`].
 pub fn delete(rows: &mut Rows<'_>, table: &dyn Table, primary: &[u8]) {
     let info = table.info();
+    info.lifetime.check_write(info.name, rows);
     if !info.indexes.is_empty() {
         let Some(stale) = stored_entries(rows, table, primary) else { return };
         replace_entries(rows, (info.id, info.name), primary, &stale, &[]);
@@ -70,8 +73,16 @@ fn stored_entries(read: &dyn Read, table: &dyn Table, primary: &[u8]) -> Option<
 }
 
 fn entries(read: &dyn Read, table: &TableInfo, keys: &RowKeys) -> Vec<Entry> {
+    entries_of_version(|| read.version(), table, keys)
+}
+
+pub(crate) fn entries_of_version(
+    version: impl Fn() -> u32,
+    table: &TableInfo,
+    keys: &RowKeys,
+) -> Vec<Entry> {
     let is_active =
-        |index: &u32| added(table, *index).is_none_or(|it| read.version() >= it.since_version);
+        |index: &u32| added(table, *index).is_none_or(|it| version() >= it.since_version);
     (1..keys.len() as u32).filter(is_active).map(|index| entry(table, keys, index)).collect()
 }
 
@@ -98,6 +109,7 @@ impl Scan {
         range: &impl RangeBounds<Vec<u8>>,
         direction: Direction,
     ) -> Scan {
+        table.info().lifetime.check_read(table.info().name, read);
         if let Some(added) = added(table.info(), index) {
             added.require_complete(read);
         }
@@ -146,10 +158,16 @@ pub fn record<'t>(
     bytes: &[u8],
 ) -> Rows<'t> {
     tx.require_version(event.name, needed_version);
+    tx.rows().note_needed_version(event.id, needed_version);
     tx.access().charge(Resource::Events, 1);
     tx.access().charge(Resource::Bytes, bytes.len());
     tx.recorded.push_encoded(event.id, bytes);
     tx.rows()
+}
+
+/// Reports the first version of `apply` that has all fields of a committed event.
+pub fn note_needed_version(rows: &Rows<'_>, event: &EventInfo, needed: u32) {
+    rows.note_needed_version(event.id, needed);
 }
 
 /// Reports the value of a field `new_id` in an event that is being applied.

@@ -28,6 +28,7 @@ impl<const TABLE: u32> Row for Number<TABLE> {
             origin: Origin::Empty,
             replaced_in: Some(2),
             conversion: Some(Conversion::of::<Number<1>>()),
+            is_dropped: false,
         },
         _ => Lifetime {
             origin: Origin::Converted(Source::of::<Self>(2, 1, &[1])),

@@ -61,6 +61,7 @@ impl Simulation {
             self.operate_format(partition);
             self.move_subscriber(partition);
             self.operate_functions(partition);
+            self.operate_pushed_migration(partition);
         }
         self.operate_tenants(new_workload);
         self.add_followed_events();

@@ -59,6 +59,13 @@ pub fn check_project(service: &Arc<dyn Service>, folder: Option<&Path>) -> Resul
     let (catalogue, mut specs) = (Catalogue::new(service.schema()), service.specs());
     specs.extend(folder.map_or(Ok(Vec::new()), |folder| spec_files(&catalogue, folder))?);
     check_passed(service, &catalogue, &specs)?;
+    let failures = failures_with_older_versions(service, &specs).map_err(|it| it.to_string())?;
+    if !failures.is_empty() {
+        let failures = failures.join("\n");
+        return Err(format!(
+            "until a tenant has switched its tables, these specs fail:\n{failures}"
+        ));
+    }
     folder.map_or(Ok(()), |folder| check_apply(service, folder)).map(|()| specs.len())
 }
 

@@ -12,8 +12,8 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, version};
 use prost::Message;
 
-use super::steps::{is_migration_held, last_event, take_migration_step};
-use super::{ListedTenant, Listing, MigrationCommand, TenantReplay, Verb};
+use super::steps::{is_migration_held, last_event, take_migration_step, take_step_with_positions};
+use super::{ListedTenant, Listing, MigrationCommand, Replayed, TenantReplay, Verb, copied_steps};
 use crate::capabilities::moves;
 use crate::capabilities::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response, Room, RunsOn,
@@ -22,6 +22,7 @@ use crate::capabilities::versions::Version;
 use crate::is_removed;
 use crate::limits::{
     MIGRATION_LISTED_MAX, MIGRATION_ROWS_PER_SECOND_DEFAULT, REPLAY_BYTES_MAX, REPLAY_EVENTS_MAX,
+    SCRIPT_STEP_ITEMS_MAX,
 };
 use crate::tenants::directory;
 
@@ -56,13 +57,18 @@ impl Command for MigrationCommand {
                 leader.entry().memory.migrations.schedule.restart();
             }
         }
-        execute(leader, self).map(|()| Response::done(&()))
+        execute(leader, self).map(|replayed| Response::done(&replayed))
     }
 }
 
 /// Checks that the leader and all other members support a version.
 fn check_support(leader: &mut impl LeaderContext, version: u32) -> Result<(), String> {
-    if version > *leader.entry().writer.service.versions().end() {
+    let service = &leader.entry().writer.service;
+    // The members take a pushed version from the log.
+    if service.pushed().is_some() {
+        return Ok(());
+    }
+    if version > *service.versions().end() {
         return Err(format!("the leader's build lacks version {version}; upgrade it"));
     }
     leader.check_version_support(version)
@@ -123,13 +129,21 @@ fn refused<T>(message: impl Into<String>) -> Result<T, CommandError> {
 }
 
 /// Executes any command but `List`.
-fn execute(leader: &mut impl LeaderContext, command: MigrationCommand) -> Result<(), CommandError> {
+fn execute(
+    leader: &mut impl LeaderContext,
+    command: MigrationCommand,
+) -> Result<Replayed, CommandError> {
     if command.version > version::active(&leader.begin_entry()?.writer.state)? {
         check_support(leader, command.version).or_else(refused)?;
     }
     let writer = leader.entry().writer;
     let row = PartitionProgress::read(&writer.state)?;
-    let pending = Migration::pending(writer.service.schema(), &writer.state)?;
+    let pending = Migration::pending(writer.active_schema()?, &writer.state)?;
+    if writer.service.pushed().is_some()
+        && command.version > pending.map_or(version::active(&writer.state)?, |it| it.version)
+    {
+        return refused("the active version lacks the migration; run `onebox push` first");
+    }
     let support = pending.map_or(Ok(()), |migration| check_support(leader, migration.version));
     let entry = &mut leader.entry();
     if let (Verb::Switch, Stage::Running, Some(migration)) = (command.verb(), row.stage(), pending)
@@ -145,7 +159,9 @@ fn execute(leader: &mut impl LeaderContext, command: MigrationCommand) -> Result
         ..row.clone()
     };
     let new = match (command.verb(), row.stage(), pending) {
-        (Verb::List, ..) | (Verb::Cancel, Stage::Idle, _) | (_, Stage::Idle, None) => return Ok(()),
+        (Verb::List, ..) | (Verb::Cancel, Stage::Idle, _) | (_, Stage::Idle, None) => {
+            return Ok(Replayed::default());
+        }
         (Verb::Finish, Stage::Finished, _) => PartitionProgress { wipe_at, ..row },
         (_, Stage::Finished, _) => {
             return refused(format!(
@@ -178,7 +194,7 @@ fn execute(leader: &mut impl LeaderContext, command: MigrationCommand) -> Result
             let tenant = existing(entry, command.tenant)?;
             let tenant = tenant.map_or_else(|| refused("the tenant does not exist"), Ok)?;
             take_migration_step(entry, tenant, Action::Choose(verb == Verb::Switch))?;
-            return Ok(());
+            return Ok(Replayed::default());
         }
         (Verb::Replay, _, Some(migration)) => return replay(entry, migration, command.replays),
         (Verb::Finish, _, Some(migration)) => {
@@ -188,7 +204,7 @@ fn execute(leader: &mut impl LeaderContext, command: MigrationCommand) -> Result
         }
     };
     take_migration_step(entry, TenantId::PLATFORM, Action::Partition(new))?;
-    Ok(())
+    Ok(Replayed::default())
 }
 
 /// Refuses the switch of a rebuild while modules are active. A module names its tables only when it
@@ -221,7 +237,7 @@ fn begin(
     if version::active(state)? + 1 < version {
         return refused(format!("run `cluster activate` first, for version {}", version - 1));
     }
-    if added_index::next_fill(entry.writer.service.schema(), state)?.is_some() {
+    if added_index::next_fill(entry.writer.active_schema()?, state)?.is_some() {
         return refused("an index is being filled; retry later");
     }
     if moves::has_unfinished_move(state, |_| true)? {
@@ -254,21 +270,39 @@ fn replay(
     entry: &mut EntryContext<'_>,
     migration: Migration,
     replays: Vec<TenantReplay>,
-) -> Result<(), CommandError> {
+) -> Result<Replayed, CommandError> {
     let events: usize = replays.iter().map(|it| it.replay.events.len()).sum();
     let bytes: usize = replays.iter().map(Message::encoded_len).sum();
     let bytes_max = 2 * REPLAY_BYTES_MAX + entry.writer.limits.budget.bytes_max as usize;
     if events.max(replays.len()) > REPLAY_EVENTS_MAX || bytes > bytes_max {
         return refused(format!("the command has {events} events in {bytes} bytes; send fewer"));
     }
-    for TenantReplay { tenant, replay } in replays {
-        let Some(tenant) = existing(entry, tenant)? else { continue };
+    let is_copied = copied_steps::are_used(entry)?;
+    if is_copied && replays.iter().any(|it| it.positions.len() != it.replay.events.len()) {
+        return refused("the command lacks the positions of its events; upgrade onebox");
+    }
+    let open_bytes_max = entry.writer.open_bytes() + REPLAY_BYTES_MAX;
+    let mut applied = 0;
+    for mut part in replays {
+        let Some(tenant) = existing(entry, part.tenant)? else { continue };
         let row = TenantProgress::read(&entry.writer.state, tenant)?.unwrap_or_default();
+        if is_copied {
+            part.resume_at(row.events);
+        }
+        let TenantReplay { replay, positions, .. } = part;
         let is_next = row.events == replay.from || mutant("earlier events applied twice");
-        if migration.kind == Kind::Rebuild && row.awaits_events() && is_next {
-            let is_last = replay.to.last_event == last_event(entry, tenant)?;
-            take_migration_step(entry, tenant, Action::Replay(Replay { is_last, ..replay }))?;
+        if migration.kind != Kind::Rebuild || !row.awaits_events() || !is_next {
+            continue;
+        }
+        let count = replay.events.len();
+        let is_last = replay.to.last_event == last_event(entry, tenant)?;
+        let action = Action::Replay(Replay { is_last, ..replay });
+        let taken = take_step_with_positions(entry, tenant, action, &positions)?;
+        applied += taken;
+        let is_full = applied > SCRIPT_STEP_ITEMS_MAX || entry.writer.open_bytes() > open_bytes_max;
+        if is_copied && (taken < count || is_full) {
+            return Ok(Replayed { is_partial: true });
         }
     }
-    Ok(())
+    Ok(Replayed::default())
 }

@@ -100,7 +100,7 @@ impl Schedule {
     ) -> Result<Option<Current>, Fault> {
         let partition = PartitionProgress::read(&entry.writer.state)?;
         let stage = partition.stage();
-        let pending = Migration::pending(entry.writer.service.schema(), &entry.writer.state)?;
+        let pending = Migration::pending(entry.writer.active_schema()?, &entry.writer.state)?;
         let kind = pending.map(|migration| migration.kind);
         let is_rebuilding = stage == Stage::Running && kind == Some(Kind::Rebuild);
         entry.memory.migrations.recent_events.set_active(is_rebuilding);

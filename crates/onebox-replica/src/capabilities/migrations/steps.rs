@@ -2,12 +2,13 @@
 
 use onebox_service::attempt::Reply;
 use onebox_service::execute::{Context, Failure, RecordedEvents};
-use onebox_service::migration::progress::TenantProgress;
+use onebox_service::migration::progress::{EventPosition, TenantProgress};
 use onebox_service::migration::step::{self, Action, Step};
 use onebox_service::{Fault, MethodId, TenantId, Time};
 use prost::Message;
 
 use super::comparison::Comparison;
+use super::copied_steps;
 use super::recent_events::RecentEvents;
 use super::schedule::Schedule;
 use crate::capabilities::seam::{Build, EntryContext, Place, PlatformRecord};
@@ -62,7 +63,7 @@ impl PlatformRecord for Action {
         if let Action::Partition(row) = &action
             && row.version > 0
         {
-            versions::check_is_supported(build.service, row.version)?;
+            versions::check_unless_pushed(build.service, row.version)?;
         }
         Ok(action)
     }
@@ -79,9 +80,19 @@ pub(crate) fn take_migration_step(
     tenant: TenantId,
     action: Action,
 ) -> Result<usize, Fault> {
+    take_step_with_positions(entry, tenant, action, &[])
+}
+
+/// Like [`take_migration_step`], with the `positions` of a [`TenantReplay`](super::TenantReplay).
+pub(super) fn take_step_with_positions(
+    entry: &mut EntryContext<'_>,
+    tenant: TenantId,
+    action: Action,
+    positions: &[EventPosition],
+) -> Result<usize, Fault> {
     entry.writer.assert_entry_has_begun();
     let savepoint = entry.writer.state.savepoint();
-    let mut problem = match log_watched(entry, tenant, &action) {
+    let mut problem = match log_watched(entry, tenant, &action, positions) {
         Ok(rows) => return Ok(rows),
         Err(Failure::Fault(fault)) => return Err(fault),
         Err(Failure::Bug(message)) => message,
@@ -99,17 +110,23 @@ fn log_watched(
     entry: &mut EntryContext<'_>,
     tenant: TenantId,
     action: &Action,
+    positions: &[EventPosition],
 ) -> Result<usize, Failure> {
+    let is_copied = tenant != TenantId::PLATFORM && copied_steps::are_used(entry)?;
+    let log = |entry: &mut EntryContext<'_>| match is_copied {
+        true => copied_steps::log(entry, tenant, action, positions),
+        false => entry.log(tenant, action),
+    };
     let runs_code = step::runs_code(&*entry.writer.service, &entry.writer.state, tenant, action);
     if !runs_code.map_err(Failure::Fault)? {
-        return entry.log(tenant, action);
+        return log(entry);
     }
     let ((name, method), body) = (WATCHED_STEP, tenant.0.to_be_bytes());
     if let Some(Reply::Refused(_)) = entry.writer.slow_requests.reply_to(name, method, &body) {
         return Err(Failure::Bug("a step has not ended in time on some node".to_owned()));
     }
     entry.writer.running.begin(name, method, &body, None);
-    let result = entry.log(tenant, action);
+    let result = log(entry);
     entry.writer.running.end();
     result
 }

@@ -176,7 +176,7 @@ fn move_context(
     let is_stable = fill.is_none()
         && (stage == Stage::Idle
             || onebox_service::format::active(&entry.writer.state)? >= Format::V4);
-    let pending = Migration::pending(entry.writer.service.schema(), &entry.writer.state)?;
+    let pending = Migration::pending(entry.writer.active_schema()?, &entry.writer.state)?;
     let is_running = matches!(stage, Stage::Running | Stage::Cancelling);
     let is_stable = is_stable && (pending.is_some() || !is_running);
     Ok(Context {

@@ -259,7 +259,8 @@ impl Migrating {
         });
         let to = EventPosition { last_event: cells.len() as u64, ..EventPosition::default() };
         let replay = Replay { to, events: events.collect(), ..Replay::default() };
-        let replays = vec![TenantReplay { tenant: TenantId::DEFAULT.0, replay }];
+        let replays =
+            vec![TenantReplay { tenant: TenantId::DEFAULT.0, replay, positions: Vec::new() }];
         self.run(MigrationCommand { replays, ..Verb::Replay.into() });
     }
 

@@ -10,11 +10,10 @@
 use std::ops::{Deref, DerefMut};
 use std::panic::resume_unwind;
 
-use super::Migration;
+use super::code::MigrationCode;
 use super::progress::{Phase, TenantProgress};
 use super::step::{Page, Quantum};
-use crate::author::lifetime::{Conversion, NewRows, Origin, Source};
-use crate::author::table::IndexEntries;
+use crate::author::lifetime::{NewRows, Origin, Source};
 use crate::keyspace::Direction;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, KeyParts, PLATFORM_TABLE};
@@ -33,7 +32,7 @@ type Stored = Vec<(Vec<u8>, Vec<u8>)>;
 /// A keyspace in which the new tables of one tenant are complete.
 pub(super) struct Converting<'p, S> {
     space: S,
-    migration: Migration,
+    code: &'p MigrationCode<'p>,
     tenant: TenantId,
     progress: &'p TenantProgress,
     /// The old rows without a result that one scan may pass.
@@ -43,12 +42,12 @@ pub(super) struct Converting<'p, S> {
 impl<'p, S: Deref<Target: Keyspace>> Converting<'p, S> {
     pub(super) fn new(
         space: S,
-        migration: Migration,
+        code: &'p MigrationCode<'p>,
         tenant: TenantId,
         progress: &'p TenantProgress,
         budget: &Budget,
     ) -> Self {
-        Converting { space, migration, tenant, progress, skipped_max: budget.scan_steps_max }
+        Converting { space, code, tenant, progress, skipped_max: budget.scan_steps_max }
     }
 
     /// Returns the parts of a key of a new table, and the source of that table.
@@ -59,7 +58,7 @@ impl<'p, S: Deref<Target: Keyspace>> Converting<'p, S> {
     }
 
     fn targets(&self) -> impl Iterator<Item = (&'static TableInfo, Source)> + use<S> {
-        self.migration.new_tables().filter_map(|table| match table.lifetime.origin {
+        self.code.migration.new_tables().filter_map(|table| match table.lifetime.origin {
             Origin::Converted(source) => Some((table, source)),
             Origin::Empty | Origin::Rebuilt(_) => None,
         })
@@ -89,15 +88,9 @@ impl<'p, S: Deref<Target: Keyspace>> Converting<'p, S> {
             && (self.is_passed(old_key) || self.space.get(&self.mark(old_key))?.is_some()))
     }
 
-    fn conversion(&self, table: u32) -> (&'static str, Conversion) {
-        let table = self.migration.old_tables().find(|old| old.id == table);
-        let found = table.and_then(|table| Some((table.name, table.lifetime.conversion?)));
-        found.expect("the source of a converted table has a conversion")
-    }
-
     /// Returns a row and its index entries.
-    fn stored(&self, table: u32, entries: IndexEntries, row: &[u8]) -> Stored {
-        let (primary, entries) = entries(row, self.migration.version);
+    fn stored(&self, table: u32, row: &[u8]) -> Stored {
+        let (primary, entries) = self.code.entries(table, row);
         let mut stored = vec![(self.key(table, 0, &primary), row.to_vec())];
         for entry in entries {
             stored.push((self.key(table, entry.index, &entry.fields), primary.clone()));
@@ -107,12 +100,11 @@ impl<'p, S: Deref<Target: Keyspace>> Converting<'p, S> {
 
     /// Returns the new rows and index entries for an old row.
     fn convert(&self, table: u32, row: &[u8]) -> Stored {
-        let ((name, conversion), mut new) = (self.conversion(table), NewRows::default());
-        (conversion.convert)(row, &mut new);
-        let (old, mut stored) = (self.stored(table, conversion.entries, row), Vec::new());
+        let (name, mut new) = (self.code.table(table).name, self.code.convert(table, row));
+        let (old, mut stored) = (self.stored(table, row), Vec::new());
         for (target, source) in self.targets().filter(|(_, source)| source.table == table) {
             let Some(row) = new.0.remove(&target.id) else { continue };
-            for (key, value) in self.stored(target.id, source.entries, &row) {
+            for (key, value) in self.stored(target.id, &row) {
                 let old_key = self.old_key(keyspace::split(&key).expect("it is a key"), source);
                 assert!(
                     old.iter().any(|(key, _)| *key == old_key),
@@ -296,7 +288,8 @@ impl<S: DerefMut<Target: KeyspaceMut>> Converting<'_, S> {
         quantum: Quantum,
     ) -> Result<Option<(usize, Vec<u8>)>, Fault> {
         let progress = self.progress;
-        for table in self.migration.old_tables().filter(|it| it.lifetime.conversion.is_some()) {
+        for table in self.code.migration.old_tables().filter(|it| it.lifetime.conversion.is_some())
+        {
             let head = self.key(table.id, 0, &[]);
             let to = keyspace::end_of_prefix(head.clone());
             let page = Page::read(&*self.space, (&progress.position).max(&head), &to, quantum)?;
@@ -332,18 +325,18 @@ impl<S: DerefMut<Target: KeyspaceMut>> Converting<'_, S> {
     fn restore(&mut self, old_key: &[u8]) -> Result<usize, Fault> {
         let KeyParts { table, fields: primary, .. } =
             keyspace::split(old_key).expect("it is a key");
-        let ((name, conversion), mut new) = (self.conversion(table), NewRows::default());
-        for (target, source) in self.targets().filter(|(_, source)| source.table == table) {
+        let (name, mut new) = (self.code.table(table).name, NewRows::default());
+        for (target, _) in self.targets().filter(|(_, source)| source.table == table) {
             let Some(row) = self.space.get(&self.key(target.id, 0, primary))? else { continue };
             // Without its mark, a key after the position is no longer converted.
             if !self.is_passed(old_key) {
-                let stored = self.stored(target.id, source.entries, &row);
+                let stored = self.stored(target.id, &row);
                 stored.iter().try_for_each(|(key, _)| self.space.delete(key))?;
             }
             new.0.insert(target.id, row.to_vec());
         }
         if let Some(row) = self.space.get(old_key)? {
-            for (key, value) in self.stored(table, conversion.entries, &row) {
+            for (key, value) in self.stored(table, &row) {
                 // A row that was restored earlier may have taken over an entry of a unique index.
                 if self.space.get(&key)?.as_deref() == Some(&value[..]) {
                     self.space.delete(&key)?;
@@ -351,7 +344,7 @@ impl<S: DerefMut<Target: KeyspaceMut>> Converting<'_, S> {
             }
         }
         if !new.0.is_empty() {
-            let stored = self.stored(table, conversion.entries, &(conversion.restore)(&new));
+            let stored = self.stored(table, &self.code.restore(table, &new));
             assert!(stored[0].0 == old_key, "restoring a row of {name} changes its key");
             self.put_all(stored)?;
         }

@@ -9,6 +9,7 @@
 use std::borrow::Cow;
 use std::ops::{Deref, DerefMut};
 
+use super::code::MigrationCode;
 use super::step::{Page, Quantum};
 use super::{Migration, Obstacle};
 use crate::author::context::unlimited;
@@ -17,8 +18,7 @@ use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, PLATFORM_TABLE};
 use crate::values::failure::guarded;
 use crate::{
-    Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Rows, Service, TenantId,
-    Time,
+    Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Rows, TenantId, Time,
 };
 
 /// The id of a scratch table is the id of its original plus this number.
@@ -95,19 +95,19 @@ impl<S: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Scratch<S> {
 /// Applies events with the standby version. Skips the events of timers, messages and scripts. An
 /// error contains the id of the event.
 pub(super) fn apply<'e>(
-    service: &dyn Service,
-    migration: Migration,
+    code: &MigrationCode<'_>,
     space: &mut dyn KeyspaceMut,
     (tenant, version): (TenantId, u32),
     events: impl Iterator<Item = (Time, EventId, &'e [u8])>,
 ) -> Result<(), (EventId, Failure)> {
+    let migration = code.migration;
     let mut space = Scratch::new(space, migration);
     let is_own = |id| migration.schema.events.iter().any(|event| event.id == id);
     for (time, id, bytes) in events.filter(|(_, id, _)| is_own(*id)) {
         let access = Access::new(&unlimited(tenant, time), Some(version));
         let mut ids = Ids::default();
         let rows = &mut Rows::new(&mut space, &access, &mut ids);
-        guarded(|| service.apply(id, bytes, rows).map_err(Failure::Bug))
+        guarded(|| code.apply(id, bytes, rows).map_err(Failure::Bug))
             .map_err(|failure| (id, failure))?;
     }
     Ok(())

@@ -3,17 +3,21 @@
 //! Invariant: until a migration is started, a build that has it writes the same rows as a build that
 //! does not.
 
+use super::code::MigrationCode;
 use super::conversion::Converting;
 use super::progress::{Phase, TenantProgress};
 use super::rebuild::{self, Scratch};
 use super::{Kind, Migration, Obstacle};
+use crate::author::pushed::active_schema;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::version;
-use crate::{Budget, EventId, Failure, Fault, Keyspace, KeyspaceMut, Service, TenantId, Time};
+use crate::{
+    Budget, EventId, Failure, Fault, Keyspace, KeyspaceMut, Schema, Service, TenantId, Time,
+};
 
 /// The version and the tables that the code of a service uses for one request.
-pub(crate) struct Shape {
-    migration: Migration,
+pub(crate) struct Shape<'s> {
+    code: MigrationCode<'s>,
     tenant: TenantId,
     progress: TenantProgress,
     pub(crate) version: u32,
@@ -21,24 +25,39 @@ pub(crate) struct Shape {
     is_standby: bool,
 }
 
-impl Shape {
+impl<'s> Shape<'s> {
     /// Returns the shape that serves a tenant, or `None` if no migration is pending.
     pub(crate) fn of(
-        service: &dyn Service,
+        service: &'s dyn Service,
         space: &dyn Keyspace,
         tenant: TenantId,
-    ) -> Result<Option<Shape>, Fault> {
-        let Some(migration) = Migration::pending(service.schema(), space)? else { return Ok(None) };
+    ) -> Result<Option<Shape<'s>>, Fault> {
+        Shape::in_schema(service, active_schema(service, space)?, space, tenant)
+    }
+
+    /// Like [`Shape::of`], for a caller that has the active schema.
+    pub(crate) fn in_schema(
+        service: &'s dyn Service,
+        schema: &'static Schema,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Option<Shape<'s>>, Fault> {
+        let Some(migration) = Migration::pending(schema, space)? else { return Ok(None) };
+        let code = MigrationCode::of(service, migration, space, tenant)?;
         let row = TenantProgress::read(space, tenant)?;
         let progress = row.filter(|row| row.version == migration.version).unwrap_or_default();
         let version =
             if progress.uses_new_tables() { migration.version } else { version::active(space)? };
-        Ok(Some(Shape { migration, tenant, progress, version, is_standby: false }))
+        Ok(Some(Shape { code, tenant, progress, version, is_standby: false }))
     }
 
     /// Returns the shape of the other version, if its tables have all events.
-    pub(crate) fn standby(&self) -> Option<Shape> {
-        let Shape { migration, tenant, ref progress, .. } = *self;
+    pub(crate) fn standby(self) -> Option<Shape<'s>> {
+        Some(Shape { version: self.standby_version()?, is_standby: true, ..self })
+    }
+
+    fn standby_version(&self) -> Option<u32> {
+        let (migration, progress) = (self.code.migration, &self.progress);
         if migration.kind != Kind::Rebuild {
             return None;
         }
@@ -53,7 +72,7 @@ impl Shape {
             | Phase::Restoring
             | Phase::Discarding => return None,
         };
-        Some(Shape { migration, tenant, progress: progress.clone(), version, is_standby: true })
+        Some(version)
     }
 
     /// Calls `read` with the tables of this shape.
@@ -63,11 +82,11 @@ impl Shape {
         budget: &Budget,
         read: impl FnOnce(&dyn Keyspace) -> T,
     ) -> T {
-        match self.migration.kind {
-            Kind::Rebuild if self.is_standby => read(&Scratch::new(space, self.migration)),
+        match self.code.migration.kind {
+            Kind::Rebuild if self.is_standby => read(&Scratch::new(space, self.code.migration)),
             Kind::Rebuild => read(space),
             Kind::Conversion => {
-                read(&Converting::new(space, self.migration, self.tenant, &self.progress, budget))
+                read(&Converting::new(space, &self.code, self.tenant, &self.progress, budget))
             }
         }
     }
@@ -79,13 +98,12 @@ impl Shape {
         budget: &Budget,
         write: impl FnOnce(&mut dyn KeyspaceMut) -> T,
     ) -> T {
-        let Shape { migration, tenant, ref progress, .. } = *self;
+        let Shape { ref code, tenant, ref progress, .. } = *self;
+        let migration = code.migration;
         match migration.kind {
             Kind::Rebuild if self.is_standby => write(&mut Scratch::new(space, migration)),
             Kind::Rebuild => write(space),
-            Kind::Conversion => {
-                write(&mut Converting::new(space, migration, tenant, progress, budget))
-            }
+            Kind::Conversion => write(&mut Converting::new(space, code, tenant, progress, budget)),
         }
     }
 
@@ -95,22 +113,24 @@ impl Shape {
     /// A failure of the standby version does not fail the request. It ends the standby version.
     pub(crate) fn finish<'e>(
         &self,
-        service: &dyn Service,
         space: &mut dyn KeyspaceMut,
         events: impl Iterator<Item = (Time, EventId, &'e [u8])>,
         (newest, event): (u32, EventId),
     ) -> Result<(), Failure> {
-        let Shape { migration, tenant, ref progress, version, .. } = *self;
+        let Shape { ref code, tenant, ref progress, version, .. } = *self;
+        let migration = code.migration;
         if newest > version {
-            let name = service.schema().event_name(event);
+            let name = migration.schema.event_name(event);
             return Err(Failure::Bug(format!("event {name} needs version {newest} of apply")));
         }
         let reason = if newest == migration.version && progress.no_way_back.is_none() {
             Obstacle::new_event(event)
         } else {
             let is_skipped = mutant("old tables miss events") && progress.uses_new_tables();
-            let Some(standby) = self.standby().filter(|_| !is_skipped) else { return Ok(()) };
-            match rebuild::apply(service, migration, space, (tenant, standby.version), events) {
+            let Some(standby) = self.standby_version().filter(|_| !is_skipped) else {
+                return Ok(());
+            };
+            match rebuild::apply(code, space, (tenant, standby), events) {
                 Ok(()) => return Ok(()),
                 Err((id, Failure::Bug(_) | Failure::Refused(_))) => Obstacle::standby_failed(id),
                 Err((_, fault @ Failure::Fault(_))) => return Err(fault),

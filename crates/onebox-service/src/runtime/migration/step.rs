@@ -8,22 +8,25 @@ use std::ops::{ControlFlow, Range};
 
 use prost::{Message, Oneof};
 
+use super::code::MigrationCode;
 use super::conversion::Converting;
 use super::progress::{EventPosition, PartitionProgress, Phase, Stage, TenantProgress};
 use super::rebuild::{self, Comparison, SCRATCH_TABLES};
 use super::{Kind, Migration, Obstacle};
+use crate::author::logged_rows::{self, Logging};
+use crate::author::pushed::active_schema;
 use crate::keyspace::Direction;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::OUTDATED_ROW;
 use crate::values::budget::UNLIMITED;
 use crate::values::failure::guarded;
-use crate::{EventId, Failure, Fault, Keyspace, KeyspaceMut, Service, TenantId, Time};
+use crate::{EventId, Failure, Fault, Keyspace, KeyspaceMut, Refusal, Service, TenantId, Time};
 
 /// A step, as the log stores it.
 #[derive(Clone, PartialEq, Message)]
 pub struct Step {
     /// The work of the step.
-    #[prost(oneof = "Action", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "Action", tags = "1, 2, 3, 4, 5, 6")]
     pub action: Option<Action>,
 }
 
@@ -45,6 +48,9 @@ pub enum Action {
     /// Stores the problem at which a step has failed on the leader.
     #[prost(string, tag = "5")]
     Fail(String),
+    /// Repeats the writes of a step that only the leader has executed. Needs format 5.
+    #[prost(bytes, tag = "6")]
+    Copy(Vec<u8>),
 }
 
 /// The size of a step. The log stores it, so that a changed setting does not change a replay.
@@ -154,7 +160,8 @@ pub fn runs_code(
     if !matches!(action, Action::Advance(_)) {
         return Ok(matches!(action, Action::Replay(_)));
     }
-    let kind = Migration::pending(service.schema(), space)?.map(|migration| migration.kind);
+    let kind =
+        Migration::pending(active_schema(service, space)?, space)?.map(|migration| migration.kind);
     let (partition, row) = (PartitionProgress::read(space)?, TenantProgress::read(space, tenant)?);
     Ok(matches!(next_work(kind, &partition, row.as_ref()), Some(Work::Convert | Work::Restore)))
 }
@@ -172,12 +179,37 @@ pub fn execute(
     if let Action::Partition(row) = action {
         return row.write(space).map(|()| 0).map_err(Failure::Fault);
     }
+    if let Action::Copy(rows) = action {
+        let invalid = || Failure::Bug("the logged rows are invalid".to_owned());
+        let writes = logged_rows::decode(rows).ok_or_else(invalid)?;
+        return logged_rows::copy(&writes, space).map(|()| writes.len()).map_err(Failure::Fault);
+    }
     guarded(|| {
         let mut step = TenantStep::begin(service, space, tenant).map_err(Failure::Fault)?;
         let rows = step.execute(action)?;
         step.end().map_err(Failure::Fault)?;
         Ok(rows)
     })
+}
+
+/// Like [`execute`], and also returns the step that copies the writes. Returns `None` if these
+/// exceed `bytes_max`. The caller must undo the step then.
+///
+/// # Errors
+/// As for [`execute`].
+pub fn execute_for_copy(
+    service: &dyn Service,
+    space: &mut dyn KeyspaceMut,
+    tenant: TenantId,
+    action: &Action,
+    bytes_max: usize,
+) -> Result<Option<(usize, Action)>, Failure> {
+    let mut logging = Logging::new(space, bytes_max);
+    let result = execute(service, &mut logging, tenant, action);
+    if logging.is_full {
+        return Ok(None);
+    }
+    Ok(Some((result?, Action::Copy(logging.rows))))
 }
 
 struct TenantStep<'s> {
@@ -197,7 +229,7 @@ impl<'s> TenantStep<'s> {
         space: &'s mut dyn KeyspaceMut,
         tenant: TenantId,
     ) -> Result<TenantStep<'s>, Fault> {
-        let migration = Migration::pending(service.schema(), space)?;
+        let migration = Migration::pending(active_schema(service, space)?, space)?;
         let partition = PartitionProgress::read(space)?;
         let progress = TenantProgress::read(space, tenant)?.unwrap_or_default();
         Ok(TenantStep { service, space, tenant, migration, partition, progress, has_ended: false })
@@ -217,7 +249,7 @@ impl<'s> TenantStep<'s> {
 
     fn execute(&mut self, action: &Action) -> Result<usize, Failure> {
         match action {
-            Action::Partition(_) => unreachable!("the step belongs to no tenant"),
+            Action::Partition(_) | Action::Copy(_) => unreachable!("the step needs no progress"),
             Action::Advance(quantum) => return self.advance(*quantum).map_err(Failure::Fault),
             Action::Replay(replay) => return self.replay(replay),
             Action::Fail(problem) => self.progress.problem = Some(Obstacle::step_failed(problem)),
@@ -237,10 +269,10 @@ impl<'s> TenantStep<'s> {
         let migration = self.migration();
         let events = replay.events.iter().map(|it| (Time(it.time), EventId(it.id), &it.data[..]));
         let standby = (self.tenant, migration.version);
-        match rebuild::apply(self.service, migration, self.space, standby, events) {
+        match rebuild::apply(&self.code()?, self.space, standby, events) {
             Ok(()) => {}
-            Err((id, Failure::Bug(message))) => {
-                let name = self.service.schema().event_name(id);
+            Err((id, Failure::Bug(message) | Failure::Refused(Refusal { message, .. }))) => {
+                let name = migration.schema.event_name(id);
                 let (version, after) = (migration.version, replay.from.last_event);
                 return Err(Failure::Bug(format!(
                     "version {version} of apply fails on {name} after event {after}: {message}"
@@ -288,13 +320,20 @@ impl<'s> TenantStep<'s> {
         Ok(0)
     }
 
-    fn converting(&mut self) -> Converting<'_, &mut (dyn KeyspaceMut + 's)> {
-        let migration = self.migration();
-        Converting::new(&mut *self.space, migration, self.tenant, &self.progress, &UNLIMITED)
+    fn code(&self) -> Result<MigrationCode<'s>, Fault> {
+        MigrationCode::of(self.service, self.migration(), &*self.space, self.tenant)
+    }
+
+    fn converting<'c>(
+        &'c mut self,
+        code: &'c MigrationCode<'c>,
+    ) -> Converting<'c, &'c mut (dyn KeyspaceMut + 's)> {
+        Converting::new(&mut *self.space, code, self.tenant, &self.progress, &UNLIMITED)
     }
 
     fn convert(&mut self, quantum: Quantum) -> Result<usize, Fault> {
-        let Some((rows, next)) = self.converting().convert_next(quantum)? else {
+        let code = self.code()?;
+        let Some((rows, next)) = self.converting(&code).convert_next(quantum)? else {
             // The position passes the keys of rows that requests insert later, too.
             self.progress.position = keyspace::key(self.tenant, SCRATCH_TABLES, 0, &());
             self.progress.enter(Phase::Switched);
@@ -306,7 +345,8 @@ impl<'s> TenantStep<'s> {
     }
 
     fn restore(&mut self, quantum: Quantum) -> Result<usize, Fault> {
-        let (rows, is_complete) = self.converting().restore_next(quantum)?;
+        let code = self.code()?;
+        let (rows, is_complete) = self.converting(&code).restore_next(quantum)?;
         if is_complete {
             self.progress.enter(Phase::Discarding);
         }

@@ -49,6 +49,7 @@ impl<const TABLE: u32> Row for Paid<TABLE> {
             origin: Origin::Empty,
             replaced_in: Some(2),
             conversion: Some(Conversion::of::<Paid<OLD>>()),
+            is_dropped: false,
         },
         CONVERTED => Lifetime {
             origin: Origin::Converted(Source::of::<Self>(2, OLD, &[])),

@@ -5,6 +5,8 @@ use std::ops::ControlFlow;
 
 use onebox_service::Keyspace;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
+use onebox_service::migration::SCRATCH_TABLES;
+use onebox_service::migration::progress::{PartitionProgress, Stage};
 
 use super::TenantRows;
 use crate::report::verdict::Violation;
@@ -13,9 +15,15 @@ use crate::report::verdict::Violation;
 pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
     let TenantRows { view, id, schema, is_pushed: true, .. } = *checked else { return Ok(()) };
     let [from, to] = [0, u32::MAX].map(|table| keyspace::key(id, table, 0, &()));
+    let Ok(migration) = PartitionProgress::read(view) else { return Ok(()) };
+    let awaits_wipe =
+        |table| migration.stage() == Stage::Finished && migration.old_tables.contains(&table);
     let mut result = Ok(());
     let _ = view.scan(&from, &to, &mut |key, _| {
         let KeyParts { table, index, .. } = keyspace::split(key).expect("the key has a table");
+        if awaits_wipe(table) || (table >= SCRATCH_TABLES && migration.stage() != Stage::Idle) {
+            return ControlFlow::Continue(());
+        }
         let known = schema.tables.iter().find(|it| it.id == table);
         if table == PLATFORM_TABLE || known.is_some_and(|it| index as usize <= it.indexes.len()) {
             return ControlFlow::Continue(());

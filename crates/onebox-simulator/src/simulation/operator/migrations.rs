@@ -7,7 +7,7 @@ use onebox_replica::copies::{Added, Feeder};
 use onebox_replica::entry::KIND_DATA;
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
-use onebox_service::migration::progress::{Phase as TenantPhase, Stage};
+use onebox_service::migration::progress::{PartitionProgress, Phase as TenantPhase, Stage};
 use onebox_service::migration::{Kind, Migration};
 use prost::Message;
 
@@ -28,10 +28,30 @@ impl Simulation {
         self.give_command(leader, PendingCaller::MigrationProgress, command);
     }
 
+    /// Runs the migration that a push has brought. After the faults, only ends a begun one.
+    pub(crate) fn operate_pushed_migration(&mut self, partition: usize) {
+        if self.service.pushed().is_some()
+            && let Some(leader) = self.leader(partition)
+            && let Some(running) = self.machines[leader.machine].running(partition)
+            && let Ok(progress) = PartitionProgress::read(running.replica.view())
+            && (progress.stage() != Stage::Idle
+                || (self.phase == Phase::Faults && self.migration().is_some()))
+        {
+            self.operate_migration(leader);
+        }
+    }
+
+    /// Returns the migration of the service, or of one of its pushed versions.
+    fn migration(&self) -> Option<Migration> {
+        let Some(loader) = self.service.pushed() else { return migration_of(&*self.service) };
+        let mut modules = self.tenants.all[0].workload.modules().into_iter();
+        modules.find_map(|code| migration_of(&*loader.service_of(code).ok()?))
+    }
+
     pub(crate) fn migration_reported(&mut self, leader: ReplicaId, reply: &Reply) {
         let Reply::Done { response, .. } = reply else { return };
         let listing = Listing::decode(&response[..]).expect("the response is valid");
-        let migration = migration_of(&*self.service).expect("the service has a migration");
+        let migration = self.migration().expect("the service has a migration");
         let mut count = |what| *self.migration_counts.entry(what).or_default() += 1;
         count(format!("partition {:?}", listing.partition.stage()));
         let tenants = || listing.tenants.iter().filter_map(|it| it.progress.as_ref());

@@ -1,0 +1,77 @@
+//! The code of a service that a migration runs: compiled functions, or a script.
+
+use super::Migration;
+use crate::author::lifetime::{CompiledConversion, NewRows, Origin};
+use crate::author::table::Entry;
+use crate::runtime::untyped;
+use crate::{EventId, Fault, Keyspace, Rows, Service, TableInfo, TableScript, TenantId};
+
+/// A migration with the code that serves one tenant.
+pub(super) struct MigrationCode<'s> {
+    pub(super) migration: Migration,
+    service: &'s dyn Service,
+    script: Option<Box<dyn TableScript>>,
+}
+
+impl<'s> MigrationCode<'s> {
+    pub(super) fn of(
+        service: &'s dyn Service,
+        migration: Migration,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<MigrationCode<'s>, Fault> {
+        Ok(MigrationCode { migration, service, script: service.table_script(space, tenant)? })
+    }
+
+    pub(super) fn table(&self, id: u32) -> &'static TableInfo {
+        let table = self.migration.schema.tables.iter().find(|table| table.id == id);
+        table.expect("the schema has the tables of its migration")
+    }
+
+    pub(super) fn apply(
+        &self,
+        id: EventId,
+        bytes: &[u8],
+        rows: &mut Rows<'_>,
+    ) -> Result<(), String> {
+        let Some(script) = &self.script else { return self.service.apply(id, bytes, rows) };
+        script.apply(id, bytes, rows);
+        Ok(())
+    }
+
+    pub(super) fn convert(&self, table: u32, row: &[u8]) -> NewRows {
+        let mut new = NewRows::default();
+        match &self.script {
+            Some(script) => new.0 = script.convert(table, row),
+            None => (self.compiled(table).convert)(row, &mut new),
+        }
+        new
+    }
+
+    pub(super) fn restore(&self, table: u32, new: &NewRows) -> Vec<u8> {
+        match &self.script {
+            Some(script) => script.restore(table, &new.0),
+            None => (self.compiled(table).restore)(new),
+        }
+    }
+
+    /// Returns the primary key and the index entries of an old or a new row of a conversion.
+    pub(super) fn entries(&self, table: u32, row: &[u8]) -> (Vec<u8>, Vec<Entry>) {
+        let (info, version) = (self.table(table), self.migration.version);
+        if let Some(script) = &self.script {
+            let mut keys = script.keys(table, row);
+            let entries = untyped::entries_of_version(|| version, info, &keys);
+            return (keys.swap_remove(0), entries);
+        }
+        let entries = match info.lifetime.origin {
+            Origin::Converted(source) => source.entries.expect("the rows have a Rust type"),
+            Origin::Empty | Origin::Rebuilt(_) => self.compiled(table).entries,
+        };
+        entries(row, version)
+    }
+
+    fn compiled(&self, table: u32) -> CompiledConversion {
+        let conversion = self.table(table).lifetime.conversion.and_then(|it| it.0);
+        conversion.expect("the source of a converted table has a conversion")
+    }
+}
