@@ -178,7 +178,7 @@ fn push_and_check(
     started: Instant,
     stop: &Stop,
 ) -> Result<Result<(), Option<Question>>, String> {
-    match push::run(&["push", "--unchecked", "--accept-loss", "--at", &service.url()])? {
+    match push::run(&["push", "--unchecked", "--accept-loss", "--dev", "--at", &service.url()])? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
         Err(question) => return Ok(Err(question)),
     }

@@ -1,5 +1,6 @@
 //! The command line of the generic server: the verbs of a Rust service, and those for its versions.
 
+mod migration;
 mod versions;
 
 use std::path::{Path, PathBuf};
@@ -10,8 +11,8 @@ use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 use onebox::Workload;
 use onebox::generic_server::{self, Cluster, check_project, print_line};
 use onebox_service::Service;
-use onebox_service::older_build::OlderBuild;
 
+use self::migration::{AsPushed, MigrationFlags, active_version};
 use self::versions::Waivers;
 use crate::project::{self, Project, check_types};
 use crate::pushed::PushedService;
@@ -53,6 +54,8 @@ enum Verb {
         /// Accepts other names for stored data, missing code, and stored results that lack a field
         #[arg(long)]
         accept_loss: bool,
+        #[command(flatten)]
+        migration: MigrationFlags,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -134,7 +137,7 @@ fn run(verb: Verb) -> Result<(), String> {
             ))
         }
         Verb::Check => check(&open()?),
-        Verb::Push { tenants, name, unchecked, accept_loss, cluster } => {
+        Verb::Push { tenants, name, unchecked, accept_loss, migration, cluster } => {
             let project = open()?;
             if !unchecked {
                 check(&project)?;
@@ -145,13 +148,15 @@ fn run(verb: Verb) -> Result<(), String> {
                     cluster.check_runs(Arc::clone(&project.version) as _)?;
                 }
             }
+            migration.before_push(&cluster, &project.version);
             versions::push(
                 &cluster.connect()?,
                 &project.version.code,
                 &name,
                 &tenants,
                 Waivers { unchecked, accept_loss },
-            )
+            )?;
+            migration.after_push(&cluster, project.version)
         }
         Verb::Rollback { id, unchecked, cluster } => versions::roll_back(
             &cluster.connect()?,
@@ -167,6 +172,12 @@ fn run(verb: Verb) -> Result<(), String> {
 }
 
 fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
+    // The project may be ahead of the cluster, or may have dropped the migration already.
+    if name == "migrate"
+        && let Some(active) = Cluster::named_in(matches).and_then(|it| active_version(&it))
+    {
+        return generic_server::run_verb(active, None, matches);
+    }
     let advice = "To work without the project, pass a URL with --at, or run `onebox pull --out FILE` and set ONEBOX_SERVICE=FILE.";
     let opened = Project::open().map_err(|error| match name {
         "spec" | "simulate" => error,
@@ -192,11 +203,7 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
     if !["simulate", "stress"].contains(&name) {
         return generic_server::run_verb(version, None, matches);
     }
-    // A push activates its version of `apply`, so features never run with an older one.
-    let service: Arc<dyn Service> = Arc::new(OlderBuild {
-        service: Arc::clone(&version) as _,
-        version: *version.versions().end(),
-    });
+    let service: Arc<dyn Service> = Arc::new(AsPushed { service: Arc::clone(&version) });
     let new = || -> Box<dyn Workload> {
         Box::new(
             ScriptWorkload::new(&version, &service)

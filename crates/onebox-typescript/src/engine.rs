@@ -16,6 +16,7 @@ mod legacy;
 pub(crate) mod operation;
 mod prepare;
 pub(crate) mod program;
+pub(crate) mod rules;
 mod secrets;
 pub(crate) mod session;
 mod specs;

@@ -30,6 +30,8 @@ pub(crate) const CONVERTED_BYTES_MAX: usize = 8 << 20;
 pub(crate) const PASSWORD_MEMORY_KIB_MAX: u64 = 256 << 10;
 /// Passes over that memory.
 pub(crate) const PASSWORD_PASSES_MAX: u64 = 10;
+/// Bytes of the key of a group in a compaction rule.
+pub(crate) const GROUP_KEY_BYTES_MAX: usize = 4 << 10;
 /// Loaded modules that a process keeps.
 pub(crate) const LOADED_MODULES_MAX: usize = 16;
 

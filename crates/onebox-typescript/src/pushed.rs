@@ -20,7 +20,7 @@ use onebox_service::version::FIRST_VERSION;
 use onebox_service::webhook::WebhookInfo;
 use onebox_service::{
     BadRequest, Code, EventId, Fault, FaultKind, Keyspace, MethodId, Outcome, Reader, Refusal,
-    Rows, Schema, Service, Spec, Time, Tx,
+    Rows, Schema, Service, Spec, TableScript, TenantId, Time, Tx,
 };
 
 use self::api::Api;
@@ -92,10 +92,14 @@ impl PushedService {
     }
 
     fn version_of(&self, rows: &impl PlatformRows) -> Arc<Version> {
-        rows.read_platform(|space| match Serving::read(space)? {
-            Some(serving) => self.stored(space, serving.module_of(space, rows.tenant())?),
+        rows.read_platform(|space| self.version_for(space, rows.tenant()))
+    }
+
+    fn version_for(&self, space: &dyn Keyspace, tenant: TenantId) -> Result<Arc<Version>, Fault> {
+        match Serving::read(space)? {
+            Some(serving) => self.stored(space, serving.module_of(space, tenant)?),
             None => Ok(Arc::clone(&self.first)),
-        })
+        }
     }
 
     /// Returns the version for a request, and the id that the method has there.
@@ -286,6 +290,14 @@ impl Service for PushedService {
 
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
         self.version_of(rows).apply(event, bytes, rows)
+    }
+
+    fn table_script(
+        &self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Option<Box<dyn TableScript>>, Fault> {
+        self.version_for(space, tenant)?.table_script(space, tenant)
     }
 
     fn redact_request<'r>(&self, id: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {

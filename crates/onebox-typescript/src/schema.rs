@@ -18,7 +18,8 @@ use std::sync::{Mutex, PoisonError};
 
 use onebox::private::ContractRules;
 use onebox_schema::load::Checked;
-use onebox_schema::model::{Hook, Model, Origin, Piece};
+use onebox_schema::model::{Hook, Model, Piece};
+use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
 use onebox_service::{Code, EventId, EventInfo, Refusal, RefusalInfo, Schema};
 
@@ -53,6 +54,7 @@ pub(crate) struct Event {
     pub(crate) name: String,
     pub(crate) shape: ShapeRef,
     pub(crate) since_version: u32,
+    pub(crate) is_compacted: bool,
 }
 
 pub(crate) struct RefusalType {
@@ -93,6 +95,7 @@ impl LoadedSchema {
             name: event.message.full_name().to_owned(),
             shape: shapes.of(&event.message),
             since_version: event.since_version,
+            is_compacted: options::event(&event.message).is_some_and(|it| it.compact),
         }));
         let (table_infos, tables) = table::load(&model, &public, &mut shapes);
         let event_infos = public
@@ -152,6 +155,14 @@ impl LoadedSchema {
         rules.check_secrets(id, request)
     }
 
+    pub(crate) fn table(&self, id: u32) -> &Table {
+        self.tables.iter().find(|table| table.info.id == id).expect("the schema has the table")
+    }
+
+    pub(crate) fn event_position(&self, id: EventId) -> Option<usize> {
+        self.info.events.iter().position(|event| event.id == id)
+    }
+
     pub(crate) fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>> {
         let refusal = self.refusals.iter().find(|refusal| refusal.info.name == kind)?;
         refusal.shape.to_json(detail, self.has_json_numbers).ok()
@@ -195,8 +206,6 @@ fn check_is_supported(model: &Model) -> Result<(), String> {
     for table in &model.tables {
         if table.is_canvas {
             return refuse(format!("table {} is a canvas", table.name));
-        } else if table.origin != Origin::Empty || table.replaced_in.is_some() {
-            return refuse(format!("table {} has a migration", table.name));
         }
     }
     Ok(())

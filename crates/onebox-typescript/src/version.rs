@@ -12,12 +12,14 @@ use onebox_service::request_rules::RequestRules;
 use onebox_service::webhook::WebhookInfo;
 use onebox_service::workflow::{self, Wake, untyped};
 use onebox_service::{
-    BadRequest, Code, EventId, MethodId, Outcome, Reader, Refusal, Rows, Schema, Service, Spec, Tx,
+    BadRequest, Code, EventId, Fault, Keyspace, MethodId, Outcome, Reader, Refusal, Rows, Schema,
+    Service, Spec, TableScript, TenantId, Tx,
 };
 
 use crate::bundle::Bundle;
 use crate::engine::host::Scope;
 use crate::engine::program::Program;
+use crate::engine::rules::Rules;
 use crate::engine::session::Session;
 use crate::limits::{FINISH, GENEROUS, PREPARE, REQUEST};
 use crate::message::Message;
@@ -193,12 +195,27 @@ impl Service for Version {
     }
 
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
-        let Some(position) = self.schema().events.iter().position(|it| it.id == event) else {
+        let Some(position) = self.loaded.event_position(event) else {
             return onebox::private::no_such_event(event);
         };
         let (event, session) =
             (self.loaded.events[position].shape.decode(bytes)?, self.program.session(GENEROUS)?);
+        let declared = &self.loaded.events[position];
+        let needed = declared.shape.needed_version(&event).max(declared.since_version);
+        onebox_service::untyped::note_needed_version(rows, &self.schema().events[position], needed);
         session.apply(position, &event, rows).map_err(|stopped| session.describe(stopped))
+    }
+
+    fn compacts_by_script(&self, event: EventId) -> bool {
+        self.loaded.event_position(event).is_some_and(|at| self.loaded.events[at].is_compacted)
+    }
+
+    fn table_script(
+        &self,
+        _: &dyn Keyspace,
+        _: TenantId,
+    ) -> Result<Option<Box<dyn TableScript>>, Fault> {
+        Ok(Some(Box::new(Rules(Arc::clone(&self.program)))))
     }
 
     fn redact_request<'r>(&self, id: MethodId, request: &'r [u8]) -> Cow<'r, [u8]> {

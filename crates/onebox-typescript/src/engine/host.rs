@@ -8,7 +8,9 @@ use std::rc::Rc;
 use onebox::Random;
 use onebox::workflow::Flow;
 use onebox_quickjs::{Stopped, Value as Js};
-use onebox_service::{Caller, Code, Entropy, Read, Reader, Refusal, Rows, Signer, Time, Tx};
+use onebox_service::{
+    Caller, Code, Compactor, Entropy, Read, Reader, Refusal, Rows, Signer, Time, Tx,
+};
 
 use super::operation::Operation;
 use super::session::Session;
@@ -25,6 +27,8 @@ pub(crate) enum Scope<'s, 't> {
     Prepare(&'s Signer, &'s mut Entropy),
     Finish(&'s Signer),
     Apply(&'s mut Rows<'t>),
+    Conversion,
+    Compaction(&'s mut Compactor<'t>),
     Workflow(&'s Flow<'t>),
     Workload(&'s mut Random),
 }
@@ -38,7 +42,11 @@ impl Scope<'_, '_> {
             Scope::Query(reader) => Some(*reader),
             Scope::Prepare(..) | Scope::Finish(_) => None,
             Scope::Apply(rows) => Some(*rows),
-            Scope::TopLevel | Scope::Workflow(_) | Scope::Workload(_) => None,
+            Scope::TopLevel
+            | Scope::Conversion
+            | Scope::Compaction(_)
+            | Scope::Workflow(_)
+            | Scope::Workload(_) => None,
         }
     }
 
@@ -50,6 +58,8 @@ impl Scope<'_, '_> {
             Scope::Prepare(..) => "the step prepare",
             Scope::Finish(_) => "the step finish",
             Scope::Apply(_) => "apply",
+            Scope::Conversion => "a conversion",
+            Scope::Compaction(_) => "a compaction rule",
             Scope::Workflow(_) => "a workflow outside of flow.transact",
             Scope::Workload(_) => "a workload",
         }
@@ -95,6 +105,9 @@ impl Session {
                 self.use_hook(tx, operation, arguments)
             }
             (FindScript | RunScript | InstallScript, _) => cannot("use a hook"),
+            (Group, Scope::Compaction(stream)) => self.use_group(stream, arguments),
+            (Group, _) => cannot("use a group"),
+            (Now, Scope::Conversion | Scope::Compaction(_)) => cannot("read the time"),
             (Now, Scope::Workflow(flow)) => time(flow.now()),
             // Libraries read the clock and draw a number when they load.
             (Now, scope) => time(scope.read().map_or(Time(0), Read::now)),

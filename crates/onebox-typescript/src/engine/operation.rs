@@ -24,6 +24,7 @@ functions! {
     DryRun FindScript RunScript InstallScript
     Now Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow
+    Group
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange ContinueAs Complete Fail
     ResultArrival SignalArrival DropSleep IsOfFormat4 HasUndoneLocally Rejections
@@ -33,6 +34,7 @@ functions! {
     /// A function of the runtime.
     Entry:
     Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf PreparedStep
+    Convert Restore Compact
     Retention Begin Advance Work Undo
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::host::Scope;
 use super::operation::{self, Entry, Operation};
+use super::rules;
 use super::session::Session;
 use super::stack::{self, SCRIPT_FILE};
 use crate::limits::{IMAGE_BYTES_MAX, KEPT_HEAP_BYTES_MAX, START};
@@ -149,8 +150,9 @@ impl Program {
         });
         let machine = Machine::new(operation::names(&self.schema.shapes.properties), START);
         let session = Session::new(self, machine, false);
-        let missing =
-            self.run_top_level(&session, [runtime(parts, self.globals), script.as_ref()?]);
+        let has_rules = !rules::described(self.schema).is_empty();
+        let missing = self
+            .run_top_level(&session, [runtime(parts, self.globals, has_rules), script.as_ref()?]);
         let missing = missing.map_err(|stopped| session.describe(stopped))?;
         Ok((session, missing))
     }
@@ -183,10 +185,11 @@ impl Program {
     }
 }
 
-fn runtime(parts: usize, globals: Globals) -> &'static Bytecode {
-    static COMPILED: [[OnceLock<Bytecode>; 3]; RUNTIME.len()] =
-        [const { [const { OnceLock::new() }; _] }; _];
-    COMPILED[parts - 1][globals as usize].get_or_init(|| {
+fn runtime(parts: usize, globals: Globals, has_rules: bool) -> &'static Bytecode {
+    static COMPILED: [[[OnceLock<Bytecode>; 2]; 3]; RUNTIME.len()] =
+        [const { [const { [const { OnceLock::new() }; _] }; _] }; _];
+    COMPILED[parts - 1][globals as usize][usize::from(has_rules)].get_or_init(|| {
+        let rules = if has_rules { include_str!("runtime/rules.js") } else { "" };
         let added = match globals {
             Globals::Absent => "",
             Globals::AtTopLevel => {
@@ -200,7 +203,7 @@ fn runtime(parts: usize, globals: Globals) -> &'static Bytecode {
             super::globals::compile();
         }
         let source = format!(
-            "({{ Start(host, description) {{ {} {added} return root; }} }})",
+            "({{ Start(host, description) {{ {} {rules} {added} return root; }} }})",
             RUNTIME[..parts].concat()
         );
         Machine::new([].into_iter(), START)
@@ -218,6 +221,7 @@ fn description(schema: &LoadedSchema) -> String {
         "methods": Vec::from_iter(schema.methods.iter().map(|it| json!([it.request_name, it.name, it.role()]))),
         "prepared": Vec::from_iter(schema.methods.iter().filter(|it| it.prepared.is_some()).map(|it| json!([it.request_name, it.name, "prepare"]))),
         "events": Vec::from_iter(schema.events.iter().map(|it| json!([it.name, it.shape.name, "apply"]))),
+        "rules": rules::described(schema),
         "tables": Vec::from_iter(schema.tables.iter().map(table)),
     })
     .to_string()

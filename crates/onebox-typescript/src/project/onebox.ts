@@ -13,6 +13,7 @@ export type Refusal<T> = Constant<"refusal", T>;
 export type Method<Request, Response> = Constant<"method", Request, Response>;
 export type Endpoint<Request, Response> = Constant<"endpoint", Request, Response>;
 export type Hook<Given, Result> = Constant<"hook", Given, Result>;
+export type Converted<Row, NewRows> = Constant<"converted", Row, NewRows>;
 export type Callable<Request, Response> = Constant<"method" | "endpoint", Request, Response>;
 
 /** Nanoseconds since 1970, in UTC. */
@@ -93,6 +94,30 @@ export interface Tables extends $Reads {
 
 /** The access of `apply`. */
 export type Rows = Tables & $Writes;
+
+/** Both directions must depend only on their argument, and keep the key and the indexed fields. */
+export interface Conversion<Row, NewRows> {
+  /** Returns at most one row for each new table, by the name of the table. */
+  convert(row: Row): Input<NewRows>;
+  /** Returns the old row, for `migrate back`. There is at least one new row. */
+  restore(rows: NewRows): Input<Row>;
+}
+
+/** The compacted stream of one tenant, while a rule runs. */
+export interface Compactor {
+  /** The stream has the groups by stage, from 0 to 255, and then by key. */
+  group(stage: number, ...key: (string | bigint | number | boolean | Uint8Array)[]): Group;
+  /** Returns the version of `apply` with which the event was recorded. */
+  version(): number;
+}
+
+/** The events with one stage and one key. */
+export interface Group {
+  last<T>(type: Event<T>): T | undefined;
+  push<T>(type: Event<T>, event: Input<T>): void;
+  keepOnly<T>(type: Event<T>, event: Input<T>): void;
+  clear(): void;
+}
 
 /** The access of a query. */
 export interface Reader extends Tables {
@@ -352,6 +377,10 @@ interface Api {
   ): void;
   /** Writes the rows of an event. The result must depend only on the event and on rows. */
   apply<T>(type: Event<T>, run: (rows: Rows, event: NoInfer<T>) => void): void;
+  /** Converts the rows of a table to those of the tables that are `converted_from` it. */
+  convert<T, N>(row: Converted<T, N>, conversion: NoInfer<Conversion<T, N>>): void;
+  /** The rule of an event with the option `compact`. An event that it adds to no group is dropped. */
+  compact<T>(type: Event<T>, rule: (stream: Compactor, event: NoInfer<T>) => void): void;
   workflow<T, R>(
     method: Method<T, R>,
     run: (flow: Flow, request: NoInfer<T>) => Promise<Input<Output<R>>>,
@@ -382,6 +411,7 @@ declare const onebox: Api;
 export const { feature, query, apply, workflow, specs, workload, call, pageTokens } = onebox;
 export const { asRefusal, isFlowError, time, toDate, seconds, minutes, hours, days } = onebox;
 export const { prepare } = onebox;
+export const { convert, compact } = onebox;
 // With this annotation, TypeScript treats the code after a call as unreachable.
 export const refuse: Api["refuse"] = onebox.refuse;
 

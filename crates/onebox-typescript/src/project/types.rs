@@ -103,6 +103,16 @@ impl Names {
             }
             None => format!("Message<{name}>"),
         };
+        let tables = owner.tables.iter().filter(|table| table.row == *message);
+        let new_rows =
+            String::from_iter(tables.flat_map(|it| owner.converted_from(it)).map(|new| {
+                format!("{}?: {}; ", camel_case(&new.name), self.of(new.row.full_name()))
+            }));
+        let constant = if new_rows.is_empty() {
+            constant
+        } else {
+            format!("Converted<{name}, {{ {new_rows}}}>")
+        };
         format!(
             "\n{}export interface {name} {{\n{fields}}}\n\
              export const {name} = {:?} as onebox.{constant};\n",

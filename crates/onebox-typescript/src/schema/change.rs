@@ -1,6 +1,7 @@
 //! Compares the schema of a push with the running one.
 
 use onebox_input::error_tags::OTHER_SCHEMA;
+use onebox_service::migration::{Migration, Origin};
 use onebox_service::pushed::{NewData, ServiceChange};
 
 use super::LoadedSchema;
@@ -41,12 +42,14 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     Ok(change)
 }
 
-fn new_data(was: &LoadedSchema, now: &LoadedSchema) -> NewData {
+fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
     let is_new = |old: Option<&Shape>, new: &Shape| {
         old.is_none_or(|old| has_more(old, new, &mut Vec::new()))
     };
-    let mut new =
-        NewData { version: now.versions.end() > was.versions.end(), ..NewData::default() };
+    // `migrate cancel` removes all data of a migration, so its state decides on a rollback.
+    let migration = Migration::after(&now.info, *was.versions.end());
+    let activated = migration.map_or(*now.versions.end(), |it| it.version - 1);
+    let mut new = NewData { version: activated > *was.versions.end(), ..NewData::default() };
     for (info, event) in now.info.events.iter().zip(&now.events) {
         let old = was.info.events.iter().position(|it| it.id == info.id);
         new.events.extend(
@@ -55,6 +58,9 @@ fn new_data(was: &LoadedSchema, now: &LoadedSchema) -> NewData {
     }
     for table in &now.tables {
         let old = was.tables.iter().find(|it| it.info.id == table.info.id);
+        if old.is_none() && !matches!(table.info.lifetime.origin, Origin::Empty) {
+            continue;
+        }
         new.tables.extend(
             is_new(old.map(|it| &*it.layout.row), &table.layout.row).then_some(table.info.id),
         );

@@ -2,6 +2,7 @@
 
 use onebox_schema::load::lookups;
 use onebox_schema::model::{self, KeyField, Model};
+use onebox_service::migration::{Conversion, Origin, Source};
 use onebox_service::untyped::{self, RowKeys};
 use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
 
@@ -17,6 +18,10 @@ pub(crate) struct Table {
     pub(crate) accessors: Vec<Accessor>,
     /// The `since_version` of each index.
     pub(crate) index_versions: Vec<u32>,
+    /// The full name of the row in a script.
+    pub(crate) row_name: String,
+    /// The ids of the tables that are converted from this one.
+    pub(crate) successors: Vec<u32>,
 }
 
 #[derive(Clone)]
@@ -55,13 +60,16 @@ pub(super) fn load(
             |fields: &[KeyField]| fields.iter().map(|it| row.position(&it.name)).collect();
         Layout { row, keys: key_fields(table).map(positions).collect() }
     }));
-    let infos = &*Vec::from_iter(public.tables.iter().zip(&layouts).map(info)).leak();
+    let infos =
+        &*Vec::from_iter(public.tables.iter().zip(&layouts).map(|it| info(public, it))).leak();
     let tables = model.tables.iter().zip(infos).zip(layouts).map(|((table, info), layout)| Table {
         info,
         name: camel_case(&table.name),
         layout,
         accessors: accessors(table),
         index_versions: table.indexes.iter().map(|it| it.since_version).collect(),
+        row_name: table.row.full_name().to_owned(),
+        successors: model.converted_from(table).map(|it| it.id).collect(),
     });
     (infos, tables.collect())
 }
@@ -101,7 +109,7 @@ pub(crate) fn accessors(table: &model::Table) -> Vec<Accessor> {
     all
 }
 
-fn info((table, layout): (&model::Table, &Layout)) -> TableInfo {
+fn info(model: &Model, (table, layout): (&model::Table, &Layout)) -> TableInfo {
     let fields = |fields: &[KeyField]| {
         &*Vec::from_iter(fields.iter().map(|it| FieldInfo { name: leak(&it.name) })).leak()
     };
@@ -125,8 +133,25 @@ fn info((table, layout): (&model::Table, &Layout)) -> TableInfo {
         key: fields(&table.key),
         indexes: Vec::from_iter(table.indexes.iter().map(index)).leak(),
         added_indexes: Vec::from_iter(added).leak(),
-        lifetime: Lifetime::UNLIMITED,
+        lifetime: lifetime(model, table),
         is_canvas: false,
+    }
+}
+
+fn lifetime(model: &Model, table: &model::Table) -> Lifetime {
+    let origin = match (model.filled_in(table), model.source_of(table)) {
+        (None, _) => Origin::Empty,
+        (Some(version), None) => Origin::Rebuilt(version),
+        (Some(version), Some(source)) => {
+            let indexes = model::equal_indexes(table, source).leak();
+            Origin::Converted(Source::in_script(version, source.id, indexes))
+        }
+    };
+    Lifetime {
+        origin,
+        replaced_in: table.replaced_in,
+        conversion: model.converted_from(table).next().map(|_| Conversion::IN_SCRIPT),
+        is_dropped: model.is_dropped(table),
     }
 }
 

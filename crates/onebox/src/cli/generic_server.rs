@@ -13,6 +13,8 @@ use onebox_service::Service;
 
 use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
+use super::operate::migrate::pushed;
+pub use super::operate::migrate::pushed::MigrationGoal;
 use super::target::{Target, client_at, for_clients};
 use super::{process, terminal, verbs};
 pub use crate::api::json::{Scalar, bad_variable, parse_with};
@@ -41,6 +43,15 @@ impl Cluster {
     pub fn check_runs(&self, service: Arc<dyn Service>) -> Result<(), String> {
         let context = context(service, None);
         super::operate::workflows::check(&context, &self.node.as_url(context.settings()?)?)
+    }
+
+    pub fn migrate(
+        &self,
+        service: Arc<dyn Service>,
+        goal: MigrationGoal,
+    ) -> Result<Option<String>, String> {
+        let context = context(service, None);
+        pushed::reach(&context, &self.node.as_url(context.settings()?)?, goal)
     }
 
     /// Returns the cluster of a verb, if the verb has one and the user names it.

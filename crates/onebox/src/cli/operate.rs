@@ -6,7 +6,7 @@ mod imports;
 mod keyring;
 mod keys;
 mod messages;
-mod migrate;
+pub(super) mod migrate;
 mod outside_calls;
 pub(super) mod pause;
 mod subscription;

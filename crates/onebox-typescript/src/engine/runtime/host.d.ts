@@ -12,6 +12,7 @@ type Description = {
   methods: Slot[];
   prepared: Slot[];
   events: Slot[];
+  rules: Slot[];
   tables: [string, Accessor[]][];
 };
 

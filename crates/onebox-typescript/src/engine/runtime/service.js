@@ -53,6 +53,11 @@ function refusing(code, first, second) {
   }
 }
 
+/** @param {string} type */
+function undeclaredRule(type) {
+  throw new Error(`${type} needs \`compact: true\`, or a table that is \`converted_from\` it`);
+}
+
 function unimplemented() {
   throw new Refusal("UNIMPLEMENTED", "the pushed code does not implement this method");
 }
@@ -145,6 +150,8 @@ const api = {
   query: (method, code) => void register("query", method, code),
   workflow: (method, code) => void register("workflow", method, code),
   apply: (event, code) => void register("apply", event, code),
+  convert: undeclaredRule,
+  compact: undeclaredRule,
   specs() {},
   workload() {},
   refuse(type, detail) {
@@ -177,6 +184,7 @@ const root = {
       ...(schema?.methods.filter((it, at) => !methods[at] && it[2] !== "declared") ?? []),
       ...(schema?.prepared.filter(([type]) => !preparations[type]) ?? []),
       ...(schema?.events.filter((_, at) => !appliers[at]) ?? []),
+      ...(schema?.rules ?? []),
     ];
     schema = undefined;
     return missing.map(([, name, role]) => `${role}(${name})`);

@@ -1,6 +1,7 @@
 //! `migrate`: replaces tables while the service runs. Each subcommand sets a goal in all partitions,
 //! and waits for it. The work continues if the command ends, except for the replay of a rebuild.
 
+pub(crate) mod pushed;
 mod report;
 
 use std::process::ExitCode;
@@ -161,7 +162,7 @@ impl Operator {
         if let Some(different) = compared.into_iter().find(|it| it.different > 0 && !is_forced) {
             return Err(format!(
                 "{} of {} compared requests have other results with the new version, first {}; if \
-                 you intend that, add --force",
+                 you intend that, add --force to `migrate switch`",
                 different.different, different.requests, different.first
             ));
         }

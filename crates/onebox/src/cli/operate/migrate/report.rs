@@ -161,7 +161,7 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
     out + &obstacles(schema, listings)
 }
 
-fn headline(migration: Migration) -> String {
+pub(super) fn headline(migration: Migration) -> String {
     let names = |tables: &mut dyn Iterator<Item = &'static TableInfo>| {
         tables.map(|table| table.name).collect::<Vec<_>>().join(", ")
     };

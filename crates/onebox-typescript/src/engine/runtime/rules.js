@@ -1,0 +1,56 @@
+// @ts-check
+// Adds conversions and compaction rules, for a schema that declares some. `schema.rules` keeps
+// those that have no code yet.
+
+/** @type {Record<string, Map<string, Foreign>>} */
+const rules = { convert: new Map(), compact: new Map() };
+
+for (const role in rules) {
+  api[role] = (type, code) => {
+    if (!schema) throw new Error(`call ${role}() at the top level of a file`);
+    if (rules[role].has(type)) throw new Error(`${role}(${type}) occurs twice`);
+    const position = schema.rules.findIndex((slot) => slot[0] === type && slot[2] === role);
+    if (position < 0) undeclaredRule(type);
+    schema.rules.splice(position, 1);
+    rules[role].set(type, code);
+  };
+}
+
+/** @param {string} direction @param {string} type @param {Foreign} input @returns {Foreign} */
+function runConversion(direction, type, input) {
+  const conversion = rules.convert.get(type);
+  if (!conversion?.[direction]) throw new Error(`${type} has no ${direction}()`);
+  const result = conversion[direction](input);
+  // Any other result would drop the row.
+  if (Object.prototype.toString.call(result) === "[object Object]") return result;
+  throw new Error(`${direction}() of ${type} must return an object`);
+}
+
+root.Convert = (type, /** @type {string[]} */ tables, row) => {
+  const rows = runConversion("convert", type, row);
+  const other = Object.keys(rows).find((name) => !tables.includes(name));
+  if (other) throw new Error(`${type} is converted to ${tables.join(", ")}, but not to ${other}`);
+  return tables.map((name) => rows[name]);
+};
+
+root.Restore = (type, /** @type {string[]} */ tables, rows) =>
+  runConversion("restore", type, Object.fromEntries(tables.map((name, at) => [name, rows[at]])));
+
+/** @param {number} stage @param {Foreign[]} key @returns {Record<string, Code>} */
+function groupOf(stage, ...key) {
+  return {
+    last: (type) => host.Group("last", stage, key, type),
+    push: (type, event) => host.Group("push", stage, key, type, event),
+    keepOnly(type, event) {
+      host.Group("clear", stage, key);
+      host.Group("push", stage, key, type, event);
+    },
+    clear: () => host.Group("clear", stage, key),
+  };
+}
+
+root.Compact = (type, event, version) => {
+  const rule = rules.compact.get(type);
+  rule?.({ group: groupOf, version: () => version }, event);
+  return Boolean(rule);
+};
