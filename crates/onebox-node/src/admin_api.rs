@@ -9,6 +9,7 @@ mod backward_log;
 mod batch;
 pub(crate) mod chaos;
 mod data;
+mod duplicates;
 mod event_history;
 mod functions;
 mod handlers;

@@ -176,6 +176,7 @@ const MONITORS: &[&dyn monitor::AnyMonitor] = &[
     &deliveries::monitors::CALL_QUEUES,
     &deliveries::monitors::CALLS,
     &deliveries::monitors::CONSUMERS,
+    &indexes::duplicates::DUPLICATES,
     &timers::monitor::TIMERS,
     &workflows::monitor::PARKED_RUNS,
 ];

@@ -30,6 +30,7 @@ mod read;
 pub mod reader_queue;
 mod readiness;
 pub(crate) mod reads;
+mod token_loading;
 mod transfers;
 pub mod turn;
 mod write;

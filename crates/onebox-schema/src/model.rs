@@ -187,11 +187,33 @@ pub struct Index {
     pub since_version: u32,
 }
 
+impl Index {
+    /// Returns true if the keys of the entries lack the primary key. An added index needs it, because
+    /// older rows may have equal values.
+    pub fn has_unique_entries(&self) -> bool {
+        self.unique && self.since_version == 1
+    }
+
+    /// Returns a bit for each element of the encoded fields, which is set if it is personal.
+    pub fn personal_elements(&self) -> u32 {
+        self.fields.iter().rev().fold(0, |bits, field| {
+            let elements = if field.kind == KeyKind::Time { 2 } else { 1 };
+            (bits << elements) | u32::from(field.is_personal)
+        })
+    }
+
+    /// Returns false if the last field is personal, and thus has no order.
+    pub fn has_ranges(&self) -> bool {
+        self.fields.last().is_some_and(|field| !field.is_personal)
+    }
+}
+
 /// A field of a key or an index.
 #[derive(Clone)]
 pub struct KeyField {
     pub name: String,
     pub kind: KeyKind,
+    pub is_personal: bool,
 }
 
 /// The Rust type of a key field.

@@ -68,6 +68,7 @@ pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;
 pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
 pub use storage::person::PersonKeys;
+pub use storage::token_map;
 pub use storage::{format, keyspace, person, row_numbers, version};
 pub use values::backoff::Backoff;
 pub use values::budget::{Budget, MethodLimits, Resource, RowCounts};

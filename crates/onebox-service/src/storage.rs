@@ -8,4 +8,5 @@ pub mod key_fields;
 pub mod keyspace;
 pub mod person;
 pub mod row_numbers;
+pub mod token_map;
 pub mod version;

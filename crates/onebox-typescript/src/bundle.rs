@@ -56,6 +56,13 @@ impl SchemaSource {
     pub(crate) fn check(&self) -> Result<Checked, SchemaErrors> {
         Checked::of_texts(self.files.clone(), &self.main, self.lock.as_deref())
     }
+
+    fn adds_unique_index(&self) -> bool {
+        self.check().is_ok_and(|checked| {
+            let mut indexes = checked.model.tables.iter().flat_map(|table| &table.indexes);
+            indexes.any(|index| index.unique && index.since_version > 1)
+        })
+    }
 }
 
 impl Bundle {
@@ -75,7 +82,11 @@ impl Bundle {
 
     /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
     fn magic(&self) -> &'static [u8] {
-        if self.runtimes.is_empty() { MAGIC } else { FORMAT_5_MAGIC }
+        if self.runtimes.is_empty() && !self.schema.adds_unique_index() {
+            MAGIC
+        } else {
+            FORMAT_5_MAGIC
+        }
     }
 
     pub(crate) fn from_code(code: &[u8]) -> Result<Bundle, String> {

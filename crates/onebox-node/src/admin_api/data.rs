@@ -47,7 +47,7 @@ pub(super) fn schema(schema: &Schema) -> SchemaSummary {
         let indexes = table.indexes.iter().map(|index| Index {
             name: index.name.into(),
             fields: names(index.fields),
-            is_unique: index.unique,
+            is_unique: table.is_unique(index),
         });
         Table { name: table.name.into(), key: names(table.key), indexes: Vec::from_iter(indexes) }
     });

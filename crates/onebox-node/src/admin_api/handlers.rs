@@ -8,7 +8,7 @@ use onebox_gateway::{AdminRequest, erased};
 use onebox_service::{Code, Outcome, Refusal};
 use serde_json::{Value, json};
 
-use super::{AdminApi, chaos, data, fields_of, internal, moves, rows, workflows};
+use super::{AdminApi, chaos, data, duplicates, fields_of, internal, moves, rows, workflows};
 
 pub(super) async fn execute(
     api: &Arc<AdminApi>,
@@ -56,6 +56,7 @@ pub(super) async fn execute(
         GetSchema(_) => data::schema(api.schema()),
         ListRows(query) => api.read_tenant(call, query, rows::list).await?,
         CountRows(query) => api.read_tenant(call, query, rows::count).await?,
+        ListDuplicates(query) => api.read_tenant(call, query, duplicates::list).await?,
         SearchEvents(query) => api.event_history(&call.tenant, query).await?,
         GetLoggedRequest(id) => api.logged_request(&call.tenant, &id).await?,
         GetTracedRequest(id) => api.traced_request(&id.trace).await?,

@@ -3,9 +3,10 @@
 use std::ops::ControlFlow;
 
 use onebox_admin::{Row, RowCount, RowPage, RowQuery, RowQueryOrder as Order};
-use onebox_service::keyspace::{self, EachRow};
+use onebox_service::keyspace::{self, Direction, EachRow};
 use onebox_service::service::FieldInfo;
-use onebox_service::{Keyspace, Outcome, TableInfo, added_index};
+use onebox_service::table::inspection::scan_by_clear_values;
+use onebox_service::{Code, Failure, Keyspace, Outcome, Refusal, TableInfo, added_index};
 
 use super::data::{Page, head_of, hex, matches, parse_hex, requested_table};
 use super::limits::{COUNTED_BYTES_MAX, COUNTED_ROWS_MAX};
@@ -89,17 +90,24 @@ impl Selection {
         let end = keyspace::end_of_prefix(self.prefix.clone());
         let rest = parse_hex(&query.from, "from")?;
         let first = [&self.prefix[..], &rest].concat();
-        let scanned = match query.order.unwrap_or_default() {
-            Order::Ascending => read.view.scan(&first.min(end.clone()), &end, each),
-            Order::Descending if rest.is_empty() => {
-                read.view.scan_backward(&self.prefix, &end, each)
-            }
+        let (direction, range) = match query.order.unwrap_or_default() {
+            Order::Ascending => (Direction::Forward, (first.min(end.clone()), end)),
+            Order::Descending if rest.is_empty() => (Direction::Backward, (first, end)),
             Order::Descending => {
                 let after_first = [&first[..], &[0]].concat();
-                read.view.scan_backward(&self.prefix, &after_first.min(end), each)
+                (Direction::Backward, (self.prefix.clone(), after_first.min(end)))
             }
         };
-        scanned.map_err(unreadable)
+        scan_by_clear_values(&read.view, (self.table, &self.prefix), direction, range, each)
+            .map_err(refusal_of)
+    }
+}
+
+pub(super) fn refusal_of(failure: Failure) -> Refusal {
+    match failure {
+        Failure::Refused(refusal) => refusal,
+        Failure::Bug(message) => Refusal::platform(Code::Internal, message),
+        Failure::Fault(fault) => unreadable(fault),
     }
 }
 

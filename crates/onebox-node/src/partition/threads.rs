@@ -110,7 +110,7 @@ pub(crate) fn start(parts: PartitionParts) {
     let thread = |options| JobThread::new(options, &run, &events);
     let named = |name| JobThreadOptions {
         name,
-        queued_max: 2,
+        queued_max: 3,
         has_low_priority: false,
         idle_time_max: IDLE_TIME_MAX,
     };

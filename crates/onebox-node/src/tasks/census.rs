@@ -14,13 +14,16 @@ use crate::partition::handle::PartitionHandle;
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct CensusTaker {
-    parts: [Census; 2],
+    parts: [Census; 3],
     stepped_at: Option<Instant>,
 }
 
 impl Default for CensusTaker {
     fn default() -> CensusTaker {
-        CensusTaker { parts: [Part::Numerous, Part::Few].map(Census::of), stepped_at: None }
+        CensusTaker {
+            parts: [Part::Numerous, Part::Indexes, Part::Few].map(Census::of),
+            stepped_at: None,
+        }
     }
 }
 
@@ -32,6 +35,7 @@ impl CensusTaker {
         }
         let Some(view) = handle.published_view() else { return Ok(()) };
         for part in &mut self.parts {
+            part.set_schema(handle.service().schema());
             if let Some(found) = part.step(&view)? {
                 lock(&handle.stuck).update(found);
             }

@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use onebox_service::keyspace::end_of_prefix;
-use onebox_service::{Fault, Keyspace, TenantId};
+use onebox_service::{Fault, Keyspace, Schema, TenantId};
+use prost::Message;
 
 use super::MONITORS;
+use super::indexes::duplicates::DuplicateSearch;
 use super::monitor::{AnyMonitor, Part, Problem};
 use super::moves::Residence;
 use crate::is_removed;
@@ -39,6 +41,7 @@ pub struct Census {
     /// The monitor and the key at which the next tenant continues.
     from: (usize, Vec<u8>),
     found: Findings,
+    duplicates: DuplicateSearch,
 }
 
 /// Returns the name and the description of each gauge.
@@ -62,7 +65,18 @@ impl Census {
         let found = monitors.map(|(position, monitor)| {
             (position, Finding { sums: vec![0; monitor.gauges().len()], problems: Vec::new() })
         });
-        Census { part, last_tenant: 0, from: Default::default(), found: Findings(found.collect()) }
+        Census {
+            part,
+            last_tenant: 0,
+            from: Default::default(),
+            found: Findings(found.collect()),
+            duplicates: DuplicateSearch::default(),
+        }
+    }
+
+    /// Sets the schema of the following steps.
+    pub fn set_schema(&mut self, schema: &'static Schema) {
+        self.duplicates.set_schema(schema);
     }
 
     /// Reads the next rows. After the last ones, returns the result and begins again.
@@ -70,6 +84,9 @@ impl Census {
     /// # Errors
     /// The fault of reading a row.
     pub fn step(&mut self, space: &dyn Keyspace) -> Result<Option<Findings>, Fault> {
+        if self.part == Part::Indexes && !self.duplicates.has_indexes() {
+            return Ok(Some(self.restart()));
+        }
         let mut left = CENSUS_ROWS_PER_STEP_MAX;
         for tenant in directory::ids(space)?.after(TenantId(self.last_tenant)) {
             if left == 0 || !self.count_tenant(space, tenant, &mut left)? {
@@ -77,7 +94,13 @@ impl Census {
             }
             (self.last_tenant, self.from) = (tenant.0, Default::default());
         }
-        Ok(Some(std::mem::replace(self, Census::of(self.part)).found))
+        Ok(Some(self.restart()))
+    }
+
+    fn restart(&mut self) -> Findings {
+        let ended = std::mem::replace(self, Census::of(self.part));
+        self.duplicates = ended.duplicates;
+        ended.found
     }
 
     /// Counts rows of the next tenant, while `left` allows it. Returns true after its last row.
@@ -93,6 +116,11 @@ impl Census {
         }
         let name = directory::tenant_name(space, tenant)?;
         for (&position, finding) in self.found.0.range_mut(self.from.0..) {
+            if self.part == Part::Indexes {
+                let add =
+                    |row: String| finding.add(MONITORS[position], &name, &row.encode_to_vec());
+                return self.duplicates.step(space, tenant, left, add);
+            }
             let head = MONITORS[position].prefix(tenant);
             let (end, mut rest) = (end_of_prefix(head.clone()), None);
             let from = std::mem::take(&mut self.from.1).clamp(head, end.clone());

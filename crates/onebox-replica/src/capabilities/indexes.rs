@@ -3,6 +3,8 @@
 //! No result depends on the schedule. The fill position is replicated: see
 //! [`onebox_service::added_index`].
 
+pub(super) mod duplicates;
+
 use onebox_service::added_index::{self, AddedIndex, FillStep};
 use onebox_service::buggify::buggify;
 use onebox_service::{Fault, TenantId};
@@ -31,6 +33,8 @@ pub(super) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let step = index.step(writer.limits.index_fill_rows_max, writer.limits.index_fill_bytes_max);
     let mut entry = leader.begin_entry()?;
     let rows = entry.log(tenant, &Fill { index, step })?;
+    // Lookups by personal fields would wait for the new tokens. They also report a fault.
+    let _ = entry.writer.state.token_map().open_noted(&entry.writer.state, rows);
     let next_tenant = index.next_tenant(&entry.writer.state)?;
     if let Some(report) = entry.memory.index_fill.count_step(ticks, index, rows, next_tenant) {
         leader.notify(report);

@@ -19,6 +19,8 @@ pub(crate) struct Monitor<R: 'static> {
 pub enum Part {
     /// Rows whose number grows with the data, such as timers.
     Numerous,
+    /// The added unique indexes of the service.
+    Indexes,
     /// All other rows.
     Few,
 }

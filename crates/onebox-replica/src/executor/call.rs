@@ -6,6 +6,7 @@ use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
 use onebox_service::pushed::{check_again, with_active};
+use onebox_service::table::INDEX_LOADING;
 use onebox_service::{
     Caller, Code, Fault, Format, MethodId, Reason, Refusal, TenantId, function, webhook,
 };
@@ -396,6 +397,9 @@ fn failed_call(method: &'static str, failure: Failure) -> Result<ExecutionOutcom
     match failure {
         Failure::Refused(refusal) if function::is_compiling(&refusal) => {
             Ok(ExecutionOutcome::NoEffect(Reply::Retry(function::COMPILING)))
+        }
+        Failure::Refused(refusal) if Reason::IndexLoading.explains(&refusal) => {
+            Ok(ExecutionOutcome::NoEffect(Reply::Retry(INDEX_LOADING)))
         }
         Failure::Refused(refusal) => Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal))),
         Failure::Bug(message) => {

@@ -15,6 +15,7 @@ use onebox_store::state::{Flushed, Retired, ScrubJob, ScrubProgress, State, View
 
 use super::admission::Queue;
 use super::job::Job;
+use super::token_loading::TokenLoading;
 use crate::consensus::Consensus;
 use crate::executor::Executor;
 use crate::executor::prefetch::{PREFETCH_READS_MIN, PREFETCH_REQUESTS_MAX, PrefetchJob};
@@ -51,6 +52,7 @@ pub(crate) struct BackgroundJobs {
     flush: Flushes,
     merging: bool,
     surveying: bool,
+    pub(super) tokens: TokenLoading,
     prefetching: bool,
     /// Lookups that waited for the disk, up to the last turn.
     checkpoint_reads: u64,

@@ -10,6 +10,7 @@ use onebox_store::state::{
 };
 
 use super::history_upkeep::{UpkeepDone, UpkeepJob};
+use super::token_loading::{TokenJob, TokensLoaded};
 use crate::archive::archiver::{ArchiveJob, ArchiveStep};
 use crate::archive::reader::{ArchiveRead, ReadJob};
 use crate::consensus::durability::UncleanFile;
@@ -41,6 +42,8 @@ pub enum Job {
     Prefetch(PrefetchJob),
     /// Reads keys of the checkpoint, so that the writer recognizes appended rows.
     Survey(SurveyJob),
+    /// Opens tokens in the indexes on personal fields.
+    LoadTokens(Box<TokenJob>),
     /// Verifies some rows of the checkpoint.
     Scrub {
         /// The scrub to continue.
@@ -94,6 +97,8 @@ pub enum JobDone {
     Prefetch,
     /// Of [`Job::Survey`].
     Survey(Result<Surveyed, Fault>),
+    /// Of [`Job::LoadTokens`].
+    LoadTokens(Result<TokensLoaded, Fault>),
     /// Of [`Job::Scrub`]: the progress, and the scrub to continue.
     Scrub(Result<ScrubProgress, Fault>, Box<ScrubJob>),
     /// Of [`Job::ScrubLog`]: the scrub to continue; `None` if it is complete.
@@ -140,6 +145,7 @@ impl Job {
                 JobDone::Prefetch
             }
             Job::Survey(job) => JobDone::Survey(job.run()),
+            Job::LoadTokens(job) => JobDone::LoadTokens(job.run()),
             Job::Scrub { mut job, rows } => JobDone::Scrub(job.step(rows), job),
             Job::ScrubLog(mut job) => {
                 JobDone::ScrubLog(job.step(disk).map(|continues| continues.then_some(job)))

@@ -62,6 +62,12 @@ impl Replica {
                 .jobs
                 .extend(archiver.next_job(state, reader, upload_until, ticks).map(Job::Archive));
         }
+        if !is_replaying && !self.draining {
+            match self.jobs.tokens.next_job(&mut self.executor.writer, &self.view, ticks) {
+                Ok(job) => self.effects.jobs.extend(job.map(Job::LoadTokens)),
+                Err(fault) => self.stop(StopReason::Fault(fault)),
+            }
+        }
     }
 
     /// Decides whether this turn acknowledges unsynced entries, and updates the file `unclean`.
@@ -133,6 +139,13 @@ impl Replica {
             JobDone::Survey(Ok(surveyed)) => {
                 self.jobs.surveyed();
                 state.surveyed(surveyed);
+            }
+            JobDone::LoadTokens(result) => {
+                match self.jobs.tokens.finish_job(result, state, ticks) {
+                    Ok(true) => self.publish(),
+                    Ok(false) => {}
+                    Err(fault) => self.stop(StopReason::Fault(fault)),
+                }
             }
             JobDone::PreallocateSegment(Ok(())) => self.jobs.preallocated(true),
             JobDone::PreallocateSegment(Err(fault)) if fault.kind == FaultKind::DiskFull => {

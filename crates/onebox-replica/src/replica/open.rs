@@ -142,6 +142,8 @@ impl Replica {
         install_snapshot(disk, log_options)?;
         let options = StateOptions { cache_bytes, hash_seed: seed, flush_bytes_target, node };
         let (mut state, checkpoint) = State::open(Arc::clone(disk), options)?;
+        state.begin_token_map();
+        state.switch_token_map();
         let formats = formats.with_checkpoint(checkpoint.format, format_max)?;
         // The file may have been deleted.
         onebox_store::format_file::raise(&**disk, checkpoint.format)?;

@@ -6,8 +6,9 @@
 use std::cell::RefCell;
 use std::ops::Range;
 
-use onebox_service::keyspace::EachRow;
+use onebox_service::keyspace::{EachRow, end_of_prefix};
 use onebox_service::mutant::mutant;
+use onebox_service::token_map::TokenSource;
 use onebox_service::{Bytes, Fault, Keyspace, PersonKeys};
 
 use crate::limits::WATCH_RANGES_MAX;
@@ -95,6 +96,12 @@ impl Keyspace for RecordingReads<'_> {
         }
         self.add(key.to_vec()..key_after(key));
         self.below.get(key)
+    }
+
+    /// Any new token of the index can have the value of the lookup.
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.add(head.to_vec()..end_of_prefix(head.to_vec()));
+        self.below.token_source(head)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

@@ -10,7 +10,7 @@ use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::function::registry::{self, Registry};
 use onebox_service::function::{self};
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
-use onebox_service::{Fault, Keyspace, Schema, TenantId, Time};
+use onebox_service::{Fault, Keyspace, Reason, Schema, TenantId, Time};
 use prost::Message;
 
 use super::StateWriter;
@@ -174,6 +174,8 @@ fn find_difference(
     let logged = private.events().map(|event| (event.id, event.data));
     Ok(match result {
         Err(Failure::Fault(fault)) => return Err(fault),
+        // A wait for the index would stop this follower for seconds.
+        Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(&refusal) => None,
         Err(Failure::Refused(_)) => Some("the feature refuses the request"),
         Err(Failure::Bug(_)) => Some("the feature panics"),
         Ok(_) if !events.iter().eq(logged) => Some("the events differ"),

@@ -8,7 +8,9 @@ use std::borrow::Cow;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use onebox_service::{Code, Context, Failure, MethodId, Refusal, Schema, Service, function};
+use onebox_service::{
+    Code, Context, Failure, MethodId, Reason, Refusal, Schema, Service, function,
+};
 use onebox_store::LogIndex;
 use onebox_store::state::{Chain, State};
 use prost::Message;
@@ -104,6 +106,9 @@ impl SampleBuffer {
         let (response, refusal) = match result {
             Ok(response) => (&response[..], None),
             Err(Failure::Refused(refusal)) if function::is_compiling(refusal) => return None,
+            Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(refusal) => {
+                return None;
+            }
             Err(Failure::Refused(refusal)) => (&[][..], Some(refusal)),
             Err(Failure::Bug(_)) => (&[][..], Some(&panicked)),
             Err(Failure::Fault(_)) => return None,

@@ -92,6 +92,7 @@ impl Host for RecordingHost {
             Job::Flush(_) => "flush",
             Job::Merge(_) => "merge",
             Job::Survey(_) => "survey",
+            Job::LoadTokens(_) => "load tokens",
             Job::PreallocateSegment { .. } => "spare",
             Job::Archive(_) => "archive",
             Job::ReadArchive(_) => "read archive",

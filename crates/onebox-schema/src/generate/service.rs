@@ -355,10 +355,11 @@ fn method_info(method: &Method, function: &str) -> String {
 fn table_info(table: &Table, row_type: &str) -> String {
     let index = |index: &Index| {
         format!(
-            "onebox_private::IndexInfo {{ name: {:?}, fields: &[{}], unique: {} }},",
+            "onebox_private::IndexInfo {{ name: {:?}, fields: &[{}], unique: {}, personal: {} }},",
             index.name,
             field_infos(&index.fields),
-            index.unique
+            index.has_unique_entries(),
+            index.personal_elements()
         )
     };
     let row = format!("<{row_type} as onebox_private::Row>");

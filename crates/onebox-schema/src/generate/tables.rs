@@ -55,7 +55,7 @@ fn row_text(model: &Model, table: &Table) -> String {
             indexes,
             "each({}, {}, onebox_private::packed(&{packed}));",
             position + 1,
-            index.unique
+            index.has_unique_entries()
         );
     }
     format!(
@@ -63,7 +63,7 @@ fn row_text(model: &Model, table: &Table) -> String {
          const TABLE: u32 = {id};\n\
          const NAME: &'static str = {name:?};\n\
          const INDEXED: bool = {indexed};\n\
-         {added}{lifetime}{codec}\
+         {added}{personal_indexes}{lifetime}{codec}\
          fn pack_key(&self, out: &mut ::std::vec::Vec<u8>) {{ onebox_private::pack(&{key}, out); \
          }}\n\
          fn pack_indexes(&self, each: &mut dyn ::core::ops::FnMut(u32, bool, ::std::vec::Vec<u8>)) \
@@ -73,6 +73,7 @@ fn row_text(model: &Model, table: &Table) -> String {
         name = table.public_name,
         indexed = !table.indexes.is_empty(),
         added = added_indexes_text(table),
+        personal_indexes = personal_indexes_text(table),
         codec = super::codecs::functions_text(model, "row", &table.row),
         lifetime = lifetime_text(model, table),
         key = field_values(&table.key),
@@ -105,16 +106,26 @@ fn lifetime_text(model: &Model, table: &Table) -> String {
 
 fn added_indexes_text(table: &Table) -> String {
     let mut added = String::new();
-    for (number, Index { name, since_version, .. }) in added_indexes(table) {
+    for (number, Index { name, since_version, unique, .. }) in added_indexes(table) {
+        let unique = if *unique { ".unique()" } else { "" };
         let _ = write!(
             added,
-            "onebox_private::AddedIndex::of::<Self>({number}, {name:?}, {since_version}),"
+            "onebox_private::AddedIndex::of::<Self>({number}, {name:?}, {since_version}){unique},"
         );
     }
     if added.is_empty() {
         return added;
     }
     format!("const ADDED_INDEXES: &'static [onebox_private::AddedIndex] = &[{added}];\n")
+}
+
+fn personal_indexes_text(table: &Table) -> String {
+    let numbered = (1..).zip(table.indexes.iter().map(Index::personal_elements));
+    let personal: Vec<(u32, u32)> = numbered.filter(|(_, elements)| *elements != 0).collect();
+    if personal.is_empty() {
+        return String::new();
+    }
+    format!("const PERSONAL_INDEXES: &'static [(u32, u32)] = &{personal:?};\n")
 }
 
 /// Returns the indexes that have a `since_version`, with their numbers.
@@ -181,7 +192,7 @@ fn accessor_text(model: &Model, table: &Table) -> String {
     methods.push_str(&range_text(row, "range", 0, &table.key));
     for (position, index) in table.indexes.iter().enumerate() {
         let name = format!("{}_range", lookups[position].name);
-        if lookups.iter().all(|other| other.name != name) {
+        if index.has_ranges() && lookups.iter().all(|other| other.name != name) {
             methods.push_str(&range_text(row, &name, position + 1, &index.fields));
         }
     }

@@ -76,7 +76,8 @@ fn table_text(id: u32, table: &LockedTable) -> String {
         format!("table {id} {} {}\n  key {}", table.name, table.row, table.key.join(" "));
     for (position, index) in table.indexes.iter().enumerate() {
         let kind = match (index.unique, index.since_version) {
-            (true, _) => "unique".to_owned(),
+            (true, 1) => "unique".to_owned(),
+            (true, version) => format!("since {version} unique"),
             (false, 1) => "many".to_owned(),
             (false, version) => format!("since {version} many"),
         };
@@ -265,9 +266,9 @@ impl LockReader {
                     ["canvas"] => table.is_canvas = true,
                     ["filled", version] => table.filled_in = Some(version.parse().ok()?),
                     ["replaced", version] => table.replaced_in = Some(version.parse().ok()?),
-                    ["index", _, "since", version, "many", fields @ ..] => {
+                    ["index", _, "since", version, unique @ ("unique" | "many"), fields @ ..] => {
                         table.indexes.push(LockedIndex {
-                            unique: false,
+                            unique: *unique == "unique",
                             since_version: version.parse().ok()?,
                             fields: owned(fields),
                         });

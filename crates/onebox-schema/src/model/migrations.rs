@@ -47,7 +47,10 @@ impl Model {
 pub fn equal_indexes(table: &Table, source: &Table) -> Vec<u32> {
     let equal = |index: &super::Index| {
         let mut numbered = (1..).zip(&source.indexes);
-        numbered.find(|(_, old)| old.unique == index.unique && same(&old.fields, &index.fields))
+        numbered.find(|(_, old)| {
+            old.has_unique_entries() == index.has_unique_entries()
+                && same(&old.fields, &index.fields)
+        })
     };
     table.indexes.iter().map(|index| equal(index).map_or(0, |(number, _)| number)).collect()
 }

@@ -183,12 +183,6 @@ fn check_canvas(row: &MessageDescriptor, options: &TableOptions) -> Result<(), S
 
 fn check_since_version(index: &Index, newest: u32) -> Result<(), String> {
     let (name, since) = (&index.name, index.since_version);
-    if since > 1 && index.unique {
-        return Err(format!(
-            "index `{name}` has a since_version and is unique, but stored rows may have equal \
-             values; remove `unique`, and refuse duplicates in the feature"
-        ));
-    }
     if since > newest {
         return Err(format!(
             "index `{name}` has since_version {since}, but the newest version of apply is \
@@ -252,5 +246,5 @@ fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField
             ));
         }
     };
-    Ok(KeyField { name: name.to_owned(), kind })
+    Ok(KeyField { name: name.to_owned(), kind, is_personal: false })
 }

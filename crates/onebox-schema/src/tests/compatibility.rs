@@ -103,15 +103,9 @@ fn an_added_index_needs_a_new_version() {
         of apply is 1; set newest_version of the service to 2
     "#]],
     );
-    check(
-        &without,
-        &with.replace("'b'", "'b' unique: true"),
-        expect![[r#"
-        shop.proto:1: table of Row: index `by_b` has a since_version and is unique, but
-        stored rows may have equal values; remove `unique`, and refuse duplicates in the
-        feature
-    "#]],
-    );
+    let unique = with.replace("'b'", "'b' unique: true");
+    check(&without, &unique, expect!["new lock"]);
+    check(&unique, &unique, expect!["same lock"]);
     check(
         &with,
         &schema(2, "index: { fields: 'b' }"),

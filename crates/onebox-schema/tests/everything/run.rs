@@ -632,6 +632,7 @@ fn schema_description() {
                                 },
                             ],
                             unique: true,
+                            personal: 0,
                         },
                         IndexInfo {
                             name: "by_colour_big",
@@ -644,6 +645,7 @@ fn schema_description() {
                                 },
                             ],
                             unique: false,
+                            personal: 0,
                         },
                         IndexInfo {
                             name: "by_raw",
@@ -653,6 +655,7 @@ fn schema_description() {
                                 },
                             ],
                             unique: false,
+                            personal: 0,
                         },
                         IndexInfo {
                             name: "by_name",
@@ -662,6 +665,7 @@ fn schema_description() {
                                 },
                             ],
                             unique: false,
+                            personal: 0,
                         },
                     ],
                     added_indexes: [
@@ -721,6 +725,7 @@ fn schema_description() {
                                 },
                             ],
                             unique: false,
+                            personal: 0,
                         },
                         IndexInfo {
                             name: "by_from",
@@ -730,6 +735,7 @@ fn schema_description() {
                                 },
                             ],
                             unique: false,
+                            personal: 0,
                         },
                     ],
                     added_indexes: [],

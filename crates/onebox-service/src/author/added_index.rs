@@ -21,13 +21,16 @@ use crate::{
     Code, Fault, FaultKind, Keyspace, KeyspaceMut, Read, Refusal, Row, Schema, TableInfo, TenantId,
 };
 
-/// An index with a `since_version`. It is never unique, because older rows may have equal values.
+/// An index with a `since_version`. Older rows may have equal values, so the keys of its entries
+/// end with the primary key, even if it is unique.
 pub struct AddedIndex {
     table: u32,
     table_name: &'static str,
     pub(crate) number: u32,
-    name: &'static str,
-    pub(crate) since_version: u32,
+    pub(crate) name: &'static str,
+    /// The version of `apply` that adds the index.
+    pub since_version: u32,
+    pub(crate) is_unique: bool,
     indexed_fields: &'static IndexedFields,
 }
 
@@ -128,7 +131,21 @@ impl AddedIndex {
         since_version: u32,
         indexed_fields: &'static IndexedFields,
     ) -> AddedIndex {
-        AddedIndex { table, table_name, number, name, since_version, indexed_fields }
+        AddedIndex {
+            table,
+            table_name,
+            number,
+            name,
+            since_version,
+            is_unique: false,
+            indexed_fields,
+        }
+    }
+
+    /// Lets the complete index reject new duplicates.
+    #[must_use]
+    pub const fn unique(self) -> AddedIndex {
+        AddedIndex { is_unique: true, ..self }
     }
 
     /// Returns a step of this index with these limits.

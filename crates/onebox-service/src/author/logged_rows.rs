@@ -7,6 +7,7 @@ use std::panic::resume_unwind;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
 use crate::storage::keyspace::{EachRow, PLATFORM_TABLE, split};
+use crate::storage::token_map::TokenSource;
 use crate::values::failure::Abort;
 use crate::{Bytes, Code, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal};
 
@@ -82,6 +83,10 @@ impl<'k> Logging<'k> {
 impl Keyspace for Logging<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.below.get(key)
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.below.token_source(head)
     }
 
     fn copy_value(&self, key: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {

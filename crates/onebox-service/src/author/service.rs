@@ -480,6 +480,13 @@ pub struct TableInfo {
     pub is_canvas: bool,
 }
 
+impl TableInfo {
+    /// Returns true if the schema declares one of the table's indexes as unique.
+    pub fn is_unique(&self, index: &IndexInfo) -> bool {
+        index.unique || self.added_indexes.iter().any(|it| it.is_unique && it.name == index.name)
+    }
+}
+
 /// An index of a table.
 #[derive(Debug)]
 pub struct IndexInfo {
@@ -487,8 +494,11 @@ pub struct IndexInfo {
     pub name: &'static str,
     /// The indexed fields.
     pub fields: &'static [FieldInfo],
-    /// True if no two rows can have the same values in these fields.
+    /// True if no two rows can have the same values in these fields. False for each
+    /// [`AddedIndex`], which may have duplicates from before.
     pub unique: bool,
+    /// Bit `n` is set if element `n` of the encoded fields is personal. A time has two elements.
+    pub personal: u32,
 }
 
 /// A field of a key or an index.

@@ -6,7 +6,7 @@
 //! | key | value |
 //! |---|---|
 //! | `(tenant, table, 0, primary key...)` | the encoded row |
-//! | `(tenant, table, n, indexed fields...)` for a unique index | the encoded primary key |
+//! | `(tenant, table, n, indexed fields...)` for a unique index that was not added later | the encoded primary key |
 //! | `(tenant, table, n, indexed fields..., primary key...)` for other indexes | the encoded primary key |
 
 use std::collections::VecDeque;
@@ -16,12 +16,18 @@ use std::ops::{Bound, ControlFlow, RangeBounds};
 use foundationdb_tuple::TuplePack;
 use prost::Message;
 
+pub(crate) use self::index::Index;
 pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
+pub use self::spellings::{INDEX_LOADING, PERSONS_PER_VALUE_MAX};
+use self::spellings::{Speller, Spellings};
 use crate::storage::key_fields::KeyFields;
 use crate::storage::keyspace::{self, Bytes, Direction};
 use crate::{AddedIndex, Lifetime, Read, Rows};
 
+mod index;
+pub mod inspection;
 mod page;
+mod spellings;
 
 /// Number of rows in the first page of a scan. Each following page is four times larger.
 const SCAN_PAGE_FIRST: usize = 16;
@@ -42,6 +48,10 @@ pub trait Row: Message + Default {
     const INDEXED: bool;
     /// The indexes that have a `since_version`.
     const ADDED_INDEXES: &'static [AddedIndex] = &[];
+    /// The number of each index with personal fields, and its
+    /// [positions of them](crate::IndexInfo::personal).
+    #[doc(hidden)]
+    const PERSONAL_INDEXES: &'static [(u32, u32)] = &[];
     /// The migrations that fill and replace the table.
     const LIFETIME: Lifetime = Lifetime::UNLIMITED;
     /// Appends the encoded primary key.
@@ -86,9 +96,11 @@ impl<'t, R: Row> Table<'t, R> {
         read_row(self.read, &|out| key.append_to(out))
     }
 
-    /// Returns the row with these values in the unique index number `index`, or `None`.
+    /// Returns the row with these values in the unique index number `index`, or `None`. Of the
+    /// duplicates in an added index, it returns the one with the lowest primary key.
     pub fn unique(&self, index: u32, fields: &impl Key) -> Option<R> {
-        let primary = self.read.get(R::TABLE, index, &|out| keyspace::pack_onto(fields, out))?;
+        let primary =
+            Index::of_row::<R>(index).first(self.read, &|out| keyspace::pack_onto(fields, out))?;
         let row = read_row(self.read, &|out| out.extend_from_slice(&primary));
         Some(row.unwrap_or_else(|| missing_row(R::TABLE)))
     }
@@ -122,9 +134,7 @@ impl<'t, R: Row> Table<'t, R> {
 
     /// Returns true if index number `index` contains all rows of the tenant, and can be read.
     pub fn is_complete(&self, index: u32) -> bool {
-        added::<R>(index).is_none_or(|added| {
-            self.read.version() >= added.since_version && !self.read.is_filling(added)
-        })
+        Index::of_row::<R>(index).is_complete(self.read)
     }
 
     /// Iterates over all rows, ordered by primary key.
@@ -177,12 +187,9 @@ impl<'t, R: Row> Scan<'t, R> {
         prefix_bytes: usize,
         (from, to): (Vec<u8>, Vec<u8>),
     ) -> Scan<'t, R> {
-        if let Some(added) = added::<R>(index) {
-            added.require_complete(read);
-        }
         Scan {
             read,
-            cursor: Cursor::new(R::TABLE, index, from, to),
+            cursor: Cursor::new(read, Index::of_row::<R>(index), prefix_bytes, (from, to)),
             prefix_bytes,
             row: PhantomData,
         }
@@ -219,13 +226,45 @@ pub(crate) struct Cursor {
     next_page_rows: usize,
     /// True if the keyspace has no rows after this page.
     is_last_page: bool,
+    /// Only an index with personal fields has them.
+    spellings: Option<Box<Spellings>>,
 }
 
 impl Cursor {
-    pub(crate) fn new(table: u32, index: u32, from: Vec<u8>, to: Vec<u8>) -> Cursor {
-        let (page, next_page_rows) = (VecDeque::new(), SCAN_PAGE_FIRST);
-        let direction = Direction::Forward;
-        Cursor { table, index, from, to, direction, page, next_page_rows, is_last_page: false }
+    /// Both ends of the range begin with the same `prefix_bytes`, which are whole fields.
+    pub(crate) fn new(
+        read: &dyn Read,
+        index: Index,
+        prefix_bytes: usize,
+        (from, to): (Vec<u8>, Vec<u8>),
+    ) -> Cursor {
+        if let Some(added) = index.added {
+            added.require_complete(read);
+        }
+        let space = if index.personal == 0 { None } else { read.lend_keyspace() };
+        let speller = space.map(|space| Speller::new(read, space, index));
+        Cursor {
+            table: index.table,
+            index: index.number,
+            spellings: speller.map(|it| Box::new(Spellings::of(&it, &from[..prefix_bytes]))),
+            from,
+            to,
+            direction: Direction::Forward,
+            page: VecDeque::new(),
+            next_page_rows: SCAN_PAGE_FIRST,
+            is_last_page: false,
+        }
+    }
+
+    /// Checks that the fields of a row, as the reader sees them, give its position in the scan.
+    pub(crate) fn assert_rows_have_positions(&self) {
+        assert!(
+            self.spellings.as_ref().is_none_or(|it| !it.is_ordered_by_tokens),
+            "cannot continue after a row in index {} of table {}: personal fields have no order; \
+             use page()",
+            self.index,
+            self.table
+        );
     }
 
     pub(crate) fn reverse(&mut self) {
@@ -256,6 +295,9 @@ impl Cursor {
     }
 
     fn scan(&self, read: &dyn Read, each: &mut keyspace::EachRow<'_>) {
+        if let Some(spellings) = &self.spellings {
+            return spellings.scan(read, self.direction, (&self.from, &self.to), each);
+        }
         match self.direction {
             Direction::Forward => read.scan(&self.from, &self.to, each),
             Direction::Backward => read.scan_backward(&self.from, &self.to, each),
@@ -300,9 +342,35 @@ pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
         let old = read_row::<R>(rows, &|out| out.extend_from_slice(&primary));
         let stale = old.as_ref().map(|old| entries(rows, old, &primary)).unwrap_or_default();
         let fresh = entries(rows, row, &primary);
+        admit_entries(rows, (Index::of_row::<R>, R::NAME), &primary, &stale, &fresh);
         replace_entries(rows, (R::TABLE, R::NAME), &primary, &stale, &fresh);
     }
     rows.put_message(row);
+}
+
+/// Checks the entries that a new request adds to [guarded](Index::is_guarded) indexes.
+#[inline]
+pub(crate) fn admit_entries(
+    rows: &Rows<'_>,
+    (index_of, table): (impl Fn(u32) -> Index, &str),
+    primary: &[u8],
+    stale: &[Entry],
+    fresh: &[Entry],
+) {
+    for entry in fresh {
+        let index = index_of(entry.index);
+        let is_checked = index.is_guarded() && rows.is_of_new_request() && !stale.contains(entry);
+        if is_checked && !index.admit(rows, entry, primary) {
+            duplicate(entry.index, table);
+        }
+    }
+}
+
+fn duplicate(index: u32, table: &str) -> ! {
+    panic!(
+        "unique index {index} of table {table} already contains another row with these values; the \
+         feature must refuse such a request"
+    )
 }
 
 /// Replaces the index entries of the row with this primary key.
@@ -320,12 +388,9 @@ pub(crate) fn replace_entries(
     for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
         let taken = entry.unique
             && rows.get(table, entry.index, &|out| out.extend_from_slice(&entry.fields)).is_some();
-        assert!(
-            !taken,
-            "unique index {} of table {} already contains another row with these values; the \
-                 feature must refuse such a request",
-            entry.index, name
-        );
+        if taken {
+            duplicate(entry.index, name);
+        }
         rows.put_raw(table, entry.index, &entry.fields, primary);
     }
 }
@@ -375,10 +440,6 @@ pub(crate) fn index_entries<R: Row>(row: &[u8], version: u32) -> (Vec<u8>, Vec<E
     (primary, entries)
 }
 
-fn added<R: Row>(index: u32) -> Option<&'static AddedIndex> {
-    R::ADDED_INDEXES.iter().find(|added| added.number == index)
-}
-
 /// Returns the entries of a row in the indexes of the active version.
 fn entries<R: Row>(read: &dyn Read, row: &R, primary: &[u8]) -> Vec<Entry> {
     entries_of_version(&|| read.version(), row, primary)
@@ -387,7 +448,7 @@ fn entries<R: Row>(read: &dyn Read, row: &R, primary: &[u8]) -> Vec<Entry> {
 fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8]) -> Vec<Entry> {
     let mut entries = Vec::new();
     row.pack_indexes(&mut |index, unique, fields| {
-        if added::<R>(index).is_some_and(|added| version() < added.since_version) {
+        if Index::of_row::<R>(index).added.is_some_and(|added| version() < added.since_version) {
             return;
         }
         entries.push(Entry::new(index, unique, fields, primary));

@@ -61,6 +61,11 @@ pub trait Read {
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
         keyspace::reversed(|each| self.scan(from, to, each), each);
     }
+    /// Returns the stored rows if this reader looks up personal fields by their clear values.
+    #[doc(hidden)]
+    fn lend_keyspace(&self) -> Option<&dyn Keyspace> {
+        None
+    }
 }
 
 /// The state that [`Tx`], [`Reader`] and [`Rows`] share.
@@ -461,7 +466,12 @@ impl<'a> Tx<'a> {
     }
 
     pub(crate) fn rows(&mut self) -> Rows<'_> {
-        Rows { keyspace: &mut *self.keyspace, access: &self.access, ids: &mut self.ids }
+        Rows {
+            keyspace: &mut *self.keyspace,
+            access: &self.access,
+            ids: &mut self.ids,
+            is_new: true,
+        }
     }
 
     pub(crate) fn keyspace(&self) -> &dyn Keyspace {
@@ -481,6 +491,7 @@ pub struct Rows<'a> {
     keyspace: &'a mut dyn KeyspaceMut,
     access: &'a Access,
     ids: &'a mut Ids,
+    is_new: bool,
 }
 
 impl<'a> Rows<'a> {
@@ -489,7 +500,12 @@ impl<'a> Rows<'a> {
         access: &'a Access,
         ids: &'a mut Ids,
     ) -> Rows<'a> {
-        Rows { keyspace, access, ids }
+        Rows { keyspace, access, ids, is_new: false }
+    }
+
+    /// Returns false for committed events, which must not fail.
+    pub(crate) fn is_of_new_request(&self) -> bool {
+        self.is_new
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -606,7 +622,7 @@ fn platform_key(index: u32, fields: &[u8]) -> Vec<u8> {
 }
 
 macro_rules! read_through {
-    ($type:ident, $self:ident => $keyspace:expr) => {
+    ($type:ident, $self:ident => $keyspace:expr, has_clear_values: $is_clear:literal) => {
         impl Read for $type<'_> {
             fn tenant(&self) -> TenantId {
                 self.access.tenant
@@ -639,12 +655,15 @@ macro_rules! read_through {
             fn scan_backward(&$self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
                 $self.access.scan($keyspace, Direction::Backward, (from, to), each);
             }
+            fn lend_keyspace(&$self) -> Option<&dyn Keyspace> {
+                $is_clear.then(|| $self.keyspace())
+            }
         }
     };
 }
-read_through!(Reader, self => self.keyspace);
-read_through!(Tx, self => &*self.keyspace);
-read_through!(Rows, self => &*self.keyspace);
+read_through!(Reader, self => self.keyspace, has_clear_values: true);
+read_through!(Tx, self => &*self.keyspace, has_clear_values: true);
+read_through!(Rows, self => &*self.keyspace, has_clear_values: false);
 
 /// The new ids of one request, and the id counter of its tenant.
 #[derive(Clone, Default)]

@@ -6,6 +6,7 @@
 use crate::author::context::RecordedEvents;
 use crate::runtime::prefetch::Overlay;
 use crate::storage::keyspace::EachRow;
+use crate::storage::token_map::TokenSource;
 use crate::{Bytes, Caller, Fault, Keyspace, KeyspaceMut, PersonKeys, Tx};
 
 struct Buffered<'a> {
@@ -41,6 +42,10 @@ pub(super) fn run<T, E>(
 impl Keyspace for Buffered<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.rows.get(key)
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.below.token_source(head)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

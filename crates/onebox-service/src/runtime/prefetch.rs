@@ -10,6 +10,7 @@ use std::ops::{Bound, ControlFlow};
 use crate::author::context::{Context, RecordedEvents};
 use crate::runtime::execute::execute;
 use crate::storage::keyspace::{EachRow, scan_overlay_backward};
+use crate::storage::token_map::TokenSource;
 use crate::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId, PersonKeys, Service};
 
 /// Runs a request to read its rows. Discards the result and does not change `keyspace`.
@@ -45,6 +46,10 @@ impl Keyspace for Overlay<'_> {
             Some(written) => Ok(written.clone()),
             None => self.below.get(key),
         }
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.below.token_source(head)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

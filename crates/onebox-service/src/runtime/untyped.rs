@@ -6,15 +6,17 @@ use std::ops::RangeBounds;
 use std::panic::resume_unwind;
 
 pub use super::unguessable::{SECRET_OF_SPECS, derive_hash_key, draw_entropy};
-use crate::author::table::{Cursor, Entry, keys_of_range, replace_entries, row_of_entry};
+use crate::author::table::{
+    Cursor, Entry, Index, admit_entries, keys_of_range, replace_entries, row_of_entry,
+};
 use crate::platform::message::MessageSent;
 use crate::platform::outside_call::{EndpointCalled, record_call};
 use crate::platform::timer::AnyRequest;
 use crate::storage::keyspace::{self, Direction};
 use crate::values::failure::{Abort, or_abort};
 use crate::{
-    AddedIndex, Bytes, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource,
-    Rows, TableInfo, To, Tx,
+    Bytes, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource, Rows,
+    TableInfo, To, Tx,
 };
 
 /// The encoded primary key of a row, and then the encoded fields of each index.
@@ -32,7 +34,7 @@ pub trait Table {
 /// Returns the row with these fields in the primary key (index 0) or in a unique index.
 pub fn get(read: &dyn Read, table: &TableInfo, index: u32, fields: &[u8]) -> Option<Bytes> {
     table.lifetime.check_read(table.name, read);
-    let value = read.get(table.id, index, &|out| out.extend_from_slice(fields))?;
+    let value = Index::of(table, index).first(read, &|out| out.extend_from_slice(fields))?;
     Some(if index == 0 { value } else { row_of_entry(read, table.id, &value) })
 }
 
@@ -43,6 +45,7 @@ pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
     if !info.indexes.is_empty() {
         let stale = stored_entries(rows, table, primary).unwrap_or_default();
         let fresh = entries(rows, info, keys);
+        admit_entries(rows, (|it| Index::of(info, it), info.name), primary, &stale, &fresh);
         replace_entries(rows, (info.id, info.name), primary, &stale, &fresh);
     }
     rows.put_raw(info.id, 0, primary, row);
@@ -61,11 +64,7 @@ pub fn delete(rows: &mut Rows<'_>, table: &dyn Table, primary: &[u8]) {
 
 /// Like [`crate::Table::is_complete`].
 pub fn is_complete(read: &dyn Read, table: &TableInfo, index: u32) -> bool {
-    added(table, index).is_none_or(|it| read.version() >= it.since_version && !read.is_filling(it))
-}
-
-fn added(table: &TableInfo, index: u32) -> Option<&'static AddedIndex> {
-    table.added_indexes.iter().find(|added| added.number == index)
+    Index::of(table, index).is_complete(read)
 }
 
 fn stored_entries(read: &dyn Read, table: &dyn Table, primary: &[u8]) -> Option<Vec<Entry>> {
@@ -82,7 +81,7 @@ pub(crate) fn entries_of_version(
     keys: &RowKeys,
 ) -> Vec<Entry> {
     let is_active =
-        |index: &u32| added(table, *index).is_none_or(|it| version() >= it.since_version);
+        |index: &u32| Index::of(table, *index).added.is_none_or(|it| version() >= it.since_version);
     (1..keys.len() as u32).filter(is_active).map(|index| entry(table, keys, index)).collect()
 }
 
@@ -110,14 +109,12 @@ impl Scan {
         direction: Direction,
     ) -> Scan {
         table.info().lifetime.check_read(table.info().name, read);
-        if let Some(added) = added(table.info(), index) {
-            added.require_complete(read);
-        }
         let prefix = keyspace::join(read.tenant(), table.info().id, index, prefix);
         let (from, to) = keys_of_range(range, |value| {
             [&prefix[..], value.map_or(&[][..], Vec::as_slice)].concat()
         });
-        let mut cursor = Cursor::new(table.info().id, index, from, to);
+        let mut cursor =
+            Cursor::new(read, Index::of(table.info(), index), prefix.len(), (from, to));
         if direction == Direction::Backward {
             cursor.reverse();
         }
@@ -131,16 +128,12 @@ impl Scan {
 
     /// Like [`crate::Scan::page`].
     pub fn page(mut self, read: &dyn Read, size: i64, token: &str) -> Outcome<Page<Vec<u8>>> {
-        let (rows, has_more) =
-            self.cursor.page(read, self.prefix_bytes, (size, token), <[u8]>::to_vec)?;
-        let last = rows.last().filter(|_| has_more);
-        let token =
-            last.map(|row| self.cursor.token_after(&self.key_of(read, row), self.prefix_bytes));
-        Ok(Page { rows, next_page_token: token.unwrap_or_default() })
+        self.cursor.page(read, self.prefix_bytes, (size, token), <[u8]>::to_vec)
     }
 
     /// Like [`crate::Scan::after`].
     pub fn skip_past(&mut self, read: &dyn Read, row: &[u8]) {
+        self.cursor.assert_rows_have_positions();
         self.cursor.skip_past(self.key_of(read, row));
     }
 

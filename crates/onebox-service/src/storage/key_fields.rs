@@ -124,6 +124,23 @@ fn append_escaped(code: u8, mut bytes: &[u8], out: &mut Vec<u8>) {
     out.push(0);
 }
 
+/// Splits encoded fields into the elements of their tuple. Invalid bytes are the last element.
+pub(crate) fn elements(mut fields: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let length = match *fields.first()? {
+            code @ 0x0c..=0x1c => 1 + usize::from(code.abs_diff(0x14)),
+            // Bytes and text end with a zero that no 0xff follows.
+            0x01 | 0x02 => (2..fields.len())
+                .find(|end| fields[end - 1] == 0 && fields[*end] != 0xff)
+                .unwrap_or(fields.len()),
+            // False and true.
+            0x26 | 0x27 => 1,
+            _ => fields.len(),
+        };
+        fields.split_off(..length.min(fields.len()))
+    })
+}
+
 /// Returns the position of the first zero.
 #[inline]
 pub(super) fn first_zero(bytes: &[u8]) -> Option<usize> {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use foundationdb_tuple::{Element, PackResult, TupleDepth, TuplePack, TupleUnpack};
 
 use super::key_fields::{KeyFields, first_zero};
+use super::token_map::TokenSource;
 use crate::{Fault, PersonKeys, TenantId};
 
 /// An immutable, shared byte string.
@@ -60,6 +61,13 @@ pub trait Keyspace {
     /// Returns the keys of persons, if the node has a keyring. A keyspace that wraps another one must
     /// forward this method.
     fn person_keys(&self) -> Option<&PersonKeys> {
+        None
+    }
+
+    /// Returns the map for lookups by personal fields in the index whose keys begin with `head`.
+    /// An adapter must pass this call on. Without a map, each such lookup reads the whole index.
+    #[doc(hidden)]
+    fn token_source(&self, _head: &[u8]) -> Option<TokenSource<'_>> {
         None
     }
 

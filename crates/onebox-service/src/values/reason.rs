@@ -65,6 +65,8 @@ reasons! {
     KeyTooLong = 13, "KEY_TOO_LONG", InvalidArgument;
     /// The import refuses this row and all further ones.
     ImportStopped = 14, "IMPORT_STOPPED", FailedPrecondition;
+    /// The node has yet to load an index on a personal field.
+    IndexLoading = 20, "INDEX_LOADING", Unavailable;
 }
 
 impl Reason {

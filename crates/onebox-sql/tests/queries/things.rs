@@ -21,7 +21,12 @@ pub(crate) const TENANT: TenantId = TenantId(2);
 
 macro_rules! index {
     ($name:literal, $unique:literal, $($field:literal),+) => {
-        IndexInfo { name: $name, unique: $unique, fields: &[$(FieldInfo { name: $field }),+] }
+        IndexInfo {
+            name: $name,
+            unique: $unique,
+            personal: 0,
+            fields: &[$(FieldInfo { name: $field }),+],
+        }
     };
 }
 

@@ -55,7 +55,13 @@ impl State {
             }
         }
         let was_read = self.active_runs.was_read.clone();
-        self.view = View::new(runs, self.checkpoint.clone(), position, was_read);
+        self.view = View::new(
+            runs,
+            self.checkpoint.clone(),
+            position,
+            was_read,
+            self.token_maps.published(),
+        );
         self.view.clone()
     }
 

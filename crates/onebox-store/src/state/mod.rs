@@ -48,6 +48,7 @@ mod scrub;
 mod snapshot;
 mod sort;
 mod survey;
+mod token_maps;
 mod undo_log;
 mod view;
 mod writer;
@@ -79,6 +80,7 @@ use self::lifecycle::PreviousMemtable;
 use self::lookup::KnownRows;
 use self::memtable::{KeyHasher, Memtable};
 use self::runs::{RunIds, RunStack};
+use self::token_maps::TokenMaps;
 use self::undo_log::{OpenEntry, SealedEntry};
 use crate::keys::Keys;
 use crate::{Disk, LogHash, LogIndex, Term};
@@ -162,6 +164,7 @@ pub struct State {
     scratch: RefCell<Vec<u8>>,
     /// `None` unless the keys of all commits since [`State::take_changed_keys`] are collected.
     changed_keys: Option<ChangedKeys>,
+    token_maps: TokenMaps,
 }
 
 /// The values that the next flush records in the checkpoint.
@@ -190,7 +193,7 @@ impl State {
         let state = State {
             disk,
             options,
-            view: View::new(Vec::new(), checkpoint.clone(), metadata.applied, Arc::default()),
+            view: View::new(Vec::new(), checkpoint.clone(), metadata.applied, Arc::default(), None),
             checkpoint,
             known: RefCell::new(KnownRows::new(options.cache_bytes, &hasher, totals.rows > 0)),
             active: Memtable::new(options.flush_bytes_target, hasher.clone()),
@@ -212,6 +215,7 @@ impl State {
             replaying: false,
             scratch: RefCell::default(),
             changed_keys: None,
+            token_maps: TokenMaps::default(),
         };
         Ok((state, metadata))
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use onebox_service::keyspace::{EachRow, is_of_platform};
+use onebox_service::token_map::{TokenMap, TokenSource};
 use onebox_service::{Bytes, Fault, Keyspace, PersonKeys};
 
 use super::StatePosition;
@@ -27,6 +28,7 @@ struct Contents {
     checkpoint: Arc<CheckpointReader>,
     position: StatePosition,
     was_read: WasRead,
+    tokens: Option<Arc<TokenMap>>,
 }
 
 /// Set when a reader uses rows of the service. The views of one memtable share it.
@@ -45,8 +47,9 @@ impl View {
         checkpoint: Arc<CheckpointReader>,
         position: StatePosition,
         was_read: WasRead,
+        tokens: Option<Arc<TokenMap>>,
     ) -> View {
-        View(Arc::new(Contents { runs, checkpoint, position, was_read }))
+        View(Arc::new(Contents { runs, checkpoint, position, was_read, tokens }))
     }
 
     fn note_read(&self, key: &[u8]) {
@@ -98,6 +101,10 @@ impl Keyspace for View {
             Some(value) => Ok(value.map(Bytes::from)),
             None => self.0.checkpoint.get(key),
         }
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        Some(TokenSource { map: self.0.tokens.as_ref()?, rows: self, heads: vec![head.to_vec()] })
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

@@ -5,6 +5,7 @@
 
 use onebox_service::keyspace::{EachRow, split_last_number};
 use onebox_service::mutant::mutant;
+use onebox_service::token_map::TokenSource;
 use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys, Time, usage};
 
 use super::digest::{Chain, removal_hash, row_hash};
@@ -194,6 +195,7 @@ impl State {
     /// Writes a value, or removes the row if it exists. Updates digest, hashes and undo log.
     #[inline(always)]
     fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Fault> {
+        self.token_maps.note(key);
         let hashed = self.hasher.hash(key);
         let Some(mut row) = self.known.get_mut().cached(hashed, &self.active) else {
             return self.write_uncached(hashed, value);
@@ -285,6 +287,10 @@ impl State {
 impl Keyspace for State {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.read(key, |value| Bytes::from(value))
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        Some(TokenSource { map: self.token_map(), rows: self, heads: vec![head.to_vec()] })
     }
 
     fn copy_value(&self, key: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {

@@ -101,7 +101,9 @@ pub(crate) fn accessors(table: &model::Table) -> Vec<Accessor> {
     }
     for (number, index) in (1..).zip(&table.indexes) {
         let name = &lookups[number - 1].name;
-        add(&format!("{name}_range"), Access::Range, number, index.fields.len() - 1);
+        if index.has_ranges() {
+            add(&format!("{name}_range"), Access::Range, number, index.fields.len() - 1);
+        }
         if index.since_version > 1 {
             add(&format!("{name}_is_complete"), Access::IsComplete, number, 0);
         }
@@ -116,7 +118,8 @@ fn info(model: &Model, (table, layout): (&model::Table, &Layout)) -> TableInfo {
     let index = |it: &model::Index| IndexInfo {
         name: leak(&it.name),
         fields: fields(&it.fields),
-        unique: it.unique,
+        unique: it.has_unique_entries(),
+        personal: it.personal_elements(),
     };
     let (name, layout) = (leak(&table.name), layout.clone());
     let indexed = &*Box::leak(Box::new(move |row: &[u8], number: u32| {
@@ -124,7 +127,9 @@ fn info(model: &Model, (table, layout): (&model::Table, &Layout)) -> TableInfo {
     }));
     let added = (1..).zip(&table.indexes).filter(|(_, index)| index.since_version > 1);
     let added = added.map(|(number, it)| {
-        AddedIndex::new((table.id, name), (number, leak(&it.name)), it.since_version, indexed)
+        let added =
+            AddedIndex::new((table.id, name), (number, leak(&it.name)), it.since_version, indexed);
+        if it.unique { added.unique() } else { added }
     });
     TableInfo {
         id: table.id,

@@ -33,6 +33,10 @@ impl AdminApi {
         Ok(AdminApi { runtime: runtime()?, client, tenant: None, token })
     }
 
+    pub(super) fn for_tenant(self, tenant: &str) -> AdminApi {
+        AdminApi { tenant: Some(tenant.to_owned()), ..self }
+    }
+
     /// Lets each request wait a few seconds for the end of its run.
     pub(super) fn awaiting_runs(mut self) -> AdminApi {
         self.client.awaits_runs = true;

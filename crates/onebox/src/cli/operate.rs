@@ -3,6 +3,7 @@
 pub(super) mod cluster;
 mod consumer;
 mod imports;
+mod indexes;
 mod keyring;
 mod keys;
 mod messages;
@@ -33,6 +34,7 @@ pub(super) enum Verb {
     Timers(timers::Args),
     Workflows(workflows::Args),
     Imports(imports::Args),
+    Indexes(indexes::Args),
     Trace(trace::Args),
     Pause(pause::Pause),
     Resume(pause::Resume),
@@ -52,6 +54,7 @@ pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String
         Verb::Timers(arguments) => timers::run(context, arguments),
         Verb::Workflows(arguments) => workflows::run(context, arguments),
         Verb::Imports(arguments) => imports::run(context, arguments),
+        Verb::Indexes(arguments) => indexes::run(context, arguments),
         Verb::Trace(arguments) => trace::run(context, arguments),
         Verb::Pause(arguments) => pause::pause(context, arguments),
         Verb::Resume(arguments) => pause::resume(context, arguments),

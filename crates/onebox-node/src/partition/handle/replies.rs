@@ -3,7 +3,8 @@
 use onebox_client::Now;
 use onebox_replica::Token;
 use onebox_service::attempt::{Reply, RequestStatus};
-use onebox_service::{Refusal, function};
+use onebox_service::table::INDEX_LOADING;
+use onebox_service::{Reason, Refusal, function};
 use onebox_store::LogIndex;
 
 use super::PartitionHandle;
@@ -57,6 +58,7 @@ impl PartitionHandle {
         let reply = match outcome {
             Ok(response) => Reply::Done { response, repeated: false },
             Err(refusal) if function::is_compiling(&refusal) => Reply::Retry(function::COMPILING),
+            Err(refusal) if Reason::IndexLoading.explains(&refusal) => Reply::Retry(INDEX_LOADING),
             Err(refusal) => Reply::Refused(refusal),
         };
         let mut requests = lock(&self.requests);

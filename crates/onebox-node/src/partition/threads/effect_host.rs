@@ -73,7 +73,9 @@ impl Host for EffectHost {
     fn start(&mut self, job: Job) {
         // The queues have room, because only one job of each kind is in progress.
         match job {
-            Job::Prefetch(_) | Job::Survey(_) => self.prefetch.send(Work::Run(job)),
+            Job::Prefetch(_) | Job::Survey(_) | Job::LoadTokens(_) => {
+                self.prefetch.send(Work::Run(job))
+            }
             Job::Merge(_) => self.merges.send(Work::Run(job)),
             Job::PreallocateSegment { .. } | Job::RemoveSegments(_) => {
                 self.segments.send(Work::Run(job))

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use onebox_service::execute::RecordedEvents;
 use onebox_service::keyspace::EachRow;
+use onebox_service::token_map::TokenSource;
 use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId, PersonKeys};
 use onebox_store::state::State;
 use prost::Message;
@@ -45,6 +46,10 @@ impl Keyspace for Traced<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.keys.borrow_mut().insert(key.to_vec());
         self.state.get(key)
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.state.token_source(head)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

@@ -169,7 +169,7 @@ impl Courier {
 
     fn census(&self) -> Findings {
         let mut all = Findings::default();
-        for mut census in [Part::Numerous, Part::Few].map(Census::of) {
+        for mut census in [Part::Numerous, Part::Indexes, Part::Few].map(Census::of) {
             let found = (0..100).find_map(|_| census.step(self.harness.replica.view()).unwrap());
             all.update(found.expect("the census ends"));
         }

@@ -86,12 +86,7 @@ impl<R: Row> Scan<'_, R> {
     /// If the scan has begun.
     pub fn page(mut self, page_size: impl Into<i64>, page_token: &str) -> Outcome<Page<R>> {
         let request = (page_size.into(), page_token);
-        let (rows, has_more) = self.cursor.page(self.read, self.prefix_bytes, request, decode)?;
-        let last = rows.last().filter(|_| has_more);
-        Ok(Page {
-            next_page_token: last.map(|row| self.token_after(row)).unwrap_or_default(),
-            rows,
-        })
+        self.cursor.page(self.read, self.prefix_bytes, request, decode)
     }
 
     /// Skips all rows up to and including the position of `row`, which need not exist.
@@ -113,6 +108,7 @@ impl<R: Row> Scan<'_, R> {
 
     /// Returns the key of a row in the scanned index.
     fn key_of(&self, row: &R) -> Vec<u8> {
+        self.cursor.assert_rows_have_positions();
         let mut key = keyspace::join(self.read.tenant(), R::TABLE, self.cursor.index, &[]);
         let mut is_unique = false;
         row.pack_indexes(&mut |index, unique, fields| {
@@ -129,14 +125,13 @@ impl<R: Row> Scan<'_, R> {
 }
 
 impl Cursor {
-    /// Returns the rows of a page, and whether more rows follow.
     pub(crate) fn page<R>(
         &mut self,
         read: &dyn Read,
         prefix_bytes: usize,
         (page_size, page_token): (i64, &str),
         decode: impl Fn(&[u8]) -> R,
-    ) -> Outcome<(Vec<R>, bool)> {
+    ) -> Outcome<Page<R>> {
         self.assert_unused();
         let rows_max = match usize::try_from(page_size) {
             Ok(0) => PAGE_ROWS_DEFAULT,
@@ -148,42 +143,49 @@ impl Cursor {
         if !page_token.is_empty() {
             self.skip_past(self.key_of_token(page_token, prefix_bytes)?);
         }
-        Ok(self.first_rows(read, rows_max, decode))
+        let (rows, last_key) = self.first_rows(read, rows_max, decode);
+        let token = last_key.map(|key| self.token_after(&key, prefix_bytes));
+        Ok(Page { rows, next_page_token: token.unwrap_or_default() })
     }
 
-    pub(crate) fn token_after(&self, key: &[u8], prefix_bytes: usize) -> String {
+    fn token_after(&self, key: &[u8], prefix_bytes: usize) -> String {
         seal(self.checksum(key), key.get(prefix_bytes..).unwrap_or_default())
     }
 
-    /// Also returns whether more rows follow.
+    /// Also returns the key of the last row, if more rows follow.
     fn first_rows<R>(
         &self,
         read: &dyn Read,
         rows_max: usize,
         decode: impl Fn(&[u8]) -> R,
-    ) -> (Vec<R>, bool) {
+    ) -> (Vec<R>, Option<Vec<u8>>) {
         let (mut values, mut bytes, mut has_more) = (Vec::new(), 0, false);
-        self.scan(read, &mut |_, value| {
+        let mut keys = Vec::new();
+        self.scan(read, &mut |key, value| {
             has_more = values.len() == rows_max || bytes >= PAGE_BYTES;
             if has_more {
                 return ControlFlow::Break(());
             }
             bytes += value.len();
-            values.push(Bytes::from(value));
+            values.push((keys.len()..keys.len() + key.len(), Bytes::from(value)));
+            keys.extend_from_slice(key);
             ControlFlow::Continue(())
         });
         let (mut rows, mut bytes) = (Vec::with_capacity(values.len()), 0);
-        for mut value in values {
+        let mut last_key = 0..0;
+        for (key, mut value) in values {
             if bytes >= PAGE_BYTES {
-                return (rows, true);
+                has_more = true;
+                break;
             }
+            last_key = key;
             if self.index > 0 {
                 value = row_of_entry(read, self.table, &value);
             }
             bytes += value.len();
             rows.push(decode(&value));
         }
-        (rows, has_more)
+        (rows, has_more.then(|| keys[last_key].to_vec()))
     }
 
     fn key_of_token(&self, token: &str, prefix_bytes: usize) -> Outcome<Vec<u8>> {

@@ -6,9 +6,10 @@
 use super::trace::Trace;
 use super::{Call, Ended, Host, Import, Program, Stop};
 use crate::author::service::FunctionInfo;
-use crate::author::table::{Cursor, row_of_entry};
+use crate::author::table::{Cursor, Index, row_of_entry};
 use crate::author::tx::Access;
 use crate::platform::canvas::{CanvasReader, CanvasWriter, Protection};
+use crate::storage::key_fields::elements;
 use crate::storage::keyspace::{self, Direction};
 use crate::values::failure::{Failure, guarded};
 use crate::{Bytes, Caller, Code, EventId, Read, Reader, Refusal, Schema, TableInfo, Tx};
@@ -207,10 +208,10 @@ impl<'s, 't> Session<'s, 't> {
 
     fn get(&mut self, table: u32, index: u32, key: &[u8]) -> Result<i64, Failure> {
         let (info, read) = (self.table(table, index, key.len())?, self.read());
-        if index > 0 && !info.indexes[index as usize - 1].unique {
+        if index > 0 && !info.is_unique(&info.indexes[index as usize - 1]) {
             return bug(format!("index {index} of table {} is not unique; use scan", info.name));
         }
-        let value = read.get(table, index, &|out| out.extend_from_slice(key));
+        let value = Index::of(info, index).first(read, &|out| out.extend_from_slice(key));
         let row = value.map(|it| if index == 0 { it } else { row_of_entry(read, table, &it) });
         self.offer(row)
     }
@@ -221,7 +222,13 @@ impl<'s, 't> Session<'s, 't> {
         (table, index): (u32, u32),
         (from, to): (&[u8], &[u8]),
     ) -> Result<i64, Failure> {
-        self.table(table, index, from.len().max(to.len()))?;
+        let info = self.table(table, index, from.len().max(to.len()))?;
+        // A personal field is looked up by value if both ends of the range have it.
+        let shared = elements(from).scan(to, |to, field| {
+            *to = to.strip_prefix(field)?;
+            Some(field.len())
+        });
+        let own_bytes = from.len() - shared.sum::<usize>();
         let key = |fields| keyspace::join(self.read().tenant(), table, index, fields);
         let (from, to) = (key(from), key(if to.is_empty() { &[0xff] } else { to }));
         let free = self.cursors.iter().position(Option::is_none).unwrap_or(self.cursors.len());
@@ -229,8 +236,10 @@ impl<'s, 't> Session<'s, 't> {
             return bug(format!("it has {CURSORS_MAX} open cursors; close those that it has left"));
         }
         self.cursors.resize_with(self.cursors.len().max(free + 1), || None);
-        let cursor =
-            self.cursors[free].insert(Cursor::new(table, index, from.clone(), to.max(from)));
+        let prefix_bytes = from.len() - own_bytes;
+        let range = (from.clone(), to.max(from));
+        let cursor = Cursor::new(self.read(), Index::of(info, index), prefix_bytes, range);
+        let cursor = self.cursors[free].insert(cursor);
         if direction == Direction::Backward {
             cursor.reverse();
         }
@@ -300,9 +309,6 @@ impl<'s, 't> Session<'s, 't> {
             return Err(Failure::Refused(Refusal::platform(Code::InvalidArgument, message)));
         }
         table.lifetime.check_read(table.name, self.read());
-        if let Some(added) = table.added_indexes.iter().find(|added| added.number == index) {
-            added.require_complete(self.read());
-        }
         Ok(table)
     }
 

@@ -18,6 +18,7 @@ use crate::keyspace::Direction;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, KeyParts, PLATFORM_TABLE};
 use crate::storage::row_numbers::OUTDATED_ROW;
+use crate::storage::token_map::TokenSource;
 use crate::values::failure::Abort;
 use crate::{
     Budget, Bytes, Code, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal, TableInfo, TenantId,
@@ -222,6 +223,14 @@ impl<S: Deref<Target: Keyspace>> Keyspace for Converting<'_, S> {
             return Ok(None);
         };
         Ok(self.computed(parts, source, &old_value)?.map(Bytes::from))
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        let mut tokens = self.space.token_source(head)?;
+        if let Some((parts, source)) = self.split(head) {
+            tokens.heads.extend(self.space.token_source(&self.old_key(parts, source))?.heads);
+        }
+        Some(tokens)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

@@ -16,6 +16,7 @@ use crate::author::context::unlimited;
 use crate::author::tx::{Access, Ids};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, PLATFORM_TABLE};
+use crate::storage::token_map::TokenSource;
 use crate::values::failure::guarded;
 use crate::{
     Bytes, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Rows, TenantId, Time,
@@ -54,6 +55,10 @@ fn in_other_copy(key: &[u8]) -> Vec<u8> {
 impl<S: Deref<Target: Keyspace>> Keyspace for Scratch<S> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.space.get(self.stored(key).as_deref().unwrap_or(key))
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.space.token_source(self.stored(head).as_deref().unwrap_or(head))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

@@ -66,7 +66,7 @@ fn text(schema: &'static Schema) -> String {
         );
         let _ = writeln!(out, "      key {}", names(table.key));
         for index in table.indexes {
-            let unique = if index.unique { ", unique" } else { "" };
+            let unique = if table.is_unique(index) { ", unique" } else { "" };
             let _ = writeln!(out, "      index {} on {}{unique}", index.name, names(index.fields));
         }
     }
@@ -101,7 +101,7 @@ fn to_json(schema: &'static Schema) -> Value {
     });
     let tables = schema.tables.iter().map(|table| {
         let indexes = table.indexes.iter().map(|index| {
-            json!({ "name": index.name, "fields": names(index.fields), "isUnique": index.unique })
+            json!({ "name": index.name, "fields": names(index.fields), "isUnique": table.is_unique(index) })
         });
         json!({
             "id": table.id,

@@ -109,7 +109,7 @@ fn list(api: &AdminApi, arguments: &List) -> Result<(), String> {
 }
 
 /// Returns the usage of each tenant.
-fn all_tenants(api: &AdminApi) -> Result<Vec<TenantUsage>, String> {
+pub(super) fn all_tenants(api: &AdminApi) -> Result<Vec<TenantUsage>, String> {
     let (mut tenants, mut after) = (Vec::new(), Some(String::new()));
     while after.is_some() {
         let page = api.call(GetUsage, &UsageQuery { after })?.tenants;

@@ -1,0 +1,86 @@
+//! The metric and the problem of duplicates in added unique indexes.
+//!
+//! No row lists the duplicates, so the [census](crate::capabilities::census) searches the indexes.
+
+use std::collections::BTreeSet;
+
+use onebox_service::table::inspection::{added_unique, find_duplicates};
+use onebox_service::{Failure, Fault, FaultKind, Keyspace, Schema, TenantId};
+
+use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem};
+
+/// Its rows are not stored. Each one names the index of a duplicate.
+pub(crate) const DUPLICATES: Monitor<String> = Monitor {
+    prefix: |_| Vec::new(),
+    part: Part::Indexes,
+    gauges: &[Gauge {
+        name: "index_duplicates",
+        about: "Values that several rows have in an added unique index",
+        value: |_| 1,
+    }],
+    problem: |index, tenant| {
+        Some(Problem {
+            kind: "duplicates",
+            title: format!("The unique {index} has duplicates in the tenant {tenant}"),
+            advice: "A lookup finds only one of these rows. List them, and change or delete the \
+                     others:"
+                .to_owned(),
+            remedy: "indexes check".to_owned(),
+        })
+    },
+};
+
+/// A search through one tenant after the other.
+#[derive(Debug, Default)]
+pub(crate) struct DuplicateSearch {
+    /// `None` if the schema has no added unique index.
+    schema: Option<&'static Schema>,
+    /// The tenants without duplicates. A complete index admits no new ones.
+    clean: BTreeSet<TenantId>,
+    /// The tenant that is being searched, and the position in its indexes.
+    position: Option<(TenantId, Vec<u8>)>,
+    has_found: bool,
+}
+
+impl DuplicateSearch {
+    pub(crate) fn set_schema(&mut self, schema: &'static Schema) {
+        if !self.schema.is_some_and(|known| std::ptr::eq(known, schema)) {
+            let schema = (!added_unique(schema).is_empty()).then_some(schema);
+            *self = DuplicateSearch { schema, ..DuplicateSearch::default() };
+        }
+    }
+
+    pub(crate) fn has_indexes(&self) -> bool {
+        self.schema.is_some()
+    }
+
+    /// Passes the next rows of the monitor to `each`. Returns true at the end of the tenant.
+    pub(crate) fn step(
+        &mut self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        left: &mut usize,
+        mut each: impl FnMut(String),
+    ) -> Result<bool, Fault> {
+        let Some(schema) = self.schema.filter(|_| !self.clean.contains(&tenant)) else {
+            return Ok(true);
+        };
+        let from = self.position.take().filter(|it| it.0 == tenant).map(|it| it.1);
+        self.has_found &= from.is_some();
+        let search = match find_duplicates(schema, space, tenant, &from.unwrap_or_default(), left) {
+            Ok(search) => search,
+            Err(Failure::Fault(fault)) if fault.kind != FaultKind::Keyring => return Err(fault),
+            // The next census tries again, and the verb reports the error.
+            Err(Failure::Fault(_) | Failure::Refused(_) | Failure::Bug(_)) => return Ok(true),
+        };
+        for duplicate in search.duplicates {
+            self.has_found = true;
+            each(format!("index {} of table {}", duplicate.index, duplicate.table.name));
+        }
+        if search.next.is_none() && !self.has_found {
+            self.clean.insert(tenant);
+        }
+        self.position = search.next.filter(|_| search.incomplete.is_none()).map(|it| (tenant, it));
+        Ok(self.position.is_none())
+    }
+}

@@ -1,0 +1,108 @@
+//! One description of an index for typed and untyped tables, with its lookup and its unique check.
+//!
+//! Two kinds of unique index cannot rely on the keys of their entries. An added index may have
+//! duplicates from before, so its keys end with the primary key. An index on a personal field has
+//! another token for each person.
+//!
+//! Invariant: only a new request checks these two kinds. A follower may lack the keys of persons,
+//! and a rebuild passes through the duplicates of the past.
+
+use std::ops::ControlFlow;
+
+use super::spellings::Speller;
+use super::{Cursor, Entry, Row};
+use crate::simulation_hooks::mutant::mutant;
+use crate::storage::keyspace::{self, Bytes};
+use crate::{AddedIndex, Read, Rows, TableInfo};
+
+/// An index, or the primary key with the number 0.
+#[derive(Clone, Copy)]
+pub(crate) struct Index {
+    pub(crate) table: u32,
+    pub(crate) number: u32,
+    /// See [`IndexInfo::personal`](crate::IndexInfo::personal).
+    pub(crate) personal: u32,
+    pub(crate) added: Option<&'static AddedIndex>,
+}
+
+impl Index {
+    #[inline]
+    pub(crate) fn of_row<R: Row>(number: u32) -> Index {
+        let personal = R::PERSONAL_INDEXES.iter().find(|it| it.0 == number).map_or(0, |it| it.1);
+        let added = R::ADDED_INDEXES.iter().find(|added| added.number == number);
+        Index { table: R::TABLE, number, personal, added }
+    }
+
+    #[inline]
+    pub(crate) fn of(table: &TableInfo, number: u32) -> Index {
+        let info = number.checked_sub(1).and_then(|at| table.indexes.get(at as usize));
+        let added = table.added_indexes.iter().find(|added| added.number == number);
+        Index { table: table.id, number, personal: info.map_or(0, |it| it.personal), added }
+    }
+
+    /// Returns true if the index contains all rows of the tenant, and can be read.
+    pub(crate) fn is_complete(self, read: &dyn Read) -> bool {
+        self.added.is_none_or(|it| read.version() >= it.since_version && !read.is_filling(it))
+    }
+
+    /// Returns the value of the first entry with these fields.
+    #[inline]
+    pub(crate) fn first(self, read: &dyn Read, fields: &dyn Fn(&mut Vec<u8>)) -> Option<Bytes> {
+        if self.personal == 0 && self.added.is_none() {
+            return read.get(self.table, self.number, fields);
+        }
+        let mut from = keyspace::join(read.tenant(), self.table, self.number, &[]);
+        fields(&mut from);
+        let to = keyspace::end_of_prefix(from.clone());
+        let mut first = None;
+        Cursor::new(read, self, from.len(), (from, to)).scan(read, &mut |_, value| {
+            first = Some(value.into());
+            ControlFlow::Break(())
+        });
+        first
+    }
+
+    /// Returns true if a new request must pass its entries to [`Index::admit`].
+    #[inline]
+    pub(super) fn is_guarded(self) -> bool {
+        self.personal != 0 || self.added.is_some_and(|added| added.is_unique)
+    }
+
+    /// Makes the tokens of a new entry known to the lookups of this request. Returns false if the
+    /// entry would add a duplicate to a unique index. The old entry of the row must still exist.
+    pub(super) fn admit(self, rows: &Rows<'_>, entry: &Entry, primary: &[u8]) -> bool {
+        let suffix = if entry.unique { &[] } else { primary };
+        let stored = &entry.fields[..entry.fields.len() - suffix.len()];
+        let speller = Speller::new(rows, rows.keyspace(), self);
+        let Some(clear) = speller.open(stored) else { return true };
+        // A feature cannot refuse duplicates before it can read the index.
+        let is_unique =
+            entry.unique || (self.added.is_some_and(|it| it.is_unique) && self.is_complete(rows));
+        if !is_unique || mutant("a unique index admits duplicates") {
+            return true;
+        }
+        let spellings = speller.stored(&clear);
+        // A duplicate from before keeps its place when its clear value becomes a token.
+        let is_own = |fields: &Vec<u8>| {
+            let key = |out: &mut Vec<u8>| out.extend(fields.iter().chain(suffix));
+            rows.get(self.table, self.number, &key).as_deref() == Some(primary)
+        };
+        self.holders(rows, &spellings, 1).is_empty() || spellings.iter().any(is_own)
+    }
+
+    /// Returns the primary keys of up to `max` entries that begin with one of these stored fields.
+    pub(super) fn holders(self, read: &dyn Read, spellings: &[Vec<u8>], max: usize) -> Vec<Bytes> {
+        let mut holders = Vec::new();
+        for fields in spellings {
+            let from = keyspace::join(read.tenant(), self.table, self.number, fields);
+            read.scan(&from, &keyspace::end_of_prefix(from.clone()), &mut |_, primary| {
+                holders.push(Bytes::from(primary));
+                if holders.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            });
+            if holders.len() == max {
+                break;
+            }
+        }
+        holders
+    }
+}

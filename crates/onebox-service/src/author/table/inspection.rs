@@ -1,0 +1,180 @@
+//! Reads the indexes of a tenant for operators: the duplicates in added unique indexes, and the
+//! entries with a personal value.
+//!
+//! No row lists the duplicates, because a follower could not compute it for a personal field.
+
+use std::ops::ControlFlow;
+
+use super::spellings::Speller;
+use super::{Cursor, Index};
+use crate::author::context::unlimited;
+use crate::author::tx::Access;
+use crate::storage::keyspace::{self, Bytes, Direction, EachRow};
+use crate::values::failure::guarded;
+use crate::{
+    ANONYMOUS, AddedIndex, Failure, Keyspace, Read, Reader, Schema, TableInfo, TenantId, Time,
+};
+
+/// The rows that a [`Duplicate`] lists.
+pub const DUPLICATE_ROWS_MAX: usize = 10;
+/// The duplicates after which a step of a search ends.
+const DUPLICATES_PER_STEP_MAX: usize = 20;
+/// A lookup costs about as much as scanning so many entries.
+const LOOKUP_COST: usize = 8;
+
+/// Rows with equal values in a unique index.
+#[derive(Debug)]
+pub struct Duplicate {
+    /// The table.
+    pub table: &'static TableInfo,
+    /// The name of the index.
+    pub index: &'static str,
+    /// The encoded primary keys of the first rows.
+    pub keys: Vec<Bytes>,
+    /// True if further rows have these values.
+    pub has_more: bool,
+}
+
+/// One step of [`find_duplicates`].
+#[derive(Debug, Default)]
+pub struct Search {
+    /// The results of this step.
+    pub duplicates: Vec<Duplicate>,
+    /// The position of the next step. It stays valid if the tenant moves.
+    pub next: Option<Vec<u8>>,
+    /// The index at that position, if it is not active or not filled.
+    pub incomplete: Option<&'static AddedIndex>,
+}
+
+/// Returns the added unique indexes, in the order of their keys.
+pub fn added_unique(schema: &Schema) -> Vec<(&'static TableInfo, &'static AddedIndex)> {
+    let all = schema.tables.iter().flat_map(|it| it.added_indexes.iter().map(move |to| (it, to)));
+    let mut unique = Vec::from_iter(all.filter(|(_, index)| index.is_unique));
+    unique.sort_by_key(|(table, index)| (table.id, index.number));
+    unique
+}
+
+/// Searches from a position on, which is empty at first. Subtracts the entries from `left`.
+///
+/// # Errors
+/// A row cannot be read, or an index on a personal field is not loaded.
+pub fn find_duplicates(
+    schema: &Schema,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    position: &[u8],
+    left: &mut usize,
+) -> Result<Search, Failure> {
+    with_reader(space, tenant, |reader| {
+        let mut search = Search::default();
+        for (table, added) in added_unique(schema) {
+            let head = foundationdb_tuple::pack(&(table.id, added.number));
+            let is_replaced = table.lifetime.replaced_in.is_some_and(|it| it <= reader.version());
+            let from = position.max(&head[..]).strip_prefix(&head[..]);
+            let Some(from) = from.filter(|_| !is_replaced) else { continue };
+            let next = if Index::of(table, added.number).is_complete(reader) {
+                search.read_index(reader, (table, added), from, left)
+            } else {
+                search.incomplete = Some(added);
+                Some(from.to_vec())
+            };
+            if let Some(next) = next {
+                search.next = Some([head, next].concat());
+                break;
+            }
+        }
+        search
+    })
+}
+
+impl Search {
+    /// Returns the fields at which the search of the index continues.
+    fn read_index(
+        &mut self,
+        reader: &Reader<'_>,
+        (table, added): (&'static TableInfo, &AddedIndex),
+        from: &[u8],
+        left: &mut usize,
+    ) -> Option<Vec<u8>> {
+        let index = Index::of(table, added.number);
+        let (suspects, next) = suspects(reader, index, from, left);
+        let speller = Speller::new(reader, reader.keyspace(), index);
+        for stored in suspects {
+            if self.duplicates.len() == DUPLICATES_PER_STEP_MAX {
+                return Some(stored);
+            }
+            let spellings = speller.open(&stored).map(|it| speller.stored(&it)).unwrap_or_default();
+            let mut keys = index.holders(reader, &spellings, DUPLICATE_ROWS_MAX + 1);
+            // The search passes each spelling, and reports the value at the first one.
+            let mut used =
+                spellings.chunks(1).filter(|it| !index.holders(reader, it, 1).is_empty());
+            if keys.len() > 1 && used.next().is_some_and(|first| first[0] == stored) {
+                let has_more = keys.len() > DUPLICATE_ROWS_MAX;
+                keys.sort();
+                keys.truncate(DUPLICATE_ROWS_MAX);
+                self.duplicates.push(Duplicate { table, index: added.name, keys, has_more });
+            }
+        }
+        next
+    }
+}
+
+/// Returns the next stored fields that several rows may share, and the position after them.
+fn suspects(
+    read: &dyn Read,
+    index: Index,
+    from: &[u8],
+    left: &mut usize,
+) -> (Vec<Vec<u8>>, Option<Vec<u8>>) {
+    let head = keyspace::join(read.tenant(), index.table, index.number, &[]);
+    let end = keyspace::end_of_prefix(head.clone());
+    let (mut suspects, mut next) = (Vec::<Vec<u8>>::new(), None);
+    let mut last = Vec::new();
+    read.scan(&[&head[..], from].concat(), &end, &mut |key, primary| {
+        let fields = &key[head.len()..key.len() - primary.len()];
+        *left = left.saturating_sub(if index.personal == 0 { 1 } else { LOOKUP_COST });
+        // The next step begins after these fields, so the last entry is always a suspect.
+        let is_suspect = index.personal != 0 || last == fields || *left == 0;
+        if is_suspect && suspects.last().is_none_or(|known| known != fields) {
+            suspects.push(fields.to_vec());
+        }
+        fields.clone_into(&mut last);
+        if *left > 0 {
+            return ControlFlow::Continue(());
+        }
+        next = Some(keyspace::end_of_prefix(fields.to_vec()));
+        ControlFlow::Break(())
+    });
+    (suspects, next)
+}
+
+/// Scans a range of a complete index as if the personal values in `prefix` were stored as clear
+/// text. Both ends of the range begin with the prefix.
+///
+/// # Errors
+/// As for [`find_duplicates`].
+pub fn scan_by_clear_values(
+    space: &dyn Keyspace,
+    (table, prefix): (&TableInfo, &[u8]),
+    direction: Direction,
+    range: (Vec<u8>, Vec<u8>),
+    each: &mut EachRow<'_>,
+) -> Result<(), Failure> {
+    let key = keyspace::split(prefix).expect("the prefix has a head");
+    let index = Index::of(table, key.index);
+    if index.personal == 0 {
+        return Ok(direction.scan(space, (&range.0, &range.1), each)?);
+    }
+    with_reader(space, key.tenant, |reader| {
+        Cursor { direction, ..Cursor::new(reader, index, prefix.len(), range) }.scan(reader, each);
+    })
+}
+
+fn with_reader<T>(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    read: impl FnOnce(&Reader<'_>) -> T,
+) -> Result<T, Failure> {
+    let access = Access::new(&unlimited(tenant, Time(0)), None);
+    guarded(|| Ok(read(&Reader::new(space, &ANONYMOUS, access))))
+}
