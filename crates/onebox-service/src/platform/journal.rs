@@ -131,6 +131,8 @@ pub enum EntryKind {
     Change = 10,
     /// Step: a compensation begins. `name` is its number in the order of registration.
     Compensation = 11,
+    /// Neither: `data` has the new results of lookups, such as the offset of a time zone.
+    Lookups = 12,
 }
 
 /// A row of a journal. [`EntryKind`] explains the fields.
@@ -256,7 +258,8 @@ impl Entry {
             | Kind::Transaction
             | Kind::Wait
             | Kind::Change
-            | Kind::Compensation => false,
+            | Kind::Compensation
+            | Kind::Lookups => false,
         }
     }
 }

@@ -13,6 +13,7 @@ mod driver;
 mod error;
 mod flow;
 mod inbox;
+mod lookups;
 mod races;
 mod replay;
 mod requests;

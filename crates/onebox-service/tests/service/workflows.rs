@@ -27,6 +27,7 @@ macro_rules! workflow {
 }
 
 mod inputs;
+mod lookups;
 mod migrations;
 mod world;
 

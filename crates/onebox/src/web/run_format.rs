@@ -89,6 +89,7 @@ impl RunFormat {
                 ("now", Ok(micros)) => return json!({ "time": time(micros) }),
                 _ => None,
             },
+            Kind::Lookups => return json!({ "bytes": entry.data.len() }),
             Kind::Cancel | Kind::Retry | Kind::Skip => None,
             Kind::Wait | Kind::Change | Kind::Compensation => None,
         };

@@ -48,12 +48,16 @@ pub(super) fn advance<'t>(
         run_of(&flow).compensations = flow.compensations.registered.get();
     }
     let (mut tx, received) = (flow.tx.into_inner(), flow.received.into_inner());
-    let Replay { mut event, inputs, received: consumed, .. } = flow.replay.into_inner();
+    let Replay { mut event, inputs, received: consumed, lookups, .. } = flow.replay.into_inner();
     let continuation = flow.continuation.into_inner().filter(|_| !event.run.has_ended());
     let is_unchanged = journal::find_run(&tx, event.run.id).is_none_or(|it| it.next == stored_next);
     assert!(is_unchanged, "a run cannot signal itself");
     event.run.consumed = consumed;
     let has_ended = event.run.has_ended() || continuation.is_some();
+    let data = lookups.borrow().encode_new();
+    if !has_ended && !data.is_empty() {
+        event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Lookups, "") });
+    }
     let sleeps = if has_ended { flow.sleeps.into_inner() } else { dropped_sleeps };
     for step in sleeps.into_iter().filter(|step| !received.results.contains_key(step)) {
         tx.cancel_encoded(Wake::request(&event.run, WakeAction::Result, step));

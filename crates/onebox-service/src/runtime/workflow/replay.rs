@@ -3,10 +3,13 @@
 //! Invariant: after each input to which an earlier execution has reacted, the function takes exactly
 //! the stored steps. Any difference ends the execution before a step has an effect.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
+use std::rc::Rc;
 
 use super::draws::Draws;
+use super::lookups::Lookups;
 use crate::platform::journal::{
     Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Room, RunState, WorkflowAdvanced,
 };
@@ -23,13 +26,18 @@ pub(super) struct Replay {
     /// The number of inputs that the function has received.
     pub(super) received: u64,
     pub(super) draws: Draws,
+    pub(super) lookups: Rc<RefCell<Lookups>>,
 }
 
 impl Replay {
-    pub(super) fn new(event: WorkflowAdvanced, stored: Vec<Entry>) -> Replay {
+    pub(super) fn new(event: WorkflowAdvanced, mut stored: Vec<Entry>) -> Replay {
+        let lookups = Rc::<RefCell<Lookups>>::default();
+        for entry in stored.extract_if(.., |entry| entry.kind() == EntryKind::Lookups) {
+            lookups.borrow_mut().add_stored(&entry.data).expect("the rows of workflows are valid");
+        }
         let entries = stored.into_iter().chain(event.entries.iter().cloned());
         let (inputs, steps) = entries.partition(Entry::is_input);
-        Replay { event, inputs, steps, received: 0, draws: Draws::default() }
+        Replay { event, inputs, steps, received: 0, draws: Draws::default(), lookups }
     }
 
     /// Returns true while the function repeats an earlier execution.

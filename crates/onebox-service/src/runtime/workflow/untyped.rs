@@ -3,9 +3,13 @@
 //!
 //! A step that waits returns its number. The function polls [`result`] with it after each input.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 pub use super::driver::{Definition, Execution};
 use super::error::FlowResult;
 use super::flow::Flow;
+pub use super::lookups::Lookups;
 pub use super::requests::{encode_response, resume_run, start_run, visible_run};
 use super::step::check_success;
 use super::wake::Wake;
@@ -60,6 +64,11 @@ pub fn arrival_of_signal(flow: &Flow<'_>, event: &EventInfo) -> Option<u64> {
 /// Removes the timer of a sleep for which nothing will wait.
 pub fn drop_sleep(flow: &Flow<'_>, step: u64) {
     flow.drop_sleep(step);
+}
+
+/// Returns the lookups of the run. The journal stores the new ones, which needs format 5.
+pub fn lookups(flow: &Flow<'_>) -> Rc<RefCell<Lookups>> {
+    Rc::clone(&flow.replay.borrow().lookups)
 }
 
 /// See [`Run::format`](crate::journal::Run::format).

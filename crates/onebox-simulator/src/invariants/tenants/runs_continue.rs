@@ -109,6 +109,7 @@ impl Model {
             | EntryKind::Retry
             | EntryKind::Skip
             | EntryKind::Transaction
+            | EntryKind::Lookups
             | EntryKind::Change => {}
         }
         Ok(())
