@@ -80,4 +80,4 @@ pub use settings::peer_tls::PeerTls;
 pub use settings::{LogFormat, SETTINGS, SettingDoc, Settings, SettingsError};
 pub use startup::node::serve;
 pub use tools::offline::{read_all_offline, read_offline};
-pub use tools::{archive, backup, cluster_format, erasure, migration, request_log};
+pub use tools::{archive, backup, cluster_format, erasure, migration, persons, request_log};

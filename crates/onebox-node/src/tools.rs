@@ -7,5 +7,6 @@ pub mod erasure;
 pub mod migration;
 pub(crate) mod new_data;
 pub(crate) mod offline;
+pub mod persons;
 pub mod request_log;
 pub(crate) mod site;

@@ -21,6 +21,7 @@ mod indexes;
 pub mod migrations;
 pub mod monitor;
 pub mod moves;
+pub mod persons;
 pub mod placement;
 pub(crate) mod quotas;
 pub mod recovery;
@@ -70,6 +71,8 @@ command_list::declare! {
         SearchImports(imports::SearchImports) = 16,
         /// Replaces the notes of an import.
         NoteImport(imports::NoteImport) = 17,
+        /// Erases a person, reads its status, or activates a keyring for persons.
+        Person(persons::PersonCommand) = 18,
     }
     without_fields {
         /// Pauses outgoing work.
@@ -142,6 +145,9 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         SkipTenantIds => record.apply::<crate::tenants::ids::SkippedIds>(entry),
         Removal => record.apply::<erasure::removal::RemovalChange>(entry),
         RemoveRows => record.apply::<tenant_removal::RemovedRange>(entry),
+        ErasePerson => record.apply::<onebox_service::PersonErased>(entry),
+        ListKeys => record.apply::<persons::obsolete_keys::UnlistedKeys>(entry),
+        ActivateKeyring => record.apply::<onebox_service::person::Sealing>(entry),
         FillIndex => record.apply::<indexes::Fill>(entry),
         ForgetImport => record.apply::<imports::ForgetImport>(entry),
         NoteImport => record.apply::<imports::NoteImport>(entry),
@@ -163,6 +169,7 @@ pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReas
     timelines::commands::step(leader)?;
     timelines::begun_archive::step(leader)?;
     indexes::step(leader)?;
+    persons::obsolete_keys::step(leader)?;
     erasure::removal::step(leader)?;
     migrations::schedule::step(leader)?;
     timers::firing::step(leader)
@@ -194,6 +201,7 @@ pub(crate) struct Memory {
     index_fill: indexes::IndexFill,
     pub(crate) migrations: migrations::steps::MigrationMemory,
     pub(crate) moves: moves::commands::MoveMemory,
+    pub(crate) obsolete_keys: persons::obsolete_keys::Progress,
     removals: erasure::removal::Removals,
     pub(crate) timelines: timelines::commands::TimelineMemory,
     pub(crate) timers: timers::firing::TimerSearch,
@@ -219,6 +227,7 @@ impl Memory {
             erasures: _,
             growth: _,
             index_fill: _,
+            obsolete_keys: _,
             removals: _,
             timelines: _,
         } = self;

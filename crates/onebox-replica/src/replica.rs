@@ -131,6 +131,7 @@ pub struct Replica {
     draining: bool,
     /// The tick from which the keys of erased tenants may be destroyed.
     destroy_keys_at: u64,
+    keyring_failures: u64,
     formats: format::Formats,
     ticks: u64,
     /// The position at which the log writes its next frame.
@@ -212,6 +213,10 @@ pub struct Status {
     pub is_joining: bool,
     /// The active format, as of the last tick.
     pub format: Format,
+    /// The length of the committed list of the keys of erased persons.
+    pub obsolete_keys: u64,
+    /// The failed writes of the keyring since the last success.
+    pub keyring_failures: u64,
 }
 
 impl Status {
@@ -487,6 +492,8 @@ impl Replica {
             is_rejoining: self.consensus.is_rejoining(),
             is_joining: self.is_joining(),
             format: self.formats.reported(),
+            obsolete_keys: self.executor.memory.obsolete_keys.listed,
+            keyring_failures: self.keyring_failures,
         }
     }
 

@@ -106,7 +106,7 @@ pub trait Disk: Send + Sync + Debug {
     /// # Errors
     /// The keyring cannot be written. The caller may retry.
     fn destroy_person_keys(&self, _addresses: &[KeyAddress]) -> Result<(), Fault> {
-        Ok(())
+        Err(Fault::new(FaultKind::Keyring, "destroy", "keys", "this disk has no keyring"))
     }
 }
 

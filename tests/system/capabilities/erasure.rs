@@ -183,7 +183,7 @@ fn an_erased_tenant_is_unreadable_in_all_nodes_backups_and_the_archive() {
     eprintln!("{receipt}{verified}found 0 of 100 strings in all files");
 }
 
-fn check_receipt(site: &Site, receipt: &str) {
+pub(super) fn check_receipt(site: &Site, receipt: &str) {
     let shown = site.run("c", "keyring show").unwrap();
     let key = shown.lines().find_map(|line| line.strip_prefix("public key: ")).unwrap();
     let verify = format!("keyring verify receipt --public-key {key}");

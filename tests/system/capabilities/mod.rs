@@ -4,6 +4,7 @@ pub(crate) mod erasure;
 pub(crate) mod functions;
 pub(crate) mod messages;
 pub(crate) mod migrations;
+mod person_keys;
 pub(crate) mod subscriptions;
 pub(crate) mod tenant_moves;
 pub(crate) mod tenants;

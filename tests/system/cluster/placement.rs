@@ -246,6 +246,9 @@ fn copies_events_and_erasures_work_when_no_node_has_everything() {
     cluster.site.run("a", "restore --from backup --data restored").unwrap();
     check_events(&mut cluster.site.serve("a", "--data restored").connect(), 3);
 
+    let receipt = cluster.run("person erase 7 --tenant t1 --yes");
+    assert_eq!(receipt.matches("confirmed by").count(), 3, "{receipt}");
+    assert!(cluster.site.run("a", "keyring show").unwrap().contains("erased persons: 1"));
     let keyring = || fs::read(cluster.site.path("keys-a/inventory.keyring")).unwrap();
     let (before, receipt) = (keyring(), cluster.run("tenant erase t1 --yes"));
     let confirmed = BTreeSet::from_iter(receipt.lines().filter(|it| it.contains("confirmed by")));
@@ -382,8 +385,10 @@ fn a_receipt_names_a_stopped_node_without_a_replica() {
     let _turn = turn();
     let mut cluster = Placed::new("placed-receipt", &[("ONEBOX_REPLICAS", "1")]);
     let id = lose_a_node_without_a_replica(&mut cluster);
-    let receipt = cluster.run("tenant erase t1 --yes");
-    assert!(receipt.contains(&format!("NOT CONFIRMED: node {id}")), "{receipt}");
+    for verb in ["person erase 7 --tenant t1 --yes", "tenant erase t1 --yes"] {
+        let receipt = cluster.run(verb);
+        assert!(receipt.contains(&format!("NOT CONFIRMED: node {id}")), "{receipt}");
+    }
     cluster.run(&format!("cluster remove {id}"));
     assert!(!cluster.run("tenant erase t1 --yes").contains("NOT CONFIRMED"));
 }

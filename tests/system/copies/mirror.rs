@@ -355,6 +355,8 @@ fn a_mirror_in_sqlite_follows_an_erasure_and_a_restore_of_an_encrypted_node() {
     run("keys", "tenant erase gone --yes");
     let rows = await_equal(&TENANTS);
     await_condition("the key is gone", || run("own", "keyring show").contains("destroyed keys: 1"));
+    run("keys", "person erase 7 --tenant acme --yes");
+    await_condition("its key is gone", || run("own", "keyring show").contains("erased persons: 1"));
 
     let exported = run("keys", "export --parquet --all-tenants --out lake/");
     assert_eq!(exported, format!("wrote lake: {rows} rows of 2 tenants\n"));

@@ -84,7 +84,7 @@ impl<'o> Operator<'o> {
     }
 
     /// Returns the client of the first partition.
-    pub(super) fn client(&self) -> AdminClient<'_> {
+    pub(crate) fn client(&self) -> AdminClient<'_> {
         self.client_of(0)
     }
 }

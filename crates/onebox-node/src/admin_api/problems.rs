@@ -7,6 +7,7 @@ use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 use super::actions::is_fit;
 use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
 use super::report::{Cluster, Member};
+use crate::partition::keyring_defect::KeyringDefect;
 use crate::partitions::node_report::Replica;
 
 fn new(kind: &str, title: String, advice: &str, command: &str) -> Problem {
@@ -223,6 +224,8 @@ fn of_member(
             &format!("{program} archive list"),
         ));
     }
+    let defect = member.replicas().filter(|it| it.is_ready).find_map(|it| it.keyring_defect);
+    problems.extend(defect.map(|defect| of_keyring(defect, node, program, command)));
     let lacks = |from: &Member, to: &Member| {
         to.report.is_some() && from.report.as_ref().is_some_and(|it| !it.connected.contains(&to.id))
     };
@@ -235,6 +238,33 @@ fn of_member(
         }
     }
     problems
+}
+
+fn of_keyring(defect: KeyringDefect, node: &str, program: &str, command: Command<'_>) -> Problem {
+    let show = format!("{program} keyring show");
+    match defect {
+        KeyringDefect::Missing => new(
+            "keyringMissing",
+            format!("The cluster's keyring is missing on {node}"),
+            "The node cannot serve personal fields. Restart it with a copy of the keyring of \
+             another node. Compare the ids:",
+            &show,
+        ),
+        KeyringDefect::Inactive => new(
+            "keyringInactive",
+            format!("The keyring of {node} is not active"),
+            "No erasure covers the personal values that are written now. Once all nodes have the \
+             keyring, run:",
+            &command("keyring activate"),
+        ),
+        KeyringDefect::NotWritten => new(
+            "keyringNotWritten",
+            format!("The keyring of {node} cannot be written"),
+            "An erasure is incomplete. Correct the cause in the log of the node, which retries by \
+             itself. This command shows the result there:",
+            &show,
+        ),
+    }
 }
 
 fn of_disk(

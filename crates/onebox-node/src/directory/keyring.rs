@@ -116,6 +116,10 @@ impl Keyring {
         Keys::new(&lock(&open.tree), partition).with_persons(open.persons.clone())
     }
 
+    pub(crate) fn persons(&self) -> Option<&PersonKeys> {
+        self.0.as_deref().map(|open| &open.persons)
+    }
+
     /// Returns the id of the keyring, and the ascending tenant ids of a partition without a key.
     pub(crate) fn destroyed(&self, partition: u32) -> (u64, Vec<u64>) {
         let Some(open) = self.of_tenants() else { return (0, Vec::new()) };

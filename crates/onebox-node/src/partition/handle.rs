@@ -20,6 +20,7 @@ mod commands;
 mod leader_status;
 mod outage;
 mod peer_requests;
+mod person_keys;
 pub(crate) mod published;
 pub(crate) mod remote;
 mod remote_watch;
@@ -59,6 +60,7 @@ use crate::machine::mutex::lock;
 use crate::partition::bell::Bell;
 use crate::partition::disk_faults::DiskFaults;
 use crate::partition::event_feed::EventFeed;
+use crate::partition::keyring_defect::KeyringDefect;
 use crate::partition::recent_load::RecentLoad;
 use crate::partition::recent_syncs::RecentSyncs;
 use crate::partition::run_ends::RunEnds;
@@ -97,6 +99,7 @@ pub(crate) struct PartitionStatus {
     /// Whether the setting `start_paused` still pauses this replica.
     pub(crate) has_started_paused: bool,
     pub(crate) is_fenced: bool,
+    pub(crate) keyring_defect: Option<KeyringDefect>,
     /// The timelines that the current one continues.
     pub(crate) ended_timelines: EndedTimelines,
     /// The API keys, in the first partition.

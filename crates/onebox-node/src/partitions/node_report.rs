@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::machine::clocks::Clocks;
 use crate::machine::mutex::lock;
 use crate::partition::handle::{PartitionHandle, PartitionStatus};
+use crate::partition::keyring_defect::KeyringDefect;
 use crate::partition::recent_load::LoadReport;
 use crate::partitions::Partitions;
 use crate::partitions::placement::Offer;
@@ -65,6 +66,7 @@ pub(crate) struct Replica {
     pub(crate) is_archive_behind: bool,
     pub(crate) restorable_until_micros: Option<u64>,
     pub(crate) is_paused: bool,
+    pub(crate) keyring_defect: Option<KeyringDefect>,
     pub(crate) load: LoadReport,
 }
 
@@ -154,7 +156,8 @@ impl Replica {
     fn of(handle: &PartitionHandle) -> Replica {
         let (health, is_remote) = (handle.replica_health(), handle.is_remote());
         let load = lock(&handle.recent_load).report(handle.uptime());
-        let Some(PartitionStatus { replica, is_paused, .. }) = handle.status() else {
+        let Some(PartitionStatus { replica, is_paused, keyring_defect, .. }) = handle.status()
+        else {
             return Replica {
                 health: handle.health().reason,
                 is_remote,
@@ -189,6 +192,7 @@ impl Replica {
             is_archive_behind: replica.is_archive_behind(),
             restorable_until_micros: replica.restorable_until().map(|time| time.0),
             is_paused,
+            keyring_defect,
             load,
         }
     }

@@ -65,6 +65,9 @@ pub(crate) struct LeaderStatus {
     /// The added partitions, unless the request counts all of them as open.
     #[prost(message, optional, tag = "13")]
     pub(crate) growth: Option<Growth>,
+    /// The length of the list of the keys of erased persons.
+    #[prost(uint64, tag = "14")]
+    pub(crate) obsolete_keys: u64,
 }
 
 /// A read of a tenant's events. Any data node accepts this request.

@@ -24,7 +24,7 @@ use crate::partitions::Partitions;
 /// A value of a partition, with its name and its description.
 type StatusGauge = (&'static str, &'static str, fn(&Status) -> u64);
 
-const STATUS_GAUGES: [StatusGauge; 9] = [
+const STATUS_GAUGES: [StatusGauge; 11] = [
     ("leader", "1 if this node leads the partition, otherwise 0", |status| {
         u64::from(status.is_leader)
     }),
@@ -41,6 +41,12 @@ const STATUS_GAUGES: [StatusGauge; 9] = [
     ("queue_requests", "Requests that wait for execution", |status| status.queued as u64),
     ("writes_refused", "1 if writes are refused because the disk is nearly full", |status| {
         u64::from(status.disk_low)
+    }),
+    ("person_erasures", "Committed erasures of persons that destroy a key", |status| {
+        status.obsolete_keys
+    }),
+    ("keyring_failures", "Failed writes of the keyring since the last success", |status| {
+        status.keyring_failures
     }),
     ("format_active", "Active format of the partition", |status| u64::from(status.format.0)),
     ("format_max", "Newest format that this build supports", |_| u64::from(Format::NEWEST.0)),

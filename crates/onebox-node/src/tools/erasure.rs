@@ -66,7 +66,9 @@ impl Erasure<'_> {
                 "receipt of erasure\ntenant: {name}\nservice: {service}\ncluster: {cluster}\n"
             );
             for &client in &clients {
-                text += &self.await_members(client, until, progress).await?;
+                let named = |reason| format!("partition {}: {reason}", client.partition);
+                let confirm = async || self.confirm(client).await.map_err(named);
+                text += &await_confirmation(until, progress, confirm).await?;
             }
             first.confirm_partitions(self.at, partitions).await?;
             for client in clients {
@@ -109,28 +111,6 @@ impl Erasure<'_> {
             )),
             (true, true, true) => Err("--rows-only is for clusters without encryption".to_owned()),
             (true, true, false) | (true, false, true) => Ok(()),
-        }
-    }
-
-    async fn await_members(
-        self,
-        client: AdminClient<'_>,
-        until: Instant,
-        progress: &mut dyn FnMut(&str),
-    ) -> Result<String, String> {
-        loop {
-            let reason = match self.confirm(client).await {
-                Ok(confirmed) => return Ok(confirmed),
-                Err(reason) => format!("partition {}: {reason}", client.partition),
-            };
-            if Instant::now() >= until {
-                return Err(format!(
-                    "no receipt yet: {reason}. The erasure continues by itself. Start or remove \
-                     stopped nodes, and repeat the command"
-                ));
-            }
-            progress(&reason);
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -210,29 +190,7 @@ impl Erasure<'_> {
         if cluster.is_placed && erased.keyring != 0 {
             let confirmed =
                 BTreeSet::from_iter(cluster.known.iter().filter(belongs).map(|it| it.node));
-            lines += &self.list_unconfirmed(client, &confirmed).await?;
-        }
-        Ok(lines)
-    }
-
-    /// Returns the lines for stopped nodes without a replica. The erasure does not wait for them,
-    /// because a lost node may never return.
-    async fn list_unconfirmed(
-        self,
-        client: AdminClient<'_>,
-        confirmed: &BTreeSet<u64>,
-    ) -> Result<String, String> {
-        let Some(roster) = client.roster(self.at, RosterChange::default()).await? else {
-            let line = "  NOT CHECKED: stopped nodes without a replica; only format 5 lists them\n";
-            return Ok(line.to_owned());
-        };
-        let mut lines = String::new();
-        for (node, address) in &roster.nodes {
-            if !confirmed.contains(node) {
-                lines += &format!(
-                    "  NOT CONFIRMED: node {node:x} at {address} is stopped, and may have the keys\n"
-                );
-            }
+            lines += &list_unconfirmed(client, self.at, &confirmed).await?;
         }
         Ok(lines)
     }
@@ -242,11 +200,55 @@ impl Erasure<'_> {
     }
 }
 
+/// Repeats `confirm` until it returns the lines of a receipt.
+pub(super) async fn await_confirmation(
+    until: Instant,
+    progress: &mut dyn FnMut(&str),
+    confirm: impl AsyncFn() -> Result<String, String>,
+) -> Result<String, String> {
+    loop {
+        let reason = match confirm().await {
+            Ok(confirmed) => return Ok(confirmed),
+            Err(reason) => reason,
+        };
+        if Instant::now() >= until {
+            return Err(format!(
+                "no receipt yet: {reason}. The erasure continues by itself. Start or remove \
+                 stopped nodes, and repeat the command"
+            ));
+        }
+        progress(&reason);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the lines for stopped nodes without a replica. The erasure does not wait for them,
+/// because a lost node may never return.
+pub(super) async fn list_unconfirmed(
+    client: AdminClient<'_>,
+    at: &Address,
+    confirmed: &BTreeSet<u64>,
+) -> Result<String, String> {
+    let Some(roster) = client.roster(at, RosterChange::default()).await? else {
+        let line = "  NOT CHECKED: stopped nodes without a replica; only format 5 lists them\n";
+        return Ok(line.to_owned());
+    };
+    let mut lines = String::new();
+    for (node, address) in &roster.nodes {
+        if !confirmed.contains(node) {
+            lines += &format!(
+                "  NOT CONFIRMED: node {node:x} at {address} is stopped, and may have the keys\n"
+            );
+        }
+    }
+    Ok(lines)
+}
+
 fn status_of(reply: Option<ReplyMessage>) -> Result<ErasureStatus, String> {
     decode_response(reply)
 }
 
-fn sign(tree: &KeyTree, mut text: String) -> String {
+pub(super) fn sign(tree: &KeyTree, mut text: String) -> String {
     text += &format!("keyring: {:016x}\n", tree.id());
     format!("{text}{SIGNATURE}{}\n", STANDARD.encode(key_pair(tree).sign(text.as_bytes())))
 }

@@ -49,12 +49,21 @@ pub(super) fn run_flushes(state: &mut State) -> Result<bool, Fault> {
     Ok(has_flushed)
 }
 
-/// Destroys the keys of the erased tenants that the checkpoint no longer needs.
+/// Destroys the keys of the erased tenants that the checkpoint no longer needs, and those of
+/// erased persons.
 pub(super) fn destroy_keys(executor: &mut Executor, disk: &dyn Disk) -> Result<(), Fault> {
     let tenants = executor.memory.erasures.destroyable(&mut executor.writer.state)?;
     if !tenants.is_empty() {
         disk.destroy_keys(&tenants)?;
         executor.memory.erasures.destroyed(&tenants);
     }
-    Ok(())
+    let progress = &mut executor.memory.obsolete_keys;
+    loop {
+        let addresses = progress.destroyable(&executor.writer.state)?;
+        if !addresses.is_empty() {
+            disk.destroy_person_keys(&addresses)?;
+        } else if progress.is_complete() {
+            return Ok(());
+        }
+    }
 }

@@ -93,6 +93,13 @@ pub enum RecordKind {
     /// Replaces the notes of an import. `request` is an encoded
     /// [`NoteImport`](crate::capabilities::imports::NoteImport).
     NoteImport = 35,
+    /// Erases a person. `request` is an encoded [`PersonErased`](onebox_service::PersonErased).
+    ErasePerson = 36,
+    /// Extends the list of the keys of erased persons. `request` is an encoded `UnlistedKeys`.
+    ListKeys = 37,
+    /// Selects the keys of personal fields. `request` is an encoded
+    /// [`Sealing`](onebox_service::person::Sealing).
+    ActivateKeyring = 38,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -145,7 +152,9 @@ impl RecordKind {
             FillIndex => Properties { changes_tables: true, ..plain },
             SetApiKey => named("SetApiKey"),
             SetQuota => named("SetQuota"),
-            SkipTenantIds => Properties { format: Format::V5, ..plain },
+            ErasePerson => Properties { format: Format::V5, ..named("`person erase`") },
+            ActivateKeyring => Properties { format: Format::V5, ..named("`keyring activate`") },
+            SkipTenantIds | ListKeys => Properties { format: Format::V5, ..plain },
             Function => Properties { has_ties: true, ..named("commands for functions") },
             OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows => plain,
             ActivateFormat => Properties { format: Format::V4, ..named("ActivateFormat") },

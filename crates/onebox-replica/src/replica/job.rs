@@ -1,5 +1,6 @@
 //! The work that a replica passes to other threads, and its results.
 
+use onebox_service::person::KeyAddress;
 use onebox_service::{Fault, TenantId};
 use onebox_store::Disk;
 use onebox_store::history::HistoryTrim;
@@ -73,6 +74,8 @@ pub enum Job {
     TrimHistory(HistoryTrim),
     /// Removes the keys of erased tenants from the keyring.
     DestroyKeys(Vec<TenantId>),
+    /// Removes the keys of erased persons from the keyring.
+    DestroyPersonKeys(Vec<KeyAddress>),
     /// Creates or removes the file `unclean`.
     SetUncleanFile {
         /// True to create the file.
@@ -121,7 +124,7 @@ pub enum JobDone {
     ReadArchive(Box<ArchiveRead>),
     /// Of [`Job::TrimHistory`].
     TrimHistory(Result<(), Fault>),
-    /// Of [`Job::DestroyKeys`].
+    /// Of [`Job::DestroyKeys`] and [`Job::DestroyPersonKeys`].
     DestroyKeys(Result<Vec<TenantId>, Fault>),
     /// Of [`Job::SetUncleanFile`].
     SetUncleanFile(Result<(), Fault>),
@@ -158,6 +161,9 @@ impl Job {
             Job::ReadEntries(job) => JobDone::ReadEntries(job.run()),
             Job::Archive(job) => JobDone::Archive(job.run()),
             Job::ReadArchive(job) => JobDone::ReadArchive(job.run()),
+            Job::DestroyPersonKeys(addresses) => {
+                JobDone::DestroyKeys(disk.destroy_person_keys(&addresses).map(|()| Vec::new()))
+            }
             Job::DestroyKeys(tenants) => {
                 JobDone::DestroyKeys(disk.destroy_keys(&tenants).map(|()| tenants))
             }

@@ -1,6 +1,8 @@
-//! Destroys the keys of erased tenants, and stops a leader whose keyring does not fit its log.
+//! Destroys the keys of erased tenants and persons, and stops a leader whose keyring does not fit
+//! its log.
 
-use onebox_service::{Fault, FaultKind, TenantId};
+use onebox_service::mutant::mutant;
+use onebox_service::{Fault, FaultKind, Keyspace, TenantId};
 
 use super::Replica;
 use super::job::Job;
@@ -8,6 +10,8 @@ use crate::protocol::notice::Notice;
 
 /// Ticks until the next attempt to write the keyring: five seconds by default.
 const KEYRING_RETRY_TICKS: u64 = 100;
+/// Ticks between two writes of the keyring. The erasures of this time share one write.
+const KEYRING_PAUSE_TICKS: u64 = 20;
 
 impl Replica {
     /// Begins to destroy the keys that the checkpoint no longer needs.
@@ -20,13 +24,33 @@ impl Replica {
         if !tenants.is_empty() {
             self.destroy_keys_at = u64::MAX;
             self.effects.jobs.push(Job::DestroyKeys(tenants));
+        } else if self.has_readable_state() {
+            self.destroy_person_keys()?;
+        }
+        Ok(())
+    }
+
+    /// No start needs the key of a person, so the commit is enough.
+    fn destroy_person_keys(&mut self) -> Result<(), Fault> {
+        let mut rows: &dyn Keyspace = &self.view;
+        if mutant("key of a person destroyed before the commit") {
+            rows = &self.executor.writer.state;
+        }
+        let addresses = self.executor.memory.obsolete_keys.destroyable(rows)?;
+        if addresses.is_empty() {
+            self.keyring_failures = 0;
+        } else {
+            self.destroy_keys_at = u64::MAX;
+            self.effects.jobs.push(Job::DestroyPersonKeys(addresses));
         }
         Ok(())
     }
 
     pub(super) fn keys_destroyed(&mut self, result: Result<Vec<TenantId>, Fault>) {
         self.destroy_keys_at = self.ticks;
+        self.keyring_failures = if result.is_ok() { 0 } else { self.keyring_failures + 1 };
         match result {
+            Ok(tenants) if tenants.is_empty() => self.destroy_keys_at += KEYRING_PAUSE_TICKS,
             Ok(tenants) => self.executor.memory.erasures.destroyed(&tenants),
             Err(fault) => {
                 self.destroy_keys_at += KEYRING_RETRY_TICKS;

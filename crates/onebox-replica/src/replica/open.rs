@@ -267,6 +267,7 @@ impl Replica {
             lag: Lag::default(),
             draining: false,
             destroy_keys_at: 0,
+            keyring_failures: 0,
             formats,
             ticks: 0,
             write_position: log.writer.write_position(),

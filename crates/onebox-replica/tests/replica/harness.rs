@@ -100,7 +100,7 @@ impl Host for RecordingHost {
             Job::CopyToHistory(_) => "copy",
             Job::RemoveSegments(_) => "remove segments",
             Job::Prefetch(_) => "prefetch",
-            Job::DestroyKeys(_) => "destroy keys",
+            Job::DestroyKeys(_) | Job::DestroyPersonKeys(_) => "destroy keys",
             Job::SetUncleanFile { .. } => "set unclean file",
             Job::Scrub { .. } => "scrub",
             Job::ScrubLog(_) => "log scrub",

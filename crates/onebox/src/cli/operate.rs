@@ -10,6 +10,7 @@ mod messages;
 pub(super) mod migrate;
 mod outside_calls;
 pub(super) mod pause;
+mod person;
 mod subscription;
 mod tenant;
 mod timers;
@@ -24,6 +25,7 @@ use crate::cli::context::Context;
 pub(super) enum Verb {
     Cluster(cluster::Args),
     Tenant(tenant::Args),
+    Person(person::Args),
     Keys(keys::Args),
     Keyring(keyring::Args),
     Migrate(migrate::Args),
@@ -44,6 +46,7 @@ pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String
     match verb {
         Verb::Cluster(arguments) => cluster::run(context, arguments),
         Verb::Tenant(arguments) => tenant::run(context, arguments),
+        Verb::Person(arguments) => person::run(context, arguments),
         Verb::Keys(arguments) => keys::run(context, arguments),
         Verb::Keyring(arguments) => keyring::run(context, arguments),
         Verb::Migrate(arguments) => migrate::run(context, arguments),

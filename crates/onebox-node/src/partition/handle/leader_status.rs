@@ -71,6 +71,7 @@ impl PartitionHandle {
             format: status.replica.format.to_field(),
             is_paused: status.is_paused,
             keyring,
+            obsolete_keys: status.replica.obsolete_keys,
             destroyed_keys: if has_other_keys { destroyed } else { Vec::new() },
             term: status.replica.term.0,
             log_time: self.now().log.0,

@@ -30,6 +30,11 @@ impl PartitionHandle {
 
     /// Handles a request from another node or an admin client.
     pub(crate) fn handle_request(&self, responder: Responder, request: PeerRequest) {
+        if let Some(RequestBody::Command(command)) = &request.body
+            && let Some(reply) = self.inspect_vacant_key(command)
+        {
+            return self.respond(ReplyTo::Peer(responder), reply, LogIndex(0));
+        }
         match request.body {
             Some(RequestBody::Attempt(attempt)) => self.submit_for_peer(responder, |token| {
                 Ok(Input::Attempt(token, attempt.attempt(&**self.service())?))

@@ -11,6 +11,7 @@ use onebox_store::LogIndex;
 use tokio::time::Instant;
 
 use super::PartitionHandle;
+use super::person_keys::KeyDestroyer;
 use super::remote::Overview;
 use crate::machine::beat;
 use crate::machine::mutex::lock;
@@ -33,6 +34,7 @@ impl PartitionHandle {
     pub(crate) async fn watch_remote(self: Arc<Self>, peers: Arc<Peers>) {
         let mut node = peers.next_connected(self.local_node);
         let (mut heard_at, mut destroy_at) = (Instant::now(), Instant::now());
+        let mut destroyer = KeyDestroyer::default();
         loop {
             beat::wait(CHECK_INTERVAL).await;
             if self.is_ready_voter() {
@@ -55,6 +57,7 @@ impl PartitionHandle {
                     if heard_at >= destroy_at && self.destroy_keys(&status) {
                         destroy_at = heard_at + KEYRING_RETRY_INTERVAL;
                     }
+                    destroyer.follow(&self, node, &status).await;
                     self.adopt_status(node, status);
                 }
                 Err(Some(leader))

@@ -98,6 +98,7 @@ impl Host for EffectHost {
             | Job::ReadHistory(_)
             | Job::SetUncleanFile { .. }
             | Job::DestroyKeys(_)
+            | Job::DestroyPersonKeys(_)
             | Job::WriteHistory(_) => self.background.send(Work::Run(job)),
         }
     }

@@ -15,6 +15,7 @@ use super::effect_host::EffectHost;
 use crate::machine::clocks::Clocks;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionStatus;
+use crate::partition::keyring_defect::KeyringDefect;
 
 /// Ticks between two checks of the free disk space.
 const DISK_FREE_TICKS: u64 = 4;
@@ -141,6 +142,7 @@ impl ReplicaHost {
         let (api_keys_version, api_keys) = self.api_keys.clone();
         let status = PartitionStatus {
             is_fenced: self.replica.readiness(&replica) == Readiness::Fenced,
+            keyring_defect: KeyringDefect::find(&replica, view),
             replica,
             members,
             digest,

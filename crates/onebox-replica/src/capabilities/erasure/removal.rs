@@ -4,6 +4,7 @@ use onebox_service::{Fault, Keyspace, TenantId, added_index, row_numbers};
 use prost::Message;
 
 use crate::capabilities::erasure;
+use crate::capabilities::persons::obsolete_keys;
 use crate::capabilities::seam::{EntryContext, LeaderContext, MessageRecord, Place};
 use crate::log::entry::{Record, RecordKind};
 use crate::log::rows;
@@ -120,9 +121,11 @@ fn continue_removal(entry: &mut EntryContext<'_>, tenant: TenantId) -> Result<()
         next(&entry.memory.removals.removed_until)?.map_or_else(|| next(&[]), |it| Ok(Some(it)))?
     else {
         // The end of an erasure removes all expired rows at once, so few of them may be waiting.
+        // A partial state lacks the unlisted keys of the tenant's persons.
         let must_wait = tenant_removal::reason(&entry.writer.state, tenant)? == Reason::Erased
             && (entry.writer.requests.has_new_responses(tenant)
-                || entry.writer.requests.has_expired_rows());
+                || entry.writer.requests.has_expired_rows()
+                || obsolete_keys::has_unlisted(&entry.writer.state, tenant)?);
         let finished = (!must_wait).then_some(tenant.0);
         return entry.log(TenantId::PLATFORM, &RemovalChange { finished, ..Default::default() });
     };

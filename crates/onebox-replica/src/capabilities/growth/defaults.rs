@@ -5,6 +5,7 @@
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
 use onebox_service::migration::progress::{PartitionProgress, Stage};
+use onebox_service::person::Sealing;
 use onebox_service::usage::Quota;
 use onebox_service::{Code, Fault, Format, Keyspace, TenantId, format, version};
 use prost::Message;
@@ -34,6 +35,8 @@ pub(super) struct Defaults {
     /// Lost entries may have added a partition with the same number, and used its ids.
     #[prost(bool, tag = "6")]
     has_skipped_ids: bool,
+    #[prost(message, optional, tag = "7")]
+    sealing: Option<Sealing>,
 }
 
 /// One part of a copy.
@@ -58,6 +61,7 @@ impl Defaults {
             is_paused: timelines::is_paused(space)?,
             modules: Registry::read(space)?.modules,
             has_skipped_ids: SkippedIds::read(space)?.count() > 0,
+            sealing: Some(Sealing::read(space)?).filter(|it| *it != Sealing::default()),
         })
     }
 
@@ -84,6 +88,9 @@ impl Defaults {
         let own = Defaults::read(&entry.writer.state)?;
         if self.has_skipped_ids && !own.has_skipped_ids {
             lost_ids::skip_lost_ids(entry)?;
+        }
+        if let (None, Some(sealing)) = (own.sealing, self.sealing) {
+            entry.log(PLATFORM, &sealing)?;
         }
         if own.quota != self.quota {
             entry.log(PLATFORM, &self.quota)?;

@@ -1,15 +1,16 @@
-//! `keyring`: creates, shows and rotates the keyring, and verifies receipts.
+//! `keyring`: creates, activates, shows and rotates the keyring, and verifies receipts.
 
 use std::process::ExitCode;
 
 use onebox_node::Keyring;
-use onebox_node::erasure;
+use onebox_node::{erasure, persons};
 use serde_json::{Value, json};
 
 use crate::cli::context::Context;
+use crate::cli::target::Target;
 use crate::cli::terminal::{Form, print};
 
-/// Manages the keys that encrypt the data of tenants
+/// Manages the keys that encrypt the data of tenants and persons
 #[derive(clap::Args)]
 #[command(after_help = "The settings keyring and master_key select the keyring.")]
 pub(crate) struct Args {
@@ -20,14 +21,20 @@ pub(crate) struct Args {
 #[derive(clap::Subcommand)]
 enum Action {
     /// Creates the keyring of a new cluster
-    Create,
+    Create {
+        /// Seals only personal fields; also for a cluster that began without a keyring
+        #[arg(long)]
+        persons_only: bool,
+    },
+    /// Lets a keyring from `create --persons-only` seal new values, once all nodes have it
+    Activate(Target),
     /// Prints the id, the public key and the destroyed keys
     Show(Form),
     /// Encrypts the keyring under the first master key
     Rotate,
     /// Verifies the signature of a receipt; needs no keyring
     Verify {
-        /// Output of `tenant erase`
+        /// Output of `tenant erase` or `person erase`
         #[arg(value_name = "FILE")]
         receipt: String,
         /// Key, as `keyring show` prints it
@@ -39,7 +46,16 @@ enum Action {
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (schema, settings) = (context.schema(), context.settings()?);
     let text = match &arguments.action {
-        Action::Create => format!(
+        Action::Create { persons_only: true } => format!(
+            "created {}\nCopy it to all nodes, and keep a copy. Without it, all personal fields \
+             are lost.\nRestart each node with it, and then run `keyring activate`.\n",
+            Keyring::create_for_persons(schema, settings)?.display()
+        ),
+        Action::Activate(target) => {
+            persons::activate_keyring(&target.operator(context, "default")?)?;
+            "the keyring seals all new values of personal fields\n".to_owned()
+        }
+        Action::Create { persons_only: false } => format!(
             "created {}\nCopy it to all nodes, and keep a copy. Without it, all data is lost.\n",
             Keyring::create(schema, settings)?.display()
         ),
@@ -54,10 +70,14 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             text.extend(
                 tree.destroyed().map(|(at, tenant)| format!("  partition {at}, {tenant}\n")),
             );
+            let persons = tree.persons().count_destroyed();
+            text += &format!("erased persons: {persons}\n");
             let destroyed =
                 tree.destroyed().map(|(at, tenant)| json!({ "partition": at, "tenant": tenant.0 }));
             let (id, destroyed) = (format!("{id:016x}"), Value::from_iter(destroyed));
-            let json = json!({ "id": id, "publicKey": key, "destroyedKeys": destroyed });
+            let json = json!({
+                "id": id, "publicKey": key, "destroyedKeys": destroyed, "erasedPersons": persons,
+            });
             return form.print(&json, || text).map(|()| ExitCode::SUCCESS);
         }
         Action::Verify { receipt, public_key } => verify(receipt, public_key)?,

@@ -1,6 +1,6 @@
 //! `tenant`: lists the usage of tenants, changes their quotas, and moves them.
 
-mod erase;
+pub(super) mod erase;
 mod moves;
 mod rebalance;
 

@@ -32,23 +32,36 @@ pub(super) struct Args {
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String> {
     let (schema, settings) = (context.schema(), context.settings()?);
     let (tenant, at) = (&arguments.name, &arguments.target.admin_address(context)?);
-    if !arguments.yes && !is_confirmed(tenant) {
-        return Err("nothing was erased; confirm the erasure, or add --yes".to_owned());
+    if !arguments.yes {
+        confirm("the name of the tenant", tenant)?;
     }
     let (timeout, rows_only) = (Duration::from_secs(arguments.timeout.into()), arguments.rows_only);
-    let mut last = String::new();
     let receipt =
-        Erasure { tenant, at, rows_only, timeout }.run(schema, settings, &mut |reason| {
-            if std::mem::replace(&mut last, reason.to_owned()) != reason {
-                eprintln!("waiting for {reason}");
-            }
-        })?;
+        Erasure { tenant, at, rows_only, timeout }.run(schema, settings, &mut report_waits())?;
     print(receipt.as_deref().unwrap_or("deleted the rows; old files still contain the data\n"))
 }
 
-fn is_confirmed(tenant: &str) -> bool {
-    std::io::stdin().is_terminal() && {
-        eprint!("No backup can undo an erasure. Type the name of the tenant to continue: ");
-        std::io::stdin().lines().next().is_some_and(|line| line.is_ok_and(|it| it.trim() == tenant))
+/// Fails unless the user types the expected text in a terminal.
+pub(crate) fn confirm(description: &str, expected: &str) -> Result<(), String> {
+    if std::io::stdin().is_terminal() {
+        eprint!("No backup can undo an erasure. Type {description} to continue: ");
+        if std::io::stdin()
+            .lines()
+            .next()
+            .is_some_and(|it| it.is_ok_and(|it| it.trim() == expected))
+        {
+            return Ok(());
+        }
+    }
+    Err("nothing was erased; confirm the erasure, or add --yes".to_owned())
+}
+
+/// Returns a function that prints each new reason of a wait.
+pub(crate) fn report_waits() -> impl FnMut(&str) {
+    let mut last = String::new();
+    move |reason| {
+        if std::mem::replace(&mut last, reason.to_owned()) != reason {
+            eprintln!("waiting for {reason}");
+        }
     }
 }

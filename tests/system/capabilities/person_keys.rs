@@ -1,0 +1,104 @@
+//! The key of an erased person leaves every keyring, and a cluster without encryption adds a keyring.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::erasure::{Site, check_receipt};
+use crate::setup::client::Request;
+use crate::setup::server::{Server, await_condition};
+use crate::turn;
+
+fn has_erased(site: &Site, machine: &str, count: usize) -> bool {
+    site.run(machine, "keyring show").unwrap().contains(&format!("erased persons: {count}\n"))
+}
+
+fn create_acme(server: &Server, partition: u32) {
+    let tenant = json!({ "name": "acme", "partition": partition });
+    server.connect().succeed(&Request::post("/onebox/v1/tenants", &tenant));
+}
+
+fn has_problem(server: &Server, kind: &str) -> bool {
+    let cluster = server.connect().succeed(&Request::get("/onebox/v1/admin/cluster"));
+    cluster["problems"].as_array().unwrap().iter().any(|problem| problem["kind"] == kind)
+}
+
+#[test]
+fn returning_nodes_new_nodes_and_a_second_site_destroy_the_key() {
+    let _turn = turn();
+    let site = Site::new("person-keys");
+    ["b", "c", "late", "site"].iter().for_each(|machine| site.copy_keyring("a", machine));
+    let a = Server::run(
+        site.command("a", "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0"),
+    );
+    a.create_cluster(&[]);
+    let [b, c] = ["b", "c"].map(|machine| site.join(machine, &a));
+    [&b, &c].iter().for_each(|node| node.await_voter());
+    create_acme(&a, 0);
+    site.run("a", "backup --at a --to @archive").unwrap();
+    let _second_site = site.serve("site", "--data site --follow @archive");
+
+    let erase = "person erase 7 --tenant acme --at a --yes";
+    site.run("other", "keyring create").unwrap();
+    site.check_failure("other", erase, "the cluster has the keyring");
+    site.check_failure("plain", erase, "set keyring and master_key");
+    site.check_failure("a", &format!("{erase} --rows-only"), "for clusters without a keyring");
+    site.check_failure("a", &erase.replace(" --yes", ""), "nothing was erased");
+    site.check_failure("a", &erase.replace("acme", "acne"), "acne");
+    site.check_failure("a", &erase.replace('7', &"7".repeat(129)), "1 to 128 bytes");
+    let status = || site.run("plain", "person status 7 --tenant acme --at b").unwrap();
+    assert_eq!(status().matches("present").count(), 3);
+
+    c.kill();
+    site.check_failure("a", &format!("{erase} --timeout 1"), "no receipt yet");
+    let _c = site.join("c", &a);
+    await_condition("all nodes lack the key", || status().matches("destroyed").count() == 3);
+    let receipt = site.run("a", erase).unwrap();
+    assert_eq!(receipt.matches("confirmed by node").count(), 3, "{receipt}");
+    check_receipt(&site, &receipt);
+
+    site.run("a", "tenant erase acme --at a --yes").unwrap();
+    let _late = site.join("late", &a);
+    for machine in ["a", "b", "c", "late", "site"] {
+        await_condition(machine, || has_erased(&site, machine, 1));
+    }
+}
+
+#[test]
+fn a_cluster_without_encryption_adds_a_keyring_for_persons() {
+    let _turn = turn();
+    let site = Site::new("person-keyring");
+    let serve = |machine| site.serve(machine, "--data data");
+    let server = serve("plain");
+    site.run("plain", "person erase 6 --yes --rows-only").unwrap();
+    site.run("own", "keyring create --persons-only").unwrap();
+    site.check_failure("own", "keyring activate", "runs without the keyring");
+    server.stop();
+
+    let server = serve("own");
+    assert!(has_problem(&server, "keyringInactive"));
+    site.check_failure("own", "person erase 7 --yes", "run `keyring activate`");
+    site.run("own", "keyring activate").unwrap();
+    await_condition("the keyring is active", || !has_problem(&server, "keyringInactive"));
+    site.run("own", "cluster add-partitions --total 2 --yes").unwrap();
+    create_acme(&server, 1);
+    let receipt = site.run("own", "person erase 7 --tenant acme --yes").unwrap();
+    assert!(receipt.contains("not covered: values from before the keyring"), "{receipt}");
+    site.run("own", "tenant move acme --to-partition 0").unwrap();
+    assert!(site.run("own", "person status 7 --tenant acme").unwrap().starts_with("erased at"));
+    site.check_failure("own", "tenant erase acme --yes", "has no encryption");
+
+    // A second name of the file would keep the key.
+    fs::hard_link(site.path("keys-own/inventory.keyring"), site.path("link")).unwrap();
+    site.check_failure("own", "person erase 6 --yes --timeout 0", "still has the key");
+    await_condition("the console names the cause", || has_problem(&server, "keyringNotWritten"));
+    server.kill();
+    fs::remove_file(site.path("link")).unwrap();
+    let server = serve("own");
+    await_condition("the erasure continues", || has_erased(&site, "own", 2));
+    server.stop();
+
+    let server = serve("plain");
+    assert!(has_problem(&server, "keyringMissing"));
+    site.check_failure("plain", "person erase 8 --yes --rows-only", "they need the keyring");
+}
