@@ -116,6 +116,7 @@ const ERASURE_MUTANTS: &[(&str, u64)] = &[
     ("private parts under the platform's key", 10),
     ("another tenant's key destroyed", 10),
     ("key destroyed before the flush", 30),
+    ("key of a person destroyed before the commit", 30),
     ("sessions refer to an erased tenant", 10),
     ("compacted events under the platform's key", 10),
 ];

@@ -21,6 +21,7 @@ use prost::Message;
 
 use crate::invariants::log::applied_by_a_majority::AppliedPositions;
 use crate::invariants::log::checkpoints_have_their_members::Memberships;
+use crate::invariants::log::erased_persons_are_gone::ErasedPersons;
 use crate::invariants::log::erased_tenants_are_gone::ErasedIds;
 use crate::invariants::log::formats_wait_for_activation::Formats;
 use crate::invariants::log::functions_switch_in_the_log::ActiveModules;
@@ -64,6 +65,7 @@ pub(crate) struct Checker {
     /// All keys, including those that the machines have destroyed.
     pub(crate) keys: Keys,
     pub(crate) erased: ErasedIds,
+    pub(crate) persons: ErasedPersons,
     /// The entries from the first step of a migration to before its last one.
     pub(crate) migrating: Option<Range<LogIndex>>,
     timeline_begins: LogIndex,
@@ -163,6 +165,7 @@ impl Checker {
             self.erased.check(index, &record)?;
             let Some(tenant) = self.ids.get(&record.tenant) else { continue };
             let (retention, tenant) = (tenants.key_retention, &mut tenants.all[*tenant]);
+            self.persons.add(&tenant.name, &record, &private);
             self.add_tenant_record((commit, retention), (&record, &private), tenant)
                 .map_err(|(invariant, what)| (invariant, format!("{}: {what}", tenant.name)))?;
         }

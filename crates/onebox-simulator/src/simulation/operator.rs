@@ -12,6 +12,7 @@ pub(crate) mod growth;
 pub(crate) mod kafka;
 pub(crate) mod migrations;
 pub(crate) mod moves;
+pub(crate) mod persons;
 pub(crate) mod placement;
 pub(crate) mod provider;
 pub(crate) mod releases;
@@ -71,6 +72,7 @@ impl Simulation {
         self.operate_provider();
         self.operate_workflows();
         self.send_listed_commands();
+        self.operate_persons();
         self.operate_erasures();
         self.operate_moves();
         self.operate_backup();

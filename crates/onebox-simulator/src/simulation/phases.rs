@@ -174,6 +174,7 @@ impl Simulation {
     fn check_background_work(&mut self) -> Result<(), Violation> {
         self.check_erasures_completed()?;
         self.check_moves_ended()?;
+        self.check_persons_erased()?;
         self.check_mirrors()?;
         self.check_second_site()?;
         if let Some(second) = &self.second_service {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use onebox_service::person::KeyAddress;
 use onebox_service::{Fault, TenantId};
 use onebox_store::keys::Keys;
 use onebox_store::{Disk, DiskFile, OpenMode};
@@ -67,6 +68,10 @@ impl Disk for FolderDisk {
 
     fn keys(&self) -> Keys {
         self.keyring.keys(self.partition)
+    }
+
+    fn destroy_person_keys(&self, addresses: &[KeyAddress]) -> Result<(), Fault> {
+        self.keyring.destroy_persons(addresses)
     }
 
     fn destroy_keys(&self, tenants: &[TenantId]) -> Result<(), Fault> {

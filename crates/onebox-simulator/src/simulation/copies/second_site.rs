@@ -108,7 +108,7 @@ impl Simulation {
     }
 
     pub(crate) fn check_second_site(&self) -> Result<(), Violation> {
-        let Some(SecondSite { followers, last_fault, .. }) = &self.second_site else {
+        let Some(SecondSite { followers, last_fault, machine, .. }) = &self.second_site else {
             return Ok(());
         };
         for (number, partition) in self.partitions.iter().enumerate() {
@@ -118,6 +118,6 @@ impl Simulation {
                 return Err(("a second site catches up", format!("{lag:?}; last {last_fault:?}")));
             }
         }
-        Ok(())
+        self.check_person_keys("the second site", &machine.keyring)
     }
 }
