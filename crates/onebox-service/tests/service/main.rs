@@ -10,6 +10,7 @@ mod ids_and_random;
 mod limits;
 mod messages;
 mod pages;
+mod person_keys;
 mod properties;
 mod property_checks;
 mod steps;
