@@ -11,6 +11,7 @@ pub(crate) mod context;
 pub mod feature;
 pub(crate) mod lifetime;
 pub(crate) mod logged_rows;
+pub(crate) mod personal;
 pub mod prepare;
 pub mod pushed;
 pub mod service;

@@ -62,7 +62,9 @@ pub use platform::{
 };
 #[doc(hidden)]
 pub use runtime::untyped;
-pub use runtime::{dialogue, execute, expected_keys, function, migration, prefetch, workflow};
+pub use runtime::{
+    dialogue, execute, expected_keys, function, migration, personal, prefetch, workflow,
+};
 pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;

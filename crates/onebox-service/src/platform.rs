@@ -15,5 +15,6 @@ pub mod message;
 pub mod ordering;
 pub mod outside_call;
 pub(crate) mod person_erasure;
+pub(crate) mod personal_timers;
 pub mod script;
 pub mod timer;

@@ -5,7 +5,7 @@
 //! with these parts, and `prefetch` runs a request only to load its rows. `expected_keys`
 //! announces the rows that a request will use. `workflow` replays a function over its journal, in a
 //! `nested` transaction. `dialogue` adds calls and workflows to specs. `untyped` is the
-//! transaction for a schema that is loaded at run time.
+//! transaction for a schema that is loaded at run time. `personal` seals and opens personal values.
 
 pub mod dialogue;
 pub mod execute;
@@ -13,6 +13,7 @@ pub mod expected_keys;
 pub mod function;
 pub mod migration;
 mod nested;
+pub mod personal;
 pub mod prefetch;
 pub(crate) mod read_access;
 mod steps;

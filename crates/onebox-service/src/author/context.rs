@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::author::personal::sealer::Sealer;
 use crate::values::budget::UNLIMITED;
 use crate::{ANONYMOUS, Budget, Caller, EventId, RowCounts, TenantId, Time};
 
@@ -50,6 +51,8 @@ pub struct RecordedEvents {
     pub(crate) has_read_version: bool,
     pub(crate) has_hit_limit: bool,
     pub(crate) rows: Option<Vec<u8>>,
+    /// The personal values of the request, even if it failed. `None` without personal fields.
+    pub sealer: Option<Box<Sealer>>,
 }
 
 impl RecordedEvents {
@@ -71,6 +74,7 @@ impl RecordedEvents {
         self.has_read_version = false;
         self.has_hit_limit = false;
         self.rows = None;
+        self.sealer = None;
     }
 
     /// Returns the encoded writes of the request, if the service

@@ -12,6 +12,7 @@ use prost::DecodeError;
 use crate::author::added_index::AddedIndex;
 use crate::author::compaction::CompactionRule;
 use crate::author::lifetime::Lifetime;
+use crate::author::personal::fields::PersonalFields;
 use crate::author::prepare::{LoadedStep, Preparation};
 use crate::author::pushed::Pushed;
 use crate::interfaces::function_runtime::Runtime;
@@ -68,6 +69,12 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the rules for new requests, if the option `validate` gives the method some.
     #[doc(hidden)]
     fn request_rules(&self, _method: MethodId) -> Option<&'static dyn RequestRules> {
+        None
+    }
+
+    /// Returns the personal fields of the schema, if it has some.
+    #[doc(hidden)]
+    fn personal_fields(&self) -> Option<&'static PersonalFields> {
         None
     }
 
@@ -199,6 +206,9 @@ macro_rules! forward_to_service {
             method: $crate::MethodId,
         ) -> Option<&'static dyn $crate::request_rules::RequestRules> {
             self.service.request_rules(method)
+        }
+        fn personal_fields(&self) -> Option<&'static $crate::personal::PersonalFields> {
+            self.service.personal_fields()
         }
         fn logs_rows(&self) -> bool {
             self.service.logs_rows()

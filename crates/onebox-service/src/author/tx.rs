@@ -14,6 +14,7 @@ use std::panic::resume_unwind;
 
 use crate::author::added_index::AddedIndex;
 use crate::author::context::{Context, RecordedEvents};
+use crate::author::personal::rows::{PersonalAccess, RowUser};
 use crate::author::table::{self, Key, Row};
 use crate::storage::keyspace::{self, Bytes, Direction, EachRow, PLATFORM_TABLE};
 use crate::storage::row_numbers::ID_COUNTER;
@@ -80,6 +81,8 @@ pub(crate) struct Access {
     /// The newest version that an applied event needs, and that event.
     newest_event: Cell<(u32, EventId)>,
     buffers: RefCell<Buffers>,
+    /// `None` without personal fields, and for committed events.
+    pub(crate) personal: Option<PersonalAccess>,
 
     /// The number of further keys that `noted_keys` accepts.
     notes_left: Cell<usize>,
@@ -109,6 +112,7 @@ impl Access {
                 key: Vec::with_capacity(64),
                 value: Vec::with_capacity(ROW_BYTES_TYPICAL),
             }),
+            personal: None,
             notes_left: Cell::new(0),
             noted_keys: RefCell::default(),
         }
@@ -222,19 +226,19 @@ impl Access {
 
     fn get(
         &self,
-        keyspace: &dyn Keyspace,
+        source: (&dyn Keyspace, RowUser),
         table: u32,
         index: u32,
         fields: &dyn Fn(&mut Vec<u8>),
     ) -> Option<Bytes> {
         let mut value = None;
-        self.with_value(keyspace, (table, index), fields, &mut |found| value = Some(found.into()));
+        self.with_value(source, (table, index), fields, &mut |found| value = Some(found.into()));
         value
     }
 
     fn with_value(
         &self,
-        keyspace: &dyn Keyspace,
+        (keyspace, user): (&dyn Keyspace, RowUser),
         (table, index): (u32, u32),
         fields: &dyn Fn(&mut Vec<u8>),
         found: &mut dyn FnMut(&[u8]),
@@ -247,7 +251,10 @@ impl Access {
             }
             self.note("read", key);
             self.charge(Resource::Bytes, value.len());
-            found(value);
+            match &self.personal {
+                None => found(value),
+                Some(personal) => found(&personal.read(user, keyspace, key, value)),
+            }
         });
     }
 
@@ -257,12 +264,15 @@ impl Access {
         self.charge(Resource::Bytes, value.len());
         self.check_key(key.len());
         self.note("write", key);
+        if let Some(personal) = &self.personal {
+            personal.check_write(key, value);
+        }
         or_abort(keyspace.put(key, value));
     }
 
     fn scan(
         &self,
-        keyspace: &dyn Keyspace,
+        (keyspace, user): (&dyn Keyspace, RowUser),
         direction: Direction,
         (from, to): (&[u8], &[u8]),
         each: &mut EachRow<'_>,
@@ -274,7 +284,10 @@ impl Access {
             self.note("scan", key);
             self.charge(Resource::ScanSteps, 1);
             self.charge(Resource::Bytes, value.len());
-            each(key, value)
+            match &self.personal {
+                None => each(key, value),
+                Some(personal) => each(key, &personal.read(user, keyspace, key, value)),
+            }
         }));
     }
 }
@@ -370,10 +383,16 @@ impl<'a> Tx<'a> {
     ) -> Tx<'f> {
         let context = super::context::unlimited(self.access.tenant, self.access.now);
         let meter = self.access.meter.clone();
-        let access = Access { meter, ..Access::new(&context, self.access.version.get()) };
+        let personal = self.access.personal.clone();
+        let access = Access { meter, personal, ..Access::new(&context, self.access.version.get()) };
         let Tx { service, caller, seed, random_calls, .. } = *self;
         let ids = self.ids.clone();
         Tx { service, caller, keyspace, access, ids, seed, random_calls, recorded }
+    }
+
+    #[inline]
+    pub(crate) fn set_personal(&mut self, personal: Option<PersonalAccess>) {
+        self.access.personal = personal;
     }
 
     pub(crate) fn with_caller(self, caller: &'a Caller) -> Tx<'a> {
@@ -399,10 +418,17 @@ impl<'a> Tx<'a> {
     /// with an older build could not apply the event. Check `tx.version()` first.
     pub fn record<E: Apply>(&mut self, event: E) {
         self.require_version(E::NAME, event.needed_version());
+        let event = if self.access.personal.is_some() { self.sealed(event) } else { event };
         self.access.charge(Resource::Events, 1);
         let bytes = self.recorded.push(E::ID, |out| event.write_event(out));
         self.access.charge(Resource::Bytes, bytes);
         self.rows().apply(event);
+    }
+
+    #[cold]
+    fn sealed<E: Apply>(&mut self, event: E) -> E {
+        let sealed = self.seal_event(E::ID, &event.encode_to_vec());
+        sealed.map_or(event, |bytes| E::decode(&bytes[..]).expect("a token is valid text"))
     }
 
     #[inline]
@@ -428,11 +454,14 @@ impl<'a> Tx<'a> {
         let keyspace: &dyn Keyspace = &*self.keyspace;
         let stored = *self.ids.stored.get_or_insert_with(|| stored_counter(&self.access, keyspace));
         let last = self.ids.unrecorded.last().copied().unwrap_or(0);
-        let id = stored
+        let mut id = stored
             .max(self.ids.created_max)
             .max(last)
             .checked_add(1)
             .expect("the id counter of the tenant has reached its maximum");
+        while self.is_id_erased(id) {
+            id += 1;
+        }
         self.ids.unrecorded.insert(id);
         id
     }
@@ -622,7 +651,7 @@ fn platform_key(index: u32, fields: &[u8]) -> Vec<u8> {
 }
 
 macro_rules! read_through {
-    ($type:ident, $self:ident => $keyspace:expr, has_clear_values: $is_clear:literal) => {
+    ($type:ident, $user:ident, $self:ident => $keyspace:expr) => {
         impl Read for $type<'_> {
             fn tenant(&self) -> TenantId {
                 self.access.tenant
@@ -639,7 +668,8 @@ macro_rules! read_through {
                 or_abort(index.is_filling($keyspace, $self.access.tenant))
             }
             fn get(&$self, table: u32, index: u32, fields: &dyn Fn(&mut Vec<u8>)) -> Option<Bytes> {
-                $self.access.get($keyspace, table, index, fields)
+                let source: (&dyn Keyspace, _) = ($keyspace, RowUser::$user);
+                $self.access.get(source, table, index, fields)
             }
             fn with_value(
                 &$self,
@@ -647,23 +677,26 @@ macro_rules! read_through {
                 fields: &dyn Fn(&mut Vec<u8>),
                 found: &mut dyn FnMut(&[u8]),
             ) {
-                $self.access.with_value($keyspace, table_and_index, fields, found);
+                let source: (&dyn Keyspace, _) = ($keyspace, RowUser::$user);
+                $self.access.with_value(source, table_and_index, fields, found);
             }
             fn scan(&$self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
-                $self.access.scan($keyspace, Direction::Forward, (from, to), each);
+                let source: (&dyn Keyspace, _) = ($keyspace, RowUser::$user);
+                $self.access.scan(source, Direction::Forward, (from, to), each);
             }
             fn scan_backward(&$self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
-                $self.access.scan($keyspace, Direction::Backward, (from, to), each);
+                let source: (&dyn Keyspace, _) = ($keyspace, RowUser::$user);
+                $self.access.scan(source, Direction::Backward, (from, to), each);
             }
             fn lend_keyspace(&$self) -> Option<&dyn Keyspace> {
-                $is_clear.then(|| $self.keyspace())
+                RowUser::$user.has_clear_values().then(|| $self.keyspace())
             }
         }
     };
 }
-read_through!(Reader, self => self.keyspace, has_clear_values: true);
-read_through!(Tx, self => &*self.keyspace, has_clear_values: true);
-read_through!(Rows, self => &*self.keyspace, has_clear_values: false);
+read_through!(Reader, Query, self => self.keyspace);
+read_through!(Tx, Feature, self => &*self.keyspace);
+read_through!(Rows, Apply, self => &*self.keyspace);
 
 /// The new ids of one request, and the id counter of its tenant.
 #[derive(Clone, Default)]
@@ -685,8 +718,13 @@ impl Ids {
 
 fn stored_counter(access: &Access, keyspace: &dyn Keyspace) -> u64 {
     let mut counter = 0;
-    access.with_value(keyspace, (PLATFORM_TABLE, ID_COUNTER), &|_| {}, &mut |value| {
-        counter = u64::from_be_bytes(value.try_into().expect("the id counter is 8 bytes"))
-    });
+    access.with_value(
+        (keyspace, RowUser::Apply),
+        (PLATFORM_TABLE, ID_COUNTER),
+        &|_| {},
+        &mut |value| {
+            counter = u64::from_be_bytes(value.try_into().expect("the id counter is 8 bytes"))
+        },
+    );
     counter
 }

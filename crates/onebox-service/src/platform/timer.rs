@@ -15,9 +15,11 @@ use foundationdb_tuple::unpack;
 use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::author::personal::envelope;
 use crate::author::spec::{Request, Spec};
 use crate::author::tx::{Rows, Tx};
 pub use crate::platform::events::PLATFORM_EVENT_ID_MIN;
+use crate::platform::personal_timers;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 pub use crate::storage::row_numbers::{DUE, TIMER};
@@ -180,7 +182,10 @@ impl TimerId {
         hash.update(&(request.type_url.len() as u64).to_le_bytes());
         hash.update(request.type_url.as_bytes());
         hash.update(&request.value);
-        TimerId(hash.digest128())
+        match envelope::identity(&request.value) {
+            None => TimerId(hash.digest128()),
+            Some(identity) => TimerId(u128::from(identity) << 64 | u128::from(hash.digest())),
+        }
     }
 
     fn fields(self) -> Vec<u8> {
@@ -546,6 +551,7 @@ impl Tx<'_> {
     }
 
     pub(crate) fn cancel_encoded(&mut self, request: AnyRequest) {
+        personal_timers::cancel_equal(self, &request, &request);
         if exists(&self.rows(), &request) {
             self.record(TimerCancelled { request: Some(request) });
         }

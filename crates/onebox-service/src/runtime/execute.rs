@@ -7,6 +7,7 @@
 use crate::author::context::unlimited;
 pub use crate::author::context::{BYTES_PER_COST, Context, RecordedEvents};
 use crate::author::logged_rows::{self, Logging};
+use crate::author::personal::sealer::AfterErasure;
 use crate::author::pushed::{check_again, with_active};
 use crate::author::service::with_event_name;
 use crate::author::tx::{Access, Ids};
@@ -15,8 +16,9 @@ use crate::platform::timer::Timer;
 use crate::runtime::function;
 use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::shape::Shape;
+use crate::runtime::personal::{self, PersonalFields};
 pub use crate::runtime::read_access::with_reader;
-use crate::runtime::read_access::with_reader_of;
+use crate::runtime::read_access::{self, with_reader_of};
 use crate::storage::keyspace::{PLATFORM_TABLE, split};
 use crate::values::budget::UNLIMITED;
 pub use crate::values::failure::Failure;
@@ -57,7 +59,10 @@ pub fn fire(
 ) -> Result<Vec<u8>, Failure> {
     let request = timer.request.as_ref().map_or(&[][..], |request| &request.value);
     let fired = timer.fired(context.now).map_err(Failure::Refused)?;
-    run(service, method, request, keyspace, context, recorded, |tx| tx.record(fired))
+    run(service, method, request, keyspace, context, recorded, |tx| {
+        tx.set_after_erasure(AfterErasure::Omit);
+        tx.record(fired);
+    })
 }
 
 /// Like [`execute`], with the standby version of a rebuild. Returns `None` if the tenant has no
@@ -72,7 +77,10 @@ pub fn execute_standby(
 ) -> Option<Result<Vec<u8>, Failure>> {
     let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
     let call = (method, request, |_: &mut Tx<'_>| {});
-    let info = with_active(service, keyspace, method, |it, own| it.schema().info(own)).ok()?;
+    let info = with_active(service, keyspace, method, |it, own| {
+        (it.schema().info(own), it.personal_fields())
+    })
+    .ok()?;
     recorded.clear();
     let (result, _) = shape.write(keyspace, &context.budget, |keyspace| {
         run_feature(service, call, info, keyspace, (context, Some(shape.version)), recorded)
@@ -91,8 +99,9 @@ fn run(
 ) -> Result<Vec<u8>, Failure> {
     let call = (method, request, before);
     recorded.clear();
-    let (schema, info) =
-        with_active(service, keyspace, method, |it, own| (it.schema(), it.schema().info(own)))?;
+    let (schema, info) = with_active(service, keyspace, method, |it, own| {
+        (it.schema(), (it.schema().info(own), it.personal_fields()))
+    })?;
     let shape = Shape::in_schema(service, schema, keyspace, context.tenant)?;
     let serve = |keyspace: &mut dyn KeyspaceMut, recorded: &mut RecordedEvents| match &shape {
         None => run_feature(service, call, info, keyspace, (context, None), recorded),
@@ -142,16 +151,18 @@ fn room_for_rows(
 fn run_feature(
     service: &dyn Service,
     (method, request, before): (MethodId, &[u8], impl FnOnce(&mut Tx<'_>)),
-    info: &MethodInfo,
+    (info, fields): (&MethodInfo, Option<&'static PersonalFields>),
     keyspace: &mut dyn KeyspaceMut,
     (context, version): (&Context<'_>, Option<u32>),
     recorded: &mut RecordedEvents,
 ) -> (Result<Vec<u8>, Failure>, (u32, EventId)) {
     let mut tx = Tx::new(service.schema().name, keyspace, context, version, recorded);
-    let result = guarded(|| {
+    tx.set_personal(fields.map(|fields| personal::access(fields, context.tenant)));
+    let mut result = guarded(|| {
         before(&mut tx);
         tx.access().restrict(info.limits);
-        let outcome = function::execute(service, method, &mut tx, request);
+        let request = personal::open_request(&tx, info.request, request)?;
+        let outcome = function::execute(service, method, &mut tx, &request);
         let response = tx.access().charge_outcome(outcome)?;
         match tx.finish() {
             None => Ok(response),
@@ -160,6 +171,7 @@ fn run_feature(
             ))),
         }
     });
+    personal::finish(&mut tx, &mut result);
     let newest_event = tx.access().newest_event();
     (recorded.rows_used, recorded.bytes_used) = (tx.access().rows_used(), tx.access().bytes_used());
     (result, newest_event)
@@ -216,7 +228,7 @@ fn answer_query(
     arrival: Arrival,
 ) -> (Result<Vec<u8>, Failure>, QueryUse) {
     let active = with_active(service, keyspace, method, |it, method| {
-        (it.schema(), it.schema().info(method), it.request_rules(method))
+        ((it.schema(), it.personal_fields()), it.schema().info(method), it.request_rules(method))
     });
     let (schema, info, rules) = match active {
         Ok(active) => active,
@@ -251,9 +263,10 @@ pub fn query_standby(
     context: &Context<'_>,
 ) -> Option<Result<Vec<u8>, Failure>> {
     let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
+    let fields = personal::active_fields(service, keyspace).ok()?;
     Some(shape.read(keyspace, &context.budget, |keyspace| {
-        let reader =
-            Reader::new(keyspace, context.caller, Access::new(context, Some(shape.version)));
+        let access = read_access::access(fields, context, Some(shape.version));
+        let reader = Reader::new(keyspace, context.caller, access);
         guarded(|| run_query(service, (method, service.schema().info(method)), request, &reader))
     }))
 }

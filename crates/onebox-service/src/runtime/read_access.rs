@@ -4,6 +4,7 @@ use crate::author::context::Context;
 use crate::author::pushed::active_schema;
 use crate::author::tx::Access;
 use crate::runtime::migration::shape::Shape;
+use crate::runtime::personal::{self, PersonalFields};
 use crate::values::failure::{Failure, guarded};
 use crate::{Keyspace, Reader, Schema, Service};
 
@@ -17,19 +18,20 @@ pub fn with_reader<T>(
     context: &Context<'_>,
     read: impl FnOnce(&Reader<'_>) -> T,
 ) -> Result<T, Failure> {
-    with_reader_of(service, active_schema(service, keyspace)?, keyspace, context, read)
+    let fields = personal::active_fields(service, keyspace)?;
+    with_reader_of(service, (active_schema(service, keyspace)?, fields), keyspace, context, read)
 }
 
 /// Like [`with_reader`], for a caller that has the active schema.
 pub(crate) fn with_reader_of<T>(
     service: &dyn Service,
-    schema: &'static Schema,
+    (schema, fields): (&'static Schema, Option<&'static PersonalFields>),
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
     read: impl FnOnce(&Reader<'_>) -> T,
 ) -> Result<T, Failure> {
     let shape = Shape::in_schema(service, schema, keyspace, context.tenant)?;
-    let access = Access::new(context, shape.as_ref().map(|shape| shape.version));
+    let access = access(fields, context, shape.as_ref().map(|shape| shape.version));
     let read = |keyspace: &dyn Keyspace| {
         guarded(|| Ok(read(&Reader::new(keyspace, context.caller, access))))
     };
@@ -37,4 +39,15 @@ pub(crate) fn with_reader_of<T>(
         Some(shape) => shape.read(keyspace, &context.budget, read),
         None => read(keyspace),
     }
+}
+
+#[inline]
+pub(super) fn access(
+    fields: Option<&'static PersonalFields>,
+    context: &Context<'_>,
+    version: Option<u32>,
+) -> Access {
+    let mut access = Access::new(context, version);
+    access.personal = fields.map(|fields| personal::access(fields, context.tenant));
+    access
 }

@@ -14,6 +14,7 @@ mod error;
 mod flow;
 mod inbox;
 mod lookups;
+mod personal;
 mod races;
 mod replay;
 mod requests;

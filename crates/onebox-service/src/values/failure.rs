@@ -54,3 +54,12 @@ pub(crate) enum Abort {
 pub(crate) fn or_abort<T>(result: Result<T, Fault>) -> T {
     result.unwrap_or_else(|fault| resume_unwind(Box::new(Abort::Fault(fault))))
 }
+
+/// Ends the request after a failure.
+pub(crate) fn or_fail<T>(result: Result<T, Failure>) -> T {
+    result.unwrap_or_else(|failure| match failure {
+        Failure::Refused(refusal) => resume_unwind(Box::new(Abort::Refused(refusal))),
+        Failure::Fault(fault) => resume_unwind(Box::new(Abort::Fault(fault))),
+        Failure::Bug(bug) => resume_unwind(Box::new(bug)),
+    })
+}

@@ -18,16 +18,26 @@ pub(super) struct Draws {
 }
 
 struct Draw {
-    purpose: u64,
+    /// A hash of the step without its personal values.
+    request: u64,
     number: u64,
     step: u64,
 }
 
 impl Draws {
-    /// Returns the number for a step with this name and data.
-    pub(super) fn draw(&mut self, seed: u64, step: u64, (name, data): (&str, &[u8])) -> u64 {
+    /// Returns the number for a step with this name and data. `blank` is the data without the fields
+    /// that are personal now. It differs if a mark is newer than the step.
+    pub(super) fn draw(
+        &mut self,
+        seed: u64,
+        step: u64,
+        (name, data): (&str, &[u8]),
+        blank: &[u8],
+    ) -> u64 {
         let purpose = hash(data, hash(name.as_bytes(), seed));
-        let earlier = self.repeated.iter().position(|draw| draw.purpose == purpose);
+        let request =
+            if blank == data { purpose } else { hash(blank, hash(name.as_bytes(), seed)) };
+        let earlier = self.repeated.iter().position(|draw| draw.request == request);
         let number = if let Some(position) = earlier {
             self.repeated.remove(position).number
         } else {
@@ -35,7 +45,7 @@ impl Draws {
             *count += 1;
             hash(&count.to_le_bytes(), purpose)
         };
-        self.recent.push(Draw { purpose, number, step });
+        self.recent.push(Draw { request, number, step });
         number
     }
 

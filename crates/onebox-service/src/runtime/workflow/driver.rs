@@ -94,7 +94,8 @@ fn open(tx: Tx<'_>, mut event: WorkflowAdvanced) -> Flow<'_> {
     let stored = journal::find_entries(&tx, run.id, numbers);
     (run.refusal, run.reason) = Default::default();
     unpark(run, RunState::Running);
-    Flow::new(tx, Replay::new(event, stored))
+    let replay = Replay::new(&tx, event, stored);
+    Flow::new(tx, replay)
 }
 
 pub(super) fn unpark(run: &mut Run, state: RunState) {

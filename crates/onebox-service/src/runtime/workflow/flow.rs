@@ -215,7 +215,9 @@ impl<'a> Flow<'a> {
                     Err(refusal) if refusal.is_temporary() => stop(refusal),
                     Err(refusal) => {
                         let error = FlowError::from(refusal);
-                        (step.refusal, step.reason) = (error.refusal, error.reason);
+                        let scrubbed = tx.with_sealer(|sealer, _| Ok(sealer.scrub(&error.reason)));
+                        (step.refusal, step.reason) =
+                            (error.refusal, scrubbed.unwrap_or(error.reason));
                         original = error.original;
                     }
                 },

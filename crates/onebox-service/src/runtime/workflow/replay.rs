@@ -10,11 +10,12 @@ use std::rc::Rc;
 
 use super::draws::Draws;
 use super::lookups::Lookups;
+use super::personal::SealedCalls;
 use crate::platform::journal::{
     Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Room, RunState, WorkflowAdvanced,
 };
 use crate::values::failure::Abort;
-use crate::{Code, Refusal, Time};
+use crate::{Code, Refusal, Time, Tx};
 
 pub(super) struct Replay {
     /// The run, and the entries that are not stored yet.
@@ -27,17 +28,19 @@ pub(super) struct Replay {
     pub(super) received: u64,
     pub(super) draws: Draws,
     pub(super) lookups: Rc<RefCell<Lookups>>,
+    sealed: SealedCalls,
 }
 
 impl Replay {
-    pub(super) fn new(event: WorkflowAdvanced, mut stored: Vec<Entry>) -> Replay {
+    pub(super) fn new(tx: &Tx<'_>, event: WorkflowAdvanced, mut stored: Vec<Entry>) -> Replay {
         let lookups = Rc::<RefCell<Lookups>>::default();
         for entry in stored.extract_if(.., |entry| entry.kind() == EntryKind::Lookups) {
             lookups.borrow_mut().add_stored(&entry.data).expect("the rows of workflows are valid");
         }
-        let entries = stored.into_iter().chain(event.entries.iter().cloned());
-        let (inputs, steps) = entries.partition(Entry::is_input);
-        Replay { event, inputs, steps, received: 0, draws: Draws::default(), lookups }
+        stored.extend(event.entries.iter().cloned());
+        let sealed = SealedCalls::open(tx, &event.run.workflow, &mut stored);
+        let (inputs, steps) = stored.into_iter().partition(Entry::is_input);
+        Replay { event, inputs, steps, received: 0, draws: Draws::default(), lookups, sealed }
     }
 
     /// Returns true while the function repeats an earlier execution.
@@ -48,7 +51,11 @@ impl Replay {
     /// Returns a random number for the next step.
     pub(super) fn draw(&mut self, name: &str, data: &[u8]) -> u64 {
         let step = self.due_step().map_or(self.event.run.next, |step| step.number);
-        self.draws.draw(self.event.run.seed, step, (name, data))
+        let blank = self.sealed.blank(name, data);
+        let stored =
+            self.steps.front().filter(|it| it.number == step && it.kind() == EntryKind::Call);
+        let data = stored.map_or(&blank[..], |call| self.sealed.drawn_from(call));
+        self.draws.draw(self.event.run.seed, step, (name, data), &blank)
     }
 
     /// Ends the execution if the function waits, and has omitted a step or a compensation.
@@ -73,7 +80,7 @@ impl Replay {
 
     /// Returns true if this step is the next one of the journal.
     pub(super) fn has_next(&self, step: &Entry) -> bool {
-        self.due_step().is_some_and(|stored| is_same(stored, step))
+        self.due_step().is_some_and(|stored| is_same(&self.sealed, stored, step))
     }
 
     /// Returns the stored entry of a step, or `None` if the step is new.
@@ -134,10 +141,10 @@ fn journal_is_full(run: u64) -> String {
 }
 
 /// The length of a sleep may change, and an event may get a new name.
-fn is_same(stored: &Entry, step: &Entry) -> bool {
+fn is_same(sealed: &SealedCalls, stored: &Entry, step: &Entry) -> bool {
     (stored.kind, stored.event, &stored.tenant) == (step.kind, step.event, &step.tenant)
         && (step.kind() == EntryKind::Wait || stored.name == step.name)
-        && (step.kind() != EntryKind::Call || stored.data == step.data)
+        && (step.kind() != EntryKind::Call || sealed.is_same_request(stored, step))
 }
 
 fn describe(step: &Entry) -> String {

@@ -15,9 +15,12 @@ use super::step::data_of;
 use super::wake::{Wake, WakeAction};
 use super::{Workflow, WorkflowMethod, driver, inbox};
 use crate::author::context::{RecordedEvents, unlimited};
+use crate::author::personal::envelope::open_stored;
+use crate::author::personal::sealer::AfterErasure;
 use crate::platform::journal::{
     Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
 };
+use crate::platform::timer::TimerSet;
 use crate::runtime::prefetch::{Empty, Overlay};
 use crate::runtime::{execute, nested};
 use crate::values::failure::{Abort, guarded, or_abort};
@@ -30,6 +33,10 @@ use crate::{
 const RETRY_AFTER: u64 = 30_000_000;
 /// The characters of a panic's message that a parked run keeps.
 const PROBLEM_CHARACTERS_MAX: usize = 1_000;
+
+/// The `step` of a wake that continues a run with stand-ins for its erased values.
+const WITH_STAND_INS: u64 = 1;
+const NEEDS_ERASED_VALUES: &str = "the run cannot continue without the values of an erased person";
 
 /// Starts a run, and executes it up to its first wait.
 ///
@@ -95,15 +102,39 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
         WakeAction::Retry => run.has_failed_compensation.then_some(EntryKind::Retry),
         WakeAction::Skip => run.has_failed_compensation.then_some(EntryKind::Skip),
     };
+    let has_stand_ins = wake.action() == WakeAction::Continue && wake.step == WITH_STAND_INS;
+    tx.set_after_erasure(if has_stand_ins { AfterErasure::StandIn } else { AfterErasure::Omit });
     let (caller, mut event) = (run.starter(), WorkflowAdvanced::of(run));
     if let Some(kind) = kind {
         inbox::append(tx, &mut event, wake.into_input(kind));
     }
     let advanced =
         nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance(workflow, tx, event.clone()))));
-    if let Err(failure) = advanced {
+    let Err(failure) = advanced else { return };
+    if !may_stem_from_erasure(tx, &failure) {
         park(tx, event, failure);
+    } else if !has_stand_ins {
+        // The function may have tested whether a value is empty.
+        let request = Some(Wake::request(&event.run, WakeAction::Continue, WITH_STAND_INS));
+        tx.record(TimerSet { at: Some(tx.now().into()), request, ..TimerSet::default() });
+        tx.record(event);
+    } else if event.run.compensations == 0 && event.run.format > 0 {
+        abort(workflow, tx, event.run, NEEDS_ERASED_VALUES);
+    } else {
+        let problem = format!(
+            "{NEEDS_ERASED_VALUES}, so its compensations cannot run; undo its steps, and abandon it"
+        );
+        park(tx, event, Failure::Refused(Refusal::platform(Code::FailedPrecondition, problem)));
     }
+}
+
+fn may_stem_from_erasure(tx: &Tx<'_>, failure: &Failure) -> bool {
+    let is_lasting = match failure {
+        Failure::Fault(_) => false,
+        Failure::Bug(_) => true,
+        Failure::Refused(it) => !it.is_temporary() && it.code != Code::ResourceExhausted,
+    };
+    is_lasting && tx.with_sealer(|sealer, _| Ok(sealer.is_journal_erased)) == Some(true)
 }
 
 /// Executes a wake for a method that is no workflow in this build.
@@ -145,10 +176,14 @@ fn park(tx: &mut Tx<'_>, mut event: WorkflowAdvanced, failure: Failure) {
     tx.record(event);
 }
 
-fn abandon(workflow: &Definition<'_>, tx: &mut Tx<'_>, mut run: Run) {
+fn abandon(workflow: &Definition<'_>, tx: &mut Tx<'_>, run: Run) {
+    abort(workflow, tx, run, "an operator has ended the run without its compensations");
+}
+
+fn abort(workflow: &Definition<'_>, tx: &mut Tx<'_>, mut run: Run, reason: &str) {
     driver::unpark(&mut run, RunState::Failed);
     Code::Aborted.name().clone_into(&mut run.refusal);
-    "an operator has ended the run without its compensations".clone_into(&mut run.reason);
+    reason.clone_into(&mut run.reason);
     driver::store(workflow, tx, WorkflowAdvanced::of(run));
 }
 
@@ -195,7 +230,11 @@ pub fn visible_run(reader: &Reader<'_>, (method, request): (&str, &str), id: u64
         let is_own = !caller.name.is_empty() && run.caller == caller.name;
         run.workflow == request && (is_own || caller.has_role("admin"))
     };
-    find_run(reader, id).filter(is_visible).ok_or_else(|| {
+    let opened = |mut run: Run| {
+        run.response = or_abort(open_stored(reader.keyspace(), reader.tenant(), run.response));
+        run
+    };
+    find_run(reader, id).filter(is_visible).map(opened).ok_or_else(|| {
         let message = format!("{method} has no run {id} of this caller; it may have expired");
         Refusal::platform(Code::NotFound, message)
     })

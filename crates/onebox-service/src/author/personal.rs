@@ -1,0 +1,15 @@
+//! Seals and opens the personal fields of encoded messages.
+//!
+//! Invariant: events and rows of the schema have a token in each personal field, so that `apply`
+//! can copy it. Every other stored message is an `envelope`, which opens without a schema.
+//!
+//! Reading order: `fields` finds the values with the help of `descriptors` and `encoding`, `sealer`
+//! seals them for one request, `owners` finds their persons, and `rows` guards the tables.
+
+mod descriptors;
+pub(crate) mod encoding;
+pub(crate) mod envelope;
+pub(crate) mod fields;
+pub(crate) mod owners;
+pub(crate) mod rows;
+pub(crate) mod sealer;

@@ -1,0 +1,276 @@
+//! Finds the personal values in an encoded message, and the persons that it names. Needs no keys.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::{Mutex, PoisonError};
+
+use prost_types::field_descriptor_proto::Type;
+
+use super::descriptors::{Declarations, Field, Mark};
+use super::encoding::{self, Edit, NESTING_MAX, Value, rewrite};
+use super::owners::Owners;
+use crate::{EventId, Failure, Schema};
+
+/// The personal fields of a schema and its imports. Each `name` is the full name of a message.
+#[derive(Debug)]
+pub struct PersonalFields {
+    declared: Declarations,
+    /// The messages with a personal field, at any depth.
+    personal: BTreeSet<String>,
+    events: BTreeMap<u32, String>,
+    rows: BTreeMap<u32, &'static str>,
+}
+
+/// A value of a personal field that is not empty.
+#[derive(Debug, Clone, Copy)]
+pub struct PersonalValue<'v> {
+    /// The full name of the field.
+    pub field: &'v str,
+    /// The id in the nearest field `person` that is set.
+    pub person: Option<&'v str>,
+    /// The value as the message has it: clear, or a token.
+    pub value: &'v [u8],
+}
+
+/// A string or bytes that are not empty, with any mark.
+pub(super) struct Leaf<'l> {
+    pub(super) field: &'l Field,
+    pub(super) person: Option<&'l str>,
+    pub(super) value: &'l [u8],
+    pub(super) path: &'l [u32],
+}
+
+impl Leaf<'_> {
+    pub(super) fn is_personal(&self) -> bool {
+        self.field.mark == Mark::Personal
+    }
+
+    pub(super) fn is_unmarked(&self) -> bool {
+        self.field.mark == Mark::None
+    }
+
+    pub(super) fn set(&self, value: Vec<u8>) -> Edit {
+        Edit::canonical(value, self.field.has_presence)
+    }
+
+    fn public(&self) -> PersonalValue<'_> {
+        PersonalValue { field: &self.field.full_name, person: self.person, value: self.value }
+    }
+}
+
+type EditLeaf<'e, E> = dyn FnMut(Leaf<'_>) -> Result<Edit, E> + 'e;
+
+impl PersonalFields {
+    /// Returns `None` for a schema without personal fields. Unlike
+    /// [`Service::personal_fields`](crate::Service::personal_fields), this takes a lock.
+    pub fn of(schema: &Schema) -> Option<&'static PersonalFields> {
+        type Cache = BTreeMap<(usize, usize), Option<&'static PersonalFields>>;
+        static BY_DESCRIPTORS: Mutex<Cache> = Mutex::new(BTreeMap::new());
+        let mut cache = BY_DESCRIPTORS.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (schema.descriptors.as_ptr().addr(), schema.descriptors.len());
+        *cache.entry(key).or_insert_with(|| Some(&*Box::leak(Box::new(Self::read(schema)?))))
+    }
+
+    fn read(schema: &Schema) -> Option<PersonalFields> {
+        let declared = Declarations::read(schema.descriptors);
+        let mut personal = BTreeSet::<String>::new();
+        loop {
+            let is_personal =
+                |it: &Field| it.mark == Mark::Personal || personal.contains(&it.type_name);
+            let found = declared.messages.iter().filter(|it| it.1.values().any(is_personal));
+            let found = BTreeSet::from_iter(found.map(|(name, _)| name.clone()));
+            if found.len() == personal.len() {
+                break;
+            }
+            personal = found;
+        }
+        let (package, _) = schema.service.rsplit_once('.').unwrap_or_default();
+        let events = schema.events.iter().map(|it| (it.id.0, format!("{package}.{}", it.name)));
+        let events = events.collect();
+        let rows = schema.tables.iter().map(|table| (table.id, table.row)).collect();
+        (!personal.is_empty()).then_some(PersonalFields { declared, personal, events, rows })
+    }
+
+    /// Returns true if a message has a personal field, at any depth.
+    pub fn has(&self, name: &str) -> bool {
+        self.personal.contains(name)
+    }
+
+    /// Returns true if the field with this number is marked `personal`.
+    pub fn is_personal(&self, name: &str, number: u32) -> bool {
+        self.field(name, number).is_some_and(|field| field.mark == Mark::Personal)
+    }
+
+    /// Returns the full name of an event of the schema.
+    pub fn event_name(&self, id: EventId) -> Option<&str> {
+        self.events.get(&id.0).map(String::as_str)
+    }
+
+    /// Returns the full name of the row of a table.
+    pub fn row_name(&self, table: u32) -> Option<&str> {
+        self.rows.get(&table).copied()
+    }
+
+    /// Returns the name of the response to a request of any service, or an empty name.
+    pub(crate) fn response_name(&self, request: &str) -> &str {
+        self.declared.responses.get(request).map_or("", String::as_str)
+    }
+
+    /// Returns the name of the result of a workflow, or an empty name.
+    pub(crate) fn output_name(&self, request: &str) -> &str {
+        let mut fields = self.fields(self.response_name(request));
+        fields.find(|it| it.full_name.ends_with(".response")).map_or("", |it| &it.type_name[..])
+    }
+
+    /// Returns true if a message has a field `person` for each personal field.
+    pub(crate) fn names_all_persons(&self, name: &str) -> bool {
+        let mut pending = vec![name];
+        let mut seen = BTreeSet::new();
+        while let Some(name) = pending.pop() {
+            if !seen.insert(name) || self.fields(name).any(|it| it.mark == Mark::Person) {
+                continue;
+            }
+            if self.fields(name).any(|it| it.mark == Mark::Personal) {
+                return false;
+            }
+            pending.extend(self.fields(name).map(|it| &it.type_name[..]));
+        }
+        true
+    }
+
+    /// Returns a message with empty personal fields. Lists and maps keep their lengths.
+    pub fn blank<'b>(&self, name: &str, bytes: &'b [u8]) -> Cow<'b, [u8]> {
+        let Ok(blank) =
+            self.edit_personal::<Infallible>(name, bytes, &mut |leaf| Ok(leaf.set(Vec::new())));
+        blank
+    }
+
+    /// Passes each personal value of a message to `each`.
+    pub fn visit(&self, name: &str, bytes: &[u8], each: &mut dyn FnMut(PersonalValue<'_>)) {
+        let Ok(_) = self.edit_personal::<Infallible>(name, bytes, &mut |leaf| {
+            each(leaf.public());
+            Ok(Edit::Keep)
+        });
+    }
+
+    /// Replaces each personal value of a message.
+    ///
+    /// # Errors
+    /// The first error of `each`.
+    pub fn replace<'b>(
+        &self,
+        name: &str,
+        bytes: &'b [u8],
+        each: &mut dyn FnMut(PersonalValue<'_>) -> Result<Vec<u8>, Failure>,
+    ) -> Result<Cow<'b, [u8]>, Failure> {
+        self.edit_personal(name, bytes, &mut |leaf| Ok(leaf.set(each(leaf.public())?)))
+    }
+
+    /// Returns the full name of a field without a mark that has the value of a personal field, in
+    /// any of these clear messages.
+    pub fn find_missing_mark(&self, messages: &[(String, Vec<u8>)]) -> Option<String> {
+        let mut owners = Owners::default();
+        messages.iter().for_each(|(name, bytes)| owners.note_message(self, name, bytes));
+        messages.iter().find_map(|(name, bytes)| {
+            let found = self.edit(name, bytes, &mut |leaf| match leaf.is_unmarked()
+                && owners.is_copy(leaf.value)
+            {
+                true => Err(leaf.field.full_name.clone()),
+                false => Ok(Edit::Keep),
+            });
+            found.err()
+        })
+    }
+
+    /// Returns the ids in the fields `person` of a message, at any depth.
+    pub fn persons(&self, name: &str, bytes: &[u8]) -> BTreeSet<String> {
+        let mut persons = BTreeSet::new();
+        let mut pending = vec![(name, bytes, 0)];
+        while let Some((name, bytes, depth)) = pending.pop() {
+            persons.extend(self.own_person(name, bytes));
+            for (number, value) in encoding::fields(bytes) {
+                if let (Some(field), Value::Delimited(inner)) = (self.field(name, number), value)
+                    && field.kind == Type::Message
+                    && depth < NESTING_MAX
+                {
+                    pending.push((&field.type_name[..], inner, depth + 1));
+                }
+            }
+        }
+        persons
+    }
+
+    pub(super) fn edit_personal<'b, E>(
+        &self,
+        name: &str,
+        bytes: &'b [u8],
+        each: &mut EditLeaf<'_, E>,
+    ) -> Result<Cow<'b, [u8]>, E> {
+        if !self.has(name) {
+            return Ok(Cow::Borrowed(bytes));
+        }
+        self.edit(name, bytes, &mut |it| if it.is_personal() { each(it) } else { Ok(Edit::Keep) })
+    }
+
+    pub(super) fn edit<'b, E>(
+        &self,
+        name: &str,
+        bytes: &'b [u8],
+        each: &mut EditLeaf<'_, E>,
+    ) -> Result<Cow<'b, [u8]>, E> {
+        let edited = self.edit_nested(name, bytes, None, &mut Vec::new(), each)?;
+        Ok(edited.map_or(Cow::Borrowed(bytes), Cow::Owned))
+    }
+
+    fn edit_nested<E>(
+        &self,
+        name: &str,
+        bytes: &[u8],
+        outer_person: Option<&str>,
+        path: &mut Vec<u32>,
+        each: &mut EditLeaf<'_, E>,
+    ) -> Result<Option<Vec<u8>>, E> {
+        let Some(fields) = self.declared.messages.get(name) else { return Ok(None) };
+        let own_person = self.own_person(name, bytes);
+        let person = own_person.as_deref().or(outer_person);
+        rewrite(bytes, path, |path, number, value| match fields.get(&number) {
+            Some(field) if field.kind == Type::Message => {
+                self.edit_nested(&field.type_name, value, person, path, each).map(Edit::of)
+            }
+            Some(field)
+                if matches!(field.kind, Type::String | Type::Bytes) && !value.is_empty() =>
+            {
+                each(Leaf { field, person, value, path })
+            }
+            Some(_) | None => Ok(Edit::Keep),
+        })
+    }
+
+    fn own_person(&self, name: &str, bytes: &[u8]) -> Option<String> {
+        let fields = self.declared.messages.get(name)?;
+        let (number, field) = fields.iter().find(|(_, field)| field.mark == Mark::Person)?;
+        let (_, value) = encoding::fields(bytes).filter(|it| it.0 == *number).last()?;
+        Some(match (value, field.kind) {
+            (Value::Number(0) | Value::Delimited([]), _) => return None,
+            (Value::Number(id), Type::Int32 | Type::Sfixed32) => (id as i32).to_string(),
+            (Value::Number(id), Type::Int64 | Type::Sfixed64) => (id as i64).to_string(),
+            (Value::Number(id), Type::Sint32 | Type::Sint64) => {
+                ((id >> 1) as i64 ^ -((id & 1) as i64)).to_string()
+            }
+            (Value::Number(id), _) => id.to_string(),
+            (Value::Delimited(id), Type::Bytes) => {
+                id.iter().map(|it| format!("{it:02x}")).collect()
+            }
+            (Value::Delimited(id), _) => String::from_utf8_lossy(id).into_owned(),
+        })
+    }
+
+    fn field(&self, name: &str, number: u32) -> Option<&Field> {
+        self.declared.messages.get(name)?.get(&number)
+    }
+
+    fn fields<'f>(&'f self, name: &str) -> impl Iterator<Item = &'f Field> + use<'f> {
+        self.declared.messages.get(name).into_iter().flat_map(BTreeMap::values)
+    }
+}

@@ -1,0 +1,125 @@
+//! Opens the rows that features and queries read, and checks the rows that `apply` writes.
+//!
+//! Invariant: `apply` only copies personal values, and only into personal fields. The leader checks
+//! this before it logs an event, so followers and rebuilds need neither the check nor a key.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use super::sealer::{AfterErasure, Sealer};
+use crate::person::MARK;
+use crate::storage::keyspace;
+use crate::values::failure::{or_abort, or_fail};
+use crate::{EventId, Failure, Keyspace, Tx};
+
+/// Returns the stored form of an event that a request records, unless it is the event itself.
+type SealEvent = fn(&mut Tx<'_>, EventId, &[u8]) -> Option<Vec<u8>>;
+
+/// The sealer of a request, which its nested transactions share.
+#[derive(Clone)]
+pub(crate) struct PersonalAccess {
+    pub(crate) sealer: Rc<RefCell<Sealer>>,
+    /// The events of the platform belong to a higher layer.
+    pub(crate) seal_event: SealEvent,
+}
+
+/// The code that reads a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RowUser {
+    Query,
+    Feature,
+    Apply,
+}
+
+impl RowUser {
+    pub(crate) fn has_clear_values(self) -> bool {
+        self != RowUser::Apply
+    }
+}
+
+impl PersonalAccess {
+    /// Returns a stored value as its user sees it.
+    pub(crate) fn read<'v>(
+        &self,
+        user: RowUser,
+        space: &dyn Keyspace,
+        key: &[u8],
+        value: &'v [u8],
+    ) -> Cow<'v, [u8]> {
+        let sealer = &mut *self.sealer.borrow_mut();
+        let Some(name) = row_name(sealer, key) else { return Cow::Borrowed(value) };
+        if user.has_clear_values() {
+            return or_abort(sealer.open_fields(space, name, value, user == RowUser::Feature));
+        }
+        sealer.fields.visit(name, value, &mut |it| sealer.copyable.extend([it.value.to_vec()]));
+        Cow::Borrowed(value)
+    }
+
+    /// Ends the request if a written row has a changed or a misplaced personal value.
+    pub(crate) fn check_write(&self, key: &[u8], row: &[u8]) {
+        let sealer = self.sealer.borrow();
+        let Some(name) = row_name(&sealer, key) else { return };
+        or_fail(sealer.fields.edit(name, row, &mut |leaf| {
+            let field = &leaf.field.full_name;
+            if leaf.is_personal() && !sealer.copyable.contains(leaf.value) {
+                return Err(Failure::Bug(format!(
+                    "apply has written a value into the personal field {field} that is no copy of \
+                     a personal field; mark the field of the event `personal`, and compute the \
+                     value in the feature"
+                )));
+            }
+            if !leaf.is_personal() && has_token(&sealer, leaf.value) {
+                return Err(Failure::Bug(format!(
+                    "apply has copied a personal value into {field}; mark that field \
+                     `(onebox.field).personal`"
+                )));
+            }
+            Ok(super::encoding::Edit::Keep)
+        }));
+    }
+}
+
+fn row_name(sealer: &Sealer, key: &[u8]) -> Option<&'static str> {
+    sealer.fields.row_name(keyspace::split(key).filter(|key| key.index == 0)?.table)
+}
+
+/// Only tokens of this request count, because the text of a caller can look like a token.
+fn has_token(sealer: &Sealer, value: &[u8]) -> bool {
+    let mark = MARK.as_bytes();
+    let Some(start) = value.windows(mark.len()).position(|it| it == mark) else { return false };
+    let mut tokens = sealer.copyable.iter().filter(|it| it.starts_with(mark));
+    tokens.any(|it| value[start..].get(..it.len()).is_some_and(|own| own.eq_ignore_ascii_case(it)))
+}
+
+impl Tx<'_> {
+    /// Runs `work` if the schema has personal fields. A failure ends the request.
+    #[inline]
+    pub(crate) fn with_sealer<T>(
+        &self,
+        work: impl FnOnce(&mut Sealer, &dyn Keyspace) -> Result<T, Failure>,
+    ) -> Option<T> {
+        let personal = self.access().personal.as_ref()?;
+        Some(or_fail(work(&mut personal.sealer.borrow_mut(), self.keyspace())))
+    }
+
+    pub(crate) fn set_after_erasure(&self, treatment: AfterErasure) {
+        if let Some(personal) = &self.access().personal {
+            personal.sealer.borrow_mut().after_erasure = treatment;
+        }
+    }
+
+    /// Returns the stored form of an event, unless it is the event itself.
+    pub(crate) fn seal_event(&mut self, id: EventId, clear: &[u8]) -> Option<Vec<u8>> {
+        let seal = self.access().personal.as_ref()?.seal_event;
+        seal(self, id, clear)
+    }
+
+    /// Returns true if an erased person has this id. That happens to an unused id after a restore.
+    #[inline]
+    pub(crate) fn is_id_erased(&self, id: u64) -> bool {
+        let is_erased =
+            self.with_sealer(|it, space| Ok(it.keys(space)?.is_erased(space, &id.to_string())?));
+        is_erased.unwrap_or(false)
+    }
+}

@@ -1,0 +1,411 @@
+//! Seals and opens the messages of one request.
+//!
+//! Invariant: a personal value whose person is unknown is never stored. Work that needs the value
+//! fails, and a mere record omits it.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt;
+
+use prost::Message;
+
+use super::encoding::{Edit, is_message, rewrite};
+use super::envelope::{Header, OpenedValue, SealedValue, is_envelope};
+use super::fields::PersonalFields;
+use super::owners::{OWNERS_MAX, Owners};
+use crate::person::{Opened, Persons, SealError, person_of};
+use crate::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, format, version};
+
+/// Bytes that the sealing of personal values adds to a request, a response or a message.
+pub const SEALING_BYTES_MAX: usize = 256 * 1024;
+/// Replaces the erased values of a workflow that takes other steps with empty ones.
+const STAND_IN: &[u8] = b"erased@erased.invalid";
+
+/// The reason why a message is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// The log and retries. Copies in fields without a mark are sealed, too.
+    Record,
+    /// A later request needs the values.
+    Work,
+    /// The result of a call, which nothing may refuse.
+    Result,
+}
+
+/// The treatment of the values of erased persons.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AfterErasure {
+    /// A new value in an event refuses the request.
+    Refuse,
+    /// Such a value is omitted, because no caller could react to a refusal.
+    Omit,
+    /// In addition, envelopes open with stand-ins.
+    StandIn,
+}
+
+/// The personal values that one request has met.
+pub struct Sealer {
+    pub(crate) fields: &'static PersonalFields,
+    pub(crate) tenant: TenantId,
+    pub(crate) owners: Owners,
+    pub(crate) after_erasure: AfterErasure,
+    /// The number of values that were erased or not stored.
+    pub(crate) missing: usize,
+    /// The journal of the current run lacks values.
+    pub(crate) is_journal_erased: bool,
+    /// The personal values that `apply` has received, and may copy.
+    pub(super) copyable: BTreeSet<Vec<u8>>,
+    keys: Option<Persons>,
+    has_format: bool,
+}
+
+impl fmt::Debug for Sealer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sealer").finish_non_exhaustive()
+    }
+}
+
+impl Sealer {
+    /// Creates a sealer that has met no values.
+    pub fn new(fields: &'static PersonalFields, tenant: TenantId) -> Sealer {
+        Sealer {
+            fields,
+            tenant,
+            owners: Owners::default(),
+            after_erasure: AfterErasure::Refuse,
+            missing: 0,
+            is_journal_erased: false,
+            copyable: BTreeSet::new(),
+            keys: None,
+            has_format: false,
+        }
+    }
+
+    /// Returns true if the request has met a value that is erased or not stored.
+    pub fn has_missed_values(&self) -> bool {
+        self.missing > 0
+    }
+
+    /// Returns the text of an error without the personal values of the request.
+    pub fn scrub(&self, text: &str) -> String {
+        self.owners.scrub(text)
+    }
+
+    /// Returns a request or a response as the log stores it.
+    ///
+    /// # Errors
+    /// A row cannot be read, or the node lacks the keyring.
+    pub fn seal_record<'b>(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        clear: Cow<'b, [u8]>,
+    ) -> Result<Cow<'b, [u8]>, Fault> {
+        Ok(self.seal_or_omit(space, name, &clear, Purpose::Record)?.map_or(clear, Cow::Owned))
+    }
+
+    /// Returns a message that a later request needs, as it is stored.
+    ///
+    /// # Errors
+    /// The person of a value is unknown.
+    pub fn seal_work(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        clear: Vec<u8>,
+    ) -> Result<Vec<u8>, Failure> {
+        Ok(self.seal_message(space, name, &clear, Purpose::Work)?.unwrap_or(clear))
+    }
+
+    /// Returns a refusal as it is stored for retries. `encode` puts its text and its detail into
+    /// the fields with these numbers.
+    ///
+    /// # Errors
+    /// As for [`Sealer::seal_record`].
+    pub fn seal_refusal(
+        &mut self,
+        space: &dyn Keyspace,
+        mut refusal: Refusal,
+        [text_field, detail_field]: [u32; 2],
+        encode: impl FnOnce(Refusal) -> Vec<u8>,
+    ) -> Result<Vec<u8>, Fault> {
+        refusal.detail = self.seal_record(space, refusal.kind, refusal.detail.into())?.into_owned();
+        let mut text = SealedValue::default();
+        if self.owners.is_quoted_in(refusal.message.as_bytes()) {
+            let owners = self.owners.of_derived(refusal.message.as_bytes());
+            let sealed = self.seal_value(space, refusal.message.as_bytes(), &owners);
+            text = unless_refused(sealed)?.unwrap_or_default();
+            refusal.message = self.scrub(&refusal.message);
+        }
+        if text.token.is_empty() && !is_envelope(&refusal.detail) {
+            return Ok(encode(refusal));
+        }
+        let message = encode(refusal);
+        let position = super::encoding::fields(&message).position(|it| it.0 == text_field);
+        text.path.extend(position.map(|it| it as u32));
+        let values = if text.token.is_empty() { Vec::new() } else { vec![text] };
+        Ok(Header { values, nested: vec![detail_field], ..Header::default() }.wrap(&message))
+    }
+
+    /// Returns the clear message of an envelope, or else the message itself.
+    ///
+    /// # Errors
+    /// As for [`Sealer::seal_record`].
+    pub fn open<'b>(
+        &mut self,
+        space: &dyn Keyspace,
+        bytes: &'b [u8],
+    ) -> Result<Cow<'b, [u8]>, Fault> {
+        let Some((header, message)) = Header::split(bytes) else { return Ok(Cow::Borrowed(bytes)) };
+        let clear = header.fill::<Fault>(message, |sealed| {
+            let Some(OpenedValue { value, owners }) = sealed.open(self.keys(space)?, space)? else {
+                self.missing += 1;
+                let has_stand_in = self.after_erasure == AfterErasure::StandIn;
+                return Ok(if has_stand_in { STAND_IN.to_vec() } else { Vec::new() });
+            };
+            // A logged request must run again as it ran at first, without these persons.
+            if !header.is_record {
+                self.owners.note(&value, owners);
+            }
+            Ok(value)
+        })?;
+        Ok(Cow::Owned(clear))
+    }
+
+    /// Replaces the tokens in an event or a row. `is_noted` keeps the values as evidence.
+    pub(crate) fn open_fields<'b>(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        bytes: &'b [u8],
+        is_noted: bool,
+    ) -> Result<Cow<'b, [u8]>, Fault> {
+        let fields = self.fields;
+        fields.edit_personal(name, bytes, &mut |leaf| {
+            Ok(match self.keys(space)?.open(space, leaf.value)? {
+                Opened::Value(clear) => {
+                    if is_noted {
+                        self.owners.note(&clear, person_of(leaf.value));
+                    }
+                    leaf.set(clear)
+                }
+                Opened::Erased => {
+                    self.missing += 1;
+                    leaf.set(Vec::new())
+                }
+                Opened::NotSealed | Opened::Foreign => {
+                    if is_noted {
+                        self.owners.note(leaf.value, leaf.person.map(str::to_owned));
+                    }
+                    Edit::Keep
+                }
+            })
+        })
+    }
+
+    /// Replaces the personal values of an event by tokens.
+    pub(crate) fn seal_fields<'b>(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        clear: &'b [u8],
+    ) -> Result<Cow<'b, [u8]>, Failure> {
+        let fields = self.fields;
+        self.note(name, clear);
+        fields.edit_personal(name, clear, &mut |leaf| {
+            let since = leaf.field.personal_since;
+            let stored = match leaf.person {
+                _ if since > 0 && version::active(space)? < since => leaf.value.to_vec(),
+                Some(person) if self.after_erasure == AfterErasure::Refuse => {
+                    self.require_format(space)?;
+                    let sealed = self.keys(space)?.seal(space, person, leaf.value);
+                    sealed.inspect_err(|_| self.missing += 1)?.into_bytes()
+                }
+                Some(person) => self.seal_value(space, leaf.value, &[person.to_owned()])?.token,
+                None => return Err(unnamed_person(&leaf.field.full_name)),
+            };
+            self.copyable.insert(stored.clone());
+            Ok(leaf.set(stored))
+        })
+    }
+
+    /// Keeps the values and persons of a clear message as evidence.
+    pub(crate) fn note(&mut self, name: &str, clear: &[u8]) {
+        self.owners.note_message(self.fields, name, clear);
+    }
+
+    /// Like [`Sealer::seal_message`], but omits the values instead of a refusal.
+    pub(crate) fn seal_or_omit(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        clear: &[u8],
+        purpose: Purpose,
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        if let Some(sealed) = unless_refused(self.seal_message(space, name, clear, purpose))? {
+            return Ok(sealed);
+        }
+        self.missing += 1;
+        let blank = self.fields.blank(name, clear).into_owned();
+        let header = Header { values: vec![SealedValue::default()], ..Header::default() };
+        Ok(Some(if self.has_format { header.wrap(&blank) } else { blank }))
+    }
+
+    /// Returns the envelope of a message, or `None` if it has no personal values.
+    fn seal_message(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        clear: &[u8],
+        purpose: Purpose,
+    ) -> Result<Option<Vec<u8>>, Failure> {
+        if is_envelope(clear) {
+            return Ok(None);
+        }
+        let fields = self.fields;
+        self.note(name, clear);
+        let mut header = Header { is_record: purpose == Purpose::Record, ..Header::default() };
+        let mut added_bytes = 0;
+        let message = fields.edit::<Failure>(name, clear, &mut |leaf| {
+            let is_copy = header.is_record && leaf.is_unmarked() && self.owners.is_copy(leaf.value);
+            let owners = match leaf.person {
+                _ if is_copy => self.owners.of(leaf.value),
+                _ if !leaf.is_personal() => return Ok(Edit::Keep),
+                Some(person) => vec![person.to_owned()],
+                None if purpose == Purpose::Work => {
+                    self.needed_owners(leaf.value, &leaf.field.full_name)?
+                }
+                None => self.owners.of(leaf.value),
+            };
+            let sealed = SealedValue {
+                path: leaf.path.to_vec(),
+                has_presence: leaf.field.has_presence,
+                ..self.seal_value(space, leaf.value, &owners)?
+            };
+            added_bytes += sealed.encoded_len().saturating_sub(leaf.value.len());
+            header.values.push(sealed);
+            if added_bytes > SEALING_BYTES_MAX {
+                return Err(too_many_values(name));
+            }
+            Ok(Edit::Set(Vec::new()))
+        })?;
+        Ok((!header.values.is_empty()).then(|| header.wrap(&message)))
+    }
+
+    /// Seals each text that has a personal value of the request, in a message of unknown type.
+    pub(crate) fn seal_untyped(
+        &mut self,
+        space: &dyn Keyspace,
+        clear: Vec<u8>,
+    ) -> Result<Vec<u8>, Failure> {
+        let mut header = Header::default();
+        let message = self.seal_copies(space, &clear, &mut Vec::new(), &mut header)?;
+        Ok(message.map_or(clear, |message| header.wrap(&message)))
+    }
+
+    fn seal_copies(
+        &mut self,
+        space: &dyn Keyspace,
+        clear: &[u8],
+        path: &mut Vec<u32>,
+        header: &mut Header,
+    ) -> Result<Option<Vec<u8>>, Failure> {
+        rewrite(clear, path, |path, _, value| {
+            if value.is_empty() {
+                return Ok(Edit::Keep);
+            }
+            if !self.owners.is_known(value) {
+                if is_message(value)
+                    && let Some(inner) = self.seal_copies(space, value, path, header)?
+                {
+                    return Ok(Edit::Set(inner));
+                }
+                if !self.owners.is_quoted_in(value) {
+                    return Ok(Edit::Keep);
+                }
+            }
+            let owners = self.needed_owners(value, "the result of a transaction")?;
+            let sealed = self.seal_value(space, value, &owners)?;
+            header.values.push(SealedValue { path: path.clone(), has_presence: true, ..sealed });
+            Ok(Edit::Set(Vec::new()))
+        })
+    }
+
+    fn needed_owners(&self, value: &[u8], place: &str) -> Result<Vec<String>, Failure> {
+        let owners = self.owners.of_derived(value);
+        if owners.is_empty() && !self.has_only_erased_persons() {
+            return Err(unknown_person(place));
+        }
+        Ok(owners)
+    }
+
+    pub(crate) fn has_only_erased_persons(&self) -> bool {
+        self.owners.persons.is_empty() && self.has_missed_values()
+    }
+
+    /// Seals a value for all of its owners. Omits it if it has none, or if one is erased.
+    pub(crate) fn seal_value(
+        &mut self,
+        space: &dyn Keyspace,
+        clear: &[u8],
+        owners: &[String],
+    ) -> Result<SealedValue, Failure> {
+        self.require_format(space)?;
+        let has_stand_in = self.after_erasure == AfterErasure::StandIn
+            && clear.windows(STAND_IN.len()).any(|it| it.eq_ignore_ascii_case(STAND_IN));
+        let mut token = if has_stand_in || owners.is_empty() { Vec::new() } else { clear.to_vec() };
+        for person in owners {
+            token = match self.keys(space)?.seal(space, person, &token) {
+                Err(SealError::Erased(_)) => Vec::new(),
+                sealed => sealed?.into_bytes(),
+            };
+        }
+        self.missing += usize::from(token.is_empty());
+        Ok(SealedValue { token, layers: owners.len() as u32, ..SealedValue::default() })
+    }
+
+    pub(crate) fn require_format(&mut self, space: &dyn Keyspace) -> Result<(), Failure> {
+        if !self.has_format {
+            let checked = format::active(space)?.require(Format::V5, "a personal field");
+            checked.map_err(|it| Failure::Refused(Refusal::platform(Code::Unimplemented, it)))?;
+            self.has_format = true;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn keys(&mut self, space: &dyn Keyspace) -> Result<&Persons, Fault> {
+        let keys = self.keys.take().map_or_else(|| Persons::of(space, self.tenant), Ok)?;
+        Ok(self.keys.insert(keys))
+    }
+}
+
+fn unless_refused<T>(result: Result<T, Failure>) -> Result<Option<T>, Fault> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(Failure::Fault(fault)) => Err(fault),
+        Err(Failure::Refused(_) | Failure::Bug(_)) => Ok(None),
+    }
+}
+
+pub(crate) fn unnamed_person(field: &str) -> Failure {
+    Failure::Bug(format!(
+        "{field} has a personal value, but its message names no person; set a field with \
+         `(onebox.field).person` to an id that is not 0 or empty"
+    ))
+}
+
+pub(crate) fn unknown_person(place: &str) -> Failure {
+    Failure::Bug(format!(
+        "cannot seal {place}: the request has met no person, or more than {OWNERS_MAX}; set a \
+         field with `(onebox.field).person` in the message or in its reply (see \
+         docs/build/personal-data.md)"
+    ))
+}
+
+fn too_many_values(name: &str) -> Failure {
+    let message = format!(
+        "the sealed personal values add more than {SEALING_BYTES_MAX} bytes to {name}; pass fewer \
+         values at once"
+    );
+    Failure::Refused(Refusal::platform(Code::ResourceExhausted, message))
+}

@@ -1,0 +1,137 @@
+//! Seals the personal values of all that a request stores, and opens them for their readers. See
+//! docs/internals/personal-data.md.
+//!
+//! `events` seals and opens the events of the platform, and `calls` the messages and outside calls
+//! with their results.
+
+mod calls;
+mod events;
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+pub use self::calls::{CallErased, open_call, open_for_destination};
+pub use crate::author::personal::envelope::{
+    enclose, identity, is_envelope, open_envelope, open_stored, open_with_keys, tokens,
+    without_header,
+};
+pub use crate::author::personal::fields::{PersonalFields, PersonalValue};
+pub use crate::author::personal::owners::OWNERS_MAX;
+use crate::author::personal::rows::PersonalAccess;
+pub use crate::author::personal::sealer::{SEALING_BYTES_MAX, Sealer};
+use crate::{BadRequest, Failure, Fault, Keyspace, MethodId, Read, Service, TenantId, Tx};
+
+/// Returns the personal fields of the version of a service that is active in a state.
+///
+/// # Errors
+/// A row cannot be read, or the active module cannot be loaded.
+#[inline]
+pub fn active_fields(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+) -> Result<Option<&'static PersonalFields>, Fault> {
+    let Some(pushed) = service.pushed() else { return Ok(service.personal_fields()) };
+    Ok(pushed.active(space)?.personal_fields())
+}
+
+/// Like [`Service::request_from_binary`], for a stored request. An envelope stays sealed. No rule
+/// applies after an erasure, because a result must not be lost over an empty field.
+///
+/// # Errors
+/// A row cannot be read, or the node lacks the keyring. The inner result is the broken rule.
+pub fn check_rules(
+    service: &dyn Service,
+    method: MethodId,
+    (space, tenant): (&dyn Keyspace, TenantId),
+    request: &[u8],
+) -> Result<Result<Vec<u8>, BadRequest>, Fault> {
+    let Some(fields) = service.personal_fields().filter(|_| is_envelope(request)) else {
+        let clear = is_envelope(request).then(|| open_stored(space, tenant, request.to_vec()));
+        return Ok(
+            service.request_from_binary(method, clear.transpose()?.as_deref().unwrap_or(request))
+        );
+    };
+    let mut sealer = Sealer::new(fields, tenant);
+    let clear = sealer.open(space, request)?;
+    Ok(match service.request_from_binary(method, &clear) {
+        Err(bad) if !sealer.has_missed_values() => {
+            Err(BadRequest { problem: sealer.scrub(&bad.problem), ..bad })
+        }
+        Ok(_) | Err(_) => Ok(request.to_vec()),
+    })
+}
+
+impl PersonalFields {
+    /// Returns an event, a row or an envelope in clear text. Erased values are empty.
+    ///
+    /// # Errors
+    /// A row cannot be read, or the node lacks the keyring.
+    pub fn open<'b>(
+        &'static self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        name: &str,
+        bytes: &'b [u8],
+    ) -> Result<Cow<'b, [u8]>, Failure> {
+        if is_envelope(bytes) {
+            return open_envelope(space, tenant, bytes);
+        }
+        Ok(Sealer::new(self, tenant).open_fields(space, name, bytes, false)?)
+    }
+
+    /// Replaces the personal values of an event by tokens.
+    ///
+    /// # Errors
+    /// The person of a value is not set, or is erased.
+    pub fn seal<'b>(
+        &'static self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        name: &str,
+        clear: &'b [u8],
+    ) -> Result<Cow<'b, [u8]>, Failure> {
+        Sealer::new(self, tenant).seal_fields(space, name, clear)
+    }
+}
+
+pub(super) fn access(fields: &'static PersonalFields, tenant: TenantId) -> PersonalAccess {
+    let sealer = Rc::new(RefCell::new(Sealer::new(fields, tenant)));
+    PersonalAccess { sealer, seal_event: events::seal_recorded }
+}
+
+/// Returns a request as its feature receives it.
+#[inline]
+pub(super) fn open_request<'r>(
+    tx: &Tx<'_>,
+    name: &str,
+    request: &'r [u8],
+) -> Result<Cow<'r, [u8]>, Failure> {
+    let opened = tx.with_sealer(|sealer, space| {
+        if sealer.fields.has(name) || sealer.fields.has(sealer.fields.response_name(name)) {
+            sealer.require_format(space)?;
+        }
+        let clear = sealer.open(space, request)?;
+        sealer.note(name, &clear);
+        Ok(clear)
+    });
+    match opened {
+        Some(clear) => Ok(clear),
+        // A newer build has stored the request.
+        None if is_envelope(request) => open_envelope(tx.keyspace(), tx.tenant(), request),
+        None => Ok(Cow::Borrowed(request)),
+    }
+}
+
+/// Leaves the sealer of a request with its events, and removes personal values from a panic's text.
+#[inline]
+pub(super) fn finish<T>(tx: &mut Tx<'_>, result: &mut Result<T, Failure>) {
+    let sealer = tx.with_sealer(|sealer, _| {
+        if let Err(Failure::Bug(bug)) = result {
+            *bug = sealer.scrub(bug);
+        }
+        let unused = Sealer::new(sealer.fields, sealer.tenant);
+        Ok(Box::new(std::mem::replace(sealer, unused)))
+    });
+    tx.recorded.sealer = sealer;
+}

@@ -1,0 +1,226 @@
+//! Seals messages, outside calls and their results, and opens them for their destinations.
+//!
+//! Invariant: no token leaves its tenant. Nothing can refuse a result, so the request that makes a
+//! call already determines the persons of the result.
+
+use std::collections::BTreeSet;
+
+use prost::Message;
+
+use super::{OWNERS_MAX, Sealer, identity, is_envelope, open_stored};
+use crate::author::personal::envelope::Header;
+use crate::author::personal::sealer::{Purpose, unknown_person};
+use crate::person::Persons;
+use crate::platform::message::{MessageSent, RETURNED, Receipt, ReplyTemplate};
+use crate::platform::outside_call::{EndpointCalled, HttpCall};
+use crate::platform::personal_timers::identity_of;
+use crate::platform::timer::AnyRequest;
+use crate::runtime::workflow::Wake;
+use crate::{Failure, Fault, Keyspace, TenantId};
+
+/// An erasure has removed values of an outside call, which therefore cannot be sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallErased {
+    /// The erasure came first, so the endpoint has received nothing.
+    BeforeCall,
+    /// The endpoint may have received an attempt.
+    WhileWaiting,
+}
+
+/// Restores the request and the HTTP request of a stored call.
+///
+/// # Errors
+/// A row cannot be read, or the node lacks the keyring.
+pub fn open_call(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    call: &mut EndpointCalled,
+) -> Result<Option<CallErased>, Fault> {
+    let Some((header, _)) = Header::split(&call.request.value) else { return Ok(None) };
+    call.request.value = open_stored(space, tenant, std::mem::take(&mut call.request.value))?;
+    let Some(sealed) = header.http else { return Ok(None) };
+    let opened = sealed.open(&Persons::of(space, tenant)?, space)?;
+    match opened.and_then(|it| HttpCall::decode(&it.value[..]).ok()) {
+        Some(http) => call.http = http,
+        None if sealed.token.is_empty() => return Ok(Some(CallErased::BeforeCall)),
+        None => return Ok(Some(CallErased::WhileWaiting)),
+    }
+    Ok(None)
+}
+
+/// Returns the clear request of a message. It keeps its [`identity`], so that the destination
+/// recognizes a repetition after an erasure.
+///
+/// # Errors
+/// As for [`open_call`].
+pub fn open_for_destination(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    request: AnyRequest,
+) -> Result<AnyRequest, Fault> {
+    let Some(identity) = identity(&request.value) else { return Ok(request) };
+    let clear = open_stored(space, tenant, request.value)?;
+    let value = Header { identity, ..Header::default() }.wrap(&clear);
+    Ok(AnyRequest { type_url: request.type_url, value })
+}
+
+impl Sealer {
+    /// Like [`MessageSent::into_reply`], with a sealed result. `returns` is the full name of the
+    /// response of an outside call.
+    ///
+    /// # Errors
+    /// As for [`open_call`].
+    pub fn seal_reply(
+        mut self,
+        space: &dyn Keyspace,
+        service: &str,
+        (mut sent, returns): (MessageSent, Option<&str>),
+        receipt: &Receipt,
+    ) -> Result<Option<MessageSent>, Fault> {
+        let Some(template) = &mut sent.reply else { return Ok(None) };
+        let fields = self.fields;
+        let returns = returns.unwrap_or(fields.response_name(sent.request.name()));
+        let request = self.open(space, &sent.request.value)?;
+        self.note(sent.request.name(), &request);
+        template.request.value = self.open(space, &template.request.value)?.into_owned();
+        self.note(template.request.name(), &template.request.value);
+        let header = Header::split(&sent.request.value).map(|(header, _)| header);
+        // Like all data from before a mark, the result of such a call stays clear.
+        let is_before_mark = header.is_none()
+            && self.owners.persons.is_empty()
+            && !fields.names_all_persons(returns);
+        self.prefer(header.into_iter().flat_map(|it| it.result_owners).collect());
+        let mut receipt = Receipt {
+            response: self.open(space, &receipt.response)?.into_owned(),
+            reason: self.scrub_foreign(&receipt.reason),
+            ..receipt.clone()
+        };
+        if is_before_mark {
+            return Ok(sent.into_reply(service, &receipt));
+        }
+        if Wake::of(&template.request.value).is_some() {
+            let sealed = self.seal_or_omit(space, returns, &receipt.response, Purpose::Result)?;
+            receipt.response = sealed.unwrap_or(receipt.response);
+            return Ok(sent.into_reply(service, &receipt));
+        }
+        let Some(mut reply) = sent.into_reply(service, &receipt) else { return Ok(None) };
+        let request = &mut reply.request;
+        match self.seal_or_omit(space, request.name(), &request.value, Purpose::Result)? {
+            Some(sealed) => request.value = sealed,
+            // The empty value exempts the reply from the rules of its fields.
+            None if self.has_missed_values() => {
+                let header = Header { values: vec![Default::default()], ..Header::default() };
+                request.value = header.wrap(&request.value);
+            }
+            None => {}
+        }
+        Ok(Some(reply))
+    }
+
+    /// Like [`Sealer::scrub`], for the error of a destination. Such a text can quote erased values,
+    /// which no search finds.
+    pub fn scrub_foreign(&self, text: &str) -> String {
+        match text {
+            "" | RETURNED => text.to_owned(),
+            _ if self.has_missed_values() => "a person of the request is erased".to_owned(),
+            _ => self.scrub(text),
+        }
+    }
+
+    pub(super) fn seal_sent_message(
+        &mut self,
+        space: &dyn Keyspace,
+        MessageSent { request, reply, .. }: &mut MessageSent,
+    ) -> Result<(), Failure> {
+        let fields = self.fields;
+        let returns = fields.response_name(request.name());
+        match reply {
+            Some(reply) => self.seal_with_reply(space, request, reply, returns),
+            None => self.seal_request(space, request, Vec::new()),
+        }
+    }
+
+    /// The HTTP request is text, and is sealed as a whole for all persons of the call.
+    pub(super) fn seal_call(
+        &mut self,
+        space: &dyn Keyspace,
+        EndpointCalled { request, reply, http, .. }: &mut EndpointCalled,
+    ) -> Result<(), Failure> {
+        self.seal_with_reply(space, request, reply, &http.returns)?;
+        let split = Header::split(&request.value).filter(|it| !it.0.values.is_empty());
+        let Some((mut header, message)) = split else { return Ok(()) };
+        let mut owners = BTreeSet::new();
+        for value in &header.values {
+            let Some(opened) = value.open(self.keys(space)?, space)? else {
+                owners.clear();
+                break;
+            };
+            owners.extend(opened.owners);
+        }
+        if owners.len() > OWNERS_MAX {
+            return Err(Failure::Bug(format!(
+                "the call {} has values of {} persons, and the limit is {OWNERS_MAX}; make one call \
+                 for each person",
+                request.name(),
+                owners.len()
+            )));
+        }
+        header.http =
+            Some(self.seal_value(space, &http.encode_to_vec(), &Vec::from_iter(owners))?);
+        request.value = header.wrap(message);
+        (http.path, http.body, http.headers) = Default::default();
+        Ok(())
+    }
+
+    fn seal_with_reply(
+        &mut self,
+        space: &dyn Keyspace,
+        request: &mut AnyRequest,
+        reply: &mut ReplyTemplate,
+        returns: &str,
+    ) -> Result<(), Failure> {
+        let fields = self.fields;
+        let mut named = fields.persons(reply.request.name(), &reply.request.value);
+        named.extend(fields.persons(request.name(), &request.value));
+        self.prefer(named);
+        let mut result_owners = Vec::new();
+        if !fields.names_all_persons(returns) {
+            result_owners = self.owners.select(&self.owners.persons);
+            if self.has_only_erased_persons() {
+                // No value can be sealed for the empty id.
+                result_owners.push(String::new());
+            }
+            if result_owners.is_empty() {
+                return Err(unknown_person(returns));
+            }
+            self.require_format(space)?;
+        }
+        self.seal_request(space, request, result_owners)?;
+        self.seal_request(space, &mut reply.request, Vec::new())?;
+        self.owners.preferred.clear();
+        Ok(())
+    }
+
+    pub(super) fn seal_request(
+        &mut self,
+        space: &dyn Keyspace,
+        request: &mut AnyRequest,
+        result_owners: Vec<String>,
+    ) -> Result<(), Failure> {
+        if is_envelope(&request.value) {
+            return Ok(());
+        }
+        let sealed = self.seal_work(space, request.name(), request.value.clone())?;
+        if is_envelope(&sealed) || !result_owners.is_empty() {
+            let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
+            let identity = identity_of(self.fields, request);
+            request.value = Header { identity, result_owners, ..header }.wrap(message);
+        }
+        Ok(())
+    }
+
+    fn prefer(&mut self, persons: BTreeSet<String>) {
+        self.owners.persons.extend(persons.iter().cloned());
+        self.owners.preferred = persons;
+    }
+}
