@@ -20,6 +20,7 @@ use crate::lock::{Lock, LockedField, LockedMessage, LockedMethod, LockedTable, m
 use crate::model::{Event, Model, Retirable};
 use crate::{SchemaError, keep, options};
 
+pub(crate) mod personal;
 mod public;
 mod rules;
 
@@ -413,6 +414,7 @@ impl<'c> Comparison<'c> {
                 label_text(&new.label)
             )));
         }
+        self.check_kept_mark(message, number, [old, new])?;
         if old.new_id != new.new_id {
             let (change, undo) = if old.new_id {
                 ("is no longer", "mark it again")

@@ -160,6 +160,9 @@ fn compile_sources(
 ) -> Result<Compiled, SchemaErrors> {
     let Checked { sources, copies, model, public, mut descriptors, locked, lock } =
         Checked::new(resolver, name, lock)?;
+    if let Some(release) = &locked.release {
+        compatibility::personal::check_new_marks(release, &locked.built, &public)?;
+    }
     descriptors.extend(stored_parts::encoded(&locked, public.versions.0));
     let rust = generate::module(&model, &public, &copies, locked.built.draft)?;
     Ok(Compiled { package: model.package.clone(), rust, lock, descriptors, files: sources.files })

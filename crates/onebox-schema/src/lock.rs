@@ -149,6 +149,7 @@ pub(crate) struct LockedField {
     /// `single`, `optional`, `repeated`, `map`, or `oneof:name`.
     pub(crate) label: String,
     pub(crate) new_id: bool,
+    pub(crate) personal: bool,
     pub(crate) api: FieldApi,
 }
 
@@ -389,6 +390,7 @@ impl Lock {
             kind,
             label,
             new_id: options::field(field).new_id,
+            personal: options::field(field).personal,
             api: field_api(field),
         }
     }

@@ -23,6 +23,7 @@ mod key_fields;
 mod messages;
 mod migrations;
 pub(crate) mod names;
+mod personal;
 mod prepared;
 mod refusals;
 mod replies;
@@ -307,6 +308,7 @@ fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaE
     imports::check_stored(&model, &mut errors);
     migrations::check(&model, &mut errors);
     secrets::check(&model, &mut errors);
+    personal::check(&model, &mut errors);
     prepared::check(&model, &mut errors);
     functions::check(&model, &mut errors);
     retired::check(&model, &mut errors);

@@ -36,6 +36,9 @@ impl FieldOptions {
         let rules = FieldOptions {
             new_id: false,
             secret: false,
+            personal: false,
+            person: false,
+            personal_since: 0,
             prepared: false,
             since_version: 0,
             public_name: String::new(),

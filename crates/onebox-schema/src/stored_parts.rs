@@ -136,6 +136,11 @@ fn add_nested(lock: &Lock, place: &str, message: &str, version: u32, parts: &mut
         for (number, field) in lock.messages.get(kind).into_iter().flat_map(|it| &it.fields) {
             let (place, name) = (format!("{place}/{number}"), field.name.clone());
             pending.push_back((place.clone(), field.value_kind(), outer.clone()));
+            if field.personal && place.starts_with("event/") {
+                // No field has the number 0.
+                let mark = Part { name: "personal".to_owned(), shape: "mark".to_owned(), version };
+                parts.insert(format!("{place}/0"), mark);
+            }
             parts.insert(place, Part { name, shape: field_shape(lock, field), version });
         }
         // A new value needs no version.

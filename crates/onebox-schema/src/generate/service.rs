@@ -117,11 +117,12 @@ fn service_text(model: &Model) -> String {
     let versions = versions_text(model.versions);
     let runs = super::workflows::query_of_runs_text(model);
     let rules = compaction_rules_text(model);
+    let personal = personal_fields_text(model);
     format!(
         "/// The service `{full}`.\n#[derive(Debug, Clone, Copy, Default)]\npub struct {service};\n\
          impl onebox_private::Service for {service} {{\n\
          fn schema(&self) -> &'static onebox_private::Schema {{ &SCHEMA }}\n\
-         {versions}{followed}{preparation}{webhooks}{rules}{runs}\
+         {versions}{followed}{preparation}{webhooks}{rules}{runs}{personal}\
          fn execute(&self, method: onebox_private::MethodId, tx: &mut onebox_private::Tx<'_>, \
          request: &[u8]) \
          -> onebox_private::Outcome<::std::vec::Vec<u8>> {{\nmatch method.0 {{\n{execute}}}\n}}\n\
@@ -163,6 +164,19 @@ fn service_text(model: &Model) -> String {
         }),
         to_json =
             arms(model, |_, name| format!("onebox_private::response_to_json::<{name}>(response)")),
+    )
+}
+
+fn personal_fields_text(model: &Model) -> String {
+    const TYPE: &str = "onebox_private::onebox_service::personal::PersonalFields";
+    if !model.has_personal_fields() {
+        return String::new();
+    }
+    format!(
+        "fn personal_fields(&self) -> Option<&'static {TYPE}> {{\n\
+         static FIELDS: ::std::sync::OnceLock<Option<&'static {TYPE}>> = \
+         ::std::sync::OnceLock::new();\n\
+         *FIELDS.get_or_init(|| {TYPE}::of(&SCHEMA))\n}}\n"
     )
 }
 

@@ -91,9 +91,10 @@ fn table_text(id: u32, table: &LockedTable) -> String {
 
 fn message_text(name: &str, message: &LockedMessage) -> String {
     let mut text = format!("message {name}");
-    for (number, LockedField { name, kind, label, new_id, api }) in &message.fields {
+    for (number, LockedField { name, kind, label, new_id, personal, api }) in &message.fields {
         let (new_id, api) = (flag(*new_id, "new_id"), api_text(api));
-        let _ = write!(text, "\n  {number} {name} {kind} {label}{new_id}{api}");
+        let personal = flag(*personal, "personal");
+        let _ = write!(text, "\n  {number} {name} {kind} {label}{new_id}{personal}{api}");
     }
     for (first, last) in &message.reserved {
         let _ = write!(text, "\n  reserved {first} {last}");
@@ -295,8 +296,9 @@ impl LockReader {
                         let (name, kind, label) =
                             ((*name).to_owned(), (*kind).to_owned(), (*label).to_owned());
                         let new_id = rest.first() == Some(&"new_id");
-                        let api = parse_api(&rest[usize::from(new_id)..])?;
-                        let field = LockedField { name, kind, label, new_id, api };
+                        let personal = rest.first() == Some(&"personal");
+                        let api = parse_api(&rest[usize::from(new_id || personal)..])?;
+                        let field = LockedField { name, kind, label, new_id, personal, api };
                         unless_duplicate(message.fields.insert(number.parse().ok()?, field))
                     }
                     _ => None,
