@@ -241,12 +241,11 @@ impl RequestTable {
             return Ok(KnownRequest::New);
         }
         if let Some(additions) = self.additions.get(&id.session.0)
-            && let Some(response) = additions
-                .responses
-                .values()
-                .find_map(|added| RetainedResponse::find(&added.row, id.sequence.0))
+            && let Some(response) = additions.responses.iter().find_map(|(tenant, added)| {
+                Some((*tenant, RetainedResponse::find(&added.row, id.sequence.0)?))
+            })
         {
-            return Ok(KnownRequest::Answered(response));
+            return responses::opened(space, response).map(KnownRequest::Answered);
         }
         let found = find_response(space, id, &row)?;
         Ok(found.map_or(KnownRequest::New, KnownRequest::Answered))

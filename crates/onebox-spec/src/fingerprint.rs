@@ -51,7 +51,8 @@ fn collect(
         for version in service.versions().filter(|version| *version <= version_max) {
             let mut run = Run { service, spec: &spec, version, catalogue, rows: Rows::default() };
             // The hashes include rows of the platform, so a later format would change apply.lock.
-            let _ = format::set_active(&mut run.rows, Format::V4);
+            let oldest = if service.personal_fields().is_some() { Format::V5 } else { Format::V4 };
+            let _ = format::set_active(&mut run.rows, oldest);
             let _ = version::set_active(&mut run.rows, version);
             run.apply_all(budget, &mut fingerprints);
         }

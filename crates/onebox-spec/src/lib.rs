@@ -22,6 +22,7 @@ mod modes;
 mod older_event;
 pub mod older_version;
 pub mod page;
+mod personal;
 mod rows;
 pub mod run;
 pub mod sandbox;

@@ -80,7 +80,12 @@ impl Run<'_> {
         version::set_active(&mut self.rows, version).expect(IN_MEMORY);
         for (position, given) in self.spec.given.iter().enumerate() {
             match given {
-                Given::Event(event) => self.apply(event.event, &event.bytes).ok()?,
+                Given::Event(event) => {
+                    let event = (event.event, event.bytes[..].into());
+                    let (id, bytes) =
+                        crate::personal::sealed(self.service, &self.rows, TENANT, event).ok()?;
+                    self.apply(id, &bytes).ok()?;
+                }
                 Given::Request(method, request) => {
                     drop(self.call_as(&self.spec.sender_at(position), *method, request).ok()?)
                 }

@@ -7,8 +7,8 @@ use onebox_service::spec::{Spec, Then};
 use onebox_service::{Fault, Service};
 
 use crate::difference::{self, Difference};
-use crate::modes;
 use crate::{Catalogue, InvalidSpec, Sandbox};
+use crate::{modes, personal};
 
 /// A way to run a spec. `docs/reference/testing.md` describes the errors that each mode finds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -151,6 +151,8 @@ impl Runner {
     pub fn run(&mut self, spec: &Spec, modes: Modes) -> SpecResult {
         let got = self.sandbox.run(spec).map_err(SpecFailure::invalid(Mode::Plain))?;
         self.compare(Mode::Plain, spec, &spec.then, got.clone())?;
+        personal::check_marks(&*self.service, spec, &got)
+            .map_err(|message| SpecFailure::new(Mode::Plain, message))?;
         match modes {
             Modes::PlainOnly => Ok(()),
             // Such a request is never executed.

@@ -29,7 +29,7 @@ use onebox_store::state::{State, StateOptions, View};
 use onebox_store::{Disk, LogIndex, Term};
 
 use self::inputs::{Place, Sequel};
-use crate::{dialogue, text};
+use crate::{dialogue, personal, text};
 
 /// The seed of `random()` in all specs.
 const SEED: u64 = onebox_service::untyped::SECRET_OF_SPECS;
@@ -355,7 +355,14 @@ impl Sandbox {
                 }
                 Given::Request(..) | Given::Wait(_) => None,
             });
-            let events: Vec<_> = events.collect();
+            let events =
+                events.map(|it| personal::sealed(&*self.service, self.state(), tenant.id, it));
+            let events = events.collect::<Result<Vec<_>, _>>().map_err(|failure| {
+                InvalidSpec(format!(
+                    "an event from given[{at}] on is invalid: {}",
+                    failure_text(failure)
+                ))
+            })?;
             let applied = self.executor.apply_events(
                 id,
                 tenant.id,
@@ -387,8 +394,8 @@ impl Sandbox {
             let fired = self.executor.fire_timer()?;
             let fired = fired.filter(|it| dialogue.is_none_or(|tenant| it.tenant == tenant));
             let Some(FiredTimer { method, failure, .. }) = fired else { continue };
-            if dialogue.is_some() {
-                self.add_timer_to_sequel();
+            if let Some(tenant) = dialogue {
+                self.add_timer_to_sequel(tenant);
             }
             if let Some(refusal) = failure {
                 return Err(InvalidSpec(format!(
@@ -499,9 +506,14 @@ impl Sandbox {
         self.run_dialogue(spec, tenant, first)
     }
 
-    fn recorded_events(&self) -> Vec<EncodedEvent> {
+    fn recorded_events(&self, tenant: TenantId) -> Vec<EncodedEvent> {
         let recorded = self.executor.recorded().iter();
-        recorded.map(|(event, bytes)| EncodedEvent { event, bytes: bytes.to_vec() }).collect()
+        let clear = |id, bytes: &[u8]| match self.service.personal_fields() {
+            Some(fields) => personal::readable(fields.open_event(self.state(), tenant, id, bytes))
+                .expect(IN_MEMORY),
+            None => bytes.to_vec(),
+        };
+        recorded.map(|(event, bytes)| EncodedEvent { event, bytes: clear(event, bytes) }).collect()
     }
 
     /// Runs only the request. A second call is a retry with the same request id: it returns the same
@@ -517,7 +529,7 @@ impl Sandbox {
                 Then::Returns { response, events: Vec::new() }
             }
             RequestResult::Done { response, recorded: true } => {
-                Then::Returns { response, events: self.recorded_events() }
+                Then::Returns { response, events: self.recorded_events(tenant.id) }
             }
         })
     }
@@ -716,7 +728,9 @@ impl Sandbox {
     /// # Errors
     /// Returns a fault only in case of a bug in onebox.
     pub fn rows(&self, tenant: TenantId) -> Result<TenantRows, Fault> {
-        tenant_rows(self.executor.state(), tenant)
+        let rows = tenant_rows(self.state(), tenant)?;
+        let Some(fields) = self.service.personal_fields() else { return Ok(rows) };
+        personal::opened_rows(fields, self.state(), tenant, rows)
     }
 
     /// Returns the state, including the open entry.

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 use onebox::generic_server::{folder_of_index, media_type};
 use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
+use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
 use onebox_service::pushed::{Published, Pushed, ServiceChange};
 use onebox_service::untyped::PlatformRows;
@@ -252,6 +253,10 @@ impl Service for PushedService {
 
     fn versions(&self) -> RangeInclusive<u32> {
         FIRST_VERSION..=*self.state().api.published.versions.end()
+    }
+
+    fn personal_fields(&self) -> Option<&'static PersonalFields> {
+        self.state().latest.1.personal
     }
 
     fn followed_events(&self) -> &'static [(&'static str, &'static str)] {

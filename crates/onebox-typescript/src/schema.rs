@@ -21,6 +21,7 @@ use onebox_schema::load::Checked;
 use onebox_schema::model::{Hook, Model, Piece};
 use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
+use onebox_service::personal::PersonalFields;
 use onebox_service::{Code, EventId, EventInfo, Refusal, RefusalInfo, Schema};
 
 use self::method::Method;
@@ -38,6 +39,7 @@ pub(crate) struct LoadedSchema {
     pub(crate) versions: RangeInclusive<u32>,
     pub(crate) has_json_numbers: bool,
     pub(crate) rules: Option<ContractRules>,
+    pub(crate) personal: Option<&'static PersonalFields>,
     pub(crate) followed: Vec<(&'static str, &'static str)>,
     pub(crate) shapes: Shapes,
     pub(crate) methods: Vec<Method>,
@@ -117,6 +119,7 @@ impl LoadedSchema {
             descriptors,
         };
         LoadedSchema {
+            personal: PersonalFields::of(&info),
             rules: model.has_contract_rules().then(|| ContractRules::of(&info)),
             info,
             versions: model.versions.0..=model.versions.1,

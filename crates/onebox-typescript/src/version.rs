@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use onebox_quickjs::Limits;
 use onebox_service::function::ModuleId;
+use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
 use onebox_service::request_rules::RequestRules;
 use onebox_service::webhook::WebhookInfo;
@@ -95,6 +96,10 @@ impl Service for Version {
 
     fn versions(&self) -> RangeInclusive<u32> {
         self.loaded.versions.clone()
+    }
+
+    fn personal_fields(&self) -> Option<&'static PersonalFields> {
+        self.loaded.personal
     }
 
     fn followed_events(&self) -> &'static [(&'static str, &'static str)] {

@@ -18,6 +18,7 @@ pub(crate) mod subscriptions;
 pub mod topic_reader;
 mod value_leases;
 
+use onebox_service::personal;
 use onebox_service::timer::{AnyRequest, TimerId};
 use onebox_service::{TenantId, Time};
 
@@ -47,5 +48,5 @@ pub(crate) fn shortened(error: &str) -> String {
 
 /// Returns the [`request_hash`](onebox_service::message::Receipt::request_hash) of a message.
 pub(crate) fn request_hash(request: &AnyRequest, sent_at: u64) -> u64 {
-    TimerId::of(request).0 as u64 ^ sent_at
+    personal::identity(&request.value).unwrap_or_else(|| TimerId::of(request).0 as u64) ^ sent_at
 }

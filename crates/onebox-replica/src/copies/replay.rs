@@ -4,6 +4,7 @@
 //! changed decision does not affect later requests. A changed `apply` does affect them, so the
 //! first record with other rows ends the replay of its tenant.
 
+mod personal;
 mod recorded;
 mod report;
 mod traced;
@@ -209,9 +210,23 @@ impl Replay<'_> {
                 recorded.run(service, method, limits, state, events)
             })?;
         }
-        if let Some(change) = recorded.compare(&got, events) {
-            let case = || Detail::Case(Box::new(recorded.case(service, method, got, events)));
-            self.report.add(recorded.method, change, id, case);
+        let Some(change) = recorded.compare(&got, events) else { return Ok(()) };
+        let has_missed_values = events.sealer.as_ref().is_some_and(|it| it.has_missed_values());
+        let case = || Box::new(recorded.case(service, method, got, events));
+        if service.personal_fields().is_none() {
+            self.report.add(recorded.method, change, id, || Detail::Case(case()));
+            return Ok(());
+        }
+        // Equal values have other bytes after a new mark or a new keyring.
+        let mut case = case();
+        let is_incomplete = personal::open_case(service, state, &mut case)?;
+        if case.recorded == case.got {
+            return Ok(());
+        }
+        if has_missed_values || is_incomplete {
+            *self.report.skipped.entry(Skip::Erased).or_default() += 1;
+        } else {
+            self.report.add(recorded.method, change, id, || Detail::Case(case));
         }
         Ok(())
     }

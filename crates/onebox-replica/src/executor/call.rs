@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
+use onebox_service::personal::Sealer;
 use onebox_service::pushed::{check_again, with_active};
 use onebox_service::table::INDEX_LOADING;
 use onebox_service::{
@@ -101,7 +102,13 @@ impl Executor {
         let cleared = match (admitted, key_of_refusals) {
             (Ok(cleared), _) => cleared,
             (Err(broken), Some(key)) if broken.depends_on_time => {
-                return self.refuse_key(attempt, tenant, (key, fingerprint), broken.refusal());
+                return self.refuse_key(
+                    attempt,
+                    tenant,
+                    (key, fingerprint),
+                    broken.refusal(),
+                    None,
+                );
             }
             (Err(broken), _) => {
                 return Ok(ExecutionOutcome::NoEffect(Reply::Refused(broken.refusal())));
@@ -110,7 +117,7 @@ impl Executor {
         // The log has the request as the feature receives it. Retries have the bytes as sent.
         let sent = body;
         let body = cleared.as_deref().unwrap_or(sent);
-        let logged_request = match cleared {
+        let mut logged_request = match cleared {
             None => logged_request,
             Some(_) => with_active(&*self.writer.service, &self.writer.state, method, |it, id| {
                 it.redact_request(id, body)
@@ -179,6 +186,17 @@ impl Executor {
                     }
                     logged_response = Cow::Borrowed(&response);
                 }
+                if let Some(mut sealer) = recorded.sealer.take() {
+                    let state = &self.writer.state;
+                    let info = with_active(&*self.writer.service, state, method, |it, id| {
+                        it.schema().info(id)
+                    })?;
+                    logged_response = sealer.seal_record(state, info.response, logged_response)?;
+                    logged_request = sealer.seal_record(state, info.request, logged_request)?;
+                    if sealer.has_missed_values() {
+                        inputs.clear();
+                    }
+                }
                 let record = NewRecord {
                     tenant,
                     method: method_name,
@@ -204,7 +222,13 @@ impl Executor {
                     (Some(key), Failure::Refused(refusal))
                         if !refusal.is_temporary() && !mutant("refusal not stored") =>
                     {
-                        self.refuse_key(attempt, tenant, (key, fingerprint), refusal)?
+                        self.refuse_key(
+                            attempt,
+                            tenant,
+                            (key, fingerprint),
+                            refusal,
+                            recorded.sealer.take(),
+                        )?
                     }
                     (_, failure) => failed_call(method_name, failure)?,
                 }
@@ -222,8 +246,18 @@ impl Executor {
         tenant: TenantId,
         (idempotency_key, fingerprint): (&str, u128),
         refusal: Refusal,
+        sealer: Option<Box<Sealer>>,
     ) -> Result<ExecutionOutcome, Fault> {
-        let response = RefusalMessage::from(refusal.clone()).encode_to_vec();
+        let encode = |refusal: Refusal| RefusalMessage::from(refusal).encode_to_vec();
+        let response = match sealer {
+            None => encode(refusal.clone()),
+            Some(mut sealer) => sealer.seal_refusal(
+                &self.writer.state,
+                refusal.clone(),
+                RefusalMessage::PERSONAL_FIELDS,
+                encode,
+            )?,
+        };
         let record = NewRecord {
             tenant,
             method: REFUSED,

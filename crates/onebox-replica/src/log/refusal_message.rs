@@ -42,6 +42,9 @@ impl From<Refusal> for RefusalMessage {
 }
 
 impl RefusalMessage {
+    /// The numbers of the fields `message` and `detail`.
+    pub(crate) const PERSONAL_FIELDS: [u32; 2] = [3, 4];
+
     /// Returns the refusal. A refusal that the schema does not have becomes one of the platform.
     pub fn refusal(self, schema: &Schema) -> Refusal {
         let code =

@@ -1,6 +1,7 @@
 //! The idempotency keys of the request table: their lookup, their rows and their expiry.
 
 use onebox_service::mutant::mutant;
+use onebox_service::personal::open_stored;
 use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
 
@@ -45,8 +46,10 @@ impl RequestTable {
         {
             return Ok(match row.fingerprint == fingerprint {
                 true if row.is_refused && row.response.is_empty() => KnownKey::Unconfirmed,
-                true if row.is_refused => KnownKey::Refused(row.response),
-                true => KnownKey::Answered(row.response),
+                true if row.is_refused => {
+                    KnownKey::Refused(open_stored(space, tenant, row.response)?)
+                }
+                true => KnownKey::Answered(open_stored(space, tenant, row.response)?),
                 false => KnownKey::DifferentRequest,
             });
         }

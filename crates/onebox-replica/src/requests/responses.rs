@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::RequestId;
+use onebox_service::personal;
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, keyspace, row_numbers};
 
 use crate::log::rows::{RetainedResponse, SessionRow, delete, key, unpack};
@@ -25,15 +26,23 @@ pub(super) fn find_response(
     // number of this request.
     let own_key = key(session.main_tenant, row_numbers::RESPONSES, &(id.session.0, id.sequence.0));
     let own_row = space.get(&own_key)?;
-    let mut found = own_row.and_then(|row| RetainedResponse::find(&row, id.sequence.0));
-    if found.is_some() {
-        return Ok(found);
+    if let Some(found) = own_row.and_then(|row| RetainedResponse::find(&row, id.sequence.0)) {
+        return opened(space, (session.main_tenant, found)).map(Some);
     }
-    scan_response_rows(space, (id.session.0, session), u64::MAX, |_, row| {
-        found = RetainedResponse::find(row, id.sequence.0);
+    let mut found = None;
+    scan_response_rows(space, (id.session.0, session), u64::MAX, |(tenant, _), row| {
+        found = RetainedResponse::find(row, id.sequence.0).map(|it| (tenant, it));
         if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    Ok(found)
+    found.map(|found| opened(space, found)).transpose()
+}
+
+/// Opens the personal values of a response.
+pub(super) fn opened(
+    space: &dyn Keyspace,
+    (tenant, RetainedResponse { method, response }): (TenantId, RetainedResponse),
+) -> Result<RetainedResponse, Fault> {
+    Ok(RetainedResponse { method, response: personal::open_stored(space, tenant, response)? })
 }
 
 /// Deletes a row of responses of a session.

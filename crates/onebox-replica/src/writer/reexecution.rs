@@ -9,6 +9,7 @@ use onebox_service::buggify::buggify;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::function::registry::{self, Registry};
 use onebox_service::function::{self};
+use onebox_service::personal::open_stored;
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
 use onebox_service::{Fault, Keyspace, Reason, Schema, TenantId, Time};
 use prost::Message;
@@ -180,7 +181,11 @@ fn find_difference(
         Err(Failure::Bug(_)) => Some("the feature panics"),
         Ok(_) if !events.iter().eq(logged) => Some("the events differ"),
         // The record of a timer has no response.
-        Ok(response) if !is_timer && response != private.response => Some("the response differs"),
+        Ok(response)
+            if !is_timer && response != open_stored(state, tenant, private.response.to_vec())? =>
+        {
+            Some("the response differs")
+        }
         Ok(_) => None,
     })
 }

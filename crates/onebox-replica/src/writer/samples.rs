@@ -125,6 +125,12 @@ impl SampleBuffer {
             || body.len() + response.len() + refusal_bytes > SAMPLE_BYTES_MAX
             || count.fetch_add(1, Ordering::Relaxed) >= self.quota
             || has_secrets(service, method, body)
+            || service.personal_fields().is_some_and(|fields| {
+                let info = schema.info(method);
+                [info.request, refusal.map_or(info.response, |it| it.kind)]
+                    .into_iter()
+                    .any(|name| fields.has(name))
+            })
         {
             return None;
         }
@@ -140,7 +146,13 @@ impl SampleBuffer {
             method: schema.info(method).name.to_owned(),
             request: body.to_vec(),
             response: service.redact_response(method, response).into_owned(),
-            refusal: refusal.cloned().map(RefusalMessage::from),
+            refusal: refusal.cloned().map(|mut refusal| {
+                // The text can quote a row, and a replay does not compare it.
+                if service.personal_fields().is_some() {
+                    refusal.message.clear();
+                }
+                RefusalMessage::from(refusal)
+            }),
         })
     }
 

@@ -11,6 +11,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::dialogue::{SpecStep, StepKind};
 use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::outside_call::EndpointCalled;
+use onebox_service::personal::{self, Sealer};
 use onebox_service::spec::{Spec, Then};
 use onebox_service::timer::{AnyRequest, TimerFired};
 use onebox_service::{
@@ -84,7 +85,7 @@ impl Sandbox {
         let method = self.admit(&request, &caller).map_err(|it| invalid(place, it))?;
         self.check_token(method, &step.party).map_err(|it| invalid(place, it.message))?;
         if self.given_request((tenant, caller.clone()), method, &request.value, place)? {
-            self.add_to_sequel((caller, method, request.value));
+            self.add_to_sequel(tenant.id, (caller, method, request.value));
         }
         Ok(())
     }
@@ -118,7 +119,7 @@ impl Sandbox {
             };
             let problem = match self.execute(tenant.sequence_from + place.0 as u64, call)? {
                 ExecutionOutcome::TookEffect(Reply::Done { .. }) => {
-                    self.add_to_sequel((caller, method, reply.value));
+                    self.add_to_sequel(tenant.id, (caller, method, reply.value));
                     return Ok(());
                 }
                 // The call has had this result, or another one.
@@ -148,19 +149,38 @@ impl Sandbox {
     ) -> Result<Vec<(String, AnyRequest)>, Fault> {
         let (state, service) = (self.executor.state(), self.service.schema().name);
         let mut replies = Vec::new();
+        let mut add =
+            |key: String, sent: MessageSent, returns: Option<&str>| -> Result<(), Fault> {
+                let clear = personal::open_stored(state, tenant, sent.request.value.clone())?;
+                if sent.request.name() != request.name() || clear != request.value {
+                    return Ok(());
+                }
+                let reply = match self.service.personal_fields() {
+                    Some(fields) => Sealer::new(fields, tenant).seal_reply(
+                        state,
+                        service,
+                        (sent, returns),
+                        receipt,
+                    )?,
+                    None => sent.into_reply(service, receipt),
+                };
+                if let Some(MessageSent { mut request, .. }) = reply {
+                    request.value = personal::open_stored(state, tenant, request.value)?;
+                    replies.push((key, request));
+                }
+                Ok(())
+            };
         let messages = MessageSent::all(state, tenant, usize::MAX)?;
         for outbox in messages.chunk_by(|left, right| left.to == right.to) {
-            for (number, sent) in outbox.iter().enumerate().filter(|it| it.1.request == *request) {
-                let reply = sent.clone().into_reply(service, receipt);
-                replies.extend(reply.map(|it| (format!("{} {number}", sent.to), it.request)));
+            for (number, sent) in outbox.iter().enumerate() {
+                add(format!("{} {number}", sent.to), sent.clone(), None)?;
             }
         }
-        let calls = EndpointCalled::all(state, tenant, usize::MAX)?.into_iter();
-        replies.extend(
-            calls
-                .filter(|call| call.request == *request)
-                .map(|call| (call.key.clone(), call.into_reply(service, receipt).request)),
-        );
+        for call in EndpointCalled::all(state, tenant, usize::MAX)? {
+            let EndpointCalled { key, request, reply, http, .. } = call;
+            let sent = MessageSent { request, reply: Some(reply), ..MessageSent::default() };
+            add(key, sent, Some(&http.returns))?;
+        }
         Ok(replies)
     }
 
@@ -195,16 +215,16 @@ impl Sandbox {
     }
 
     /// Adds the timer that has just fired.
-    pub(super) fn add_timer_to_sequel(&mut self) {
-        let fired = self.recorded_events().iter().find_map(dialogue::decode::<TimerFired>);
+    pub(super) fn add_timer_to_sequel(&mut self, tenant: TenantId) {
+        let fired = self.recorded_events(tenant).iter().find_map(dialogue::decode::<TimerFired>);
         let request = fired.and_then(|it| it.request).unwrap_or_default();
         if let Some(method) = self.service.schema().feature_of_request(request.name()) {
-            self.add_to_sequel((onebox_service::ANONYMOUS.clone(), method, request.value));
+            self.add_to_sequel(tenant, (onebox_service::ANONYMOUS.clone(), method, request.value));
         }
     }
 
-    fn add_to_sequel(&mut self, request: (Caller, MethodId, Vec<u8>)) {
-        let events = self.recorded_events();
+    fn add_to_sequel(&mut self, tenant: TenantId, request: (Caller, MethodId, Vec<u8>)) {
+        let events = self.recorded_events(tenant);
         self.sequel.events.extend(events);
         self.sequel.requests.push(request);
     }

@@ -55,6 +55,10 @@ impl Session {
                     (self.unsigned(&arguments[0])?, self.record(tx, &arguments[1..])?);
                 return Ok(machine.boolean(signal(tx, run, event, bytes)));
             }
+            Operation::ErasePerson => tx.erase_person(self.text(&arguments[0])?),
+            Operation::IsPersonErased => {
+                return Ok(machine.boolean(tx.is_person_erased(self.text(&arguments[0])?)));
+            }
             Operation::CancelWorkflow => {
                 return Ok(machine.boolean(tx.cancel_workflow(self.unsigned(&arguments[0])?)));
             }
@@ -73,10 +77,16 @@ impl Session {
         let (event, info) = (&self.schema.events[position], &self.schema.info.events[position]);
         let message = self.message(&event.shape, &arguments[1])?;
         let (bytes, needed) = (event.shape.encode(&message), event.shape.needed_version(&message));
+        let sealed = untyped::seal(tx, info, &bytes);
+        let message = match &sealed {
+            Some(sealed) => event.shape.decode(sealed).or_else(|error| self.fail(error))?,
+            None => message,
+        };
+        let stored = sealed.as_ref().unwrap_or(&bytes);
         self.apply(
             position,
             &message,
-            &mut untyped::record(tx, info, needed.max(event.since_version), &bytes),
+            &mut untyped::record(tx, info, needed.max(event.since_version), stored),
         )?;
         Ok((info, bytes))
     }

@@ -134,6 +134,10 @@ impl Session {
                     returned
                         .and_then(|it| self.outcome(shape.as_deref(), &it))
                         .unwrap_or_else(|stopped| resume_unwind(Box::new(stopped)))
+                        .inspect(|result| {
+                            let name = shape.as_deref().map_or("", |it| &it.public_full_name[..]);
+                            onebox_service::untyped::note_personal_values(tx, name, result);
+                        })
                 });
                 return self.settled(Some(result), shape);
             }

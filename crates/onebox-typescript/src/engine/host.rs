@@ -145,7 +145,8 @@ impl Session {
                 Ok(machine.undefined())
             }
             (
-                Record | Schedule | Cancel | Send | CallEndpoint | SignalWorkflow | CancelWorkflow,
+                Record | Schedule | Cancel | Send | CallEndpoint | SignalWorkflow | CancelWorkflow
+                | ErasePerson | IsPersonErased,
                 scope,
             ) => match scope {
                 Scope::Feature(tx) => self.cause_effect(tx, operation, arguments),

@@ -23,7 +23,7 @@ functions! {
     Load ConvertText RandomBytes Secrets
     DryRun FindScript RunScript InstallScript
     Now Version Caller NewId Random Refuse Reason PublicName Log
-    Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow
+    Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
     Group
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange ContinueAs Complete Fail

@@ -59,6 +59,7 @@ pub(crate) struct Field {
     /// The field receives the response to a message, to which no rules apply.
     pub(crate) is_reply: bool,
     pub(crate) is_secret: bool,
+    pub(crate) is_personal: bool,
     pub(crate) is_new_id: bool,
     pub(crate) since_version: u32,
 }
@@ -161,6 +162,7 @@ impl Shapes {
             label: label_of(field),
             is_reply: reply.is_some_and(|reply| reply.numbers.0 == field.number()),
             is_secret: options.secret,
+            is_personal: options.personal,
             is_new_id: options.new_id,
             since_version: options.since_version,
             rules: options.has_rules().then(|| rules_of(options)),

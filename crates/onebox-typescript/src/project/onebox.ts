@@ -166,6 +166,9 @@ export interface Tx extends Reader {
   /** Records an event, and passes it to a run. Returns false if the run has ended. */
   signalWorkflow<T>(run: bigint, type: Event<T>, event: Input<T>): boolean;
   cancelWorkflow(run: bigint): boolean;
+  /** Empties all personal fields of a person for ever, also in old events and backups. */
+  erasePerson(id: bigint | number | string | Uint8Array): void;
+  isPersonErased(id: bigint | number | string | Uint8Array): boolean;
   /** Executes the next step of large work soon after this request. */
   continueWith<T>(method: Method<T, unknown>, request: Input<T>): void;
   /** Discards the events of `work`. Returns `undefined` if it is too large for this request. */
@@ -274,6 +277,7 @@ type Output<Response> = Response extends { response?: infer T } ? T : never;
 export interface Given<Request, Response> {
   about(markdown: string): this;
   given<T>(type: Event<T>, event: Input<T>, ...more: Input<T>[]): this;
+  givenErased(person: bigint | number | string | Uint8Array): this;
   givenRequest<T>(method: Method<T, unknown>, request: Input<T>): this;
   givenRequestBy<T>(user: string, method: Method<T, unknown>, request: Input<T>): this;
   givenResponse<T, R>(call: Callable<T, R>, request: Input<T>, response: Input<R>): this;
@@ -307,6 +311,7 @@ export interface Spec {
     how?: { catchUp?: boolean },
   ): Spec;
   installs(hook: Hook<unknown, unknown>, source: string): Spec;
+  erases(person: bigint | number | string | Uint8Array): Spec;
   cancels<T>(method: Method<T, unknown>, request: Input<T>): Spec;
   sends<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): Spec;
   /** Expects an outside call, or any call of a workflow. */

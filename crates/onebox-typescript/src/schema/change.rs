@@ -75,7 +75,8 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
     new
 }
 
-/// Returns true if `new` has a field or a value of an enum that `old` lacks, at any depth.
+/// Returns true if `new` has a field, a mark `personal` or a value of an enum that `old` lacks, at
+/// any depth.
 fn has_more<'s>(old: &'s Shape, new: &'s Shape, seen: &mut Vec<[&'s str; 2]>) -> bool {
     let pair = [old, new].map(|shape| &shape.public_full_name[..]);
     if seen.contains(&pair) {
@@ -83,8 +84,9 @@ fn has_more<'s>(old: &'s Shape, new: &'s Shape, seen: &mut Vec<[&'s str; 2]>) ->
     }
     seen.push(pair);
     new.fields.iter().any(|field| {
+        let old = old.fields.iter().find(|it| it.number == field.number);
         match (
-            old.fields.iter().find(|it| it.number == field.number).map(|it| &it.kind),
+            old.filter(|it| it.is_personal || !field.is_personal).map(|it| &it.kind),
             &field.kind,
         ) {
             (None, _) => true,

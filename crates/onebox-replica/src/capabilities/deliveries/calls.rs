@@ -7,7 +7,7 @@ mod claims;
 
 use onebox_service::delivery::DeliveryResponse;
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
-use onebox_service::message::{Origin, Receipt};
+use onebox_service::message::{MessageSent, Origin, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
 use onebox_service::{Code, Format, KeyspaceMut, Service};
@@ -103,8 +103,12 @@ pub(crate) fn store_results(
     let (active, service) = (pushed.as_deref().unwrap_or(service), service.schema().name);
     let mut queue = CallQueue::get(space, tenant, &name)?.unwrap_or_default();
     let waited = queue.waiting;
-    let mut reply = |space: &mut dyn KeyspaceMut, call: EndpointCalled, receipt: &Receipt| {
-        replies.send(space, scope, call.into_reply(service, receipt), Origin::CallResult)
+    let reply = |space: &mut dyn KeyspaceMut, replies: &mut Replies, call, receipt: &Receipt| {
+        let EndpointCalled { request, reply, http, .. } = call;
+        let sent = MessageSent { request, reply: Some(reply), ..MessageSent::default() };
+        let reply =
+            replies.reply_to(space, (service, tenant), (sent, Some(&http.returns)), receipt)?;
+        replies.send(space, scope, reply.expect("a call has a reply"), Origin::CallResult)
     };
     let mut claimed_calls = Vec::new();
     for CallResult { number, due, key, receipt, error, delay, is_claim } in results {
@@ -114,7 +118,7 @@ pub(crate) fn store_results(
         // Without the row, the command is a repetition, or another leader has made this attempt.
         let Some(row) = DueCall::get(space, tenant, &(name, due, number))? else {
             if let Some(receipt) = receipt.filter(|_| mutant("call result delivered twice")) {
-                reply(space, call, &receipt)?;
+                reply(space, replies, call, &receipt)?;
             }
             continue;
         };
@@ -140,7 +144,7 @@ pub(crate) fn store_results(
             let row = DueCall {
                 due,
                 failures,
-                error: shortened(error),
+                error: shortened(&replies.scrub(space, tenant, &call, error)?),
                 stored_at: now.0,
                 is_claimed: false,
                 ..row
@@ -154,7 +158,7 @@ pub(crate) fn store_results(
         let unknown = [Code::DeadlineExceeded.name(), Code::Unknown.name()];
         queue.unknown += u64::from(unknown.contains(&&receipt.refusal[..]));
         queue.waiting -= 1;
-        reply(space, call, &receipt)?;
+        reply(space, replies, call, &receipt)?;
     }
     if queue.waiting < waited {
         queue.put(space, tenant, &name)?;

@@ -4,6 +4,8 @@
 //! the rows of the command, such as the new position. All are in the same entry, so the effect of a
 //! message and the proof of its execution are committed together.
 
+use std::borrow::Cow;
+
 use onebox_service::attempt::{Attempt, Reply, RequestId, Sequence, SessionId};
 use onebox_service::delivery::{
     BATCH_BYTES, BATCH_MAX, COMMAND_BYTES_MAX, Delivered, DeliveryCommand, DeliveryResponse,
@@ -17,6 +19,7 @@ use onebox_service::message::{
     DeliveryRefused, MESSAGE_BYTES_MAX, MessageSent, OUTBOXES_MAX, Origin, Outbox, Receipt,
 };
 use onebox_service::mutant::mutant;
+use onebox_service::personal::{self, Sealer};
 use onebox_service::pushed::with_active;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -41,6 +44,10 @@ use crate::writer::records::platform_record;
 use crate::writer::seeds::request_seed;
 use crate::writer::turn_time::Work;
 
+/// The numbers of the fields `receipts` and `response`, which lead to the envelopes in a
+/// [`DeliveryResponse`].
+const RESPONSES_OF_RECEIPTS: [u32; 2] = [1, 3];
+
 /// A message, a followed event or a Kafka record.
 pub(super) struct Incoming<'i> {
     pub(super) tenant: TenantId,
@@ -61,8 +68,16 @@ impl Incoming<'_> {
     /// Returns true for a reply to a workflow. It is no request of the schema, so neither the roles
     /// nor the rules of the method apply.
     fn is_wake(&self, service: &str) -> bool {
+        self.is_own(service) && Wake::of(self.body).is_some()
+    }
+
+    fn is_own(&self, service: &str) -> bool {
         (&self.from.service[..], &self.from.tenant[..]) == (service, self.tenant_name)
-            && Wake::of(self.body).is_some()
+    }
+
+    /// Returns the request. Only the tenant's own messages can be sealed.
+    fn request(&self, service: &str) -> &[u8] {
+        if self.is_own(service) { self.body } else { personal::without_header(self.body) }
     }
 }
 
@@ -96,13 +111,17 @@ pub(crate) fn execute_delivery(
     }
     let scope = Scope { tenant, tenant_name, name: &name, now: entry.writer.open.time };
     let mut log = RowChanges::default();
-    let mut replies = Replies::default();
-    let response = match run_operation(entry, scope, operation, &mut log, &mut replies) {
+    let mut replies =
+        Replies::new(personal::active_fields(&*entry.writer.service, &entry.writer.state)?);
+    let stored = match run_operation(entry, scope, operation, &mut log, &mut replies) {
         Ok(response) => {
             entry.writer.rows_used += (response.outboxes.len() + response.parked.len()) as u64;
             let parallel = response.subscriptions.first().and_then(|row| row.parallel.as_ref());
             entry.writer.rows_used += parallel.map_or(0, |it| u64::from(it.open_values));
-            response.encode_to_vec()
+            match response.receipts.iter().any(|it| personal::is_envelope(&it.response)) {
+                true => personal::enclose(&response.encode_to_vec(), &RESPONSES_OF_RECEIPTS),
+                false => response.encode_to_vec(),
+            }
         }
         Err(CommandError::Fault(fault)) => return Err(fault),
         Err(CommandError::Refused(refusal)) => {
@@ -111,17 +130,19 @@ pub(crate) fn execute_delivery(
         }
     };
     if log.changes.is_empty() {
+        let response = personal::open_stored(&entry.writer.state, tenant, stored)?;
         return Ok(ExecutionOutcome::NoEffect(Reply::NoChange(response)));
     }
     entry.writer.rows_used += log.changes.len() as u64;
     let record = NewRecord {
         tenant,
         request: &log.encode_to_vec(),
-        response: &response,
+        response: &stored,
         ..platform_record(RecordKind::Delivery, attempt)
     };
     entry.add_record(record, &RecordedEvents::default())?;
     replies.record(entry, scope)?;
+    let response = personal::open_stored(&entry.writer.state, tenant, stored)?;
     Ok(ExecutionOutcome::TookEffect(done(response, false)))
 }
 
@@ -227,7 +248,11 @@ fn receive(
             from: &batch.from,
             number,
             name: message.request.name(),
-            body: &message.request.value,
+            // The row also has the persons of the values.
+            body: match personal::is_envelope(&row.request.value) {
+                true => &row.request.value,
+                false => personal::without_header(&message.request.value),
+            },
             has_reply: message.has_reply,
             origin: row.origin(),
             skip: (number <= batch.outbox.skipped).then(|| skipped(&batch.outbox, message.sent_at)),
@@ -351,12 +376,17 @@ pub(super) fn execute_incoming(
     let Incoming { tenant, from, number, name, .. } = *incoming;
     let (caller, savepoint) = (from.caller(), entry.writer.state.savepoint());
     let mut recorded = RecordedEvents::default();
-    let (method, result) = if let Some(refusal) = incoming.skip.clone() {
+    let (method, mut result) = if let Some(refusal) = incoming.skip.clone() {
         (None, Err(Failure::Refused(refusal)))
     } else {
         let method = method_of(entry, incoming, &caller)?;
         (Some(method), run_incoming(entry, incoming, method, &caller, &mut recorded))
     };
+
+    let refusal = if let Err(Failure::Refused(it)) = &mut result { Some(it) } else { None };
+    let sealer = recorded.sealer.take();
+    let request =
+        method.map(|it| logged_request(entry, incoming, it, sealer, refusal)).transpose()?;
     let has_hit_limit = recorded.has_hit_limit();
     if result.is_err() {
         entry.writer.state.rollback_to(savepoint);
@@ -385,13 +415,6 @@ pub(super) fn execute_incoming(
             receipt
         }
     };
-    let request = method
-        .map(|method| {
-            with_active(&*entry.writer.service, &entry.writer.state, method, |service, method| {
-                service.redact_request(method, incoming.body)
-            })
-        })
-        .transpose()?;
     let record = NewRecord {
         tenant,
         sequence: number,
@@ -404,6 +427,29 @@ pub(super) fn execute_incoming(
     };
     entry.add_record(record, &recorded)?;
     Ok(receipt)
+}
+
+/// Returns a request as the log stores it, and removes its personal values from its refusal.
+fn logged_request<'i>(
+    entry: &EntryContext<'_>,
+    incoming: &'i Incoming<'_>,
+    method: MethodId,
+    sealer: Option<Box<Sealer>>,
+    refusal: Option<&mut Refusal>,
+) -> Result<Cow<'i, [u8]>, Fault> {
+    let state = &entry.writer.state;
+    let (request, fields) = with_active(&*entry.writer.service, state, method, |it, method| {
+        (it.redact_request(method, incoming.request(it.schema().name)), it.personal_fields())
+    })?;
+    let Some(fields) = fields else { return Ok(request) };
+    let mut sealer = sealer.unwrap_or_else(|| Box::new(Sealer::new(fields, incoming.tenant)));
+    let sealed = sealer.seal_record(state, incoming.name, request)?;
+    if let Some(refusal) = refusal {
+        // A broken rule refuses the request before its feature has opened it.
+        sealer.open(state, &sealed)?;
+        refusal.message = sealer.scrub(&refusal.message);
+    }
+    Ok(sealed)
 }
 
 /// Returns the method of a request, if it may run now.
@@ -461,9 +507,11 @@ fn run_incoming(
     let body = match incoming.is_wake(entry.writer.service.schema().name) {
         true => Ok(incoming.body.to_vec()),
         false => {
-            with_active(&*entry.writer.service, &entry.writer.state, method, |service, method| {
-                service.request_from_binary(method, incoming.body)
-            })?
+            let state = &entry.writer.state;
+            with_active(&*entry.writer.service, state, method, |service, method| {
+                let request = incoming.request(service.schema().name);
+                personal::check_rules(service, method, (state, incoming.tenant), request)
+            })??
         }
     };
     let body = body.map_err(|bad| match incoming.origin {
@@ -498,12 +546,14 @@ fn run_incoming(
             let message = format!("the response exceeds {MESSAGE_BYTES_MAX} bytes");
             Err(refused(Code::ResourceExhausted, message))
         }
-        response => Ok(with_active(
-            &*entry.writer.service,
-            &entry.writer.state,
-            method,
-            |service, method| service.redact_response(method, &response).into_owned(),
-        )?),
+        response => {
+            let state = &entry.writer.state;
+            with_active(&*entry.writer.service, state, method, |service, method| {
+                let response = service.redact_response(method, &response).into_owned();
+                let Some(sealer) = &mut recorded.sealer else { return Ok(response) };
+                sealer.seal_work(state, service.schema().info(method).response, response)
+            })?
+        }
     }
 }
 

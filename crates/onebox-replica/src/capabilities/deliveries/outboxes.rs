@@ -53,7 +53,7 @@ fn complete(
         MessageSent::delete(space, tenant, &key)?;
         outbox.delivered += 1;
         outbox.execution = if has_executions { receipt.execution } else { 0 };
-        results.extend(message.into_reply(service, receipt));
+        results.extend(replies.reply_to(space, (service, tenant), (message, None), receipt)?);
     }
     if outbox.delivered == outbox.sent || mutant("outbox with messages deactivated") {
         deactivate::<Outbox>(space, tenant, name)?;

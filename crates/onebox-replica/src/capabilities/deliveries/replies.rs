@@ -3,9 +3,11 @@
 //! Invariant: the entry that stores a result also adds it to the journal of its run, or else to the
 //! service's own outbox.
 
-use onebox_service::message::{MessageSent, Origin};
+use onebox_service::message::{MessageSent, Origin, Receipt};
+use onebox_service::outside_call::EndpointCalled;
+use onebox_service::personal::{PersonalFields, Sealer};
 use onebox_service::workflow::{self, Wake};
-use onebox_service::{Address, Fault, Format, KeyspaceMut, format};
+use onebox_service::{Address, Fault, Format, Keyspace, KeyspaceMut, TenantId, format};
 use prost::Message;
 
 use super::Scope;
@@ -16,10 +18,44 @@ use crate::log::record_kind::RecordKind;
 use crate::writer::records::platform_record;
 
 /// The results that one command has for workflows.
-#[derive(Default)]
-pub(crate) struct Replies(Vec<Wake>);
+pub(crate) struct Replies {
+    wakes: Vec<Wake>,
+    fields: Option<&'static PersonalFields>,
+}
 
 impl Replies {
+    pub(super) fn new(fields: Option<&'static PersonalFields>) -> Replies {
+        Replies { wakes: Vec::new(), fields }
+    }
+
+    /// Returns the reply to a message, or to an outside call with the name of its response.
+    pub(super) fn reply_to(
+        &self,
+        space: &dyn Keyspace,
+        (service, tenant): (&str, TenantId),
+        sent: (MessageSent, Option<&str>),
+        receipt: &Receipt,
+    ) -> Result<Option<MessageSent>, Fault> {
+        match self.fields {
+            None => Ok(sent.0.into_reply(service, receipt)),
+            Some(fields) => Sealer::new(fields, tenant).seal_reply(space, service, sent, receipt),
+        }
+    }
+
+    /// Returns the error of an attempt without the personal values of its call.
+    pub(super) fn scrub(
+        &self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        call: &EndpointCalled,
+        error: &str,
+    ) -> Result<String, Fault> {
+        let Some(fields) = self.fields else { return Ok(error.to_owned()) };
+        let mut sealer = Sealer::new(fields, tenant);
+        sealer.open(space, &call.request.value)?;
+        Ok(sealer.scrub_foreign(error))
+    }
+
     pub(super) fn send(
         &mut self,
         space: &mut dyn KeyspaceMut,
@@ -35,7 +71,7 @@ impl Replies {
                 scope.now,
             );
         };
-        self.0.push(wake);
+        self.wakes.push(wake);
         Ok(())
     }
 
@@ -46,7 +82,7 @@ impl Replies {
         Scope { tenant, tenant_name, .. }: Scope<'_>,
     ) -> Result<(), Fault> {
         let now = entry.writer.open.time;
-        for wake in self.0 {
+        for wake in self.wakes {
             let caller = Address::new(entry.writer.service.schema().name, tenant_name).caller();
             let request = &wake.encode_to_vec();
             let events = workflow::deliver_result(&entry.writer.state, tenant, now, wake)?;

@@ -222,7 +222,12 @@ fn fire(entry: &mut EntryContext<'_>, due: DueTimer) -> Result<FiredTimer, Fault
     let failure = match result {
         Err(Failure::Fault(fault)) => return Err(fault),
         Err(Failure::Bug(message)) => Some(Refusal::platform(Code::Internal, message)),
-        Err(Failure::Refused(refusal)) => Some(refusal),
+        Err(Failure::Refused(refusal)) => {
+            Some(match recorded.sealer.take().filter(|_| held.is_none()) {
+                Some(sealer) => Refusal { message: sealer.scrub(&refusal.message), ..refusal },
+                None => refusal,
+            })
+        }
         Ok(encoded) => {
             inputs = encoded;
             None

@@ -6,6 +6,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::{Entry, OpenRun, Run, RunState};
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
 use onebox_service::message::{MessageSent, Outbox};
+use onebox_service::personal::open_stored;
 use onebox_service::{Address, Code, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
@@ -185,13 +186,16 @@ impl RunFilter {
 }
 
 impl Journal {
-    /// Reads a run and its entries.
+    /// Reads a run and its entries, with their personal values in clear text.
     ///
     /// # Errors
     /// The fault of reading a row.
     pub fn read(space: &dyn Keyspace, tenant: TenantId, id: u64) -> Result<Option<Journal>, Fault> {
-        let Some(run) = Run::get(space, tenant, &id)? else { return Ok(None) };
-        let entries = run.journal(space, tenant)?;
+        let Some(mut run) = Run::get(space, tenant, &id)? else { return Ok(None) };
+        let mut entries = run.journal(space, tenant)?;
+        for data in entries.iter_mut().map(|entry| &mut entry.data).chain([&mut run.response]) {
+            *data = open_stored(space, tenant, std::mem::take(data))?;
+        }
         Ok(Some(Journal { tenant: directory::tenant_name(space, tenant)?, run, entries }))
     }
 }

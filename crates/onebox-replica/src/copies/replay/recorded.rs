@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::message::DeliveryRefused;
+use onebox_service::personal;
 use onebox_service::spec::Then;
 use onebox_service::timer::{self, Timer, TimerFailed, TimerFired, TimerId};
 use onebox_service::workflow::Wake;
 use onebox_service::{
-    Caller, Code, EncodedEvent, Event, EventId, Fault, KeyspaceMut, MethodId, Outcome, Refusal,
-    Schema, Service, TenantId, Time,
+    Caller, Code, EncodedEvent, Event, EventId, Fault, Keyspace, KeyspaceMut, MethodId, Outcome,
+    Refusal, Schema, Service, TenantId, Time,
 };
 use prost::Message;
 
@@ -124,7 +125,7 @@ impl<'r> Recorded<'r> {
         events.clear();
         let result = match &self.timer {
             Some(timer) => execute::fire(service, method, timer, space, &context, events),
-            None => match self.admit(service, method) {
+            None => match self.admit(service, method, space)? {
                 Err(refusal) => Err(Failure::Refused(refusal)),
                 Ok(body) if is_query => execute::query(service, method, &body, space, &context),
                 Ok(body) => execute::execute(service, method, &body, space, &context, events),
@@ -142,19 +143,26 @@ impl<'r> Recorded<'r> {
     }
 
     /// Checks roles and the rules of fields like the gateway, because this build may be stricter.
-    fn admit(&self, service: &dyn Service, method: MethodId) -> Outcome<Vec<u8>> {
+    fn admit(
+        &self,
+        service: &dyn Service,
+        method: MethodId,
+        space: &dyn Keyspace,
+    ) -> Result<Outcome<Vec<u8>>, Fault> {
         if Wake::of(self.body).is_some()
             && self.caller.service().is_some_and(|from| from.service == service.schema().name)
         {
-            return Ok(self.body.to_vec());
+            return Ok(Ok(self.body.to_vec()));
         }
-        service.schema().info(method).check_caller(&self.caller)?;
+        if let Err(refusal) = service.schema().info(method).check_caller(&self.caller) {
+            return Ok(Err(refusal));
+        }
         if service.preparation(method).is_some() {
             // The rules would reject the secret fields, which are empty after `prepare`.
-            return Ok(self.body.to_vec());
+            return Ok(Ok(self.body.to_vec()));
         }
-        let body = service.request_from_binary(method, self.body);
-        body.map_err(|bad| Refusal::platform(Code::InvalidArgument, bad.to_string()))
+        let body = personal::check_rules(service, method, (space, self.tenant), self.body)?;
+        Ok(body.map_err(|bad| Refusal::platform(Code::InvalidArgument, bad.to_string())))
     }
 
     pub(super) fn compare(

@@ -31,6 +31,8 @@ pub struct Report {
 pub enum Skip {
     /// The log lacks the secret fields of the request.
     Secrets,
+    /// The request needs personal values that are erased, or were not stored.
+    Erased,
     /// A timer or a message has failed, and the cause may be outside of the feature.
     Interrupted,
     /// An earlier record of the tenant has written other rows.

@@ -33,6 +33,7 @@ pub(super) fn export(
         let value = executor.writer.state.get(&key)?.filter(|value| Some(value) != fired.as_ref());
         case.rows.extend(value.map(|value| (key, value)));
     }
+    super::personal::open_case(service, &executor.writer.state, &mut case)?;
     Ok(case)
 }
 

@@ -96,6 +96,12 @@ function onCalendar(time, { every, at, timeZone, on = [] }, method, request, how
   return [time, method, request, undefined, how?.catchUp, calendar];
 }
 
+/** @type {Code} Returns the id of a person as text. The host rejects other types. */
+function personOf(id) {
+  if (id instanceof Uint8Array) return [...id].map((it) => (256 + it).toString(16).slice(1)).join("");
+  return typeof id === "bigint" || Number.isSafeInteger(id) ? String(id) : id;
+}
+
 /** @param {number} millis @returns {(count: number | bigint) => bigint} */
 function unit(millis) {
   return (count) => BigInt(Math.round(Number(count) * millis)) * 1_000_000n;
@@ -119,6 +125,8 @@ const tx = {
   callEndpoint: (call, request, it) => host.CallEndpoint(call, request, ...it.reply),
   signalWorkflow: host.SignalWorkflow,
   cancelWorkflow: host.CancelWorkflow,
+  erasePerson: (id) => host.ErasePerson(personOf(id)),
+  isPersonErased: (id) => host.IsPersonErased(personOf(id)),
   continueWith: (method, request) => host.Schedule(host.Now(), method, request),
   runAndDiscard(work) {
     const result = dryRun(work);

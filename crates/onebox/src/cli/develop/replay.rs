@@ -125,6 +125,7 @@ fn skipped(report: &Report) -> String {
     let line = |(skip, count): (&Skip, &u64)| {
         let requests = match skip {
             Skip::Secrets => "requests with secret fields",
+            Skip::Erased => "requests whose personal values are erased or not stored",
             Skip::Interrupted => "timers and messages that had failed",
             Skip::RowsDiffer => "later requests of tenants with other rows",
         };

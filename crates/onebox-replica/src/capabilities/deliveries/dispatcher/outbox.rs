@@ -9,6 +9,7 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
+use onebox_service::personal::open_for_destination;
 use onebox_service::{Address, Code, Fault};
 use prost::Message;
 
@@ -105,7 +106,7 @@ fn oldest_messages(
         bytes += message.encoded_len();
         let has_reply = message.reply.is_some();
         messages.push(BatchedMessage {
-            request: message.request,
+            request: open_for_destination(context.state, context.tenant, message.request)?,
             has_reply,
             sent_at: message.sent_at,
         });

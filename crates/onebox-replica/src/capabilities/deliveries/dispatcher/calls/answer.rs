@@ -14,6 +14,7 @@ use onebox_service::Code;
 use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallResult, DueCall, EndpointCalled, refusal_of_status};
+use onebox_service::personal::CallErased;
 
 use crate::capabilities::deliveries::dispatcher::{Completion, FailureKind, retry};
 use crate::capabilities::deliveries::shortened;
@@ -120,6 +121,15 @@ impl Attempt {
         let error = if last_error.is_empty() { "none" } else { last_error };
         let reason = format!("no result before its deadline; last error: {error}");
         self.give_up(Code::DeadlineExceeded, &reason)
+    }
+
+    /// Ends a call of an erased person. Another body must not be sent under the same key.
+    pub(super) fn withdraw(self, erased: CallErased) -> CallResult {
+        let reason = "a person of the request is erased";
+        match erased {
+            CallErased::BeforeCall => self.refuse(Code::FailedPrecondition.name(), reason),
+            CallErased::WhileWaiting => self.give_up(Code::Unknown, reason),
+        }
     }
 
     /// Continues after an attempt that may have taken effect.

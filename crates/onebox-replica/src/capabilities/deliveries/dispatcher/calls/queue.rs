@@ -11,6 +11,7 @@ use onebox_service::delivery::{BATCH_BYTES, BATCH_MAX};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
+use onebox_service::personal::open_call;
 use onebox_service::{Fault, Keyspace, TenantId};
 use prost::Message;
 
@@ -102,7 +103,7 @@ impl Queue {
             self.granted.pop_front();
             // Another leader may have ended the call.
             if let Some((row, call)) = rows {
-                return Ok(self.begin(poll, &row, call, turn));
+                return self.begin(poll, tenant, (&row, call), turn);
             }
         }
         let found =
@@ -121,7 +122,7 @@ impl Queue {
         }
         self.taken.insert((due, number));
         if !is_claim {
-            return Ok(self.begin(poll, &row, call, turn));
+            return self.begin(poll, tenant, (&row, call), turn);
         }
         self.results.push(CallResult {
             number,
@@ -133,15 +134,25 @@ impl Queue {
         Ok(Next::Store)
     }
 
-    fn begin(&mut self, poll: Poll<'_>, row: &DueCall, call: EndpointCalled, turn: u64) -> Next {
+    fn begin(
+        &mut self,
+        poll: Poll<'_>,
+        tenant: TenantId,
+        (row, mut call): (&DueCall, EndpointCalled),
+        turn: u64,
+    ) -> Result<Next, Fault> {
         let attempt = Attempt::new(row, &call, poll.config.slow_retry_max);
         if poll.log_time >= call.deadline {
             self.results.push(attempt.expire(&row.error));
-            return Next::Store;
+            return Ok(Next::Store);
+        }
+        if let Some(erased) = open_call(poll.state, tenant, &mut call)? {
+            self.results.push(attempt.withdraw(erased));
+            return Ok(Next::Store);
         }
         self.attempts.insert(turn, attempt);
         self.last_turn = turn;
-        Next::Send(Box::new(call))
+        Ok(Next::Send(Box::new(call)))
     }
 
     /// Returns the first row that has not had its attempt.

@@ -1,0 +1,96 @@
+//! Lets specs state personal values in clear text, and finds fields that lack their mark.
+
+use std::borrow::Cow;
+
+use onebox_service::dialogue::SpecStep;
+use onebox_service::personal::{PersonalFields, Sealer};
+use onebox_service::spec::{Given, Spec, Then};
+use onebox_service::{
+    EncodedEvent, EventId, Failure, Fault, Keyspace, Service, TenantId, keyspace,
+};
+
+use crate::sandbox::TenantRows;
+
+/// Returns a given event as the log would store it.
+pub(crate) fn sealed<'e>(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    (id, clear): (EventId, Cow<'e, [u8]>),
+) -> Result<(EventId, Cow<'e, [u8]>), Failure> {
+    let Some(fields) = service.personal_fields() else { return Ok((id, clear)) };
+    let sealed = Sealer::new(fields, tenant).seal_event(space, id, &clear)?;
+    Ok((id, Cow::Owned(sealed.into_owned())))
+}
+
+/// Returns rows that are equal in all tenants: in clear text, and without the index entries of
+/// tables with personal fields.
+pub(crate) fn opened_rows(
+    fields: &'static PersonalFields,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    rows: TenantRows,
+) -> Result<TenantRows, Fault> {
+    let mut opened = Vec::new();
+    for (key, value) in rows {
+        let mut rest = &key[..];
+        let [table, index]: [u32; 2] =
+            [(); 2].map(|()| keyspace::unpack_first(&mut rest).unwrap_or_default());
+        match fields.row_name(table).filter(|name| fields.has(name)) {
+            None => opened.push((key, value)),
+            Some(name) if index == 0 => {
+                opened.push((key, readable(fields.open(space, tenant, name, &value))?));
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(opened)
+}
+
+pub(crate) fn readable(opened: Result<Cow<'_, [u8]>, Failure>) -> Result<Vec<u8>, Fault> {
+    opened.map(Cow::into_owned).map_err(|failure| match failure {
+        Failure::Fault(fault) => fault,
+        Failure::Bug(_) | Failure::Refused(_) => panic!("a sandbox has stored {failure:?}"),
+    })
+}
+
+/// Fails if a value of a personal field also stands in a field without the mark.
+pub(crate) fn check_marks(service: &dyn Service, spec: &Spec, got: &Then) -> Result<(), String> {
+    let Some(fields) = service.personal_fields() else { return Ok(()) };
+    let schema = service.schema();
+    let method = schema.info(spec.method);
+    let mut messages = vec![(method.request.to_owned(), spec.request.clone())];
+    for given in &spec.given {
+        match given {
+            Given::Event(event) => add_event(fields, event, &mut messages),
+            Given::Request(id, body) => {
+                messages.push((schema.info(*id).request.to_owned(), body.clone()));
+            }
+            Given::Wait(_) => {}
+        }
+    }
+    match got {
+        Then::Refused(refusal) => messages.push((refusal.kind.to_owned(), refusal.detail.clone())),
+        Then::Returns { response, events } => {
+            messages.push((method.response.to_owned(), response.clone()));
+            events.iter().for_each(|event| add_event(fields, event, &mut messages));
+        }
+    }
+    fields.find_missing_mark(&messages).map_or(Ok(()), |field| {
+        Err(format!(
+            "the field {field} has the value of a personal field, and an erasure could miss it; \
+             mark it `[(onebox.field).personal = true]`, or use another value in this spec"
+        ))
+    })
+}
+
+fn add_event(fields: &PersonalFields, event: &EncodedEvent, into: &mut Vec<(String, Vec<u8>)>) {
+    into.extend(fields.event_name(event.event).map(|name| (name.to_owned(), event.bytes.clone())));
+    let request = SpecStep::of(event).and_then(|step| step.request);
+    into.extend(request.map(|request| (request.name().to_owned(), request.value)));
+    // The run has decoded the event already.
+    let _ = fields.edit_messages(event.event, &event.bytes, &mut |name, message| {
+        into.push((name.to_owned(), message.clone()));
+        Ok(())
+    });
+}
