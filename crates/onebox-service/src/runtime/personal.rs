@@ -2,16 +2,18 @@
 //! docs/internals/personal-data.md.
 //!
 //! `events` seals and opens the events of the platform, and `calls` the messages and outside calls
-//! with their results.
+//! with their results. `opener` serves the readers outside of requests.
 
 mod calls;
 mod events;
+mod opener;
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
 pub use self::calls::{CallErased, open_call, open_for_destination};
+pub use self::opener::{Opener, Stored, may_be_sealed};
 pub use crate::author::personal::envelope::{
     enclose, identity, is_envelope, open_envelope, open_stored, open_with_keys, tokens,
     without_header,

@@ -140,7 +140,8 @@ impl SqlTable {
             list(self.info.key)
         );
         for index in self.info.indexes {
-            let unique = if index.unique { "UNIQUE " } else { "" };
+            // All erased values are equal.
+            let unique = if index.unique && index.personal == 0 { "UNIQUE " } else { "" };
             let index_name = quoted(&format!("{}_{}", self.info.name, index.name));
             out +=
                 &format!("CREATE {unique}INDEX {index_name} ON {name} ({});\n", list(index.fields));

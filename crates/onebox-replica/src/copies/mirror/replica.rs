@@ -3,11 +3,13 @@
 //! Invariant: `changes` has every key written after `base`. A flush happens only at `base`,
 //! so a restart finds the database at or after the checkpoint, and needs no copy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use onebox_service::keyspace::{PLATFORM_TABLE, unpack_first};
 use onebox_service::mutant::mutant;
+use onebox_service::person::erased_by_key;
+use onebox_service::personal::Opener;
 use onebox_service::{Fault, FaultKind, Schema, Service, TenantId, Time, row_numbers};
 use onebox_store::log::LogEntry;
 use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE, SnapshotImport, State, StateOptions};
@@ -61,6 +63,8 @@ pub(super) struct Changes {
     pub(super) keys: BTreeSet<Vec<u8>>,
     /// The tenants that were created or erased, have arrived or have left.
     pub(super) tenants: BTreeSet<String>,
+    /// The erased persons of each tenant. An erasure changes no row of a table.
+    pub(super) erased: BTreeMap<TenantId, BTreeSet<String>>,
 }
 
 /// The result of a read from the cluster: true if more is waiting, or the reason of a failure.
@@ -310,6 +314,11 @@ impl LocalReplica {
         self.following().executor.state()
     }
 
+    /// Returns the rows of a tenant as the database receives them.
+    pub(super) fn opener(&self, tenant: TenantId) -> Result<Opener<'_>, Fault> {
+        Opener::new(&*self.service, self.state(), tenant)
+    }
+
     pub(super) fn changes(&self) -> &Changes {
         &self.following().changes
     }
@@ -362,7 +371,11 @@ impl Changes {
             (_, table, 0, _) if schema.tables.iter().any(|info| info.id == table) => {
                 self.keys.insert(key.to_vec());
             }
-            _ => {}
+            _ => {
+                if let Some((tenant, person)) = erased_by_key(key) {
+                    self.erased.entry(tenant).or_default().insert(person);
+                }
+            }
         }
     }
 }

@@ -10,9 +10,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
+use onebox_service::person::person_of;
+use onebox_service::personal::Opener;
 use onebox_service::{Fault, Keyspace, Schema, TenantId, keyspace};
 
-use super::replica::{LocalReplica, split_key};
+use super::replica::{Changes, LocalReplica, split_key};
 use super::{Commit, Database, Failure, Owner, Progress, Row, Stored, Target};
 use crate::limits::{MIRROR_WRITE_BYTES_MAX, MIRROR_WRITE_ROWS_MAX};
 use crate::tenants::directory;
@@ -77,24 +79,68 @@ impl<'t> Transaction<'t> {
         replica: &LocalReplica,
         is_followed: impl Fn(&str, TenantId) -> bool,
     ) -> Result<(), Failure> {
-        let (state, mut names) = (replica.state(), BTreeMap::new());
-        for key in &replica.changes().keys {
-            let (id, table, _, fields) = split_key(key);
-            // A push has not reached partition 0 yet. Its arrival there causes a copy.
-            if self.schema.tables.iter().all(|it| it.id != table) {
+        let Changes { keys, erased, .. } = replica.changes();
+        let mut by_tenant = BTreeMap::from_iter(erased.keys().map(|id| (*id, Vec::new())));
+        keys.iter().for_each(|key| by_tenant.entry(split_key(key).0).or_default().push(key));
+        for (id, keys) in by_tenant {
+            let name: Arc<str> = directory::tenant_name(replica.state(), id)?.into();
+            if !is_followed(&name, id) {
                 continue;
             }
-            let name: &Option<Arc<str>> = match names.get(&id) {
-                Some(name) => name,
-                None => {
-                    let name = directory::tenant_name(state, id)?;
-                    names.entry(id).or_insert(is_followed(&name, id).then(|| name.into()))
-                }
-            };
-            if let Some(tenant) = name.clone() {
-                let value = state.get(key)?.map(|value| value.to_vec());
-                self.push((Target::Live, table), Row { tenant, key: fields.to_vec(), value })?;
+            let rows = replica.opener(id)?;
+            keys.into_iter().try_for_each(|key| self.write_row(&rows, &name, key))?;
+            if erased.contains_key(&id) {
+                self.write_erased(replica, &name, id)?;
             }
+        }
+        Ok(())
+    }
+
+    fn write_row(&mut self, rows: &Opener<'_>, name: &Arc<str>, key: &[u8]) -> Result<(), Failure> {
+        let (_, table, _, fields) = split_key(key);
+        // A push has not reached partition 0 yet. Its arrival there causes a copy.
+        if self.schema.tables.iter().all(|it| it.id != table) {
+            return Ok(());
+        }
+        let mut value = Vec::new();
+        let value = rows.copy_value(key, &mut value)?.then_some(value);
+        self.push(
+            (Target::Live, table),
+            Row { tenant: Arc::clone(name), key: fields.to_vec(), value },
+        )
+    }
+
+    /// Writes the unchanged rows that have a value of a newly erased person. No index leads to
+    /// these rows, so one scan serves all erasures of the transaction.
+    fn write_erased(
+        &mut self,
+        replica: &LocalReplica,
+        name: &Arc<str>,
+        id: TenantId,
+    ) -> Result<(), Failure> {
+        let Changes { keys, erased, .. } = replica.changes();
+        let rows = replica.opener(id)?;
+        let Some(fields) = rows.fields() else { return Ok(()) };
+        let tables = self.schema.tables;
+        for table in tables.iter().filter(|table| fields.has(table.row)) {
+            let head = keyspace::key(id, table.id, 0, &());
+            let mut written = Ok(());
+            replica.state().scan(
+                &head,
+                &keyspace::end_of_prefix(head.clone()),
+                &mut |key, row| {
+                    let mut is_affected = false;
+                    fields.visit(table.row, row, &mut |it| {
+                        is_affected |=
+                            person_of(it.value).is_some_and(|it| erased[&id].contains(&it));
+                    });
+                    if is_affected && !keys.contains(key) {
+                        written = self.write_row(&rows, name, key);
+                    }
+                    if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                },
+            )?;
+            written?;
         }
         Ok(())
     }
@@ -106,10 +152,11 @@ impl<'t> Transaction<'t> {
         target: Target,
     ) -> Result<(), Failure> {
         let name: Arc<str> = name.into();
+        let rows = replica.opener(owner.tenant)?;
         for table in self.schema.tables {
             let (head, mut pushed) = (keyspace::key(owner.tenant, table.id, 0, &()), Ok(()));
             let end = keyspace::end_of_prefix(head.clone());
-            replica.state().scan(&head, &end, &mut |key, value| {
+            rows.scan(&head, &end, &mut |key, value| {
                 let (tenant, key) = (Arc::clone(&name), key[head.len()..].to_vec());
                 pushed =
                     self.push((target, table.id), Row { tenant, key, value: Some(value.into()) });

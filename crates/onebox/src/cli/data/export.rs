@@ -10,6 +10,7 @@ use onebox_node::archive::{RestoreOptions, Target};
 use onebox_node::backup::{self, Inconsistency, RestoredService};
 use onebox_node::mirror::LogIndex;
 use onebox_service::Service;
+use onebox_service::personal::Opener;
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
 
@@ -127,7 +128,7 @@ fn write(
     ends: &[LogIndex],
 ) -> Result<String, String> {
     let read = onebox_node::read_offline(service, data, settings, tenant, |view, tenant| {
-        Ok((view.position().index, tenant_rows(view, tenant)?))
+        Ok((view.position().index, tenant_rows(&Opener::new(&**service, view, tenant)?, tenant)?))
     });
     let (partition, (entry, rows)) = read.map_err(|error| error.to_string())?;
     let entry = ends.get(partition as usize).unwrap_or(&entry);
@@ -148,7 +149,8 @@ fn write_parquet(
     let (mut tenants, mut bar) = (0, ProgressBar::begin());
     let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
         tenants += 1;
-        files.add(space, (name, id), &mut |rows| {
+        let rows = Opener::new(&**service, space, id).map_err(|fault| fault.to_string())?;
+        files.add(&rows, (name, id), &mut |rows| {
             bar.show(|| {
                 crate::cli::terminal::Step::without_total(format!("{} rows written", grouped(rows)))
             });

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use onebox_service::Spec;
+use onebox_service::personal::Opener;
 use onebox_service::spec::Then;
-use onebox_spec::sandbox::{EVENTS_UNCHANGED, TenantRows};
+use onebox_service::{Service, Spec};
+use onebox_spec::sandbox::{EVENTS_UNCHANGED, TenantRows, tenant_rows};
 use onebox_spec::{Catalogue, Runner};
 
 use crate::api::run_specs::require_distinct;
@@ -36,7 +37,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let mut runner = Runner::new(Arc::clone(service)).map_err(|fault| fault.to_string())?;
     let catalogue = runner.catalogue().clone();
     let spec = find_spec(&catalogue, service.specs(), wanted)?;
-    let (then, rows) = run_spec(&mut runner, &spec)?;
+    let (then, rows) = run_spec(&**service, &mut runner, &spec)?;
     let tables = sqlite::tables(&catalogue, &rows)?;
     sqlite::write(Path::new(file), &tables)?;
     let mut out = format!("{}\n\n", spec.name);
@@ -66,11 +67,17 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 }
 
 /// Runs a spec. Returns its outcome and all rows of its tenant afterwards.
-fn run_spec(runner: &mut Runner, spec: &Spec) -> Result<(Then, TenantRows), String> {
+fn run_spec(
+    service: &dyn Service,
+    runner: &mut Runner,
+    spec: &Spec,
+) -> Result<(Then, TenantRows), String> {
     let sandbox = runner.sandbox();
     let tenant = sandbox.set_up(spec, EVENTS_UNCHANGED).map_err(|mistake| mistake.to_string())?;
     let then = sandbox.run_request(spec, &tenant).map_err(|mistake| mistake.to_string())?;
-    let rows = sandbox.rows(tenant.id).map_err(|fault| fault.to_string())?;
+    let rows = Opener::new(service, sandbox.state(), tenant.id)
+        .and_then(|clear| tenant_rows(&clear, tenant.id))
+        .map_err(|fault| fault.to_string())?;
     sandbox.clear();
     Ok((then, rows))
 }

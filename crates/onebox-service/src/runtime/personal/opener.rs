@@ -1,0 +1,231 @@
+//! Opens stored data on its way out of onebox: to subscribers, administrators, mirrors and exports.
+//!
+//! Invariant: the keyspace is that of the partition that serves the tenant now. Only this partition
+//! has all erasures, also for the events from before a move.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use super::{PersonalFields, Sealer, active_fields, is_envelope, open_envelope};
+use crate::keyspace::{self, EachRow};
+use crate::person::{MARK, PersonKeys, erased_by_key, is_sealed};
+use crate::{Bytes, EventId, Failure, Fault, FaultKind, Keyspace, Service, TenantId};
+
+/// Opens the data of one tenant. Erased values are empty. As a [`Keyspace`], it has the rows of the
+/// tenant's tables in clear text; the keys of indexes keep their tokens.
+pub struct Opener<'s> {
+    space: &'s dyn Keyspace,
+    tenant: TenantId,
+    /// `None` for a service without personal fields.
+    sealer: Option<RefCell<Sealer>>,
+}
+
+/// The type of a stored message.
+#[derive(Debug, Clone, Copy)]
+pub enum Stored<'n> {
+    /// An event of the schema or of the platform.
+    Event(EventId),
+    /// A row, with the full name of its message.
+    Row(&'n str),
+    /// A request, a response or the data of a journal, with its full name if that is known.
+    Body(&'n str),
+}
+
+/// Returns false if a message of any type needs no opening.
+#[must_use]
+pub fn may_be_sealed(bytes: &[u8]) -> bool {
+    let mark = MARK.as_bytes();
+    is_envelope(bytes)
+        || (bytes.contains(&mark[0]) && bytes.windows(mark.len()).any(|it| it == mark))
+}
+
+#[expect(clippy::missing_errors_doc, reason = "a row is unreadable, or the keyring is missing")]
+impl<'s> Opener<'s> {
+    /// Uses the marks of the version that is active in `space`.
+    pub fn new(
+        service: &dyn Service,
+        space: &'s dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Opener<'s>, Fault> {
+        Ok(Opener::with_fields(active_fields(service, space)?, space, tenant))
+    }
+
+    /// Like [`Opener::new`], with the result of [`active_fields`].
+    pub fn with_fields(
+        fields: Option<&'static PersonalFields>,
+        space: &'s dyn Keyspace,
+        tenant: TenantId,
+    ) -> Opener<'s> {
+        Opener { space, tenant, sealer: fields.map(|it| RefCell::new(Sealer::new(it, tenant))) }
+    }
+
+    /// Returns `None` for a service without personal fields.
+    pub fn fields(&self) -> Option<&'static PersonalFields> {
+        self.sealer.as_ref().map(|sealer| sealer.borrow().fields)
+    }
+
+    /// Returns a message in clear text.
+    pub fn open<'b>(&self, kind: Stored<'_>, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Fault> {
+        self.open_in(self.space, kind, bytes)
+    }
+
+    /// Like [`Opener::open`]. Also returns the persons whose erasure would change the result.
+    pub fn open_with_persons(
+        &self,
+        kind: Stored<'_>,
+        bytes: &[u8],
+    ) -> Result<(Vec<u8>, Vec<String>), Fault> {
+        let erasures = Erasures::new(self.space, &|_| false);
+        let clear = self.open_in(&erasures, kind, bytes)?.into_owned();
+        let shown = erasures.checked.into_inner().into_iter().filter(|(_, is_erased)| !is_erased);
+        Ok((clear, shown.map(|(person, _)| person).collect()))
+    }
+
+    /// Returns a message as if all persons were erased.
+    pub fn blank<'b>(&self, kind: Stored<'_>, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Fault> {
+        self.open_in(&Erasures::new(self.space, &|_| true), kind, bytes)
+    }
+
+    /// Returns a message without the personal values of other persons, if it names this person or
+    /// has one of its values.
+    pub fn open_for(
+        &self,
+        person: &str,
+        kind: Stored<'_>,
+        bytes: &[u8],
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        let Some(fields) = self.fields() else { return Ok(None) };
+        let name = match kind {
+            Stored::Event(id) => fields.event_name(id).unwrap_or_default(),
+            Stored::Row(name) | Stored::Body(name) => name,
+        };
+        // Values from before their mark are clear.
+        let own = fields.replace(name, bytes, &mut |it| {
+            let is_kept = it.person == Some(person) || is_sealed(it.value);
+            Ok(if is_kept { it.value.to_vec() } else { Vec::new() })
+        });
+        let own = own.map_err(fault_of)?;
+        let is_other = |other: &str| other != person;
+        let erasures = Erasures::new(self.space, &is_other);
+        let clear = self.open_in(&erasures, kind, &own)?;
+        let has_value = erasures.checked.borrow().contains_key(person);
+        Ok((has_value || fields.persons(name, bytes).contains(person)).then(|| clear.into_owned()))
+    }
+
+    fn open_in<'b>(
+        &self,
+        space: &dyn Keyspace,
+        kind: Stored<'_>,
+        bytes: &'b [u8],
+    ) -> Result<Cow<'b, [u8]>, Fault> {
+        let Some(sealer) = self.sealer.as_ref().filter(|_| may_be_sealed(bytes)) else {
+            return Ok(Cow::Borrowed(bytes));
+        };
+        let sealer = &mut *sealer.borrow_mut();
+        let fields = sealer.fields;
+        match kind {
+            Stored::Row(name) => sealer.open_fields(space, name, bytes, false),
+            Stored::Event(id) => match fields.event_name(id) {
+                Some(name) => sealer.open_fields(space, name, bytes, false),
+                None => fields.open_event(space, self.tenant, id, bytes).map_err(fault_of),
+            },
+            Stored::Body(_) => open_envelope(space, self.tenant, bytes).map_err(fault_of),
+        }
+    }
+
+    fn open_value<'v>(&self, key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, Fault> {
+        let key = keyspace::split(key).filter(|key| key.tenant == self.tenant && key.index == 0);
+        match key.and_then(|key| self.fields()?.row_name(key.table)) {
+            Some(name) => self.open(Stored::Row(name), value),
+            None => Ok(Cow::Borrowed(value)),
+        }
+    }
+
+    fn open_scan(
+        &self,
+        each: &mut EachRow<'_>,
+        scan: impl FnOnce(&mut EachRow<'_>) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        if self.sealer.is_none() {
+            return scan(each);
+        }
+        let mut result = Ok(());
+        scan(&mut |key, value| match self.open_value(key, value) {
+            Ok(clear) => each(key, &clear),
+            Err(fault) => {
+                result = Err(fault);
+                ControlFlow::Break(())
+            }
+        })?;
+        result
+    }
+}
+
+impl Keyspace for Opener<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        let mut value = Vec::new();
+        Ok(self.copy_value(key, &mut value)?.then(|| value[..].into()))
+    }
+
+    fn copy_value(&self, key: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
+        let exists = self.space.copy_value(key, out)?;
+        if exists && self.sealer.is_some() {
+            *out = self.open_value(key, out)?.into_owned();
+        }
+        Ok(exists)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.open_scan(each, |each| self.space.scan(from, to, each))
+    }
+
+    fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.open_scan(each, |each| self.space.scan_backward(from, to, each))
+    }
+}
+
+/// Notes the rows of erasures that an opening reads, and adds some. Each token causes such a read,
+/// however deep it is in a message.
+struct Erasures<'e> {
+    space: &'e dyn Keyspace,
+    is_hidden: &'e dyn Fn(&str) -> bool,
+    /// Each person, and whether it counts as erased.
+    checked: RefCell<BTreeMap<String, bool>>,
+}
+
+impl<'e> Erasures<'e> {
+    fn new(space: &'e dyn Keyspace, is_hidden: &'e dyn Fn(&str) -> bool) -> Erasures<'e> {
+        Erasures { space, is_hidden, checked: RefCell::default() }
+    }
+}
+
+impl Keyspace for Erasures<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        let Some((_, person)) = erased_by_key(key) else { return self.space.get(key) };
+        let row: Option<Bytes> = match (self.is_hidden)(&person) {
+            true => Some(0_u64.to_be_bytes()[..].into()),
+            false => self.space.get(key)?,
+        };
+        self.checked.borrow_mut().insert(person, row.is_some());
+        Ok(row)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.space.scan(from, to, each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.space.person_keys()
+    }
+}
+
+fn fault_of(failure: Failure) -> Fault {
+    let detail = match failure {
+        Failure::Fault(fault) => return fault,
+        Failure::Refused(refusal) => refusal.message,
+        Failure::Bug(bug) => bug,
+    };
+    Fault::new(FaultKind::Corruption, "open", "personal fields", detail)
+}
