@@ -15,6 +15,7 @@ pub(crate) mod leaders;
 mod legacy;
 pub(crate) mod observer;
 pub(crate) mod operations;
+pub(crate) mod personal_values;
 mod placement;
 mod ports;
 mod relay_client;

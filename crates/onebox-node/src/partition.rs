@@ -11,6 +11,7 @@ pub(crate) mod recent_syncs;
 pub(crate) mod residences;
 pub(crate) mod run_ends;
 pub(crate) mod slow_request_file;
+pub(crate) mod tenant_view;
 pub(crate) mod threads;
 pub(crate) mod turn_scheduler;
 pub(crate) mod watchdog;

@@ -6,6 +6,7 @@ pub(crate) mod clients;
 pub(crate) mod event_reads;
 mod events;
 pub(crate) mod metrics;
+mod personal_events;
 pub(crate) mod prepared_call;
 mod request_outcome;
 mod running_calls;

@@ -182,7 +182,19 @@ fn text_of(page: &EventsPage) -> Vec<u8> {
     events.chain([b"id: ", page.next.as_bytes(), b"\n\n"]).collect::<Vec<&[u8]>>().concat()
 }
 
+/// Returns a page that a client may receive in any encoding.
 pub(crate) async fn read(
+    gateway: &Gateway,
+    tenant: &str,
+    query: EventsQuery,
+) -> Result<EventsPage, Box<Problem>> {
+    let mut page = read_with_tokens(gateway, tenant, query).await?;
+    page.events.iter_mut().for_each(|event| event.sealed = None);
+    Ok(page)
+}
+
+/// Like [`read`], and keeps the stored form of personal values, from which their order follows.
+pub(crate) async fn read_with_tokens(
     gateway: &Gateway,
     tenant: &str,
     query: EventsQuery,

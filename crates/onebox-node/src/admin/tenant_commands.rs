@@ -23,43 +23,44 @@ impl Operator<'_> {
         &self,
         command: PartitionCommand,
     ) -> Result<R, OperationError> {
-        let response = send(self, command.into())?;
+        let response = complete(send(self, command.into()))?;
         R::decode(&response[..])
             .map_err(|error| format!("invalid response of the leader: {error}").into())
     }
 }
 
-fn send(operator: &Operator<'_>, body: RequestBody) -> Result<Vec<u8>, OperationError> {
+pub(super) async fn send(
+    operator: &Operator<'_>,
+    body: RequestBody,
+) -> Result<Vec<u8>, OperationError> {
     let Operator { at: ref address, tenant, .. } = *operator;
-    complete(async {
-        let status = operator.client().status(address).await?;
-        let mut partition = home_partition(tenant, status.homes);
-        // Every partition would accept the default tenant, which never leaves its home.
-        let may_detour = status.is_placed && tenant != "default";
-        for _ in 0..CHANGE_QUERIES_MAX {
-            let expected = operator.client_of(partition);
-            if may_detour && expected.leader(address).await?.is_none() {
-                partition = search(operator, status.partitions).await.unwrap_or(partition);
-            }
-            let client = operator.client_of(partition);
-            match client.ask_leader(address, &body).await? {
-                ReplyMessage::Done(done) => return Ok(done.response.to_vec()),
-                ReplyMessage::Refused(refusal) => {
-                    // The tenant has moved.
-                    let other = refusal.detail[..].try_into().map(u32::from_be_bytes);
-                    match other.ok().filter(|other| *other != partition) {
-                        Some(other) if refusal.kind == WRONG_PARTITION => partition = other,
-                        _ => return Err(OperationError::Refused(refusal.refusal(client.schema))),
-                    }
-                }
-                other => {
-                    return Err(format!("the leader sent an unexpected reply: {other:?}").into());
-                }
-            }
-            tokio::time::sleep(STATUS_INTERVAL).await;
+    let status = operator.client().status(address).await?;
+    let mut partition = home_partition(tenant, status.homes);
+    // Every partition would accept the default tenant, which never leaves its home.
+    let may_detour = status.is_placed && tenant != "default";
+    for _ in 0..CHANGE_QUERIES_MAX {
+        let expected = operator.client_of(partition);
+        if may_detour && expected.leader(address).await?.is_none() {
+            partition = search(operator, status.partitions).await.unwrap_or(partition);
         }
-        Err("the tenant is moving to another partition; retry".to_owned().into())
-    })
+        let client = operator.client_of(partition);
+        match client.ask_leader(address, &body).await? {
+            ReplyMessage::Done(done) => return Ok(done.response.to_vec()),
+            ReplyMessage::Refused(refusal) => {
+                // The tenant has moved.
+                let other = refusal.detail[..].try_into().map(u32::from_be_bytes);
+                match other.ok().filter(|other| *other != partition) {
+                    Some(other) if refusal.kind == WRONG_PARTITION => partition = other,
+                    _ => return Err(OperationError::Refused(refusal.refusal(client.schema))),
+                }
+            }
+            other => {
+                return Err(format!("the leader sent an unexpected reply: {other:?}").into());
+            }
+        }
+        tokio::time::sleep(STATUS_INTERVAL).await;
+    }
+    Err("the tenant is moving to another partition; retry".to_owned().into())
 }
 
 /// Returns the partition of a tenant, among the first `count`, if that partition has a leader.

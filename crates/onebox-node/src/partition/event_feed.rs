@@ -3,7 +3,7 @@
 //! All subscribers share one reader: it reads each part of the log once, converts the events to
 //! JSON, and keeps the newest parts in memory. It reads through the replica, which knows the
 //! committed entries of log and history, but it never delays a write: the replica only starts a
-//! background job.
+//! background job. Personal values stay sealed here, because an erasure does not clear the parts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -19,7 +19,8 @@ use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
 use onebox_replica::{PeerMessage, absent_tenant, tenant};
-use onebox_service::delivery::{CommittedEvent, EventsPage};
+use onebox_service::delivery::{CommittedEvent, EventsPage, SealedEvent};
+use onebox_service::personal::may_be_sealed;
 use onebox_service::timer::PLATFORM_EVENT_ID_MIN;
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
 use onebox_store::LogIndex;
@@ -122,6 +123,7 @@ struct FeedEvent {
     tenant: TenantId,
     /// The number of the event among all events of the tenant.
     number: u64,
+    id: EventId,
     name: String,
     /// The end of the JSON object, from the field `type` on.
     json: String,
@@ -507,7 +509,17 @@ impl FeedEvent {
             self.json
         );
         let (name, data) = (self.name.clone().into(), self.data.clone());
-        CommittedEvent { id: id.into(), sequence: self.number, name, data, json: json.into() }
+        let sealed = may_be_sealed(&data).then(|| {
+            Box::new(SealedEvent { id: self.id.0, data: data.clone(), persons: Vec::new() })
+        });
+        CommittedEvent {
+            id: id.into(),
+            sequence: self.number,
+            name,
+            data,
+            json: json.into(),
+            sealed,
+        }
     }
 }
 
@@ -547,6 +559,7 @@ fn decode(
                     entry: LogIndex(raw.index),
                     tenant: record.tenant,
                     number: event.number,
+                    id: event.id,
                     json: end_of_json(
                         handle,
                         &record,

@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 
 use crate::partition::event_feed::stopping;
 use crate::partition::handle::PartitionHandle;
-use crate::partition::residences;
+use crate::partition::{residences, tenant_view};
 use crate::peers::Responder;
 use crate::peers::gateway_wire::{AdminOperation, EventRequest, EventRequestKind, done};
 use crate::peers::placement_wire::{HolderRead, HolderRequest, NamedResidence};
@@ -135,6 +135,7 @@ async fn read(handle: &PartitionHandle, request: HolderRequest) -> Outcome<Reply
         Some(HolderRead::Entries(it)) => {
             done(handle.events.chunk(handle, LogIndex(it.from), LogIndex(it.last)).await?)
         }
+        Some(HolderRead::Open(it)) => done(tenant_view::open_messages(handle, it).await?),
         None => unsupported(),
     })
 }

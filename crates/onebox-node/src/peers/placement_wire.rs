@@ -4,10 +4,10 @@
 use onebox_replica::capabilities::moves::Residence;
 use onebox_replica::peer::EntriesRequest;
 
-/// A read of a partition that the sender does not hold.
+/// A read of a partition that the sender does not hold. Admin clients send some of them, too.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct HolderRequest {
-    #[prost(oneof = "HolderRead", tags = "1, 2, 3")]
+    #[prost(oneof = "HolderRead", tags = "1, 2, 3, 4")]
     pub(crate) read: Option<HolderRead>,
 }
 
@@ -22,6 +22,26 @@ pub(crate) enum HolderRead {
     /// The response is an `EntriesChunk`.
     #[prost(message, tag = "3")]
     Entries(EntriesRequest),
+    /// The response has the same messages with clear personal values.
+    #[prost(message, tag = "4")]
+    Open(StoredMessages),
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct StoredMessages {
+    #[prost(string, tag = "1")]
+    pub(crate) tenant: String,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) messages: Vec<StoredMessage>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct StoredMessage {
+    /// The id of an event. `None` for a request, a response or the data of a journal.
+    #[prost(uint32, optional, tag = "1")]
+    pub(crate) event: Option<u32>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) data: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -21,6 +21,7 @@ use tonic_prost::ProstCodec;
 use super::connection::EXCHANGE;
 use super::incoming::{Handshakes, Incoming};
 use super::outdated::OlderBuild;
+use super::placement_wire::{HolderRead, HolderRequest};
 use super::tls::{HostProof, Security};
 use super::wire::{Batch, Body as PacketBody, Hello, Packet, PeerRequest, RequestBody};
 use super::{
@@ -351,6 +352,9 @@ pub(super) fn is_admin_request(request: &PeerRequest) -> bool {
                 | RequestBody::Command(_)
                 | RequestBody::Plan(())
                 | RequestBody::SetLeaving(_)
+                | RequestBody::Holder(HolderRequest {
+                    read: Some(HolderRead::Residence(_) | HolderRead::Open(_))
+                })
         )
     )
 }

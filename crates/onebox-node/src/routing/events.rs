@@ -20,6 +20,7 @@ use crate::partition::residences;
 use crate::partitions::Partitions;
 use crate::partitions::tenant_search::find_tenant;
 use crate::routing::calls::deliver;
+use crate::routing::personal_events;
 
 /// The interval at which a live query runs if this replica lacks its key ranges.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -68,7 +69,9 @@ pub(super) async fn read_events(
                 );
                 return Err(Refusal::platform(Code::OutOfRange, message));
             }
-            Found::Page(page) => return Ok(page),
+            Found::Page(page) => {
+                return personal_events::open(partitions, format, tenant, page, bytes).await;
+            }
         }
     }
 }

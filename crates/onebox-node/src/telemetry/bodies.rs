@@ -1,10 +1,12 @@
 //! The request and the response of a traced call. The log has neither for reads and refusals.
 //!
-//! Invariant: a value of this module contains no secret field. Only the admin API reads it.
+//! Invariant: a value of this module contains no secret field, and no personal one, which an
+//! erasure could not reach. Only the admin API reads it.
 
 use std::borrow::Cow;
 
-use onebox_service::{MethodId, Outcome, Refusal, Service};
+use onebox_service::personal::PersonalFields;
+use onebox_service::{MethodId, MethodInfo, Outcome, Reason, Refusal, Service};
 
 /// A trace keeps no larger request or response.
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 10;
@@ -35,6 +37,26 @@ impl Bodies {
             Err(refusal) => Err(refusal.clone()),
         });
         let request = request.map(|request| service.redact_request(method, request).into_owned());
-        Bodies { request, outcome }
+        let mut bodies = Bodies { request, outcome };
+        if let Some(fields) = service.personal_fields() {
+            bodies.blank(fields, service.schema().info(method));
+        }
+        bodies
+    }
+
+    fn blank(&mut self, fields: &PersonalFields, method: &MethodInfo) {
+        let blank = |name: &str, body: &mut Vec<u8>| *body = fields.blank(name, body).into_owned();
+        self.request.iter_mut().for_each(|request| blank(method.request, request));
+        match &mut self.outcome {
+            Some(Ok(response)) => blank(method.response, response),
+            // The platform has written this text.
+            Some(Err(refusal)) if Reason::of(refusal).is_some() => {}
+            Some(Err(refusal)) => {
+                blank(refusal.kind, &mut refusal.detail);
+                "the text is not kept, because it could quote a personal field"
+                    .clone_into(&mut refusal.message);
+            }
+            None => {}
+        }
     }
 }

@@ -1,16 +1,19 @@
 //! Reads the requests that changed something from the committed log, through a running node.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
-use onebox_service::{EventId, TenantId, Time};
+use onebox_service::personal::may_be_sealed;
+use onebox_service::{EventId, Format, TenantId, Time};
 use onebox_store::keys::Keys;
 
 use crate::admin::Operator;
 use crate::admin::client::block_on;
 use crate::admin::observer::ObserverConnection;
+use crate::admin::personal_values::Slot;
 use crate::directory::keyring::Keyring;
 
 /// The interval between two checks for new entries.
@@ -63,6 +66,7 @@ pub fn read(
         let (at, status) = &client.holder(&operator.at).await?;
         let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let (mut committed, mut without_leader) = (status.committed, 0);
+        let mut format = status.format;
         let mut next = match part {
             Part::From(first) | Part::Follow(Some(first)) => first.max(1),
             // A node that has just started does not know yet that its last entries are committed.
@@ -76,10 +80,17 @@ pub fn read(
                 if last < next {
                     return Err(format!("the node does not have entry {next}; use another node"));
                 }
+                let mut requests = Vec::new();
                 for entry in &chunk.entries {
-                    let decoded = decode(&keys, entry, take);
+                    let decoded = decode(&keys, entry, &mut requests);
                     decoded.map_err(|what| format!("entry {}: {what}", entry.index))?;
                 }
+                if format >= Format::V5 {
+                    for (tenant, slots) in sealed_messages(&mut requests) {
+                        operator.open_logged(partition, tenant, slots).await?;
+                    }
+                }
+                requests.into_iter().try_for_each(&mut *take)?;
                 next = last + 1;
             }
             if matches!(part, Part::From(_)) {
@@ -93,6 +104,7 @@ pub fn read(
                 ));
             }
             committed = status.committed;
+            format = status.format;
             without_leader = if status.leader.is_some() { 0 } else { without_leader + 1 };
             if without_leader > POLLS_WITHOUT_LEADER_MAX {
                 return Err(
@@ -103,11 +115,20 @@ pub fn read(
     })
 }
 
-fn decode(
-    keys: &Keys,
-    entry: &RaftEntry,
-    take: &mut dyn FnMut(LoggedRequest) -> Result<(), String>,
-) -> Result<(), String> {
+fn sealed_messages(requests: &mut [LoggedRequest]) -> BTreeMap<TenantId, Vec<Slot<'_>>> {
+    let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
+    for LoggedRequest { tenant, request, response, events, .. } in requests {
+        let events = events.iter_mut().map(|(id, data)| (Some(*id), data));
+        for slot in events.chain([(None, request), (None, response)]) {
+            if may_be_sealed(slot.1) {
+                by_tenant.entry(*tenant).or_default().push(slot);
+            }
+        }
+    }
+    by_tenant
+}
+
+fn decode(keys: &Keys, entry: &RaftEntry, requests: &mut Vec<LoggedRequest>) -> Result<(), String> {
     if entry.kind != u32::from(KIND_DATA) || entry.data.is_empty() {
         return Ok(());
     }
@@ -121,7 +142,7 @@ fn decode(
             continue;
         }
         let private = record.private()?;
-        take(LoggedRequest {
+        requests.push(LoggedRequest {
             entry: entry.index,
             time: decoded.header.time,
             tenant: record.tenant,
@@ -129,7 +150,7 @@ fn decode(
             request: private.request.to_vec(),
             response: private.response.to_vec(),
             events: private.events().map(|event| (event.id, event.data.to_vec())).collect(),
-        })?;
+        });
     }
     Ok(())
 }

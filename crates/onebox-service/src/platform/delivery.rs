@@ -200,6 +200,23 @@ pub struct CommittedEvent {
     /// The event as a CloudEvent in JSON, on one line.
     #[prost(bytes = "bytes", tag = "5")]
     pub json: Bytes,
+    /// Present if the event has personal values. It never leaves the cluster.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub sealed: Option<Box<SealedEvent>>,
+}
+
+/// An event with personal values, as the log has it.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct SealedEvent {
+    /// The id of its type.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// The encoded event with its tokens.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: Bytes,
+    /// The persons whose values the opened event shows.
+    #[prost(string, repeated, tag = "3")]
+    pub persons: Vec<String>,
 }
 
 impl CommittedEvent {

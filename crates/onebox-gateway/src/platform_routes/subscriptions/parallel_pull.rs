@@ -43,7 +43,8 @@ pub(super) async fn lease_events(
             bytes: EVENTS_PAGE_BYTES,
             wait: until.saturating_duration_since(Instant::now()).min(wait_max),
         };
-        let mut page = events::read(request.gateway, &request.headers.tenant, query).await?;
+        let mut page =
+            events::read_with_tokens(request.gateway, &request.headers.tenant, query).await?;
         let is_idle = page.events.is_empty() && page.is_at_end;
         let unchanged_micros = now.saturating_sub(parallel.last_pull.max(epoch));
         if is_idle && !is_idle_store_due(unchanged_micros, page.passed_or_many()) {

@@ -12,6 +12,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
 use crate::Schema;
+use crate::person::person_of;
 use crate::platform::delivery::CommittedEvent;
 
 const NAME_BYTES_MAX: usize = 200;
@@ -76,15 +77,18 @@ impl OrderingField {
 
     /// Returns the value as text: numbers and enums in decimal, and bytes in base64. An unset field
     /// has its default value. The text is empty if the type of the event lacks the field.
+    ///
+    /// The id of its person stands for a personal value, because subscriptions store the result,
+    /// and an erasure must not change it.
     #[must_use]
     pub fn value_of(&self, event: &CommittedEvent) -> String {
         let place = self.places.iter().find(|place| place.event.as_bytes() == &event.name[..]);
         let Some(FieldPlace { numbers, kind, .. }) = place else { return String::new() };
         let inner = |message, number: &u32| field_bytes(message, *number).unwrap_or_default();
-        text(
-            Type::try_from(*kind).unwrap_or(Type::Bytes),
-            numbers.iter().fold(&event.data[..], inner),
-        )
+        let shown = numbers.iter().fold(&event.data[..], inner);
+        let stored = event.sealed.as_ref().map(|it| numbers.iter().fold(&it.data[..], inner));
+        let person = stored.filter(|stored| *stored != shown).and_then(person_of);
+        person.unwrap_or_else(|| text(Type::try_from(*kind).unwrap_or(Type::Bytes), shown))
     }
 }
 

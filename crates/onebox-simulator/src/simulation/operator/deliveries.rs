@@ -146,7 +146,14 @@ impl Simulation {
         let events = (after + 1..=last).map(|sequence| {
             let event = source[sequence as usize - 1].clone();
             let (id, name) = (sequence.to_string().into(), event.name().to_owned().into());
-            CommittedEvent { id, sequence, name, data: event.value.into(), json: "{}".into() }
+            CommittedEvent {
+                id,
+                sequence,
+                name,
+                data: event.value.into(),
+                json: "{}".into(),
+                sealed: None,
+            }
         });
         let (events, next) = (events.collect(), last.to_string());
         Completion::Read(EventsPage {

@@ -231,7 +231,7 @@ impl Simulation {
                     add_ordering_field(sequence, &mut data);
                 }
                 let (data, json) = (data.into(), "{}".into());
-                search.events.push(CommittedEvent { id, sequence, name, data, json });
+                search.events.push(CommittedEvent { id, sequence, name, data, json, sealed: None });
                 Some(1)
             },
         );

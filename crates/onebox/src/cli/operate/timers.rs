@@ -71,10 +71,14 @@ fn list(
     loop {
         let list: TimerList = operator.command(PartitionCommand::Timers(command.clone()))?;
         let mut lines = String::new();
-        for timer in &list.timers {
+        // The id of a timer follows from its stored request.
+        let mut requests =
+            Vec::from_iter(list.timers.iter().map(|it| it.request.clone().unwrap_or_default()));
+        operator.open_bodies(requests.iter_mut().map(|it| &mut it.value).collect())?;
+        for (timer, clear) in list.timers.iter().zip(&requests) {
             match arguments.json {
-                true => lines += &format!("{}\n", to_json(&catalogue, timer)),
-                false => describe(&catalogue, timer, &mut lines),
+                true => lines += &format!("{}\n", to_json(&catalogue, timer, clear)),
+                false => describe(&catalogue, timer, clear, &mut lines),
             }
         }
         print(&lines)?;
@@ -85,14 +89,14 @@ fn list(
     }
 }
 
-fn describe(catalogue: &Catalogue, timer: &Timer, out: &mut String) {
+fn describe(catalogue: &Catalogue, timer: &Timer, clear: &AnyRequest, out: &mut String) {
     let request = timer.request.clone().unwrap_or_default();
     let due = match timer.due {
         0 => "refused".to_owned(),
         due => text::timestamp(Time(due)),
     };
     let _ =
-        write!(out, "{:032x}  {due:<28}{}", TimerId::of(&request).0, readable(catalogue, &request));
+        write!(out, "{:032x}  {due:<28}{}", TimerId::of(&request).0, readable(catalogue, clear));
     if timer.every_micros > 0 {
         let _ = write!(out, ", every {} s", timer.every_micros / 1_000_000);
     }
@@ -106,7 +110,7 @@ fn describe(catalogue: &Catalogue, timer: &Timer, out: &mut String) {
     out.push('\n');
 }
 
-fn to_json(catalogue: &Catalogue, timer: &Timer) -> Value {
+fn to_json(catalogue: &Catalogue, timer: &Timer, clear: &AnyRequest) -> Value {
     let request = timer.request.clone().unwrap_or_default();
     let wake = Wake::of(&request.value);
     let message = catalogue.find(request.name()).filter(|_| wake.is_none());
@@ -117,7 +121,7 @@ fn to_json(catalogue: &Catalogue, timer: &Timer) -> Value {
         "type": request.name(),
         "run": wake.as_ref().map(|wake| wake.run.to_string()),
         "purpose": wake.as_ref().map(Wake::purpose_of_timer),
-        "request": message.map(|message| json_of(message, &request.value)),
+        "request": message.map(|message| json_of(message, &clear.value)),
         "everyMicros": timer.every_micros,
         "calendar": timer.calendar.as_ref().map(ToString::to_string),
         "failures": timer.failures,

@@ -141,7 +141,9 @@ impl Runs<'_, '_> {
     }
 
     fn show(&self, id: u64, form: Form) -> Result<(), String> {
-        let Journal { run, entries, .. } = self.send(RunOperation::Read(id))?;
+        let Journal { mut run, mut entries, .. } = self.send(RunOperation::Read(id))?;
+        let data = entries.iter_mut().map(|entry| &mut entry.data);
+        self.operator()?.open_bodies(data.chain([&mut run.response]).collect())?;
         let described = (web::formats(self.context.schema()).run)(&run, &entries);
         form.print(&described, || display::details(&described))
     }

@@ -194,5 +194,5 @@ impl Queue {
 }
 
 fn size(event: &CommittedEvent) -> usize {
-    event.json.len() + event.data.len()
+    event.json.len() + event.data.len() + event.sealed.as_ref().map_or(0, |it| it.data.len())
 }

@@ -17,6 +17,7 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::mutant::mutant;
 use onebox_service::ordering::{Mark, OrderingField, PageSummary, short_value};
+use onebox_service::person::erased_at;
 use onebox_service::{Fault, Format, Time, format};
 
 use super::resend::Resend;
@@ -159,6 +160,11 @@ impl Task for WebhookTask {
             wake = wake.or_else(|| self.lease.as_ref()?.next_time(context));
             return Ok(Step::SleepUntil(wake.unwrap_or(u64::MAX).min(now + CHECK_INTERVAL)));
         };
+        if shows_erased_person(context, &action)? {
+            // The next lease reads the events again, as after a failover.
+            self.lease = None;
+            return self.step(context);
+        }
         self.last_number += 1;
         self.started.insert(self.last_number, (self.epoch(), work));
         Ok(match self.is_parallel {
@@ -476,6 +482,23 @@ impl Lease {
         self.is_urgent |=
             self.row.parallel.is_none() && (failure.is_some() || self.queues.is_empty());
     }
+}
+
+/// Returns true if an action would send values whose person was erased while they were queued.
+fn shows_erased_person(context: &TaskContext<'_>, action: &Action) -> Result<bool, Fault> {
+    let sealed = match action {
+        Action::Post(post) => Vec::from_iter(&post.event.sealed),
+        Action::Produce(batch) => batch.records.iter().flat_map(|it| &it.1.sealed).collect(),
+        Action::Execute(..) | Action::Read(..) | Action::Fetch(..) | Action::Call { .. } => {
+            Vec::new()
+        }
+    };
+    for person in sealed.into_iter().flat_map(|event| &event.persons) {
+        if erased_at(context.state, context.tenant, person)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Requests the lease. It has no duration, so that the next leader continues at once.
