@@ -17,6 +17,7 @@ mod holders;
 mod limits;
 mod moves;
 mod overlay;
+mod person_data;
 mod problems;
 mod recorder;
 pub(crate) mod relay;
@@ -36,7 +37,8 @@ use onebox_admin::{
 };
 use onebox_gateway::{AdminRequest, erased};
 use onebox_service::journal::{Entry, Run};
-use onebox_service::{Code, Fault, Outcome, Reason, Refusal, Schema, TenantId, version};
+use onebox_service::personal::Opener;
+use onebox_service::{Code, Fault, Outcome, Reason, Refusal, Schema, Service, TenantId, version};
 use onebox_store::state::View;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -49,6 +51,7 @@ use crate::admin::operations::Route;
 use crate::admin::{Address, Command, Operator, health_of};
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::published::view_of;
+use crate::partition::tenant_view;
 use crate::partitions::tenant_search::find_tenant;
 use crate::partitions::{Partitions, node_report};
 use crate::peers::Peers;
@@ -101,11 +104,18 @@ pub(crate) struct AdminApi {
 
 /// The inputs of a read about one tenant.
 struct TenantRead {
+    service: Arc<dyn Service>,
     schema: &'static Schema,
     formats: Formats,
     tenant: TenantId,
     view: View,
     recorder: Arc<Recorder>,
+}
+
+impl TenantRead {
+    fn opener(&self) -> Outcome<Opener<'_>> {
+        tenant_view::opener(&*self.service, &self.view, self.tenant)
+    }
 }
 
 impl AdminApi {
@@ -326,8 +336,11 @@ impl AdminApi {
         let (handle, tenant) = find_tenant(&self.partitions, &request.tenant).await?;
         let recorder = Arc::clone(&self.recorders[handle.partition as usize]);
         let (schema, formats, view) = (self.schema(), self.formats.clone(), view_of(&handle)?);
-        self.read(move || read(&TenantRead { schema, formats, tenant, view, recorder }, query))
-            .await
+        let service = Arc::clone(handle.service());
+        self.read(move || {
+            read(&TenantRead { service, schema, formats, tenant, view, recorder }, query)
+        })
+        .await
     }
 
     /// Runs a read on a thread that may wait for the disk.

@@ -24,6 +24,7 @@ pub(super) struct BackwardLog {
     last: u64,
     window_entries: u64,
     lacks_entries: bool,
+    is_given_up: bool,
 }
 
 /// Consecutive entries.
@@ -50,6 +51,7 @@ impl BackwardLog {
             last: (*entries.end()).min(handle.published().0),
             window_entries: WINDOW_ENTRIES_FIRST,
             lacks_entries: false,
+            is_given_up: false,
         }
     }
 
@@ -63,6 +65,11 @@ impl BackwardLog {
         self.lacks_entries
     }
 
+    /// Returns true if an operator has given up the entries that the reader lacks.
+    pub(super) fn is_given_up(&self) -> bool {
+        self.is_given_up
+    }
+
     /// Returns the entries before the previous window.
     pub(super) async fn next(&mut self) -> Outcome<Option<Window>> {
         let handle = &self.handle;
@@ -71,6 +78,7 @@ impl BackwardLog {
             let chunk = handle.events.chunk(handle, LogIndex(from), LogIndex(self.last)).await?;
             let mut entries = chunk.entries;
             entries.retain(|entry| entry.index <= self.last);
+            self.is_given_up |= chunk.missing.as_ref().is_some_and(|it| it.is_given_up);
             let present_from = match chunk.missing {
                 Some(missing) => missing.last.max(from) + 1,
                 None => entries.first().map_or(self.last + 1, |first| first.index),

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use onebox_admin::{
     ChangePage, ChangeQuery, Event, Index, SchemaSummary, Table, Timer, TimerPage, TimerQuery,
 };
+use onebox_service::personal::{Opener, Stored};
 use onebox_service::service::FieldInfo;
 use onebox_service::timer::{self, TimerId};
 use onebox_service::workflow::Wake;
@@ -69,13 +70,19 @@ pub(super) fn matches(row: &Value, term: &str) -> bool {
 pub(super) fn timers(read: &TenantRead, query: TimerQuery) -> Result<TimerPage, Refusal> {
     let from = parse_hex(&query.from, "from")?.try_into().map_or(0, u128::from_be_bytes);
     let mut page = Page::default();
+    let opener = read.opener()?;
+    let mut opened = Ok(());
     let listed = timer::list(&read.view, read.tenant, TimerId(from), &mut |timer| {
         let request = timer.request.unwrap_or_default();
         let id = TimerId::of(&request).0.to_be_bytes();
         page.admit(&id, request.value.len() + timer.message.len())?;
         if timer.failures > 0 || !query.failed {
             let wake = Wake::of(&request.value);
-            let data = || (read.formats.message)(request.name(), &request.value);
+            let clear = opener.open(Stored::Body(request.name()), &request.value);
+            let Ok(clear) = clear.map_err(|fault| opened = Err(fault)) else {
+                return ControlFlow::Break(());
+            };
+            let data = || (read.formats.message)(request.name(), &clear);
             page.items.push(Timer {
                 id: hex(&id),
                 due: (timer.due > 0).then(|| timestamp(Time(timer.due))),
@@ -91,7 +98,7 @@ pub(super) fn timers(read: &TenantRead, query: TimerQuery) -> Result<TimerPage, 
         }
         ControlFlow::Continue(())
     });
-    listed.map_err(unreadable)?;
+    listed.and(opened).map_err(unreadable)?;
     Ok(TimerPage { timers: page.items, searched: page.searched as u64, next: page.next })
 }
 
@@ -118,7 +125,7 @@ pub(super) fn changes(read: &TenantRead, query: ChangeQuery) -> Result<ChangePag
         if page.admit(&[], recorded.bytes()).is_break() {
             break;
         }
-        page.items.push(describe(read, recorded, &rows));
+        page.items.push(describe(read, recorded, &rows)?);
     }
     let since = recording.map(|recording| timestamp(recording.complete_since));
     Ok(ChangePage { requests: page.items, has_more: page.next.is_some(), complete_since: since })
@@ -128,32 +135,53 @@ fn describe(
     read: &TenantRead,
     recorded: &RecordedRequest,
     rows: &[&RowChange],
-) -> onebox_admin::RecordedRequest {
-    let events = recorded.events.iter().filter_map(|(id, data)| event(&read.formats, *id, data));
+) -> Result<onebox_admin::RecordedRequest, Refusal> {
+    let opener = read.opener()?;
+    let events =
+        events(&read.formats, &opener, recorded.events.iter().map(|(id, data)| (*id, &data[..])))?;
     let mut changes = Vec::new();
     for table in read.schema.tables {
         let head = head_of(read, table);
         let format = |row: &Option<Bytes>| {
-            row.as_ref().map(|it| (read.formats.message)(table.row, it)).into()
+            let Some(row) = row else { return Ok(Value::Null) };
+            let clear = opener.open(Stored::Row(table.row), row).map_err(unreadable);
+            clear.map(|clear| (read.formats.message)(table.row, &clear))
         };
         for row in rows.iter().filter(|row| row.key.starts_with(&head)) {
             changes.push(onebox_admin::RowChange {
                 table: table.name.into(),
                 key: hex(&row.key[head.len()..]),
-                before: format(&row.before),
-                after: format(&row.after),
+                before: format(&row.before)?,
+                after: format(&row.after)?,
             });
         }
     }
-    onebox_admin::RecordedRequest {
+    Ok(onebox_admin::RecordedRequest {
         request: recorded.request.clone(),
         position: recorded.position.clone(),
         time: timestamp(recorded.time),
         method: recorded.method.clone(),
         caller: recorded.caller.clone(),
-        events: Vec::from_iter(events),
+        events,
         rows: changes,
+    })
+}
+
+/// Opens and converts the events that have a public form.
+pub(super) fn events<'e>(
+    formats: &Formats,
+    opener: &Opener<'_>,
+    stored: impl Iterator<Item = (EventId, &'e [u8])>,
+) -> Result<Vec<Event>, Refusal> {
+    let mut events = Vec::new();
+    for (id, data) in stored {
+        events.extend(event(
+            formats,
+            id,
+            &opener.open(Stored::Event(id), data).map_err(unreadable)?,
+        ));
     }
+    Ok(events)
 }
 
 pub(super) fn event(formats: &Formats, id: EventId, data: &[u8]) -> Option<Event> {

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use onebox_admin::{EventPage, EventQuery, LoggedEvent};
 use onebox_replica::capabilities::events::{EventCursor, EventPosition, empty_until};
+use onebox_service::personal::{Opener, Stored};
 use onebox_service::{Outcome, TenantId};
 use onebox_store::LogIndex;
 use serde_json::{Value, json};
@@ -22,6 +23,7 @@ use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::handle::published::view_of;
 use crate::partition::residences;
+use crate::partition::tenant_view::TenantView;
 use crate::partitions::tenant_search::find_tenant;
 
 /// The part of one log that can contain the events of a tenant under one id.
@@ -29,6 +31,12 @@ pub(super) struct Stay {
     pub(super) handle: Arc<PartitionHandle>,
     pub(super) tenant: TenantId,
     pub(super) entries: RangeInclusive<u64>,
+}
+
+/// Returns the view that opens the events of all stays.
+pub(super) fn current_view(stays: &[Stay]) -> Outcome<TenantView> {
+    let current = stays.last().expect("a tenant has a current stay");
+    TenantView::of(&current.handle, current.tenant)
 }
 
 /// The number of a stay, and a position in its log. Later events have greater places.
@@ -102,9 +110,12 @@ impl AdminApi {
             }
             let mut log = BackwardLog::new(handle, first..=last);
             while let Some(window) = log.next().await? {
+                let view = current_view(stays)?;
                 let step = move || {
-                    let end = window.search(tenant, |logged| search.add(number, logged))?;
-                    Ok((search, end))
+                    let opener = view.opener()?;
+                    let end =
+                        window.search(tenant, |logged| search.add(&opener, number, logged))?;
+                    Ok((search, end.transpose()?))
                 };
                 search = match self.read(step).await? {
                     (search, Some(end)) => return Ok((search, end)),
@@ -150,20 +161,29 @@ impl AdminApi {
 }
 
 impl Search {
-    fn add(&mut self, stay: usize, logged: &Logged<'_>) -> ControlFlow<End> {
+    fn add(
+        &mut self,
+        opener: &Opener<'_>,
+        stay: usize,
+        logged: &Logged<'_>,
+    ) -> ControlFlow<Outcome<End>> {
         for event in Vec::from_iter(logged.private.events()).into_iter().rev() {
             let place = (stay, EventPosition { entry: logged.entry, number: event.number });
             if place >= self.before || place <= self.after {
                 continue;
             }
-            self.page.admit(&[], event.data.len()).map_break(|()| End::Page)?;
+            self.page.admit(&[], event.data.len()).map_break(|()| Ok(End::Page))?;
             self.before = place;
+            let clear = match opener.open(Stored::Event(event.id), event.data) {
+                Ok(clear) => clear,
+                Err(fault) => return ControlFlow::Break(Err(unreadable(fault))),
+            };
             // An event of a newer build has no format.
-            if let Some((name, data)) = (self.format)(event.id, event.data) {
+            if let Some((name, data)) = (self.format)(event.id, &clear) {
                 self.add_if_wanted(logged, place.1, &name, &data);
             }
             if event.number == 1 {
-                return ControlFlow::Break(End::History);
+                return ControlFlow::Break(Ok(End::History));
             }
         }
         ControlFlow::Continue(())

@@ -62,6 +62,7 @@ pub(super) async fn execute(
         GetTracedRequest(id) => api.traced_request(&id.trace).await?,
         StartRecording(_) => api.start_recording()?,
         ListChanges(query) => api.read_tenant(call, query, data::changes).await?,
+        ExportPerson(query) => api.person_data(call, query).await?,
         ListSqlTables(_) => api.sql_tables()?,
         CancelSql(run) => api.sql.cancel(&run.cancel),
 

@@ -9,13 +9,16 @@ use std::sync::Arc;
 use onebox_admin::{LoggedRequestId, RequestDetails};
 use onebox_gateway::refusal_to_json;
 use onebox_replica::entry::RecordKind;
+use onebox_service::personal::Stored;
 use onebox_service::{Code, Outcome, Refusal, Service};
 
 use super::backward_log::{BackwardLog, Logged};
-use super::data::{event, timestamp};
+use super::data::{events, timestamp};
+use super::event_history::current_view;
 use super::limits::{PAGE_ITEMS_MAX, RESPONSE_DISTANCE_ENTRIES_MAX, SHOWN_BODY_BYTES_MAX};
-use super::{AdminApi, Formats, invalid};
+use super::{AdminApi, Formats, invalid, unreadable};
 use crate::access::client_ids::ClientIds;
+use crate::partition::tenant_view::TenantView;
 use crate::telemetry::bodies::Bodies;
 
 impl AdminApi {
@@ -44,26 +47,30 @@ impl AdminApi {
         // A client has the whole id, which continues with a deadline and a MAC.
         let id = Vec::from_iter(id.split('-').take(3)).join("-");
         let last = position.index.0;
-        for stay in self.stays(tenant).await? {
-            let (handle, tenant) = (stay.handle, stay.tenant);
+        let stays = self.stays(tenant).await?;
+        for stay in &stays {
+            let (handle, tenant) = (&stay.handle, stay.tenant);
             if (handle.client_ids.timeline, handle.partition)
                 != (position.timeline, position.partition)
             {
                 continue;
             }
             let first = last.saturating_sub(RESPONSE_DISTANCE_ENTRIES_MAX);
-            let mut log = BackwardLog::new(&handle, first..=last);
+            let mut log = BackwardLog::new(handle, first..=last);
             while let Some(window) = log.next().await? {
                 let (service, formats, id) =
                     (Arc::clone(handle.service()), self.formats.clone(), id.clone());
+                let view = current_view(&stays)?;
                 let search = move || {
                     window.search(tenant, |logged| match is_call(logged, &id) {
-                        true => ControlFlow::Break(describe_logged(&*service, &formats, logged)),
+                        true => {
+                            ControlFlow::Break(describe_logged(&*service, &formats, &view, logged))
+                        }
                         false => ControlFlow::Continue(()),
                     })
                 };
                 if let Some(found) = self.read(search).await? {
-                    return Ok(found);
+                    return found;
                 }
             }
         }
@@ -85,19 +92,24 @@ fn is_call(logged: &Logged<'_>, id: &str) -> bool {
 fn describe_logged(
     service: &dyn Service,
     formats: &Formats,
+    view: &TenantView,
     logged: &Logged<'_>,
-) -> RequestDetails {
+) -> Outcome<RequestDetails> {
+    let opener = view.opener()?;
     let Logged { record, private, .. } = logged;
-    let shown = |body: &[u8]| (body.len() <= SHOWN_BODY_BYTES_MAX).then(|| body.to_vec());
+    let shown = |body: &[u8]| {
+        let clear = opener.open(Stored::Body(""), body).map_err(unreadable);
+        clear.map(|clear| (clear.len() <= SHOWN_BODY_BYTES_MAX).then(|| clear.into_owned()))
+    };
     let bodies =
-        Bodies { request: shown(private.request), outcome: shown(private.response).map(Ok) };
-    let events = private.events().take(PAGE_ITEMS_MAX);
+        Bodies { request: shown(private.request)?, outcome: shown(private.response)?.map(Ok) };
+    let stored = private.events().take(PAGE_ITEMS_MAX).map(|it| (it.id, it.data));
     let mut found = describe(service, formats, record.method, &bodies);
     found.time = timestamp(logged.time);
     found.caller = record.caller.into();
-    found.events = Some(events.filter_map(|it| event(formats, it.id, it.data)).collect());
+    found.events = Some(events(formats, &opener, stored)?);
     found.event_count = Some(record.event_count);
-    found
+    Ok(found)
 }
 
 fn describe(

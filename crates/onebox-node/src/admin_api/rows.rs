@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use onebox_admin::{Row, RowCount, RowPage, RowQuery, RowQueryOrder as Order};
 use onebox_service::keyspace::{self, Direction, EachRow};
+use onebox_service::personal::Stored;
 use onebox_service::service::FieldInfo;
 use onebox_service::table::inspection::scan_by_clear_values;
 use onebox_service::{Code, Failure, Keyspace, Outcome, Refusal, TableInfo, added_index};
@@ -25,6 +26,7 @@ pub(super) fn list(read: &TenantRead, query: RowQuery) -> Outcome<RowPage> {
     let selection = Selection::of(read, &query)?;
     let (table, head) = (selection.table, head_of(read, selection.table));
     let search = query.search.to_lowercase();
+    let opener = read.opener()?;
     let (mut page, mut fault) = (Page::default(), None);
     selection.scan(read, &query, &mut |key, value| {
         // The value of an index entry is the primary key.
@@ -37,6 +39,10 @@ pub(super) fn list(read: &TenantRead, query: RowQuery) -> Outcome<RowPage> {
         };
         let row: onebox_service::Bytes = row.expect("each index entry has its row");
         page.admit(&key[selection.prefix.len()..], row.len())?;
+        let Ok(row) = opener.open(Stored::Row(table.row), &row).map_err(|it| fault = Some(it))
+        else {
+            return ControlFlow::Break(());
+        };
         let row = (read.formats.message)(table.row, &row);
         if search.split_whitespace().all(|term| matches(&row, term)) {
             page.items.push(Row { key: hex(primary), row });

@@ -4,7 +4,7 @@
 
 mod event_log;
 pub(super) mod forwarding;
-mod frozen;
+pub(super) mod frozen;
 mod metrics;
 mod options;
 
@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use onebox_admin::{Empty, SqlTables};
 use onebox_gateway::AdminRequest;
+use onebox_service::personal::Opener;
 use onebox_service::{Code, Outcome, Reason, Refusal, Schema, migration};
 use onebox_sql::limits::{SQL_MEMORY_BYTES_MAX, SQL_QUERIES_MAX};
 use onebox_sql::{Engine, Query};
@@ -161,11 +162,12 @@ impl AdminApi {
             if frozen.handle.has_view() { Ok(()) } else { Err(stopping()) }
         };
         let (service, tenant) = (&**self.partitions.service(), frozen.tenant()?);
-        let events = &EventLog::new(self, frozen, tenant, runtime, check_interrupt);
+        let opener = &Opener::new(service, &frozen.view, tenant).map_err(unreadable)?;
+        let events = &EventLog::new(self, frozen, tenant, opener, runtime, check_interrupt);
         let result = migration::with_tables(service, &frozen.view, tenant, |rows, version| {
             self.sql_engine().run(&Query {
                 text: &run.options.query,
-                rows,
+                rows: &Opener::with_fields(opener.fields(), rows, tenant),
                 tenant,
                 version,
                 events,

@@ -139,7 +139,8 @@ impl Table for RowTable<'_> {
         self.check_version()?;
         let (info, query) = (self.schema.info, self.reads.query);
         let mut indexes = vec![self.index(0, "key")];
-        for (number, index) in (1..).zip(info.indexes) {
+        // The entries of a personal field are tokens, which have neither its value nor its order.
+        for (number, index) in (1..).zip(info.indexes).filter(|(_, index)| index.personal == 0) {
             if added_index::is_complete(info, number, query.rows, query.tenant)
                 .map_err(unreadable)?
             {

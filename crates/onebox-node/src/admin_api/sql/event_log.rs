@@ -4,12 +4,14 @@
 //! Invariant: a scan ends at the entry of the query's view. It fails at entries that this node
 //! lacks, unless an operator has given them up.
 
+use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::ops::{Range, RangeInclusive};
 
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA};
+use onebox_service::personal::{Opener, Stored};
 use onebox_service::{Code, Outcome, Refusal, TenantId};
 use onebox_sql::{Direction, Event, EventBatches, Events};
 use onebox_store::LogIndex;
@@ -18,14 +20,15 @@ use tokio::runtime::Handle;
 
 use super::frozen::Frozen;
 use crate::access::client_ids::ClientIds;
-use crate::admin_api::AdminApi;
 use crate::admin_api::event_history::Stay;
+use crate::admin_api::{AdminApi, unreadable};
 use crate::partition::residences;
 
 pub(super) struct EventLog<'l> {
     api: &'l AdminApi,
     frozen: &'l Frozen,
     tenant: TenantId,
+    opener: &'l Opener<'l>,
     runtime: &'l Handle,
     check_interrupt: &'l dyn Fn() -> Outcome<()>,
     /// Most queries read no event.
@@ -45,10 +48,11 @@ impl<'l> EventLog<'l> {
         api: &'l AdminApi,
         frozen: &'l Frozen,
         tenant: TenantId,
+        opener: &'l Opener<'l>,
         runtime: &'l Handle,
         check_interrupt: &'l dyn Fn() -> Outcome<()>,
     ) -> EventLog<'l> {
-        EventLog { api, frozen, tenant, runtime, check_interrupt, stays: OnceCell::new() }
+        EventLog { api, frozen, tenant, opener, runtime, check_interrupt, stays: OnceCell::new() }
     }
 
     /// Returns the stays as of the view. The tenant may have moved since.
@@ -176,6 +180,12 @@ impl Reader<'_> {
                 self.decode(&keys, &raw.data, &mut events).map_err(|what| {
                     Refusal::platform(Code::Internal, format!("log entry {}: {what}", raw.index))
                 })?;
+            }
+        }
+        for event in &mut events {
+            let clear = self.log.opener.open(Stored::Event(event.kind), &event.data);
+            if let Cow::Owned(clear) = clear.map_err(unreadable)? {
+                event.data = clear;
             }
         }
         Ok((events, next))

@@ -23,7 +23,7 @@ use crate::partitions::{Partitions, redirects};
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(5);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(1);
 
-pub(super) struct Frozen {
+pub(in crate::admin_api) struct Frozen {
     /// The name of the tenant.
     pub(super) name: String,
     pub(super) handle: Arc<PartitionHandle>,
@@ -37,6 +37,14 @@ impl Frozen {
             let (handle, _) = find_tenant(partitions, name).await?;
             return Ok(Frozen { name: name.clone(), view: view_of(&handle)?, handle });
         }
+        Frozen::latest(partitions, name).await
+    }
+
+    /// Waits until the local replica has all acknowledged writes of a tenant.
+    pub(in crate::admin_api) async fn latest(
+        partitions: &Partitions,
+        name: &str,
+    ) -> Outcome<Frozen> {
         let current = |handle, time_left| Frozen::current(handle, name, time_left);
         redirects::follow(partitions, name, CATCH_UP_TIME_MAX, current).await
     }

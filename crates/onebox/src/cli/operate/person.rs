@@ -1,6 +1,7 @@
 //! `person`: the verbs about the personal data of one person.
 
 mod erase;
+mod export;
 mod status;
 
 use std::process::ExitCode;
@@ -18,12 +19,14 @@ pub(crate) struct Args {
 enum Action {
     Erase(erase::Args),
     Status(status::Args),
+    Export(export::Args),
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     match &arguments.action {
         Action::Erase(arguments) => erase::run(context, arguments)?,
         Action::Status(arguments) => status::run(context, arguments)?,
+        Action::Export(arguments) => export::run(context, arguments)?,
     }
     Ok(ExitCode::SUCCESS)
 }

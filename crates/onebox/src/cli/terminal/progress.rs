@@ -41,6 +41,14 @@ impl ProgressBar {
         ProgressBar { bar: Some(bar).filter(|bar| !bar.is_hidden()), shown_at: Instant::now() }
     }
 
+    /// Removes the bar while `print` runs.
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        match &self.bar {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
+    }
+
     /// Calls `step` only if an update is due, so a loop may call this function often.
     pub(crate) fn show(&mut self, step: impl FnOnce() -> Step) {
         let interval = if self.bar.is_some() { BAR_INTERVAL } else { LINE_INTERVAL };

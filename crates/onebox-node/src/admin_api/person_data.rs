@@ -1,0 +1,89 @@
+//! The operation `person-data`: all that a tenant stores about one person.
+//!
+//! No index leads from a person to its data. Each page therefore searches a bounded part of the
+//! tables, the timers, the runs or the log, and names the place at which the search continues.
+//!
+//! Invariant: an item has no personal value of another person.
+
+mod log;
+mod state;
+
+use std::fmt;
+
+use onebox_admin::{PersonDataItem, PersonDataPage, PersonDataQuery};
+use onebox_gateway::AdminRequest;
+use onebox_service::{Outcome, person};
+
+use super::data::Page;
+use super::sql::frozen::Frozen;
+use super::{AdminApi, invalid};
+
+/// A place in the search. The variants are in its order.
+enum Place {
+    State(Section),
+    /// The last unread entry of a stay. The search goes back to entry 1 of stay 0.
+    Log {
+        stay: usize,
+        entry: u64,
+    },
+}
+
+/// A place among the rows. A key is hexadecimal, and lacks the id of the tenant, which a move changes.
+enum Section {
+    Rows { table: u32, key: String },
+    Timers { id: u128 },
+    Runs { before: u64 },
+}
+
+impl AdminApi {
+    pub(super) async fn person_data(
+        &self,
+        call: &AdminRequest,
+        query: PersonDataQuery,
+    ) -> Outcome<PersonDataPage> {
+        let PersonDataQuery { person, from } = query;
+        person::check_id(&person)?;
+        let place = Place::parse(&from)
+            .ok_or_else(|| invalid("parameter from: use the value from a response"))?;
+        Frozen::latest(&self.partitions, &call.tenant).await?;
+        match place {
+            Place::State(section) => self.read_tenant(call, (person, section), state::search).await,
+            Place::Log { stay, entry } => {
+                log::search(self, &call.tenant, person, (stay, entry)).await
+            }
+        }
+    }
+}
+
+fn response(page: Page<PersonDataItem>, next: Option<Place>) -> PersonDataPage {
+    let next = next.map(|place| place.to_string());
+    PersonDataPage { items: page.items, searched: page.searched as u64, next, lacks_older: false }
+}
+
+impl Place {
+    fn parse(text: &str) -> Option<Place> {
+        Some(Place::State(match Vec::from_iter(text.split('-'))[..] {
+            [""] => Section::Rows { table: 0, key: String::new() },
+            ["rows", table, key] => {
+                Section::Rows { table: table.parse().ok()?, key: key.to_owned() }
+            }
+            ["timers", id] => Section::Timers { id: id.parse().ok()? },
+            ["runs", before] => Section::Runs { before: before.parse().ok()? },
+            ["log", stay, entry] => {
+                return Some(Place::Log { stay: stay.parse().ok()?, entry: entry.parse().ok()? });
+            }
+            _ => return None,
+        }))
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Place::State(Section::Rows { table, key }) => write!(f, "rows-{table}-{key}"),
+            Place::State(Section::Timers { id }) => write!(f, "timers-{id}"),
+            Place::State(Section::Runs { before }) => write!(f, "runs-{before}"),
+            Place::Log { stay, entry } => write!(f, "log-{stay}-{entry}"),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Searches the requests and the events of a tenant for the data of a person, the newest first.
+
+use std::ops::ControlFlow;
+use std::time::Instant;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use onebox_admin::{PersonDataItem, PersonDataPage};
+use onebox_replica::entry::RecordKind;
+use onebox_service::personal::{Opener, Stored};
+use onebox_service::{Code, Fault, Outcome, Refusal, Schema};
+use onebox_store::LogIndex;
+use serde_json::json;
+
+use super::{Place, response};
+use crate::admin_api::backward_log::{BackwardLog, Logged};
+use crate::admin_api::data::{Page, event, timestamp};
+use crate::admin_api::event_history::{Stay, current_view};
+use crate::admin_api::limits::{LOG_SEARCH_TIME_MAX, SEARCHED_BYTES_MAX};
+use crate::admin_api::{AdminApi, Formats, unreadable};
+
+struct Search {
+    schema: &'static Schema,
+    formats: Formats,
+    person: String,
+    page: Page<PersonDataItem>,
+    /// The encoded size of the items.
+    bytes: usize,
+    /// The entry of the last record. A page ends only between two entries.
+    entry: LogIndex,
+}
+
+/// Searches one stay, from an entry backward.
+pub(super) async fn search(
+    api: &AdminApi,
+    tenant: &str,
+    person: String,
+    (stay, last): (usize, u64),
+) -> Outcome<PersonDataPage> {
+    let began = Instant::now();
+    let stays = api.stays(tenant).await?;
+    let stay = stay.min(stays.len() - 1);
+    let Stay { ref handle, tenant, ref entries } = stays[stay];
+    let mut log = BackwardLog::new(handle, *entries.start()..=last.min(*entries.end()));
+    let mut search = Search {
+        schema: api.schema(),
+        formats: api.formats.clone(),
+        person,
+        page: Page::default(),
+        bytes: 0,
+        entry: LogIndex(0),
+    };
+    while let Some(window) = log.next().await? {
+        let view = current_view(&stays)?;
+        let step = move || {
+            let opener = view.opener()?;
+            let unread = window.search(tenant, |logged| search.step(&opener, logged))?;
+            Ok((search, unread.transpose().map_err(unreadable)?))
+        };
+        let unread;
+        (search, unread) = api.read(step).await?;
+        if let Some(LogIndex(entry)) =
+            unread.or(log.unread().filter(|_| began.elapsed() > LOG_SEARCH_TIME_MAX))
+        {
+            return Ok(response(search.page, Some(Place::Log { stay, entry })));
+        }
+    }
+    if log.lacks_entries() && !log.is_given_up() {
+        let message = "this node lacks older log entries: it is still fetching them, or its archive \
+                       lacks them; use another node";
+        return Err(Refusal::platform(Code::Unavailable, message));
+    }
+    let next = stay.checked_sub(1).map(|stay| Place::Log { stay, entry: u64::MAX });
+    Ok(PersonDataPage { lacks_older: log.lacks_entries(), ..response(search.page, next) })
+}
+
+impl Search {
+    /// Adds a record, or ends the page before its entry.
+    fn step(
+        &mut self,
+        opener: &Opener<'_>,
+        logged: &Logged<'_>,
+    ) -> ControlFlow<Result<LogIndex, Fault>> {
+        if self.bytes >= SEARCHED_BYTES_MAX && logged.entry != self.entry {
+            return ControlFlow::Break(Ok(logged.entry));
+        }
+        self.entry = logged.entry;
+        self.page.searched += 1;
+        match self.add(opener, logged) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(fault) => ControlFlow::Break(Err(fault)),
+        }
+    }
+
+    fn add(&mut self, opener: &Opener<'_>, logged: &Logged<'_>) -> Result<(), Fault> {
+        let Logged { record, private, time, .. } = logged;
+        let item = |kind: &str, name, data| PersonDataItem {
+            kind: kind.into(),
+            name,
+            time: Some(timestamp(*time)),
+            data,
+        };
+        for stored in Vec::from_iter(private.events()).into_iter().rev() {
+            if let Some(own) =
+                opener.open_for(&self.person, Stored::Event(stored.id), stored.data)?
+                && let Some(event) = event(&self.formats, stored.id, &own)
+            {
+                self.bytes += own.len();
+                self.page.items.push(item("event", event.r#type, event.data));
+            }
+        }
+        if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received) {
+            return Ok(());
+        }
+        // An older version can have had other methods.
+        let method = self.schema.methods.iter().find(|method| method.name == record.method);
+        let (request, response) = method.map_or(("", ""), |it| (it.request, it.response));
+        for (kind, name, body) in
+            [("response", response, private.response), ("request", request, private.request)]
+        {
+            if let Some(own) = opener.open_for(&self.person, Stored::Body(name), body)? {
+                let data = match method {
+                    Some(_) => (self.formats.body)(name, &own),
+                    None => json!({ "@protobuf": BASE64_STANDARD.encode(&own) }),
+                };
+                self.bytes += own.len();
+                self.page.items.push(item(kind, record.method.to_owned(), data));
+            }
+        }
+        Ok(())
+    }
+}

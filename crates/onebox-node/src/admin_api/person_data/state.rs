@@ -1,0 +1,132 @@
+//! Searches the tables, the timers and the runs of a tenant for the data of a person.
+
+use std::ops::ControlFlow;
+
+use onebox_admin::{PersonDataItem, PersonDataPage};
+use onebox_replica::capabilities::workflows::{Journal, RunFilter};
+use onebox_service::journal::EntryKind;
+use onebox_service::personal::{Opener, Stored};
+use onebox_service::timer::{self, TimerId};
+use onebox_service::workflow::Wake;
+use onebox_service::{Fault, Keyspace, Outcome, keyspace};
+use serde_json::{Value, json};
+
+use super::{Place, Section, response};
+use crate::admin_api::data::{Page, head_of, parse_hex};
+use crate::admin_api::{TenantRead, rejected, unreadable};
+
+struct Search<'s> {
+    read: &'s TenantRead,
+    opener: Opener<'s>,
+    person: String,
+    page: Page<PersonDataItem>,
+}
+
+pub(super) fn search(
+    read: &TenantRead,
+    (person, from): (String, Section),
+) -> Outcome<PersonDataPage> {
+    let mut search = Search { read, opener: read.opener()?, person, page: Page::default() };
+    if search.opener.fields().is_none() {
+        return Err(rejected(
+            "the schema marks no field as personal; see docs/build/personal-data.md",
+        ));
+    }
+    let next = match from {
+        Section::Rows { table, key } => {
+            search.rows(table, &parse_hex(&key, "from")?).map(Place::State)
+        }
+        Section::Timers { id } => search.timers(TimerId(id)).map(Place::State),
+        Section::Runs { before } => search.runs(before),
+    };
+    Ok(response(search.page, Some(next.map_err(unreadable)?)))
+}
+
+impl Search<'_> {
+    /// Searches the table with this id, or else the next one.
+    fn rows(&mut self, id: u32, from: &[u8]) -> Result<Section, Fault> {
+        let read = self.read;
+        let later = read.schema.tables.iter().filter(|table| table.id >= id);
+        let Some(table) = later.min_by_key(|table| table.id) else {
+            return Ok(Section::Timers { id: 0 });
+        };
+        let head = head_of(read, table);
+        let first = [&head[..], if table.id == id { from } else { &[] }].concat();
+        let end = keyspace::end_of_prefix(head.clone());
+        let mut added = Ok(());
+        read.view.scan(&first.min(end.clone()), &end, &mut |key, row| {
+            self.page.admit(&key[head.len()..], row.len())?;
+            added = self.opener.open_for(&self.person, Stored::Row(table.row), row).map(|own| {
+                self.add("row", table.name, own.map(|it| (read.formats.body)(table.row, &it)));
+            });
+            if added.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        added.map(|()| match self.page.next.take() {
+            Some(key) => Section::Rows { table: table.id, key },
+            None => Section::Rows { table: table.id + 1, key: String::new() },
+        })
+    }
+
+    fn timers(&mut self, from: TimerId) -> Result<Section, Fault> {
+        let read = self.read;
+        let mut next = Ok(Section::Runs { before: 0 });
+        timer::list(&read.view, read.tenant, from, &mut |timer| {
+            let request = timer.request.unwrap_or_default();
+            if self.page.admit(&[], request.value.len()).is_break() {
+                next = Ok(Section::Timers { id: TimerId::of(&request).0 });
+                return ControlFlow::Break(());
+            }
+            let name = request.name();
+            match self.opener.open_for(&self.person, Stored::Body(name), &request.value) {
+                Ok(_) if Wake::of(&request.value).is_some() => {}
+                Ok(own) => self.add("timer", name, own.map(|it| (read.formats.body)(name, &it))),
+                Err(fault) => {
+                    next = Err(fault);
+                    return ControlFlow::Break(());
+                }
+            }
+            ControlFlow::Continue(())
+        })?;
+        next
+    }
+
+    fn runs(&mut self, before: u64) -> Result<Place, Fault> {
+        let read = self.read;
+        let list = RunFilter { state: None, before }.list(&read.view, read.tenant, usize::MAX)?;
+        for run in list.runs {
+            if self.page.admit(&[], run.bytes as usize).is_break() {
+                return Ok(Place::State(Section::Runs { before: run.id + 1 }));
+            }
+            let journal = Journal::read(&read.view, read.tenant, run.id)?;
+            let own = self.own_journal(journal.expect("the view has listed the run"))?;
+            self.add("run", &run.workflow, own);
+        }
+        let log = Place::Log { stay: usize::MAX, entry: u64::MAX };
+        Ok(list.next.map_or(log, |before| Place::State(Section::Runs { before })))
+    }
+
+    /// Returns a run with only those data of its entries that concern the person, if it has any.
+    fn own_journal(
+        &self,
+        Journal { mut run, mut entries, .. }: Journal,
+    ) -> Result<Option<Value>, Fault> {
+        let mut is_own = false;
+        let mut open = |name: &str, data: &mut Vec<u8>| -> Result<(), Fault> {
+            let own = self.opener.open_for(&self.person, Stored::Body(name), data)?;
+            is_own |= own.is_some();
+            *data = own.unwrap_or_default();
+            Ok(())
+        };
+        for entry in &mut entries {
+            let name = if entry.kind() == EntryKind::Start { &run.workflow } else { &entry.name };
+            open(name, &mut entry.data)?;
+        }
+        open("", &mut run.response)?;
+        Ok(is_own.then(|| json!((self.read.formats.run)(&run, &entries))))
+    }
+
+    fn add(&mut self, kind: &str, name: &str, data: Option<Value>) {
+        let item = |data| PersonDataItem { kind: kind.into(), name: name.into(), time: None, data };
+        self.page.items.extend(data.map(item));
+    }
+}
