@@ -58,4 +58,6 @@ fn the_generic_server_writes_to_and_reads_from_kafka() {
 
     broker.kcat("-P -p 0 -H ce_type=visit", "{\"name\":\"home\",\"weight\":-1}\n");
     await_condition("a rule parks the record", || run("consumer list").contains("parked 1"));
+
+    super::erased_person::check_topic(&broker, &settings);
 }

@@ -3,6 +3,7 @@
 mod contracts;
 mod encoding;
 mod engine;
+mod erased_person;
 mod kafka;
 mod later_versions;
 mod library;
