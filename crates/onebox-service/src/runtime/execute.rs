@@ -8,7 +8,7 @@ use crate::author::context::unlimited;
 pub use crate::author::context::{BYTES_PER_COST, Context, RecordedEvents};
 use crate::author::logged_rows::{self, Logging};
 use crate::author::personal::sealer::AfterErasure;
-use crate::author::pushed::{check_again, with_active};
+use crate::author::pushed::{active_schema, check_again, with_active};
 use crate::author::service::with_event_name;
 use crate::author::tx::{Access, Ids};
 use crate::platform::events;
@@ -25,7 +25,7 @@ pub use crate::values::failure::Failure;
 use crate::values::failure::guarded;
 use crate::{
     Code, EventId, Format, Keyspace, KeyspaceMut, MethodId, MethodInfo, Reader, Refusal, RowCounts,
-    Rows, Service, TenantId, Time, Tx, format,
+    Rows, Schema, Service, TenantId, Time, Tx, format,
 };
 
 /// Runs the feature of a method and returns the encoded response. Replaces the contents of
@@ -76,14 +76,15 @@ pub fn execute_standby(
     recorded: &mut RecordedEvents,
 ) -> Option<Result<Vec<u8>, Failure>> {
     let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
-    let call = (method, request, |_: &mut Tx<'_>| {});
-    let info = with_active(service, keyspace, method, |it, own| {
+    let (info, fields) = with_active(service, keyspace, method, |it, own| {
         (it.schema().info(own), it.personal_fields())
     })
     .ok()?;
     recorded.clear();
     let (result, _) = shape.write(keyspace, &context.budget, |keyspace| {
-        run_feature(service, call, info, keyspace, (context, Some(shape.version)), recorded)
+        transact(service, fields, keyspace, (context, Some(shape.version)), recorded, |tx| {
+            run_feature(service, (method, info), request, tx)
+        })
     });
     Some(result)
 }
@@ -97,16 +98,43 @@ fn run(
     recorded: &mut RecordedEvents,
     before: impl FnOnce(&mut Tx<'_>),
 ) -> Result<Vec<u8>, Failure> {
-    let call = (method, request, before);
     recorded.clear();
-    let (schema, info) = with_active(service, keyspace, method, |it, own| {
-        (it.schema(), (it.schema().info(own), it.personal_fields()))
+    let (active, info) = with_active(service, keyspace, method, |it, own| {
+        ((it.schema(), it.personal_fields()), it.schema().info(own))
     })?;
+    write(service, active, keyspace, context, recorded, |tx| {
+        before(tx);
+        run_feature(service, (method, info), request, tx)
+    })
+}
+
+/// Like [`execute`], for work that belongs to no method.
+pub(super) fn run_work(
+    service: &dyn Service,
+    keyspace: &mut dyn KeyspaceMut,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+    work: impl FnOnce(&mut Tx<'_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    recorded.clear();
+    let schema = active_schema(service, keyspace)?;
+    write(service, (schema, PersonalFields::of(schema)), keyspace, context, recorded, work)
+}
+
+/// Runs a transaction on the tables that serve the tenant, and logs its rows if necessary.
+fn write<T>(
+    service: &dyn Service,
+    (schema, fields): (&'static Schema, Option<&'static PersonalFields>),
+    keyspace: &mut dyn KeyspaceMut,
+    context: &Context<'_>,
+    recorded: &mut RecordedEvents,
+    work: impl FnOnce(&mut Tx<'_>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let shape = Shape::in_schema(service, schema, keyspace, context.tenant)?;
     let serve = |keyspace: &mut dyn KeyspaceMut, recorded: &mut RecordedEvents| match &shape {
-        None => run_feature(service, call, info, keyspace, (context, None), recorded),
+        None => transact(service, fields, keyspace, (context, None), recorded, work),
         Some(shape) => shape.write(keyspace, &context.budget, |keyspace| {
-            run_feature(service, call, info, keyspace, (context, Some(shape.version)), recorded)
+            transact(service, fields, keyspace, (context, Some(shape.version)), recorded, work)
         }),
     };
     let finish = |keyspace: &mut dyn KeyspaceMut, recorded: &RecordedEvents, newest_event| {
@@ -147,23 +175,32 @@ fn room_for_rows(
     Ok(max as usize - event_bytes)
 }
 
-/// Also returns [`Access::newest_event`].
+#[inline]
 fn run_feature(
     service: &dyn Service,
-    (method, request, before): (MethodId, &[u8], impl FnOnce(&mut Tx<'_>)),
-    (info, fields): (&MethodInfo, Option<&'static PersonalFields>),
+    (method, info): (MethodId, &MethodInfo),
+    request: &[u8],
+    tx: &mut Tx<'_>,
+) -> Result<Vec<u8>, Failure> {
+    tx.access().restrict(info.limits);
+    let request = personal::open_request(tx, info.request, request)?;
+    let outcome = function::execute(service, method, tx, &request);
+    tx.access().charge_outcome(outcome)
+}
+
+/// Also returns [`Access::newest_event`].
+fn transact<T>(
+    service: &dyn Service,
+    fields: Option<&'static PersonalFields>,
     keyspace: &mut dyn KeyspaceMut,
     (context, version): (&Context<'_>, Option<u32>),
     recorded: &mut RecordedEvents,
-) -> (Result<Vec<u8>, Failure>, (u32, EventId)) {
+    work: impl FnOnce(&mut Tx<'_>) -> Result<T, Failure>,
+) -> (Result<T, Failure>, (u32, EventId)) {
     let mut tx = Tx::new(service.schema().name, keyspace, context, version, recorded);
     tx.set_personal(fields.map(|fields| personal::access(fields, context.tenant)));
     let mut result = guarded(|| {
-        before(&mut tx);
-        tx.access().restrict(info.limits);
-        let request = personal::open_request(&tx, info.request, request)?;
-        let outcome = function::execute(service, method, &mut tx, &request);
-        let response = tx.access().charge_outcome(outcome)?;
+        let response = work(&mut tx)?;
         match tx.finish() {
             None => Ok(response),
             Some(id) => Err(Failure::Bug(format!(
