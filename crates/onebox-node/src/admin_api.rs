@@ -21,6 +21,7 @@ mod person_data;
 mod problems;
 mod recorder;
 pub(crate) mod relay;
+mod repairs;
 pub(crate) mod report;
 mod request_details;
 mod rows;
@@ -33,7 +34,7 @@ use std::sync::{Arc, Mutex};
 
 use onebox_admin::{
     ClusterOverview, Declaration, Empty, Health, MemberChange, MemberChangeAction as Action,
-    OfferedAction, Operation, QuerySql, RelayPacket,
+    OfferedAction, Operation, QuerySql, RelayPacket, RunRepair,
 };
 use onebox_gateway::{AdminRequest, erased};
 use onebox_service::journal::{Entry, Run};
@@ -147,6 +148,9 @@ impl AdminApi {
         let operation = declaration_of(&request)?;
         if operation.needs_token() && !request.is_forwarded {
             self.relay.require_tokens()?;
+        }
+        if operation.name == RunRepair::NAME && !request.is_forwarded {
+            self.relay.require_tokens().map_err(|_| repairs::needs_tokens())?;
         }
         if let Some(response) = self.forward(operation, &request).await? {
             return Ok(response);

@@ -25,6 +25,7 @@ pub mod persons;
 pub mod placement;
 pub(crate) mod quotas;
 pub mod recovery;
+pub mod repairs;
 pub(crate) mod seam;
 pub mod simulated;
 pub mod timelines;
@@ -73,6 +74,8 @@ command_list::declare! {
         NoteImport(imports::NoteImport) = 17,
         /// Erases a person, reads its status, or activates a keyring for persons.
         Person(persons::PersonCommand) = 18,
+        /// Records the events of a repair.
+        RecordRepair(Box<repairs::RecordRepair>) = 28,
     }
     without_fields {
         /// Pauses outgoing work.
@@ -141,6 +144,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         ImportRows => record.apply::<moves::Batch>(entry),
         Migrate => record.apply::<onebox_service::migration::step::Action>(entry),
         Function => record.apply::<FunctionCommand>(entry),
+        Repair => record.apply::<repairs::Repair>(entry),
         SetQuota => record.apply::<Quota>(entry),
         SkipTenantIds => record.apply::<crate::tenants::ids::SkippedIds>(entry),
         Removal => record.apply::<erasure::removal::RemovalChange>(entry),
@@ -184,14 +188,18 @@ const MONITORS: &[&dyn monitor::AnyMonitor] = &[
     &deliveries::monitors::CALLS,
     &deliveries::monitors::CONSUMERS,
     &indexes::duplicates::DUPLICATES,
+    &repairs::MONITOR,
     &timers::monitor::TIMERS,
     &workflows::monitor::PARKED_RUNS,
 ];
 
 /// The capabilities that bring their own part for the simulator. Append a new one, so that the
 /// seeds keep their other draws.
-pub const SIMULATED: &[Simulated] =
-    &[quotas::simulation::SIMULATED, imports::simulation::SIMULATED];
+pub const SIMULATED: &[Simulated] = &[
+    quotas::simulation::SIMULATED,
+    imports::simulation::SIMULATED,
+    repairs::simulation::SIMULATED,
+];
 
 /// The state that the capabilities keep in memory, besides their rows.
 #[derive(Default)]

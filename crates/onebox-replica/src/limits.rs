@@ -133,6 +133,13 @@ pub struct Limits {
     pub query_budget: Budget,
 }
 
+/// Repairs of one tenant. Their rows never expire.
+pub const REPAIRS_MAX: u64 = 10_000;
+/// Bytes of the name of a repair.
+pub const REPAIR_NAME_BYTES_MAX: usize = 200;
+/// Bytes of the reason of a repair.
+pub const REPAIR_REASON_BYTES_MAX: usize = 1_000;
+
 /// Heartbeats after which a node reports a running request to its peers, which then delay it. Less
 /// than the shortest election timeout, so that the next leader receives the report before the
 /// client's retry.

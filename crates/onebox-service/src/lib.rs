@@ -61,6 +61,8 @@ pub use platform::{
     canvas, delivery, delivery_rows, journal, kafka, message, ordering, outside_call, script, timer,
 };
 #[doc(hidden)]
+pub use runtime::repair;
+#[doc(hidden)]
 pub use runtime::untyped;
 pub use runtime::{
     dialogue, execute, expected_keys, function, migration, personal, prefetch, workflow,

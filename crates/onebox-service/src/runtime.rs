@@ -16,6 +16,7 @@ mod nested;
 pub mod personal;
 pub mod prefetch;
 pub(crate) mod read_access;
+pub mod repair;
 mod steps;
 mod unguessable;
 #[doc(hidden)]

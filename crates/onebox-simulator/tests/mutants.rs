@@ -136,6 +136,7 @@ const CAPABILITY_MUTANTS: &[(&str, u64)] = &[
     ("idempotency keys not moved", 10),
     ("compaction omits the stay before a move", 10),
     ("mark of an import ignored", 10),
+    ("repair recorded twice", 10),
     ("late command of a move accepted", 10),
     ("cut without the sends", 10),
     ("cut without the executions", 10),
@@ -204,6 +205,7 @@ const SAMPLE: &[&str] = &[
     "idempotency keys not moved",
     "compaction omits the stay before a move",
     "mark of an import ignored",
+    "repair recorded twice",
     "cut without the sends",
     "cut without the arrivals",
     "cut without the departures",
@@ -239,7 +241,9 @@ fn options_for(name: &str, seed: u64, seconds: u64) -> Options {
     let is_among = |mutants: &[(&str, u64)]| mutants.iter().any(|(mutant, _)| *mutant == name);
     let needed = NEEDED_CAPABILITIES.iter().find(|(part, _)| name.contains(part));
     let imports = [Capability::named("imports").expect("the replica lists imports")];
+    let repairs = [Capability::named("repairs").expect("the replica lists repairs")];
     let capabilities: &[Capability] = match needed {
+        _ if name.starts_with("repair ") => &repairs,
         _ if name.contains("of an import") => &imports,
         _ if is_among(ERASURE_MUTANTS) => &[Erasures, Archive],
         _ if is_among(ARCHIVE_MUTANTS) => &[Archive],

@@ -14,7 +14,7 @@ use onebox_service::Service;
 
 use self::migration::{AsPushed, MigrationFlags, active_version};
 use self::versions::Waivers;
-use crate::project::{self, Project, check_types};
+use crate::project::{self, Project, bundle_function, check_types};
 use crate::pushed::PushedService;
 use crate::version::Version;
 use crate::workload::ScriptWorkload;
@@ -196,6 +196,9 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
     };
     if name == "serve" {
         warn_of_ignored_rules(&version);
+    }
+    if let Some(arguments) = matches.subcommand_matches("repair") {
+        return generic_server::run_repair(version, bundle_function, arguments);
     }
     if VERBS_OF_STORED_CODE.contains(&name) {
         return generic_server::run_verb(Arc::new(PushedService::new(version)), None, matches);

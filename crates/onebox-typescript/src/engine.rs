@@ -13,6 +13,7 @@ mod globals;
 mod hooks;
 pub(crate) mod host;
 mod legacy;
+pub(crate) mod one_off;
 pub(crate) mod operation;
 mod prepare;
 pub(crate) mod program;

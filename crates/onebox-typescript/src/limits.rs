@@ -46,6 +46,9 @@ pub(crate) const PREPARE: Limits =
     Limits { steps: 20 * STEPS_MAX, time: Duration::from_secs(10), ..REQUEST };
 /// The step `finish` runs on a network thread.
 pub(crate) const FINISH: Limits = Limits { steps: 100_000, ..REQUEST };
+/// The function of a repair runs beside the writer, and must end before its request does.
+pub(crate) const ONE_OFF: Limits =
+    Limits { steps: 4 * STEPS_MAX, time: Duration::from_secs(2), ..REQUEST };
 /// The top level of a script has passed these limits at its push, on any processor.
 pub(crate) const START: Limits = Limits { time: Duration::from_secs(10), ..REQUEST };
 /// The limits of work that must not be refused: a committed event without rows, and a workload.

@@ -19,7 +19,7 @@ use std::{env, fs};
 pub(crate) use self::inputs::inputs;
 pub(crate) use self::missing_globals::check_globals;
 pub(crate) use self::runtime_lock::upgrade_runtime;
-pub(crate) use self::tools::check_types;
+pub(crate) use self::tools::{bundle_function, check_types};
 use crate::bundle::{Bundle, SchemaSource};
 use crate::schema::LoadedSchema;
 use crate::version::Version;

@@ -15,7 +15,7 @@ use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
 use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
-use onebox_service::pushed::{Published, Pushed, ServiceChange};
+use onebox_service::pushed::{Published, Pushed, Script, ServiceChange};
 use onebox_service::untyped::PlatformRows;
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::webhook::WebhookInfo;
@@ -26,6 +26,7 @@ use onebox_service::{
 
 use self::api::Api;
 use crate::bundle::Bundle;
+use crate::engine::one_off;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
 use crate::schema::method::{Method, redact};
 use crate::schema::{LoadedSchema, change, meaning};
@@ -231,6 +232,10 @@ impl Pushed for PushedService {
             state.latest.1 = version.loaded;
         }
         Ok(())
+    }
+
+    fn run_once(&self, function: Script<'_>, tx: &mut Tx<'_>) -> Outcome<()> {
+        one_off::run(&self.version_of(tx).program, function, tx)
     }
 
     fn published(&self) -> Arc<Published> {

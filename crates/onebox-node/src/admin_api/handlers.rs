@@ -66,6 +66,9 @@ pub(super) async fn execute(
         ListSqlTables(_) => api.sql_tables()?,
         CancelSql(run) => api.sql.cancel(&run.cancel),
 
+        ListRepairs(query) => api.list_repairs(&call.tenant, query).await?,
+        RunRepair(new) => api.run_repair(call, new).await?,
+
         GetMove(query) => moves::status(&api.partitions, &query.tenant).await?,
         ChangeMove(change) => moves::change(&api.partitions, &call.caller, change).await?,
         ListTimers(query) => api.read_tenant(call, query, data::timers).await?,

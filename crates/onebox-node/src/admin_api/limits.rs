@@ -44,6 +44,13 @@ pub(super) const BATCH_OUTPUT_BYTES_MAX: usize = 8 << 20;
 /// also drops the output.
 pub(super) const BATCH_POLL_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
+/// Rows that one repair changes.
+pub(super) const REPAIRED_ROWS_MAX: usize = 10_000;
+/// Bytes of the events of a repair, with the old and the new rows.
+pub(super) const REPAIR_BYTES_MAX: usize = 2 << 20;
+/// The wait for the leader that records a repair.
+pub(super) const REPAIR_TIME_MAX: Duration = Duration::from_secs(4);
+
 /// The packets of admin clients that a node relays at the same time.
 pub(super) const RELAYED_PACKETS_MAX: usize = 64;
 /// The wait for an operation that another node executes. It may compile a module.

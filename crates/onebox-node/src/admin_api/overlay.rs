@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
 use onebox_service::keyspace::{EachRow, scan_overlay_backward};
+use onebox_service::token_map::TokenSource;
 use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys};
 
 pub(super) struct Overlay<K> {
@@ -47,6 +48,10 @@ impl<K: Keyspace> Overlay<K> {
 impl<K: Keyspace> Keyspace for Overlay<K> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.written.get(key).cloned().map_or_else(|| self.base.get(key), Ok)
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.base.token_source(head)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use onebox_replica::capabilities::repairs::{self, Repair};
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
@@ -38,6 +39,14 @@ pub struct LoggedRequest {
     pub response: Vec<u8>,
     /// The encoded events.
     pub events: Vec<(EventId, Vec<u8>)>,
+}
+
+impl LoggedRequest {
+    /// Returns the name, the caller and the reason, if the request is a repair.
+    #[must_use]
+    pub fn repair(&self) -> Option<Repair> {
+        (self.method == repairs::METHOD).then(|| prost::Message::decode(&self.request[..]).ok())?
+    }
 }
 
 /// The part of the log to read.
@@ -137,7 +146,10 @@ fn decode(keys: &Keys, entry: &RaftEntry, requests: &mut Vec<LoggedRequest>) -> 
     for record in decoded.records() {
         let record = record?;
         if record.is_erased()
-            || !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received)
+            || !matches!(
+                record.kind,
+                RecordKind::Call | RecordKind::Timer | RecordKind::Received | RecordKind::Repair
+            )
         {
             continue;
         }

@@ -277,11 +277,11 @@ impl Executor {
     /// Returns true if a record must write the same rows as at its leader. In a partial state, this
     /// holds only for the requests of tenants.
     fn must_match(&self, record: &Record<'_>) -> bool {
-        use RecordKind::{Call, Delivery, ImportRows, Migrate, Received, Refuse, Timer};
+        use RecordKind::{Call, Delivery, ImportRows, Migrate, Received, Refuse, Repair, Timer};
         !self.is_entry_partial
             || matches!(
                 record.kind,
-                Call | Delivery | ImportRows | Migrate | Received | Refuse | Timer
+                Call | Delivery | ImportRows | Migrate | Received | Refuse | Repair | Timer
             )
     }
 }

@@ -100,6 +100,9 @@ pub enum RecordKind {
     /// Selects the keys of personal fields. `request` is an encoded
     /// [`Sealing`](onebox_service::person::Sealing).
     ActivateKeyring = 38,
+    /// Records events without a feature. `request` is an encoded
+    /// [`Repair`](crate::capabilities::repairs::Repair).
+    Repair = 45,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -150,6 +153,7 @@ impl RecordKind {
             ActivateVersion => Properties { changes_tables: true, ..named("ActivateVersion") },
             Migrate => Properties { changes_tables: true, ..named("steps of a migration") },
             FillIndex => Properties { changes_tables: true, ..plain },
+            Repair => Properties { format: Format::V5, has_events: true, ..named("repairs") },
             SetApiKey => named("SetApiKey"),
             SetQuota => named("SetQuota"),
             ErasePerson => Properties { format: Format::V5, ..named("`person erase`") },

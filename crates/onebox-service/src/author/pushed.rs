@@ -49,11 +49,25 @@ pub trait Pushed: Send + Sync {
     /// Replaces the published module by one that was activated at this time.
     fn publish(&self, code: &[u8], activated_at: Time) -> Result<(), String>;
 
+    /// Runs the function of a repair like a feature, beside the code that serves the tenant.
+    fn run_once(&self, _function: Script<'_>, _tx: &mut crate::Tx<'_>) -> Outcome<()> {
+        Err(Refusal::platform(Code::Unimplemented, "this service runs no functions"))
+    }
+
     /// Returns the published module.
     fn published(&self) -> Arc<Published>;
 
     /// Returns the schema of the latest activation in any partition. It describes all stored data.
     fn latest_schema(&self) -> &'static Schema;
+}
+
+/// The bundled function of a repair.
+#[derive(Debug, Clone, Copy)]
+pub struct Script<'s> {
+    /// JavaScript without imports.
+    pub text: &'s str,
+    /// Can be empty.
+    pub source_map: &'s str,
 }
 
 /// The module whose routes and pages a node serves.

@@ -532,6 +532,17 @@ impl<'a> Rows<'a> {
         Rows { keyspace, access, ids, is_new: false }
     }
 
+    /// Calls `write` with rows whose keyspace is an adapter of this one.
+    pub(crate) fn through<K: KeyspaceMut, T>(
+        self,
+        adapter: impl FnOnce(&'a mut dyn KeyspaceMut) -> K,
+        write: impl FnOnce(&mut Rows<'_>) -> T,
+    ) -> T {
+        let Rows { keyspace, access, ids, is_new } = self;
+        let mut adapted = adapter(keyspace);
+        write(&mut Rows { keyspace: &mut adapted, access, ids, is_new })
+    }
+
     /// Returns false for committed events, which must not fail.
     pub(crate) fn is_of_new_request(&self) -> bool {
         self.is_new

@@ -94,6 +94,10 @@ row_numbers! {
     IMPORT_NOTES = 82;
     /// The last imports that received notes before their first mark.
     NEW_IMPORTS = 83;
+    /// The repairs, by number.
+    REPAIR = 95;
+    /// The repairs, by name.
+    REPAIR_NAME = 96;
     /// The time of the erasure of each erased person, by id.
     ERASED_PERSON = 85;
 

@@ -35,7 +35,7 @@ functions! {
     Entry:
     Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf PreparedStep
     Convert Restore Compact
-    Retention Begin Advance Work Undo
+    Retention Begin Advance Work Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }
 

@@ -33,6 +33,15 @@ pub(super) fn bundle(
     split_source_map(&run(folder, "esbuild", ESBUILD_FLAGS, &entry(files))?)
 }
 
+/// Like [`bundle`], for a file whose default export is the function of a repair. The result does not
+/// depend on the current folder.
+pub(crate) fn bundle_function(file: &Path) -> Result<(String, String), String> {
+    let folder = Path::new(".").join(file.parent().unwrap_or(file));
+    let name = serde_json::json!(format!("./{}", file.file_name().unwrap_or_default().display()));
+    let entry = format!("import repair from {name};\nglobalThis.oneboxRepair = repair;\n");
+    split_source_map(&run(&folder, "esbuild", ESBUILD_FLAGS, &entry)?)
+}
+
 /// Applies `--define` flags to a script, and removes the branches that they rule out.
 pub(super) fn simplify(
     folder: &Path,

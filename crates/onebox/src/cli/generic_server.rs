@@ -5,7 +5,7 @@ use std::cell::{Cell, OnceCell};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::ArgMatches;
+use clap::{ArgMatches, FromArgMatches};
 use onebox_admin::Operation;
 pub use onebox_harness::this_program::restore_name;
 pub use onebox_node::KNOWN_FIELDS;
@@ -15,6 +15,7 @@ use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
 use super::operate::migrate::pushed;
 pub use super::operate::migrate::pushed::MigrationGoal;
+use super::operate::repair;
 use super::target::{Target, client_at, for_clients};
 use super::{process, terminal, verbs};
 pub use crate::api::json::{Scalar, bad_variable, parse_with};
@@ -77,6 +78,16 @@ pub fn run_verb(
     matches: &ArgMatches,
 ) -> Result<ExitCode, String> {
     verbs::run(&context(service, workload), matches)
+}
+
+/// Runs the verb `repair`, which then also accepts a function.
+pub fn run_repair(
+    service: Arc<dyn Service>,
+    bundler: repair::Bundler,
+    matches: &ArgMatches,
+) -> Result<ExitCode, String> {
+    let arguments = repair::Args::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
+    repair::run(&context(service, None), &arguments, Some(bundler))
 }
 
 fn context<'c>(service: Arc<dyn Service>, workload: Option<&'c NewWorkload<'c>>) -> Context<'c> {

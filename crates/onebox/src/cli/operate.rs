@@ -11,6 +11,7 @@ pub(super) mod migrate;
 mod outside_calls;
 pub(super) mod pause;
 mod person;
+pub(super) mod repair;
 mod subscription;
 mod tenant;
 mod timers;
@@ -37,6 +38,7 @@ pub(super) enum Verb {
     Workflows(workflows::Args),
     Imports(imports::Args),
     Indexes(indexes::Args),
+    Repair(repair::Args),
     Trace(trace::Args),
     Pause(pause::Pause),
     Resume(pause::Resume),
@@ -58,6 +60,7 @@ pub(super) fn run(context: &Context<'_>, verb: &Verb) -> Result<ExitCode, String
         Verb::Workflows(arguments) => workflows::run(context, arguments),
         Verb::Imports(arguments) => imports::run(context, arguments),
         Verb::Indexes(arguments) => indexes::run(context, arguments),
+        Verb::Repair(arguments) => repair::run(context, arguments, None),
         Verb::Trace(arguments) => trace::run(context, arguments),
         Verb::Pause(arguments) => pause::pause(context, arguments),
         Verb::Resume(arguments) => pause::resume(context, arguments),

@@ -25,9 +25,9 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(1);
 
 pub(in crate::admin_api) struct Frozen {
     /// The name of the tenant.
-    pub(super) name: String,
-    pub(super) handle: Arc<PartitionHandle>,
-    pub(super) view: View,
+    pub(in crate::admin_api) name: String,
+    pub(in crate::admin_api) handle: Arc<PartitionHandle>,
+    pub(in crate::admin_api) view: View,
 }
 
 impl Frozen {
@@ -77,7 +77,7 @@ impl Frozen {
 
     /// Returns the id of the tenant. Fails if the view has only a part of the tenant's rows, because
     /// a move has just ended. This reads the disk.
-    pub(super) fn tenant(&self) -> Outcome<TenantId> {
+    pub(in crate::admin_api) fn tenant(&self) -> Outcome<TenantId> {
         self.handle.check_not_erased(&self.name)?;
         onebox_replica::tenant(&self.view, &self.name)
             .map_err(unreadable)?

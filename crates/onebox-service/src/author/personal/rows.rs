@@ -115,6 +115,15 @@ impl Tx<'_> {
         seal(self, id, clear)
     }
 
+    /// Lets `apply` copy the personal values of an event that is sealed already.
+    pub(crate) fn accept_sealed_event(&self, id: EventId, event: &[u8]) {
+        self.with_sealer(|sealer, _| {
+            let name = sealer.fields.event_name(id).unwrap_or_default();
+            sealer.fields.visit(name, event, &mut |it| sealer.copyable.extend([it.value.to_vec()]));
+            Ok(())
+        });
+    }
+
     /// Returns true if an erased person has this id. That happens to an unused id after a restore.
     #[inline]
     pub(crate) fn is_id_erased(&self, id: u64) -> bool {

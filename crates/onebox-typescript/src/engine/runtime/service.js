@@ -203,6 +203,7 @@ const root = {
     return load("prepare").run[step](preparations[method], first, second, tx);
   },
   Work: (work) => refusing(work, tx),
+  Repair: () => refusing(Reflect.get(globalThis, "oneboxRepair"), tx),
   Apply(position, event) {
     const code = appliers[position];
     if (!code) throw new Error("the event has no apply()");

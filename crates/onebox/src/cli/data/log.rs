@@ -75,6 +75,9 @@ fn describe(service: &dyn Service, catalogue: &Catalogue, logged: &LoggedRequest
         let response = service.response_to_json(method, response).unwrap_or_default();
         described["response"] = serde_json::from_slice(&response).unwrap_or_default();
     }
+    if let Some(it) = logged.repair() {
+        described["request"] = json!({ "caller": it.caller, "name": it.name, "reason": it.reason });
+    }
     if *tenant != TenantId::DEFAULT {
         described["tenant"] = json!(tenant.0);
     }
