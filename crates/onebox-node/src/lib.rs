@@ -80,4 +80,5 @@ pub use settings::peer_tls::PeerTls;
 pub use settings::{LogFormat, SETTINGS, SettingDoc, Settings, SettingsError};
 pub use startup::node::serve;
 pub use tools::offline::{read_all_offline, read_offline};
+pub use tools::staging;
 pub use tools::{archive, backup, cluster_format, erasure, migration, persons, request_log};

@@ -12,6 +12,7 @@ pub(crate) mod peer_tls;
 mod replicas;
 pub(crate) mod sources;
 mod spellings;
+pub(crate) mod staging;
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -10,3 +10,4 @@ pub(crate) mod offline;
 pub mod persons;
 pub mod request_log;
 pub(crate) mod site;
+pub mod staging;

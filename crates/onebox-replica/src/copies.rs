@@ -15,6 +15,7 @@ pub mod replay;
 pub mod restore;
 pub mod second_site;
 pub(crate) mod staging;
+pub mod staging_copy;
 pub mod survivor;
 pub(crate) mod verify;
 

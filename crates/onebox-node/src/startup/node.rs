@@ -32,7 +32,7 @@ use crate::routing::clients::{ClientPort, client_access, listen};
 use crate::routing::event_reads::EventReads;
 use crate::routing::prepared_call::PrepareThreads;
 use crate::routing::sources::Sources;
-use crate::settings::Settings;
+use crate::settings::{Settings, staging};
 use crate::startup::endpoint::{open_endpoint, start_admin_socket, start_alone};
 use crate::startup::evidence::Evidence;
 use crate::startup::local_replicas::LocalReplicas;
@@ -60,6 +60,13 @@ pub fn serve(
     port: Option<Arc<SharedPort>>,
     stop: Pin<Box<dyn Future<Output = ()> + Send>>,
 ) -> Result<Exit, StartError> {
+    let settings = &settings.clone().isolated()?;
+    if settings.data.join(staging::FILE).exists() {
+        tracing::warn!(
+            "this is a staging copy: it has no archive and no keyring, and reads the settings of \
+             peers and other systems only from staging.toml in its data directory"
+        );
+    }
     settings.check()?;
     Clocks::set_ahead(settings.clock_ahead_seconds);
     let http = Arc::new(OutgoingHttp::new(settings)?);

@@ -25,6 +25,9 @@ use crate::settings::Settings;
 use crate::startup::cluster;
 use crate::startup::opening::replica_config;
 
+/// The folder in an unfinished staging copy that has the ordinary restore.
+pub(crate) const BEFORE_STAGING: &str = "restored-for-staging";
+
 /// One service of a restore.
 pub struct RestoredService<'a, S> {
     /// The service.
@@ -168,8 +171,10 @@ pub(crate) fn complete(
     for (number, new) in directories.iter().enumerate() {
         fence(number, PeerId::of(new.folders.node))?;
     }
+    // A staging copy omits the keys.
+    let lists_keys = !directories.iter().any(|it| it.folders.new.data.ends_with(BEFORE_STAGING));
     directories.into_iter().zip(completed.partitions).try_for_each(|(new, all)| new.finish(all))?;
-    Ok(completed.warnings + &completed.api_keys)
+    Ok(completed.warnings + if lists_keys { &completed.api_keys } else { "" })
 }
 
 fn targets<'d>(directories: &'d [NewData<'_>]) -> Vec<&'d dyn Target> {

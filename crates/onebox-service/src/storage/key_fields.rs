@@ -125,7 +125,7 @@ fn append_escaped(code: u8, mut bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Splits encoded fields into the elements of their tuple. Invalid bytes are the last element.
-pub(crate) fn elements(mut fields: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn elements(mut fields: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let length = match *fields.first()? {
             code @ 0x0c..=0x1c => 1 + usize::from(code.abs_diff(0x14)),

@@ -238,6 +238,15 @@ pub fn withhold_all(space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
     Sealing { generation, ..Sealing::default() }.write(space)
 }
 
+/// Returns the token with which a staging copy replaces a stored value. It opens as erased after
+/// [`withhold_all`], and anybody can decrypt its `content`.
+#[must_use]
+pub fn withheld_token(stored: &[u8], content: &[u8]) -> String {
+    let person = person_of(stored).unwrap_or_else(|| "-".to_owned());
+    let header = Header { is_protected: false, generation: 0, person: &person };
+    token::seal(&tree::Secret::default(), "", header, content)
+}
+
 /// Checks the length of the id of a person.
 ///
 /// # Errors

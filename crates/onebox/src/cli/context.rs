@@ -43,10 +43,11 @@ impl Context<'_> {
 
     /// Converts the settings of the process to those of the service.
     pub(crate) fn own_settings(&self, settings: Settings) -> Result<Settings, String> {
-        match self.position {
-            Some(position) => of_service(settings, self.schema().name, position),
-            None => Ok(settings),
-        }
+        let settings = match self.position {
+            Some(position) => of_service(settings, self.schema().name, position)?,
+            None => settings,
+        };
+        settings.isolated().map_err(|error| error.0)
     }
 }
 

@@ -140,7 +140,7 @@ pub fn tokens(bytes: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Returns the message of an envelope as it opens after an erasure.
-pub(crate) fn blank(bytes: &[u8]) -> Vec<u8> {
+pub fn blank(bytes: &[u8]) -> Vec<u8> {
     let Some((header, message)) = Header::split(bytes) else { return bytes.to_vec() };
     let Ok(blank) = header.fill::<Infallible>(message, |_| Ok(Vec::new()));
     blank

@@ -1,5 +1,7 @@
 //! `restore`: creates a new cluster from a backup file or an archive.
 
+mod staging;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -36,6 +38,9 @@ pub(crate) struct Args {
     /// Leaves a fence in the archive, which ends the writes of the original cluster for good
     #[arg(long)]
     fence: bool,
+    /// Creates a copy for tests, without personal fields, keys and outgoing work
+    #[arg(long, conflicts_with_all = ["fence", "verify_only"])]
+    staging: bool,
     #[command(flatten)]
     consistency: Consistency,
     /// The data directory of the new node; it must be empty or missing
@@ -114,6 +119,15 @@ pub(crate) fn restore_archives(
         ))?;
         return Ok(ExitCode::SUCCESS);
     };
+    if arguments.staging {
+        return staging::run(
+            program,
+            data,
+            services,
+            |from| Some(from),
+            |originals| archive::restore_all(originals, options),
+        );
+    }
     archive::restore_all(services, options)?;
     let source = format!(
         "{url}\nThe node needs this archive to read older events; for a test, omit the settings \
@@ -137,21 +151,38 @@ pub(crate) fn restore_files(
     if arguments.fence {
         return Err(format!("--fence needs the URL of an archive, not {from}"));
     }
-    let (data, mut bar) = (arguments.data.as_ref(), ProgressBar::begin());
-    let run = if data.is_some() { backup::restore } else { backup::verify };
+    match &arguments.data {
+        Some(data) if arguments.staging => staging::run(
+            program,
+            data,
+            services,
+            |_| None,
+            |originals| print(&format!("read the backup of {}", read_files(originals, arguments)?)),
+        ),
+        Some(data) => print_next_steps(
+            program,
+            data,
+            &format!("the backup of {}", read_files(services, arguments)?),
+        ),
+        None => {
+            print(&format!("{from} is complete and correct\n{}", read_files(services, arguments)?))
+                .map(|()| ExitCode::SUCCESS)
+        }
+    }
+}
+
+/// Restores or verifies the files, and describes their content and their cut.
+fn read_files(services: &[FileRestore<'_>], arguments: &Args) -> Result<String, String> {
+    let mut bar = ProgressBar::begin();
+    let run = if arguments.data.is_some() { backup::restore } else { backup::verify };
     let progress = &mut |progress| bar.show(|| step(progress));
     let (summaries, cut) = run(services, arguments.consistency.choice(), progress)?;
-    drop(bar);
     let content =
         String::from_iter(services.iter().zip(&summaries).map(|(it, summary)| match services {
             [_] => describe(summary),
             _ => format!("{}, {}", it.service.schema().name, describe(summary)),
         }));
-    match data {
-        Some(data) => print_next_steps(program, data, &format!("the backup of {content}{cut}")),
-        None => print(&format!("{from} is complete and correct\n{content}{cut}"))
-            .map(|()| ExitCode::SUCCESS),
-    }
+    Ok(content + &cut)
 }
 
 fn step(progress: RestoreProgress) -> Step {
