@@ -112,7 +112,7 @@ func (c *Cluster) open(ctx context.Context, r Request, accept string) (Reply, io
 		headers["Content-Type"] = "application/json"
 		headers["Idempotency-Key"] = r.Key
 	}
-	if token := cmp.Or(r.Token, c.Token); token != "" {
+	if token := cmp.Or(r.Token, target.Token, c.Token); token != "" {
 		headers["Authorization"] = "Bearer " + token
 	}
 	if r.IsStale {

@@ -32,6 +32,8 @@ type Machine struct {
 	Listen, Peer string
 	// Settings are further variables, like ONEBOX_VOTE=false.
 	Settings []string
+	// Token replaces the token of the operator in requests to a staging copy.
+	Token string
 
 	process  atomic.Pointer[process]
 	isFrozen atomic.Bool

@@ -5,6 +5,7 @@ pub(crate) mod functions;
 pub(crate) mod messages;
 pub(crate) mod migrations;
 mod person_keys;
+mod repairs;
 pub(crate) mod subscriptions;
 pub(crate) mod tenant_moves;
 pub(crate) mod tenants;

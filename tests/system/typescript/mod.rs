@@ -14,9 +14,11 @@ mod projects;
 mod provider_calls;
 mod provider_webhooks;
 mod pushes;
+mod repairs;
 mod runs;
 mod shop;
 mod simulation;
+mod staging;
 mod version_changes;
 
 use std::fs;

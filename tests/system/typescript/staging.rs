@@ -1,0 +1,164 @@
+//! `restore --staging`, from an encrypted cluster whose names became personal in its second version.
+
+use std::io::ErrorKind;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::pushes::PROTO;
+use super::{Project, check_error, run};
+use crate::setup::client::{Request, text};
+use crate::setup::server::{Server, await_condition};
+
+const DECLARATIONS: &str = r#"
+message Ping { option (onebox.call) = { endpoint: "bank" post: "/ping" returns: "Done" }; }
+message Done {}
+message RemindRequest { uint64 reminded = 1; string greeting = 2; }
+message PingedRequest { Done response = 1; string refusal = 2; }
+service Starter {
+  rpc Remind(RemindRequest) returns (Done);
+  rpc Pinged(PingedRequest) returns (Done);"#;
+
+const REMINDERS: &str = r##"import { feature } from "#onebox";
+import { ItemAdded, Ping, Pinged, Remind } from "#schema";
+feature(Remind, (tx, { greeting }) => {
+  tx.callEndpoint(Ping, {}, { reply: [Pinged, {}] });
+  const item = tx.newId();
+  tx.record(ItemAdded, { item, name: `reminder ${item} (${greeting})` });
+  return {};
+});
+feature(Pinged, () => ({}));"##;
+
+/// Returns the starter with a map in its event, and the time in its row and in an index.
+pub(super) fn new_project(test: &str) -> Project {
+    let project = Project::of("services/starter", test);
+    std::fs::remove_file(project.path("schema.lock")).ok();
+    project.edit(PROTO, "import ", "import \"google/protobuf/timestamp.proto\";\nimport ");
+    project.edit(
+        PROTO,
+        "message ItemAdded {",
+        "message ItemAdded { map<string, string> labels = 3;",
+    );
+    project.edit(PROTO, "message Item {", "message Item { google.protobuf.Timestamp at = 3;");
+    project.edit(PROTO, "unique: true }", "unique: true }, { fields: [\"at\", \"name\"] }");
+    project.edit("src/add_item.ts", "id: item, name", "id: item, name, at: rows.now()");
+    project
+}
+
+pub(super) fn mark_names(project: &Project) {
+    let proto = std::fs::read_to_string(project.path(PROTO)).unwrap();
+    let proto = ["name = 2", "greeting = 2", "name = 1"].iter().fold(proto, |proto, field| {
+        proto.replace(&format!("{field};"), &format!("{field} [(onebox.field).personal = true];"))
+    });
+    let proto = proto.replace("reminded = 1;", "reminded = 1 [(onebox.field).person = true];");
+    project.write(PROTO, &proto);
+    project.edit(PROTO, "max_length: 100", "max_length: 100 personal: true");
+    project.edit(PROTO, "new_id: true", "new_id: true person: true");
+    project.edit(PROTO, "uint64 id = 1", "uint64 id = 1 [(onebox.field).person = true]");
+}
+
+/// The rebuild also compares the table of items with the result of all events.
+pub(super) fn add_rebuilt_table(project: &Project) {
+    let table = r#"message Seen {
+      option (onebox.table) = { id: 2 name: "seen" key: ["item"] rebuilt_in_version: 2 };
+      uint64 item = 1;
+    }
+    message Item {"#;
+    project.edit(PROTO, "message Item {", table);
+    project.edit(PROTO, "inline_text: true", "newest_version: 2");
+    let code = r##"if (rows.version() > 1) rows.seen.put({ item }); rows.items.put"##;
+    project.edit("src/add_item.ts", "rows.items.put", code);
+}
+
+pub(super) fn add(name: &str) -> Request {
+    Request::post("/v1/items", &json!({ "name": name }))
+}
+
+pub(super) fn names(server: &Server) -> Vec<String> {
+    let list = server.connect().succeed(&Request::get("/v1/items"));
+    list["items"].as_array().unwrap().iter().map(|it| text(&it["name"]).to_owned()).collect()
+}
+
+pub(super) fn files_with(folder: &Path, words: &[&str]) -> String {
+    let mut grep = Command::new("grep");
+    run(grep.args(["-rlF", &words.join("\n")]).arg(folder)).unwrap_or_else(|errors| errors)
+}
+
+#[test]
+#[ignore = "needs esbuild; run tests/all"]
+fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
+    let project = new_project("staging");
+    project.edit(PROTO, "service Starter {", DECLARATIONS);
+    project.write("src/reminders.ts", REMINDERS);
+    let timer =
+        "tx.schedule(tx.now(), Remind, { reminded: item, greeting: name }); return { item }";
+    project.edit("src/add_item.ts", "return { item }", timer);
+    project.edit("src/add_item.ts", "{ AddItem,", "{ AddItem, Remind,");
+    project.write("master", "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=");
+    let outside = TcpListener::bind("127.0.0.1:0").unwrap();
+    outside.set_nonblocking(true).unwrap();
+    let address = outside.local_addr().unwrap().to_string();
+    let archive = format!("file://{}", project.path("archive").display());
+    let settings = [
+        ("ONEBOX_KEYRING", "keys"),
+        ("ONEBOX_MASTER_KEY", "file:master"),
+        ("ONEBOX_ARCHIVE", &archive),
+        ("ONEBOX_ENDPOINTS", &format!("bank=http://{address}")),
+    ];
+    let verb = |words: &str| run(project.command(&settings).args(words.split(' '))).unwrap();
+    verb("keyring create");
+    let production = project.serve(&[], &settings);
+    verb("pause --at data");
+    let token = verb("keys create ann --role admin --at data");
+    let subscription =
+        verb(&format!("subscription create mails --url http://{address}/ --at data"));
+    let secret = subscription.split_whitespace().find(|it| it.starts_with("whsec_")).unwrap();
+    production.connect().succeed(&add("Annabel").keyed("Annabel"));
+    production.connect().succeed(&add("Balthasar"));
+    verb("backup --to unmarked.backup --at data");
+    mark_names(&project);
+    verb("push --unchecked --at data");
+    production.connect().succeed(&add("Casimir"));
+    verb(&format!("backup --to {archive} --at data"));
+    production.stop();
+
+    let private = ["Annabel", "Balthasar", "Casimir", secret];
+    for (from, data) in [("unmarked.backup", "early"), (&archive, "copy")] {
+        let report = verb(&format!("restore --from {from} --data {data} --staging"));
+        assert!(report.contains("omitted API keys: 1") && !report.contains("valid"), "{report}");
+        assert_eq!(files_with(&project.path(data), &private), "");
+        assert_ne!(files_with(&project.path(data), &["RemindRequest"]), "");
+    }
+    for file in ["keys", "archive"] {
+        std::fs::remove_dir_all(project.path(file)).unwrap();
+    }
+    let flags = ["--data", "copy", "--peer-listen", "127.0.0.1:0", "--peers", &address];
+    let copy = project.serve(&flags, &settings);
+    let at_copy = |words: &str| project.run_at(&copy, words);
+    assert_eq!(names(&copy), ["", "", ""]);
+    let events = at_copy("events --json --type ItemAdded").unwrap();
+    let event_name = |line: &str| line.parse::<Value>().unwrap()["data"]["name"].take();
+    assert_eq!(Vec::from_iter(events.lines().map(event_name)), ["", "", ""]);
+    check_error(at_copy(&format!("events --token {}", token.trim())), "key is unknown");
+
+    copy.connect().succeed(&add("Annabel").keyed("Annabel"));
+    assert_eq!(copy.connect().request(&add("Annabel")).code(), "ALREADY_EXISTS");
+    at_copy("resume").unwrap();
+    await_condition("the timers have fired", || names(&copy).len() == 8);
+    let new =
+        ["Annabel", "reminder 5 ()", "reminder 6 ()", "reminder 7 ()", "reminder 8 (Annabel)"];
+    assert_eq!(names(&copy)[3..], new);
+    copy.await_line("a delivery failed");
+    add_rebuilt_table(&project);
+    at_copy("push --unchecked --migrate").unwrap();
+    let count = json!({ "query": "select count(*) from seen" });
+    assert_eq!(
+        copy.connect().succeed(&Request::post("/onebox/v1/admin/sql", &count))["rows"],
+        json!([[8]])
+    );
+    copy.stop();
+    assert_eq!(outside.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+    assert!(!project.path("archive").exists());
+}
