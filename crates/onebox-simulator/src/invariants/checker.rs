@@ -21,7 +21,7 @@ use prost::Message;
 
 use crate::invariants::log::applied_by_a_majority::AppliedPositions;
 use crate::invariants::log::checkpoints_have_their_members::Memberships;
-use crate::invariants::log::erased_persons_are_gone::ErasedPersons;
+use crate::invariants::log::erased_persons_are_gone::{ErasedPersons, erased_by};
 use crate::invariants::log::erased_tenants_are_gone::ErasedIds;
 use crate::invariants::log::formats_wait_for_activation::Formats;
 use crate::invariants::log::functions_switch_in_the_log::ActiveModules;
@@ -168,6 +168,7 @@ impl Checker {
             self.persons.add(&tenant.name, &record, &private);
             self.add_tenant_record((commit, retention), (&record, &private), tenant)
                 .map_err(|(invariant, what)| (invariant, format!("{}: {what}", tenant.name)))?;
+            tenant.history.clear_values.erased.extend(erased_by(&record, &private));
         }
         Ok(())
     }
@@ -274,7 +275,7 @@ impl Checker {
         &self,
         time: Time,
         (record, private): (&Record<'_>, &Private<'_>),
-        Tenant { workload, modules, .. }: &mut Tenant,
+        Tenant { workload, modules, history, name, .. }: &mut Tenant,
     ) -> Result<(), String> {
         if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received)
             || Wake::of(private.request).is_some()
@@ -283,12 +284,13 @@ impl Checker {
             return Ok(());
         }
         let Some(method) = workload.service().schema().method(record.method) else { return Ok(()) };
-        let body = private.request.to_vec();
+        let [body, response] = [private.request, private.response]
+            .map(|it| history.clear_values.open(&self.keys, name, it));
         let call = Call { method, body, read_only: false, always_writes: false };
         self.functions.tell(modules, &mut **workload);
         workload.set_time(time);
         workload.set_caller(&private.caller(record.caller));
-        workload.committed(&call, private.response)?;
+        workload.committed(&call, &response)?;
         crate::workload::legacy::report_committed(&mut **workload, record, private)
     }
 
@@ -325,7 +327,8 @@ fn add_reply(
     }
     let request =
         (schema.method(record.method).map_or("", |it| schema.info(it).request), private.request);
-    tenant.history.outside_calls.add_reply(request, &tenant.provider)
+    let fields = tenant.workload.service().personal_fields();
+    tenant.history.outside_calls.add_reply(request, &tenant.provider, fields)
 }
 
 /// Returns the tenant that an entry names, and its position.

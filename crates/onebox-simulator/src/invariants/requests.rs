@@ -2,6 +2,7 @@
 //! observe.
 
 pub(crate) mod acknowledged_writes_survive;
+pub(crate) mod logged_response;
 pub(crate) mod reads_never_go_back;
 pub(crate) mod refusals_change_nothing;
 pub(crate) mod requests_take_effect_once;

@@ -6,6 +6,7 @@
 
 mod calendar_times;
 pub(crate) mod calls_have_one_result;
+pub(crate) mod clear_values;
 pub(crate) mod history;
 pub(crate) mod keys_live_their_time;
 pub(crate) mod messages_execute_once;

@@ -10,7 +10,7 @@ use std::convert::Infallible;
 
 use prost::Message;
 
-use super::encoding::{Edit, Value, rewrite, take_field};
+use super::encoding::{Edit, Value, fields, rewrite, take_field};
 use crate::person::{Opened, Persons, person_of};
 use crate::{Failure, Fault, Keyspace, TenantId};
 
@@ -137,6 +137,13 @@ pub fn without_header(mut bytes: &[u8]) -> &[u8] {
 pub fn tokens(bytes: &[u8]) -> Vec<Vec<u8>> {
     let values = Header::split(bytes).into_iter().flat_map(|(header, _)| header.values);
     values.map(|value| value.token).collect()
+}
+
+/// Returns the numbers of the outermost fields that have sealed values.
+pub fn sealed_field_numbers(bytes: &[u8]) -> Vec<u32> {
+    let Some((header, message)) = Header::split(bytes) else { return Vec::new() };
+    let numbers = Vec::from_iter(fields(message).map(|(number, _)| number));
+    header.values.iter().filter_map(|it| numbers.get(*it.path.first()? as usize).copied()).collect()
 }
 
 /// Returns the message of an envelope as it opens after an erasure.

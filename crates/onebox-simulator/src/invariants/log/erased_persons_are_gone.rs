@@ -18,12 +18,9 @@ pub(crate) struct ErasedPersons(BTreeMap<TenantId, (String, BTreeSet<String>)>);
 impl ErasedPersons {
     /// Reads a committed record of the tenant with this name.
     pub(crate) fn add(&mut self, name: &str, record: &Record<'_>, private: &Private<'_>) {
-        let by_operator = (record.kind == RecordKind::ErasePerson).then_some(private.request);
-        let by_feature = private.events().filter(|it| it.id == PersonErased::ID).map(|it| it.data);
-        for erased in by_feature.chain(by_operator) {
-            let erased = PersonErased::decode(erased).expect("a replica has applied the record");
+        for person in erased_by(record, private) {
             let tenant = self.0.entry(record.tenant);
-            tenant.or_insert_with(|| (name.to_owned(), BTreeSet::new())).1.insert(erased.person);
+            tenant.or_insert_with(|| (name.to_owned(), BTreeSet::new())).1.insert(person);
         }
     }
 
@@ -55,6 +52,14 @@ impl ErasedPersons {
         let lost = persons.find(|id| person::erased_at(rows, tenant, id) == Ok(None));
         lost.map_or(Ok(()), |id| Err(violation(format!("{name} has lost the erasure of {id}"))))
     }
+}
+
+/// Returns the persons that a record erases.
+pub(crate) fn erased_by(record: &Record<'_>, private: &Private<'_>) -> Vec<String> {
+    let by_operator = (record.kind == RecordKind::ErasePerson).then_some(private.request);
+    let by_feature = private.events().filter(|it| it.id == PersonErased::ID).map(|it| it.data);
+    let decoded = by_feature.chain(by_operator).map(PersonErased::decode);
+    decoded.map(|it| it.expect("a replica has applied the record").person).collect()
 }
 
 /// Checks that a committed erasure explains each key that any holder has destroyed.

@@ -3,6 +3,7 @@
 use onebox_service::attempt::RequestId;
 use onebox_store::LogIndex;
 
+use crate::invariants::requests::logged_response::LoggedResponse;
 use crate::report::verdict::Violation;
 
 const INVARIANT: &str = "acknowledged writes survive";
@@ -11,12 +12,12 @@ const INVARIANT: &str = "acknowledged writes survive";
 /// its response.
 pub(crate) fn check(
     id: RequestId,
-    logged: Option<(LogIndex, u64)>,
+    logged: Option<(LogIndex, LoggedResponse)>,
     response: &[u8],
     always_writes: bool,
 ) -> Result<(), Violation> {
     match logged {
-        Some((_, logged)) if logged == xxhash_rust::xxh3::xxh3_64(response) => Ok(()),
+        Some((_, logged)) if logged.matches(response) => Ok(()),
         Some(_) => Err((
             INVARIANT,
             format!("the response to request {id} differs from the one in the log"),

@@ -7,6 +7,7 @@ use onebox_service::attempt::{RequestId, SessionId};
 use onebox_service::{Code, Refusal, TenantId};
 use onebox_store::LogIndex;
 
+use crate::invariants::requests::logged_response::LoggedResponse;
 use crate::report::verdict::Violation;
 
 const INVARIANT: &str = "requests take effect once";
@@ -15,7 +16,7 @@ const INVARIANT: &str = "requests take effect once";
 /// response.
 #[derive(Debug, Default)]
 pub(crate) struct CommittedRequests {
-    by_id: BTreeMap<(u64, u64), (LogIndex, u64)>,
+    by_id: BTreeMap<(u64, u64), (LogIndex, LoggedResponse)>,
     /// The requests whose retained responses an erasure may delete, with their tenants.
     pub(crate) erasable: BTreeMap<(u64, u64), TenantId>,
 }
@@ -47,7 +48,7 @@ impl CommittedRequests {
             // The request that opens a session belongs to no session.
             return Ok(());
         }
-        let effect = (index, xxhash_rust::xxh3::xxh3_64(private.response));
+        let effect = (index, LoggedResponse::of(private.response));
         match self.by_id.insert((record.session, record.sequence), effect) {
             None => Ok(()),
             Some((first, _)) => {
@@ -65,7 +66,7 @@ impl CommittedRequests {
     pub(crate) fn newest_until(
         &self,
         last: LogIndex,
-    ) -> impl Iterator<Item = ((u64, u64), u64)> + '_ {
+    ) -> impl Iterator<Item = ((u64, u64), LoggedResponse)> + '_ {
         let until = self.by_id.iter().rev().filter(move |(_, (index, _))| *index <= last);
         until
             .filter(|(id, _)| !self.erasable.contains_key(id))
@@ -78,7 +79,7 @@ impl CommittedRequests {
     }
 
     /// Returns the entry in which a request took effect, and the hash of its response.
-    pub(crate) fn find(&self, id: RequestId) -> Option<(LogIndex, u64)> {
+    pub(crate) fn find(&self, id: RequestId) -> Option<(LogIndex, LoggedResponse)> {
         self.by_id.get(&(id.session.0, id.sequence.0)).copied()
     }
 }

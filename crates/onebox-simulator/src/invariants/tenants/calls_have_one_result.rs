@@ -1,7 +1,8 @@
 //! Each outside call has one idempotency key, and exactly one result. The result is that of the
 //! provider, unless it states that the outcome is unknown.
 //!
-//! The model reads only events and executed replies, and none of the rows of the calls.
+//! The model reads only events and executed replies, and none of the rows of the calls. It compares
+//! them without their personal values, which an erasure can remove at any time.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,7 @@ use onebox_service::Event;
 use onebox_service::journal::{EntryKind, WorkflowAdvanced};
 use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
 use onebox_service::outside_call::EndpointCalled;
+use onebox_service::personal::{PersonalFields, blank_envelope, is_envelope};
 use onebox_service::workflow::Wake;
 use prost::Message;
 
@@ -49,7 +51,9 @@ impl OutsideCalls {
             self.retries.extend(retries.map(|entry| (event.run.id, entry.number)));
         }
         for event in private.events().filter(|event| event.id == EndpointCalled::ID) {
-            let call = EndpointCalled::decode(event.data).expect("a replica has applied the event");
+            let mut call =
+                EndpointCalled::decode(event.data).expect("a replica has applied the event");
+            call.reply.request.value = blank_envelope(&call.reply.request.value);
             let reply = &call.reply.request;
             let groups =
                 self.by_reply.entry(type_of(reply.name(), &reply.value).to_owned()).or_default();
@@ -68,7 +72,9 @@ impl OutsideCalls {
         let wakes = [earlier, later].map(|call| Wake::of(&call.reply.request.value));
         let [Some(first), Some(second)] = wakes else { return false };
         let retry = self.retries.get(&first.run);
-        (first.run, &earlier.request) == (second.run, &later.request)
+        let [before, after] =
+            [earlier, later].map(|it| (it.request.name(), blank_envelope(&it.request.value)));
+        (first.run, before) == (second.run, after)
             && retry.is_some_and(|retry| (first.step..second.step).contains(retry))
     }
 
@@ -77,7 +83,12 @@ impl OutsideCalls {
         &mut self,
         (name, body): (&str, &[u8]),
         provider: &Provider,
+        fields: Option<&PersonalFields>,
     ) -> Result<(), Violation> {
+        let body = &match Wake::of(body).filter(|wake| is_envelope(&wake.response)) {
+            Some(wake) => with_blank_result(wake),
+            None => blank_envelope(body),
+        }[..];
         let Some(groups) = self.by_reply.get_mut(type_of(name, body)) else { return Ok(()) };
         let mut prefixes = (0..body.len()).rev().map(|length| &body[..length]);
         let prefix = prefixes.find(|prefix| groups.contains_key(*prefix));
@@ -87,7 +98,7 @@ impl OutsideCalls {
         if group.results > group.calls.len() {
             return Err((ONE_RESULT, format!("{name} has executed again for the call {key}")));
         }
-        if group.calls.iter().rev().any(|call| is_true(call, body, provider)) {
+        if group.calls.iter().rev().any(|call| is_true(call, body, provider, fields)) {
             return Ok(());
         }
         let (got, given) = (String::from_utf8_lossy(body), provider.responses.get(key));
@@ -99,6 +110,7 @@ impl OutsideCalls {
         &self,
         sent: &EndpointCalled,
         provider: &Provider,
+        fields: Option<&PersonalFields>,
     ) -> Result<(), Violation> {
         let (name, key) = (sent.request.name(), &sent.key);
         if provider.spent.contains(key) {
@@ -109,6 +121,7 @@ impl OutsideCalls {
         }
         match self.by_key.get(key) {
             Some(call) if (&call.request, &call.http) == (&sent.request, &sent.http) => Ok(()),
+            Some(call) if fields.is_some_and(|it| is_opened(it, call, sent)) => Ok(()),
             Some(_) => Err((ONE_KEY, format!("{name} is sent with the key {key} of another call"))),
             None => {
                 Err((ONE_KEY, format!("{name} is sent with {key}, which is in no committed event")))
@@ -135,8 +148,30 @@ fn type_of<'n>(name: &'n str, reply: &[u8]) -> &'n str {
     if Wake::of(reply).is_some() { "a step" } else { name }
 }
 
+/// A reply ends with its response, even if that is empty.
+fn with_blank_result(wake: Wake) -> Vec<u8> {
+    const RESPONSE_FIELD: u32 = 19_003;
+    let response = blank_envelope(&wake.response);
+    let mut reply = Wake { response: Vec::new(), ..wake }.encode_to_vec();
+    prost::encoding::bytes::encode(RESPONSE_FIELD, &response, &mut reply);
+    reply
+}
+
+/// Returns true if an attempt is the clear form of a sealed call.
+fn is_opened(fields: &PersonalFields, stored: &EndpointCalled, sent: &EndpointCalled) -> bool {
+    is_envelope(&stored.request.value)
+        && !sent.http.path.is_empty()
+        && *fields.blank(sent.request.name(), &sent.request.value)
+            == *blank_envelope(&stored.request.value)
+}
+
 /// Returns true if the provider's records allow this reply to a call.
-fn is_true(call: &EndpointCalled, body: &[u8], provider: &Provider) -> bool {
+fn is_true(
+    call: &EndpointCalled,
+    body: &[u8],
+    provider: &Provider,
+    fields: Option<&PersonalFields>,
+) -> bool {
     let reply = |receipt| call.clone().into_reply("", &receipt).request.value;
     let has_refusal = |name: &str| {
         let expected = reply(Receipt { refusal: name.to_owned(), ..Receipt::default() });
@@ -144,7 +179,10 @@ fn is_true(call: &EndpointCalled, body: &[u8], provider: &Provider) -> bool {
         body.starts_with(expected.strip_suffix(&[0]).unwrap_or(&expected))
     };
     let is_given = provider.responses.get(&call.key).is_some_and(|given| match &given.0 {
-        Ok(response) => body == reply(Receipt::of(0, Ok(response.clone()))),
+        Ok(response) => {
+            let blanked = fields.map(|it| it.blank(&call.http.returns, response).into_owned());
+            body == reply(Receipt::of(0, Ok(blanked.unwrap_or_else(|| response.clone()))))
+        }
         Err((status, _)) => has_refusal(&format!("http.{status}")),
     });
     // The workload may respond with a status that the schema does not list, or with too many bytes.
@@ -154,5 +192,11 @@ fn is_true(call: &EndpointCalled, body: &[u8], provider: &Provider) -> bool {
             Ok(response) => response.len() > MESSAGE_BYTES_MAX,
             Err((status, _)) => !call.http.refusals.contains(&u32::from(*status)),
         });
-    is_given || has_refusal("DEADLINE_EXCEEDED") || (is_unclear && has_refusal("UNKNOWN"))
+    let is_withdrawn = is_envelope(&call.request.value)
+        && (has_refusal("UNKNOWN")
+            || (has_refusal("FAILED_PRECONDITION") && !provider.responses.contains_key(&call.key)));
+    is_withdrawn
+        || is_given
+        || has_refusal("DEADLINE_EXCEEDED")
+        || (is_unclear && has_refusal("UNKNOWN"))
 }

@@ -18,6 +18,7 @@ use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::invariants::tenants::calls_have_one_result::OutsideCalls;
+use crate::invariants::tenants::clear_values::ClearValues;
 use crate::invariants::tenants::keys_live_their_time::KeyUses;
 use crate::invariants::tenants::messages_execute_once::Messages;
 use crate::invariants::tenants::records_execute_once::Consumed;
@@ -49,6 +50,7 @@ pub(crate) struct History {
     pub(crate) served: Option<Place>,
     /// The home partition has recorded that another partition creates the tenant.
     pub(crate) is_placed: bool,
+    pub(crate) clear_values: ClearValues,
     /// The entries that concern the tenant.
     pub(crate) commits: Vec<Commit>,
     /// The entries with calls of the tenant's clients.

@@ -12,8 +12,8 @@ use onebox_service::attempt::ImportRow;
 use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
 use onebox_store::LogIndex;
 use prost::Message;
-use xxhash_rust::xxh3::xxh3_64;
 
+use crate::invariants::requests::logged_response::LoggedResponse;
 use crate::invariants::tenants::history::Commit;
 use crate::report::verdict::Violation;
 
@@ -33,7 +33,7 @@ pub(crate) struct KeyUses {
 pub(crate) struct KeyUse {
     pub(crate) commit: Commit,
     /// The hash of the response. `None` for a refusal.
-    pub(crate) response: Option<u64>,
+    pub(crate) response: Option<LoggedResponse>,
     expires: Time,
 }
 
@@ -79,7 +79,8 @@ impl KeyUses {
             let message = format!("the key {key:?} is used in {:?} and {commit:?}", last.commit);
             return Err((invariant, message));
         }
-        let response = (record.kind == RecordKind::Call).then(|| xxh3_64(private.response));
+        let response =
+            (record.kind == RecordKind::Call).then(|| LoggedResponse::of(private.response));
         uses.push(KeyUse { commit, response, expires });
         Ok(())
     }
@@ -124,8 +125,12 @@ impl KeyUses {
         (key, began): (&str, Time),
         response: Option<&[u8]>,
     ) -> Result<KeyUse, Violation> {
-        let (uses, response) = (self.of(key), response.map(xxh3_64));
-        let fits = |it: &&KeyUse| it.response == response && it.expires > began;
+        let uses = self.of(key);
+        let is_same = |logged: Option<LoggedResponse>| match response {
+            Some(response) => logged.is_some_and(|it| it.matches(response)),
+            None => logged.is_none(),
+        };
+        let fits = |it: &&KeyUse| is_same(it.response) && it.expires > began;
         uses.iter().find(fits).copied().ok_or_else(|| {
             (
                 INVARIANT,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use onebox_replica::entry::{Private, Record, RecordKind};
 use onebox_service::message::MessageSent;
+use onebox_service::personal::blank_envelope;
 use onebox_service::timer::AnyRequest;
 use onebox_service::workflow::Wake;
 use onebox_service::{Address, Event, Schema};
@@ -28,7 +29,7 @@ impl Messages {
     /// Records a committed request.
     pub(crate) fn add(&mut self, record: &Record<'_>, private: &Private<'_>) {
         if record.kind == RecordKind::Received {
-            let request = (record.method.to_owned(), private.request.to_vec());
+            let request = (record.method.to_owned(), blank_envelope(private.request));
             self.received.entry(record.caller.to_owned()).or_default().push(request);
         }
         for event in private.events().filter(|event| event.id == MessageSent::ID) {
@@ -40,6 +41,7 @@ impl Messages {
 
 /// Checks that everything that was sent has executed.
 pub(crate) fn check(tenants: &Tenants, schema: &Schema) -> Result<(), Violation> {
+    let fields = tenants.all[0].workload.service().personal_fields();
     for ((tenant, caller), (sequences, is_complete)) in expected(tenants, schema.name) {
         let (name, history) = (&tenants.all[tenant].name, &tenants.all[tenant].history);
         let received = history.messages.received.get(&caller).map_or(&[][..], Vec::as_slice);
@@ -69,8 +71,11 @@ pub(crate) fn check(tenants: &Tenants, schema: &Schema) -> Result<(), Violation>
                 let method = method.map_or("", |method| schema.info(method).name);
                 // The result of a step has no method.
                 let method = if Wake::of(&request.value).is_some() { "" } else { method };
+                // An erasure can empty the personal values of a message on its way.
+                let sent = blank_envelope(&request.value);
+                let sent = fields.map_or(sent[..].into(), |it| it.blank(request.name(), &sent));
                 // A reply continues with the result of its message.
-                !rest.any(|(name, body)| name == method && body.starts_with(&request.value))
+                !rest.any(|(name, body)| name == method && body.starts_with(&sent))
             });
             if let Some(request) = missing {
                 let message = format!("{name} has not executed {request:?} of {caller} in order");

@@ -270,7 +270,7 @@ impl Lost<'_> {
             let reply = recovered.send(|token| Input::Attempt(token, attempt));
             match reply.map_err(|what| (ONCE, what))? {
                 Reply::Done { response: repeated, repeated: true }
-                    if xxhash_rust::xxh3::xxh3_64(&repeated) == response => {}
+                    if response.matches(&repeated) => {}
                 // The client has acknowledged the response, or the session has expired.
                 Reply::Refused(_) | Reply::SessionGone => {}
                 other => return Err((ONCE, format!("request {id} was repeated: {other:?}"))),

@@ -69,10 +69,14 @@ impl Simulation {
     /// Receives an attempt of a tenant's call, and schedules its end.
     pub(crate) fn receive_call(&mut self, origin: Origin, tenant: usize, call: &EndpointCalled) {
         use Conduct::*;
-        let Tenant { history, provider, name, .. } = &self.tenants.all[tenant];
+        let Tenant { history, provider, name, workload, .. } = &self.tenants.all[tenant];
         let is_repeated = provider.responses.contains_key(&call.key);
         let note = format!("provider receives {} {} of {name}", call.request.name(), call.key);
-        self.require(history.outside_calls.check_attempt(call, provider));
+        self.require(history.outside_calls.check_attempt(
+            call,
+            provider,
+            workload.service().personal_fields(),
+        ));
         let conduct = self.draw_conduct(&call.key, is_repeated);
         self.note(Location::Cluster, format!("{note}: {conduct:?}"));
         if is_repeated {
