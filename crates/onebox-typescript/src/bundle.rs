@@ -57,10 +57,11 @@ impl SchemaSource {
         Checked::of_texts(self.files.clone(), &self.main, self.lock.as_deref())
     }
 
-    fn adds_unique_index(&self) -> bool {
+    fn needs_format_5(&self) -> bool {
         self.check().is_ok_and(|checked| {
             let mut indexes = checked.model.tables.iter().flat_map(|table| &table.indexes);
             indexes.any(|index| index.unique && index.since_version > 1)
+                || checked.model.has_personal_fields()
         })
     }
 }
@@ -82,7 +83,7 @@ impl Bundle {
 
     /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
     fn magic(&self) -> &'static [u8] {
-        if self.runtimes.is_empty() && !self.schema.adds_unique_index() {
+        if self.runtimes.is_empty() && !self.schema.needs_format_5() {
             MAGIC
         } else {
             FORMAT_5_MAGIC

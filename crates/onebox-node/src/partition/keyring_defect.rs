@@ -1,8 +1,10 @@
 //! The ways in which the keyring of a node can fail its partition.
 
+use std::sync::Once;
+
 use onebox_replica::Status;
-use onebox_service::Keyspace;
 use onebox_service::person::Sealing;
+use onebox_service::{Keyspace, Service};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,5 +28,18 @@ impl KeyringDefect {
             }
             Some(_) => (status.keyring_failures > 0).then_some(KeyringDefect::NotWritten),
         }
+    }
+}
+
+/// Warns once in a process: at its start, or after the push that marks the first field.
+pub(crate) fn warn_of_public_keys(service: &dyn Service, rows: &dyn Keyspace) {
+    static WARNING: Once = Once::new();
+    if !WARNING.is_completed()
+        && service.personal_fields().is_some()
+        && rows.person_keys().is_none()
+        && Sealing::read(rows) == Ok(Sealing::default())
+    {
+        WARNING.call_once(|| tracing::warn!("the schema has personal fields, but the node has no keyring, so no erasure reaches \
+                 its files and backups; create one before production (see docs/operate/persons.md)"));
     }
 }

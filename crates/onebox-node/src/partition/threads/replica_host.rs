@@ -15,7 +15,7 @@ use super::effect_host::EffectHost;
 use crate::machine::clocks::Clocks;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionStatus;
-use crate::partition::keyring_defect::KeyringDefect;
+use crate::partition::keyring_defect::{KeyringDefect, warn_of_public_keys};
 
 /// Ticks between two checks of the free disk space.
 const DISK_FREE_TICKS: u64 = 4;
@@ -139,6 +139,7 @@ impl ReplicaHost {
         {
             self.api_keys = (version, keys.into());
         }
+        warn_of_public_keys(&**self.effects.handle.service(), view);
         let (api_keys_version, api_keys) = self.api_keys.clone();
         let status = PartitionStatus {
             is_fenced: self.replica.readiness(&replica) == Readiness::Fenced,
