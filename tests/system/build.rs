@@ -8,4 +8,5 @@ fn main() {
         &["typescript/contracts/typescript/imports"],
     );
     onebox_schema::build("typescript/encoding/kinds.proto");
+    onebox_schema::build("typescript/personal/typescript/members.proto");
 }

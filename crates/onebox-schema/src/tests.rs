@@ -22,6 +22,7 @@ mod imports;
 mod key_fields;
 mod migrations;
 mod open_version;
+mod personal;
 mod public_names;
 mod released;
 mod routes;

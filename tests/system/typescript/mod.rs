@@ -9,6 +9,7 @@ mod later_versions;
 mod library;
 mod load;
 mod nodes;
+mod personal;
 mod ports;
 mod projects;
 mod provider_calls;

@@ -1,0 +1,123 @@
+//! The service of `typescript/personal` in Rust, so that one test covers both languages.
+
+use std::process::ExitCode;
+
+use onebox::PersonErased;
+use onebox::prelude::*;
+use onebox::workflow::{Flow, FlowResult, Workflow};
+
+#[allow(unreachable_pub)]
+mod generated {
+    onebox::schema!("members.v1");
+}
+use generated::*;
+
+fn main() -> ExitCode {
+    onebox::Binary::new(Members).run()
+}
+
+impl Feature for SignUp {
+    fn run(tx: &mut Tx<'_>, request: SignUpRequest) -> Outcome<Member> {
+        let SignUpRequest { name, profile, city } = request;
+        if tx.members().by_name(&name).next().is_some() {
+            return refuse(NameTaken { name });
+        }
+        let id = tx.new_id();
+        tx.record(SignedUp { id, name, profile, city });
+        Ok(tx.members().get(id).unwrap_or_default())
+    }
+
+    fn specs() -> Vec<Spec> {
+        let ann = |id| SignedUp { id, name: "Ann".into(), ..SignedUp::default() };
+        vec![
+            spec("an erasure frees the name")
+                .given([ann(1)])
+                .given([PersonErased::new(1)])
+                .when(SignUpRequest { name: "Ann".into(), ..SignUpRequest::default() })
+                .returns(Member { id: 2, name: "Ann".into(), ..Member::default() })
+                .records([ann(2)]),
+        ]
+    }
+}
+
+impl Feature for Act {
+    fn run(tx: &mut Tx<'_>, ActRequest { id, action, run }: ActRequest) -> Outcome<Letter> {
+        let name = tx.members().get(id).unwrap_or_default().name;
+        let kind = action.clone();
+        let greeting = GreetRequest { id, name: name.clone(), kind: "greeting".into() };
+        let reply = RepliedRequest { id, kind: kind.clone(), ..RepliedRequest::default() };
+        let now = Timestamp::from(tx.now());
+        match &action[..] {
+            "erase" => tx.erase_person(id),
+            "soon" => tx.schedule(now, &GreetRequest { id, name, kind }),
+            "later" => tx.schedule(now + Duration::from_days(1), &greeting),
+            "cancel" => tx.cancel(&greeting),
+            "signal" => {
+                tx.signal_workflow(run, Noted { id, kind, text: name, error: String::new() });
+            }
+            "own" => tx.send_with_reply(To::SameTenant, &greeting, &reply),
+            "other" => tx.send_with_reply(To::Tenant("other"), &greeting, &reply),
+            _ => tx.call_endpoint(&SendMail { text: format!("Dear {name}"), kind }, &reply),
+        }
+        Ok(Letter::default())
+    }
+
+    fn specs() -> Vec<Spec> {
+        Vec::new()
+    }
+}
+
+impl Feature for Greet {
+    fn run(tx: &mut Tx<'_>, GreetRequest { id, name, kind }: GreetRequest) -> Outcome<Letter> {
+        let text = if name.is_empty() { String::new() } else { format!("Hello {name}") };
+        tx.record(Noted { id, kind, text: name, error: String::new() });
+        Ok(Letter { text })
+    }
+
+    fn specs() -> Vec<Spec> {
+        Vec::new()
+    }
+}
+
+impl Feature for Replied {
+    fn run(tx: &mut Tx<'_>, request: RepliedRequest) -> Outcome<Letter> {
+        let RepliedRequest { id, kind, response, refusal, reason } = request;
+        let error = format!("{refusal} {reason}").trim().to_owned();
+        tx.record(Noted { id, kind, text: response.unwrap_or_default().text, error });
+        Ok(Letter::default())
+    }
+
+    fn specs() -> Vec<Spec> {
+        Vec::new()
+    }
+}
+
+impl Workflow for Welcome {
+    async fn run(flow: &Flow<'_>, request: WelcomeRequest) -> FlowResult<Letter> {
+        let WelcomeRequest { id, condition: kind } = request;
+        let name = flow.transact("read", |tx| Ok(tx.members().get(id).unwrap_or_default()))?.name;
+        if kind == "always" || (kind == "named" && !name.is_empty()) || name.starts_with(&kind) {
+            flow.call(&SendMail { text: name, kind: kind.clone() }).await?;
+        }
+        let name = flow.signal::<Noted>().await.text;
+        flow.call(&GreetRequest { id, name, kind }).await
+    }
+
+    fn specs() -> Vec<Spec> {
+        Vec::new()
+    }
+}
+
+impl Apply for SignedUp {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let SignedUp { id, name, profile, city } = self;
+        rows.put(&Member { id, name, profile, city });
+    }
+}
+
+impl Apply for Noted {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let Noted { id, kind, text, error } = self;
+        rows.put(&Note { id, kind, text, error });
+    }
+}

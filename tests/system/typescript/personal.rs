@@ -1,0 +1,202 @@
+//! Personal values on each path through a service, in both languages. Nothing else is encrypted, so
+//! a search of the files would find a clear value.
+
+mod mailer;
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use self::mailer::Mailer;
+use super::{Project, SERVER, check_error, run};
+use crate::setup::client::{Request, text};
+use crate::setup::server::{Server, await_condition, command_of};
+
+const FOLDER: &str = "tests/system/typescript/personal";
+const RUST: &str = env!("CARGO_BIN_EXE_members");
+const NAME: &str = "Zofia-Qux";
+const CITY: &str = "Wroxeby";
+const MARK: &str = "[(onebox.field).personal = true]";
+
+struct Club {
+    server: Server,
+    project: Project,
+    binary: &'static str,
+}
+
+impl Club {
+    fn start(project: Project, binary: &'static str, endpoints: &str) -> Club {
+        let archive = format!("file://{}", project.path("archive").display());
+        let settings = [("ONEBOX_ENDPOINTS", endpoints), ("ONEBOX_ARCHIVE", &archive[..])];
+        let mut serve = command_of(&[], binary, &settings);
+        serve.current_dir(project.path("")).args(["serve", "--listen", "127.0.0.1:0"]);
+        let server = Server::run_until_it_listens(serve);
+        await_condition("the node is ready", || server.is_ready());
+        Club { server, project, binary }
+    }
+
+    fn run(&self, line: &str) -> Result<String, String> {
+        let line = line
+            .replace("NODE", &format!("http://{}", self.server.address()))
+            .replace("ARCHIVE", &format!("file://{}", self.project.path("archive").display()));
+        let mut command = command_of(&[], self.binary, &[]);
+        run(command.current_dir(self.project.path("")).env_remove("CI").args(line.split(' ')))
+    }
+
+    fn send(&self, request: &Request) -> Value {
+        self.server.connect().request(request).json()
+    }
+
+    fn post(&self, path: &str, body: Value) -> Value {
+        self.server.connect().succeed(&Request::post(path, &body))
+    }
+
+    fn act(&self, action: &str) {
+        self.post("/actions", json!({ "id": 1, "action": action }));
+    }
+
+    fn await_note(&self, kind: &str) -> Value {
+        let note = || self.send(&Request::get(format!("/members/1/notes/{kind}")));
+        await_condition(kind, || note()["kind"] == kind);
+        note()
+    }
+
+    fn finish(&self, run: &Value) -> Value {
+        self.post("/actions", json!({ "id": 1, "action": "signal", "run": run["run"] }));
+        let state = || self.send(&Request::get(format!("/welcomes/{}", text(&run["run"]))));
+        await_condition("the run ends", || state()["done"] == true);
+        state()
+    }
+
+    fn greetings(&self) -> usize {
+        self.run("timers list --at NODE").unwrap().matches("Greet").count()
+    }
+
+    fn has_stored(&self, value: &str) -> bool {
+        let mut grep = Command::new("grep");
+        run(grep.args(["-rqF", value]).arg(self.project.path("data"))).is_ok()
+    }
+
+    fn replay(&self) -> String {
+        self.run("backup --to ARCHIVE --at NODE").unwrap();
+        self.run("replay --from ARCHIVE").unwrap()
+    }
+}
+
+fn is_empty(value: &Value) -> bool {
+    value.as_str().unwrap_or_default().is_empty()
+}
+
+fn check_all_paths(test: &str, binary: &'static str) {
+    let mailer = Mailer::start();
+    let club = Club::start(Project::of(FOLDER, test), binary, &mailer.endpoints);
+    club.run("spec").unwrap();
+    club.server.await_line("has no keyring");
+    club.post("/onebox/v1/tenants", json!({ "name": "other" }));
+    let profile = json!({
+        "phones": ["", "Qux-1"], "links": { "home": "Qux-2" }, "title": "Qux-3", "photo": "UXV4"
+    });
+    let body = json!({ "name": NAME, "city": CITY, "profile": profile });
+    let [sign_up, twin] = ["first", "twin"].map(|key| Request::post("/members", &body).keyed(key));
+    let member = club.send(&sign_up);
+    assert_eq!(member, json!({ "id": "1", "name": NAME, "city": CITY, "profile": profile }));
+    assert_eq!(club.send(&sign_up), member);
+    assert_eq!(club.send(&Request::get("/members/1")), member);
+    for _ in 0..2 {
+        assert_eq!(club.send(&twin).to_string().matches(NAME).count(), 2);
+    }
+
+    let prefixes = [("soon", ""), ("own", "Hello "), ("other", "Hello "), ("mail", "Re: Dear ")];
+    for (action, prefix) in prefixes {
+        club.act(action);
+        assert_eq!(club.await_note(action)["text"], format!("{prefix}{NAME}"));
+    }
+    ["400", "503", "later", "later"].into_iter().for_each(|action| club.act(action));
+    assert!(text(&club.await_note("400")["error"]).contains("Re: (personal)"));
+    let conditions = ["Z", "always", "named", "Zofia"];
+    let [ended, always, named, dependent] = conditions.map(|condition| {
+        let run = club.post("/welcomes", json!({ "id": 1, "condition": condition }));
+        let show = format!("workflows show {} --at NODE", text(&run["run"]));
+        await_condition("the run waits", || club.run(&show).unwrap().contains("Noted"));
+        run
+    });
+    assert_eq!(club.finish(&ended)["response"]["text"], format!("Hello {NAME}"));
+
+    club.act("erase");
+    let erased = club.send(&Request::get("/members/1"));
+    assert!(is_empty(&erased["name"]) && erased["city"] == CITY, "{erased}");
+    assert_eq!(erased["profile"]["phones"], json!(["", ""]));
+    assert_eq!(club.send(&sign_up), erased);
+    let refusal = club.send(&twin).to_string();
+    assert!(refusal.contains("NameTaken") && !refusal.contains(NAME), "{refusal}");
+    assert_eq!(club.greetings(), 1);
+    club.act("cancel");
+    assert_eq!(club.greetings(), 0);
+    assert!(text(&club.await_note("503")["error"]).starts_with("UNKNOWN"));
+    assert!(mailer.texts("503").iter().all(|it| it.contains(NAME)));
+    for run in [ended, always, named].map(|run| club.finish(&run)) {
+        assert!(is_empty(&run["refusal"]) && is_empty(&run["response"]["text"]), "{run}");
+    }
+    assert_eq!(club.finish(&dependent)["refusal"], "ABORTED");
+    conditions.into_iter().for_each(|kind| assert_eq!(mailer.texts(kind), [NAME]));
+    let elsewhere = Request::get("/members/1/notes/greeting").with("Onebox-Tenant", "other");
+    assert_eq!(club.send(&elsewhere)["text"], NAME);
+
+    assert!(!club.replay().contains("erased"));
+    assert!(club.has_stored(CITY) && !club.has_stored(NAME) && !club.has_stored("Qux-"));
+    assert!(!club.server.log().contains(NAME), "{}", club.server.log());
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn no_path_of_a_rust_service_stores_a_clear_value() {
+    check_all_paths("personal-rust", RUST);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn no_path_of_a_script_stores_a_clear_value() {
+    check_all_paths("personal-script", SERVER);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_push_marks_a_field_for_ever() {
+    let project = Project::of(FOLDER, "personal-push");
+    project.edit("members.proto", &format!("{MARK};\n  string kind = 3"), "; string kind = 3");
+    project.run("build --out old.onebox").unwrap();
+    let club = Club::start(project, SERVER, &Mailer::start().endpoints);
+    club.post("/members", json!({ "name": NAME, "city": "Oldham" }));
+    club.act("later");
+    // The request of the sign-up still lacks the mark.
+    let edit = |old: &str, new: &str| club.project.edit("members.proto", old, new);
+    (0..2).for_each(|_| edit("city = 4;", &format!("city = 4 {MARK};")));
+    edit("; string kind = 3", &format!("{MARK}; string kind = 3"));
+    club.run("push --at NODE").unwrap();
+    club.post("/members", json!({ "name": "Bob", "city": CITY }));
+    let cities = [1, 2].map(|id| club.send(&Request::get(format!("/members/{id}")))["city"].take());
+    assert_eq!(cities, ["Oldham", CITY]);
+    assert!(club.has_stored("Oldham") && !club.has_stored(CITY));
+    club.act("later");
+    assert_eq!(club.greetings(), 1);
+    club.replay();
+    check_error(club.run("rollback --at NODE"), "SignedUp");
+    let mut push = club.project.command(&[("ONEBOX_SERVICE", "old.onebox")]);
+    push.args(["push", "--unchecked", "--at", &format!("http://{}", club.server.address())]);
+    check_error(run(&mut push), "no longer marked personal");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn specs_find_missing_marks_and_changed_tokens() {
+    let project = Project::of(FOLDER, "personal-mistakes");
+    let check = |file, old: &str, new: &str, error| {
+        project.edit(file, old, new);
+        check_error(project.run("spec SignUp"), error);
+        project.edit(file, new, old);
+    };
+    check("members.proto", "{ personal: true required", "{ required", "SignUpRequest.name has");
+    let apply = |new, error| check("src/members.ts", "put(member)", new, error);
+    apply("put({ ...member, name: member.name.toLowerCase() })", "Member.name that is no copy");
+    apply("put({ ...member, city: `of ${member.name}` })", "into members.v1.Member.city");
+}

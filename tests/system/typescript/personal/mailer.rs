@@ -1,0 +1,51 @@
+//! An endpoint that quotes each mail in its response.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+use serde_json::{Value, json};
+
+use crate::setup::client::text;
+
+pub(super) struct Mailer {
+    pub(super) endpoints: String,
+    mails: Mutex<Vec<Value>>,
+}
+
+impl Mailer {
+    pub(super) fn start() -> Arc<Mailer> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoints = format!("mail=http://{}", listener.local_addr().unwrap());
+        let mailer = Arc::new(Mailer { endpoints, mails: Mutex::default() });
+        let serving = Arc::clone(&mailer);
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let serving = Arc::clone(&serving);
+                thread::spawn(move || serving.respond(BufReader::new(stream)));
+            }
+        });
+        mailer
+    }
+
+    /// Returns the texts of all attempts with this kind.
+    pub(super) fn texts(&self, kind: &str) -> Vec<String> {
+        let mails = self.mails.lock().unwrap();
+        mails.iter().filter(|it| it["kind"] == kind).map(|it| text(&it["text"]).into()).collect()
+    }
+
+    fn respond(&self, mut stream: BufReader<TcpStream>) -> Option<()> {
+        let lines = (&mut stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty());
+        let lines = Vec::from_iter(lines.map(|line| line.to_ascii_lowercase()));
+        let length = lines.iter().find_map(|line| line.strip_prefix("content-length: "))?;
+        let mut body = vec![0; length.parse().ok()?];
+        stream.read_exact(&mut body).ok()?;
+        let mail: Value = serde_json::from_slice(&body).ok()?;
+        let status = text(&mail["kind"]).parse().unwrap_or(200);
+        let body = json!({ "text": format!("Re: {}", text(&mail["text"])) }).to_string();
+        self.mails.lock().unwrap().push(mail);
+        let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length");
+        write!(stream.get_mut(), "{head}: {}\r\n\r\n{body}", body.len()).ok()
+    }
+}
