@@ -1,6 +1,7 @@
 //! The operation `duplicates`: searches the added unique indexes of a tenant, in bounded steps.
 
 use onebox_admin::{Duplicate, DuplicatePage, DuplicateQuery};
+use onebox_service::personal::Stored;
 use onebox_service::table::inspection::{self, find_duplicates};
 use onebox_service::{Failure, Keyspace, Outcome, Reason, version};
 
@@ -34,10 +35,13 @@ pub(super) fn list(read: &TenantRead, query: DuplicateQuery) -> Outcome<Duplicat
 
 fn describe(read: &TenantRead, found: &inspection::Duplicate) -> Outcome<Duplicate> {
     let head = head_of(read, found.table);
+    let opener = read.opener()?;
     let mut rows = Vec::new();
     for key in &found.keys {
         let row = read.view.get(&[&head[..], &key[..]].concat()).map_err(unreadable)?;
-        rows.push((read.formats.message)(found.table.row, &row.expect("each entry has its row")));
+        let row = row.expect("each index entry has its row");
+        let row = opener.open(Stored::Row(found.table.row), &row).map_err(unreadable)?;
+        rows.push((read.formats.message)(found.table.row, &row));
     }
     Ok(Duplicate {
         table: found.table.name.into(),

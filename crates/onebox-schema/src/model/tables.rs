@@ -246,5 +246,5 @@ fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField
             ));
         }
     };
-    Ok(KeyField { name: name.to_owned(), kind, is_personal: false })
+    Ok(KeyField { name: name.to_owned(), kind, is_personal: options::field(&field).personal })
 }
