@@ -7,6 +7,7 @@ use std::{fs, io, thread};
 
 use onebox_replica::SlowRequest;
 use onebox_replica::limits::SLOW_REQUESTS_MAX;
+use onebox_service::Time;
 use prost::Message;
 
 use crate::directory::identity::write_secret_durably;
@@ -91,6 +92,22 @@ impl SlowRequestFile {
         }
     }
 
+    /// Removes the requests whose refusal has ended, because the hash of a request could confirm a
+    /// guess of its personal fields. Never waits for the disk.
+    pub(crate) fn remove_expired(self: &Arc<Self>, now: Time) {
+        let Ok(mut stored) = self.stored.try_lock() else { return };
+        if stored.requests.extract_if(.., |it| it.refused_until <= now.0).count() == 0 {
+            return;
+        }
+        let file = Arc::clone(self);
+        let warn = |error: io::Error| tracing::warn!(%error, "cannot remove a refused request");
+        let write = move || {
+            let stored = lock(&file.stored);
+            write_secret_durably(&file.folder, FILE, &stored.encode_to_vec()).unwrap_or_else(warn);
+        };
+        thread::Builder::new().name(FILE.to_owned()).spawn(write).map_or_else(warn, drop);
+    }
+
     fn write(&self, request: SlowRequest) -> io::Result<()> {
         let now = self.clocks.read().wall.0;
         let refused_until = now.saturating_add(request.refused_micros);
@@ -128,6 +145,12 @@ mod tests {
         let refused = SlowRequestFile::open(&folder, clocks).refused();
         let tenants: Vec<&str> = refused.iter().map(|request| &request.tenant[..]).collect();
         assert_eq!(tenants, ["refused"]);
+        let file = Arc::new(file);
+        file.remove_expired(Time(u64::MAX));
+        while Arc::strong_count(&file) > 1 {
+            thread::yield_now();
+        }
+        assert!(fs::read(folder.join(FILE)).expect("the file should exist").is_empty());
 
         fs::write(folder.join(FILE), b"no protobuf").expect("the file should be written");
         assert!(SlowRequestFile::open(&folder, clocks).refused().is_empty());

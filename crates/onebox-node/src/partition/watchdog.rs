@@ -52,6 +52,7 @@ impl PartitionWatchdog {
                 Some(Action::Restart(request)) => return self.restart(&request),
                 None => {}
             }
+            self.slow_request_file.remove_expired(wall);
             for heartbeat in watchdog.heartbeats(wall, &self.running) {
                 self.handle.send_peer_message(heartbeat);
             }

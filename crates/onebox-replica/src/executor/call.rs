@@ -53,25 +53,27 @@ impl Executor {
             })?;
         let is_webhook = key.is_some_and(webhook::is_key);
         // The id alone identifies a webhook, because a redelivery can have another body.
-        let fingerprint = key.filter(|_| !is_webhook).map_or(0, |_| {
-            match self.writer.service.preparation(method) {
-                Some(steps) => fingerprint(
-                    caller,
-                    method_name,
-                    &steps.public_part(&*self.writer.service, body),
-                ),
-                None => fingerprint(caller, method_name, &logged_request),
-            }
-        });
+        let (fingerprint, unmarked) = match key.filter(|_| !is_webhook) {
+            Some(_) => self.fingerprints(caller, method, body, &logged_request)?,
+            None => (0, None),
+        };
         let row = key.and_then(ImportRow::decode);
-        let known = match (row, key) {
+        let mut check = |fingerprint| match (row, key) {
             (Some(row), _) => {
                 let mark = Mark { tenant, row, caller: &caller.name, fingerprint };
-                self.check_mark(mark, tenant_name, (attempt, disk_is_low))?
+                self.check_mark(mark, tenant_name, (attempt, disk_is_low))
             }
-            (None, Some(key)) if is_webhook => self.check_webhook((tenant, tenant_name), key)?,
-            (None, Some(key)) => self.check_key((tenant, tenant_name), key, fingerprint)?,
-            (None, None) => None,
+            (None, Some(key)) if is_webhook => self.check_webhook((tenant, tenant_name), key),
+            (None, Some(key)) => self.check_key((tenant, tenant_name), key, fingerprint),
+            (None, None) => Ok(None),
+        };
+        let known = match (check(fingerprint)?, unmarked) {
+            (Some(ExecutionOutcome::NoEffect(Reply::Refused(refusal))), Some(unmarked))
+                if refusal.code == Code::Aborted =>
+            {
+                check(unmarked)?
+            }
+            (known, _) => known,
         };
         if let Some(outcome) = known {
             return Ok(outcome);
@@ -236,6 +238,28 @@ impl Executor {
         };
         self.writer.open.recorded = recorded;
         Ok(outcome)
+    }
+
+    /// Returns the fingerprint to store. It omits personal fields, because it would confirm a guess
+    /// after an erasure. The second one recognizes a request from before these fields were marked.
+    fn fingerprints(
+        &self,
+        caller: &Caller,
+        method: MethodId,
+        body: &[u8],
+        without_secrets: &[u8],
+    ) -> Result<(u128, Option<u128>), Fault> {
+        let service = &*self.writer.service;
+        let prepared = service.preparation(method).map(|steps| steps.public_part(service, body));
+        let request = prepared.as_deref().unwrap_or(without_secrets);
+        let hash =
+            |request: &[u8]| fingerprint(caller, service.schema().info(method).name, request);
+        let blank = with_active(service, &self.writer.state, method, |service, method| {
+            let fields = service.personal_fields()?;
+            let name = service.schema().info(method).request;
+            fields.has(name).then(|| fields.blank(name, request))
+        })?;
+        Ok(blank.map_or_else(|| (hash(request), None), |blank| (hash(&blank), Some(hash(request)))))
     }
 
     /// Stores the refusal of a call under its idempotency key. Otherwise another attempt with the

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use onebox_service::personal::PersonalFields;
 use onebox_service::{MethodId, Schema, Service};
 
 use self::request::Request;
@@ -26,6 +27,11 @@ pub(super) const INTERRUPTED: u8 = 130;
 /// The log must contain no hash of a secret, so an import cannot notice that one has changed.
 pub(super) const SECRETS_WARNING: &str =
     "an import does not compare secret fields; to send a changed secret, use a new --name";
+
+/// Without its personal fields, a row would often equal the row of another person.
+pub(super) const PERSONAL_WARNING: &str = "warning: the log keeps a hash of each row, which confirms \
+    a guess of its personal fields even after an erasure; use `import --key` with a column that is \
+    not personal";
 
 /// Sends requests to a running service
 #[derive(clap::Args)]
@@ -66,6 +72,7 @@ struct Call {
     /// The canonical request without its secret fields.
     content: Vec<u8>,
     has_secrets: bool,
+    is_personal: bool,
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
@@ -115,8 +122,14 @@ fn parse(service: &dyn Service, codec: &Codec, method: &str, json: &str) -> Resu
         },
         is_write: !schema.info(id).read_only,
         has_secrets: content != encoded,
+        is_personal: has_personal_fields(service, id),
         content,
     })
+}
+
+pub(super) fn has_personal_fields(service: &dyn Service, method: MethodId) -> bool {
+    let schema = service.schema();
+    PersonalFields::of(schema).is_some_and(|fields| fields.has(schema.info(method).request))
 }
 
 pub(super) fn find_method(schema: &Schema, method: &str) -> Result<MethodId, String> {

@@ -25,7 +25,7 @@ use self::history::{IfSeen, Lines, Plan, RemoteImport};
 use self::report::Report;
 use self::sending::{ADVICE, End};
 use self::source::Source;
-use super::call::{INTERRUPTED, find_method};
+use super::call::{INTERRUPTED, PERSONAL_WARNING, find_method};
 use super::row_calls::{self, ImportName};
 use crate::cli::admin_api::AdminApi;
 use crate::cli::context::Context;
@@ -85,6 +85,15 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     table.overview.iter().for_each(|line| print_error(line));
     table.notes.iter().for_each(|note| print_error(&format!("note: {note}")));
     table.warnings.iter().for_each(|warning| print_error(&format!("warning: {warning}")));
+    if source.has_personal_fields() {
+        print_error(match arguments.key {
+            None => PERSONAL_WARNING,
+            Some(_) => {
+                "note: an erasure keeps the values of --key, and an imported row is skipped if only \
+                 its personal fields have changed"
+            }
+        });
+    }
     let name = arguments.name.clone().or_else(|| table.import.clone());
     let name = name.or_else(|| row_calls::name_of_file(&arguments.file));
     let name = name.ok_or("a pipe has no name; give the import one with --name")?;

@@ -13,7 +13,7 @@ use std::process::ExitCode;
 use onebox_input::table::Identities;
 
 use super::request::response_of;
-use super::{Call, SECRETS_WARNING, print_response, split_line};
+use super::{Call, PERSONAL_WARNING, SECRETS_WARNING, print_response, split_line};
 use crate::api::http_client::HttpResponse;
 use crate::cli::admin_api::AdminApi;
 use crate::cli::develop::row_calls::{self, ImportName};
@@ -65,6 +65,9 @@ pub(super) fn read(
             json: json.to_owned(),
             call,
         });
+    }
+    if lines.iter().any(|line| line.call.is_write && line.call.is_personal) {
+        print_error(PERSONAL_WARNING);
     }
     Ok(CallFile { import, lines })
 }

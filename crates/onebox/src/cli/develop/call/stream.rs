@@ -17,7 +17,9 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use super::{INTERRUPTED, SECRETS_WARNING, find_method, split_line};
+use super::{
+    INTERRUPTED, PERSONAL_WARNING, SECRETS_WARNING, find_method, has_personal_fields, split_line,
+};
 use crate::api::http_client::{HttpRequest, STREAM_PATH};
 use crate::cli::develop::row_calls::ImportName;
 use crate::cli::process::logging::print_error;
@@ -35,11 +37,18 @@ pub(super) struct Import {
     service: Arc<dyn Service>,
     identities: Identities,
     has_warned: bool,
+    has_personal_rows: bool,
 }
 
 impl Import {
     pub(super) fn new(name: ImportName, service: Arc<dyn Service>) -> Import {
-        Import { name, service, identities: Identities::default(), has_warned: false }
+        Import {
+            name,
+            service,
+            identities: Identities::default(),
+            has_warned: false,
+            has_personal_rows: false,
+        }
     }
 
     fn call(&mut self, method: &str, json: &str) -> Result<String, String> {
@@ -49,6 +58,10 @@ impl Import {
         let content = self.service.redact_request(id, &request);
         if *content != *request && !std::mem::replace(&mut self.has_warned, true) {
             print_error(&format!("note: lines marked as repeated are skipped; {SECRETS_WARNING}"));
+        }
+        if !self.has_personal_rows && has_personal_fields(&*self.service, id) {
+            self.has_personal_rows = true;
+            print_error(PERSONAL_WARNING);
         }
         let row = self.identities.of_content(method, &content)?;
         Ok(self.name.call((method, json), &row, ""))

@@ -14,6 +14,7 @@ use onebox_spec::Catalogue;
 use super::conversion::Conversion;
 use super::reading::Reading;
 use super::request_fields;
+use crate::cli::develop::call::has_personal_fields;
 
 /// The size of [`Source::head`].
 const HEAD_BYTES: u64 = 64 * 1024;
@@ -131,6 +132,10 @@ impl<'s> Source<'s> {
     /// Returns true if the request has a secret field. A service copies a request only then.
     pub(super) fn has_secrets(&self) -> bool {
         matches!(self.service.redact_request(self.method, &[]), Cow::Owned(_))
+    }
+
+    pub(super) fn has_personal_fields(&self) -> bool {
+        has_personal_fields(self.service, self.method)
     }
 
     fn start(&self) -> Result<&File, String> {

@@ -1,7 +1,8 @@
 //! The notes that a cluster keeps about the runs of an import. The replica's FORMAT.md has their
 //! members.
 //!
-//! Invariant: the notes contain no cell, and no hash with which a secret could be guessed.
+//! Invariant: the notes contain no cell, and no hash with which a secret or a personal value could
+//! be guessed.
 
 use onebox_admin::ImportState;
 use serde::{Deserialize, Serialize};
@@ -84,7 +85,7 @@ impl Notes {
 impl FileNote {
     /// `sample` has identities of rows, which change with the schema.
     pub(super) fn of(source: &Source<'_>, rows: u64, sample: &[String]) -> FileNote {
-        let is_public = !source.has_secrets();
+        let is_public = !source.has_secrets() && !source.has_personal_fields();
         let mut constants = source.options.set.clone();
         constants.sort();
         FileNote {
