@@ -8,6 +8,7 @@ mod kafka;
 mod later_versions;
 mod library;
 mod load;
+mod migrations;
 mod nodes;
 mod personal;
 mod ports;
@@ -20,6 +21,7 @@ mod runs;
 mod shop;
 mod simulation;
 mod staging;
+mod tallies;
 mod version_changes;
 
 use std::fs;

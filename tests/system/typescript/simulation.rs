@@ -7,9 +7,10 @@ use onebox_service::mutant::enable_mutant;
 use onebox_simulator::Capability::{
     Archive, Backups, Confirmation, Erasures, Functions, SecondSite,
 };
-use onebox_simulator::{Options, Verdict};
+use onebox_simulator::{Options, Report, Verdict};
 use onebox_typescript::{PushedService, Version};
 
+use super::tallies::{FIRST, NONE, OTHER_KEY, SPLIT, Source};
 use super::{Project, bundle, check_error};
 use crate::{number_from, turn};
 
@@ -78,7 +79,7 @@ static VERSIONS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
         })
 });
 
-struct Pushes(Arc<dyn Service>);
+struct Pushes(Arc<dyn Service>, &'static [Vec<u8>]);
 
 impl Workload for Pushes {
     fn service(&self) -> Arc<dyn Service> {
@@ -86,7 +87,7 @@ impl Workload for Pushes {
     }
 
     fn modules(&self) -> Vec<&'static [u8]> {
-        VERSIONS.iter().map(Vec::as_slice).collect()
+        self.1.iter().map(Vec::as_slice).collect()
     }
 
     fn next_call(&mut self, _: usize, random: &mut Random) -> Call {
@@ -99,21 +100,46 @@ impl Workload for Pushes {
     }
 }
 
+fn simulate_pushes(versions: &'static [Vec<u8>], seed: u64) -> Report {
+    let service: Arc<dyn Service> =
+        Arc::new(PushedService::new(Version::load(&versions[0]).unwrap()));
+    let other = [Archive, Backups, Confirmation, Erasures, SecondSite][seed as usize % 5];
+    let options = Options { micros: 10_000_000, ..Options::only(seed, &[Functions, other]) };
+    onebox_simulator::run(&options, &mut || Box::new(Pushes(Arc::clone(&service), versions)))
+}
+
+fn failure_of(report: Report, seed: u64) -> Option<String> {
+    match report.verdict {
+        Verdict::Passed => None,
+        verdict => Some(format!("seed {seed}: {verdict:?}")),
+    }
+}
+
+#[test]
+fn no_push_or_rollback_disturbs_a_migration() {
+    let _turn = turn();
+    let rebuilt = |new| (Source::rebuilt(2, FIRST, new), new);
+    let families =
+        [(Source::split(), SPLIT), rebuilt(OTHER_KEY), rebuilt(NONE)].map(|(both, new)| {
+            let sources = [Source::plain(1, FIRST), both, Source::plain(2, new)];
+            &*Vec::from_iter(sources.iter().map(Source::bundle)).leak()
+        });
+    let simulate = |seed| simulate_pushes(families[seed as usize % 3], seed);
+    let mut has_switched = false;
+    for seed in 0..number_from("ONEBOX_TEST_PUSH_SEEDS", 5) {
+        let report = simulate(seed);
+        has_switched |= report.migration.contains_key("tenant Switched");
+        assert_eq!(failure_of(report, seed), None);
+    }
+    assert!(has_switched);
+    enable_mutant("push ignores the migration");
+    assert!((0..50).any(|seed| failure_of(simulate(seed), seed).is_some()));
+}
+
 #[test]
 fn no_rollback_leaves_stored_data_behind() {
     let _turn = turn();
-    let failure = |seed| {
-        let service: Arc<dyn Service> =
-            Arc::new(PushedService::new(Version::load(&VERSIONS[0]).unwrap()));
-        let other = [Archive, Backups, Confirmation, Erasures, SecondSite][seed as usize % 5];
-        let options = Options { micros: 10_000_000, ..Options::only(seed, &[Functions, other]) };
-        match onebox_simulator::run(&options, &mut || Box::new(Pushes(Arc::clone(&service))))
-            .verdict
-        {
-            Verdict::Passed => None,
-            verdict => Some(format!("seed {seed}: {verdict:?}")),
-        }
-    };
+    let failure = |seed| failure_of(simulate_pushes(&*VERSIONS, seed), seed);
     assert_eq!((0..number_from("ONEBOX_TEST_PUSH_SEEDS", 5)).find_map(failure), None);
     enable_mutant("rollback despite dependent data");
     let found = (0..50).find_map(failure).unwrap();
