@@ -43,6 +43,8 @@ var (
 	FieldsKeepMeaning = declare("fields-keep-meaning")
 	// All processes and tenants run the version that the last command has selected.
 	OneVersion = declare("one-version")
+	// Migrated tables have the rows of all events, also after the way back.
+	TablesFollowEvents = declare("tables-follow-events")
 	// Each method keeps its code after a change of the version.
 	MethodsKeepCode = declare("methods-keep-code")
 	// The command replay can run the code that a push accepts.

@@ -76,7 +76,8 @@ func WriteProject(folder string, version Version) error {
 	}
 	for _, file := range template.Must(template.ParseFS(source, "source/*")).Templates() {
 		name := strings.TrimSuffix(file.Name(), ".tmpl")
-		if version.LacksFile && name == "work.ts" {
+		// A name with an underscore is a part of another template.
+		if name[0] == '_' || version.LacksFile && name == "work.ts" {
 			continue
 		}
 		if filepath.Ext(name) == ".ts" {

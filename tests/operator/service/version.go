@@ -26,6 +26,8 @@ type Version struct {
 	LacksFile bool
 	// Defect is the way in which the code breaks on fragile names: "throw", "recurse" or "loop".
 	Defect string
+	// Tables changes with migrations and added indexes.
+	Tables Tables
 	// Edition changes only the bundle.
 	Edition int
 }

@@ -28,7 +28,7 @@ type kind struct {
 
 var catalog = slices.Concat(faultSteps, diskSteps, restartSteps, memberSteps, tenantSteps,
 	keySteps, versionSteps, defectSteps, workflowSteps, deliverySteps, subscriptionSteps, inputSteps,
-	repairSteps, stagingSteps,
+	repairSteps, stagingSteps, tableSteps,
 	querySteps, pressureSteps, copySteps, successorSteps, disasterSteps, returnSteps)
 
 var (

@@ -69,6 +69,7 @@ func (w *world) resume() {
 	if w.Topology.IsTypeScript() {
 		w.finishPush()
 		w.adoptVersion()
+		w.completeMigration()
 	}
 	w.audit()
 }

@@ -28,9 +28,8 @@ var exemptions = map[string]string{
 	"needs a Kafka broker and the cargo feature kafka": `consumer create, consumer delete,
 		consumer discard, consumer pause, consumer reset, consumer resume, consumer retry,
 		consumer seek`,
-	"needs the cargo feature functions": `function activate, function push, function rollback`,
-	"needs a second Rust build of the service": `cluster activate, migrate back, migrate cancel,
-		migrate finish, migrate start, migrate switch`,
+	"needs the cargo feature functions":                  `function activate, function push, function rollback`,
+	"needs a second Rust build of the service":           `cluster activate`,
 	"needs data of an older release":                     `cluster convert, cluster format activate`,
 	"needs a second service, followed or restored apart": `messages reset, messages seek`,
 }

@@ -1,6 +1,7 @@
 // A part of the ledger's API. No method recognizes a repeated id, so a repetition moves money.
 import { apply, feature, query, refuse, type Rows } from "#onebox";
 import * as schema from "#schema";
+import { addEntry } from "./tables.ts";
 import { Transferred } from "./version.ts";
 
 function book(rows: Rows, id: string, change: bigint) {
@@ -17,6 +18,7 @@ apply(Transferred, (rows, event) => {
   book(rows, event.from, -event.amount);
   book(rows, event.to, event.amount);
   rows.transfers.put(event);
+  addEntry(rows, event.id, event.to, event.amount);
 });
 
 feature(schema.SendTransfer, (tx, request) => {
