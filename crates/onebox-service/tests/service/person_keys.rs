@@ -37,7 +37,13 @@ fn ada() -> Opened {
 fn stored_tokens_keep_their_meaning() {
     let persons = acme(ACTIVE, Some(&keyring(1).1));
     let tokens = ["7", "ada"].map(|id| seal(&persons, id).unwrap().replace(person::MARK, ""));
-    assert_eq!(tokens, ["PIN1", "PIN2"]);
+    assert_eq!(
+        tokens,
+        [
+            "AQE3zWEjz8Oe1RZFoXVAR13vXnw5B56qXt7GB54rcdLdwa5A2gu9PXRbqd3XB7NdnmKVks_org",
+            "AQNhZGF2YZ8AXwPhGMyvXgjavfq7oxrBi3iNG89OMfiha0Fow9THJntGbB5bCXTvZhDqRyFI5Sqk"
+        ]
+    );
 }
 
 #[test]
