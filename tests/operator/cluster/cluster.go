@@ -40,6 +40,7 @@ type Cluster struct {
 	Timeline string
 	// HasUnfinishedPush is set when a verb reports a copy that ends inside a push.
 	HasUnfinishedPush atomic.Bool
+	hasAddedKeyring   atomic.Bool
 
 	host    string
 	mutex   sync.Mutex

@@ -44,9 +44,22 @@ func (c *Cluster) SetMasterKeys(numbers ...int) error {
 		os.Rename(c.Path("master.new"), c.Path("master.key")))
 }
 
-// CopyKeyring replaces the keyring of a machine, if the cluster is encrypted.
+// HasKeyring reports whether new processes get a keyring.
+func (c *Cluster) HasKeyring() bool { return c.Topology.Encryption || c.hasAddedKeyring.Load() }
+
+// AddKeyring creates a keyring for persons, and copies it to all machines.
+func (c *Cluster) AddKeyring() error {
+	c.hasAddedKeyring.Store(true)
+	err := cmp.Or(c.SetMasterKeys(0), c.Run("keyring create", "--persons-only").Err)
+	for _, m := range c.Machines() {
+		err = cmp.Or(err, c.CopyKeyring(c.Desk, m))
+	}
+	return err
+}
+
+// CopyKeyring replaces the keyring of a machine, if the cluster has one.
 func (c *Cluster) CopyKeyring(from, to *Machine) error {
-	if !c.Topology.Encryption {
+	if !c.HasKeyring() {
 		return nil
 	}
 	return CopyFolder(from.Path("keys"), to.Path("keys"))

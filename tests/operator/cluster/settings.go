@@ -66,7 +66,7 @@ func (c *Cluster) variables(m *Machine) []string {
 	if c.Topology.Archive && (m.Role == Node || m == c.Desk) {
 		variables = append(variables, "ONEBOX_ARCHIVE="+m.Archive())
 	}
-	if c.Topology.Encryption && m.Role != Gateway {
+	if c.HasKeyring() && m.Role != Gateway {
 		variables = append(variables, "ONEBOX_KEYRING="+m.Path("keys"),
 			"ONEBOX_MASTER_KEY=file:"+c.Path("master.key"))
 	}

@@ -28,7 +28,7 @@ type kind struct {
 
 var catalog = slices.Concat(faultSteps, diskSteps, restartSteps, memberSteps, tenantSteps,
 	keySteps, versionSteps, defectSteps, workflowSteps, deliverySteps, subscriptionSteps, inputSteps,
-	repairSteps, stagingSteps, tableSteps,
+	repairSteps, stagingSteps, tableSteps, personSteps,
 	querySteps, pressureSteps, copySteps, successorSteps, disasterSteps, returnSteps)
 
 var (

@@ -46,7 +46,7 @@ func (w *world) expectKey(check report.Check, token string, status int) {
 func rotateMasterKey(w *world) {
 	w.masterKey++
 	w.require(w.SetMasterKeys(w.masterKey, w.masterKey-1))
-	for _, m := range append(w.Machines(cluster.Node, cluster.Site, cluster.Mirror), w.Desk) {
+	for _, m := range append(w.keyringHolders(), w.Desk) {
 		w.mustAt(cluster.Place{Machine: m}, "keyring rotate")
 	}
 	w.require(w.SetMasterKeys(w.masterKey))

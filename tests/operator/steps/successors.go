@@ -57,6 +57,10 @@ func (w *world) succeed(heir *cluster.Machine) {
 	}
 	w.require(w.Start(first))
 	w.await(func() error { return w.Ready(first) })
+	if w.HasKeyring() {
+		// The copy may be older than the activation.
+		w.must("keyring activate", "--at", first.Peer)
+	}
 	w.require(w.startEach(followers))
 	w.grow()
 	w.resume()

@@ -32,6 +32,9 @@ type world struct {
 	// replaced has the machines that were retired last.
 	replaced  []*cluster.Machine
 	masterKey int
+	// erased has the members with a receipt, and destroyedKeys counts all receipts of persons.
+	erased        []person
+	destroyedKeys int
 }
 
 // abort is the panic that ends a plan after a violation that leaves nothing to test.

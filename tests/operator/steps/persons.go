@@ -1,0 +1,130 @@
+// Exports and erasures of persons, and the keyring that a cluster without encryption adds for them.
+
+package steps
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+
+	"onebox/operator/cluster"
+	"onebox/operator/report"
+)
+
+var personSteps = []kind{
+	{name: "erase-person", run: erasePerson, weight: 5, needs: isTypeScript,
+		verbs: "person erase, person export, person status", overlaps: true},
+	{name: "add-keyring", run: addKeyring, weight: 2, verbs: "keyring activate"},
+}
+
+// person is a row of the table members.
+type person struct{ tenant, id, name string }
+
+func (w *world) keyringHolders() []*cluster.Machine {
+	return w.Machines(cluster.Node, cluster.Site, cluster.Mirror)
+}
+
+func addKeyring(w *world) {
+	if !w.HasKeyring() {
+		w.require(w.AddKeyring())
+		w.Report.Check(report.VerbsTakeEffect, report.Expect(w.Run("keyring activate").Err != nil,
+			"the keyring is active before any node has it"))
+		for _, m := range w.keyringHolders() {
+			w.require(cmp.Or(m.Stop(), w.Start(m)))
+			w.heal()
+		}
+	}
+	w.must("keyring activate")
+	w.eraseWithReceipt(person{tenant: w.tenant(), id: w.load.Name("nobody")})
+}
+
+func erasePerson(w *world) {
+	tenant := w.tenant()
+	erased, kept := w.enrol(tenant), w.enrol(tenant)
+	w.expectName(erased, erased.name)
+	if w.flip() {
+		w.post(tenant, "/v1/members:leave", cluster.Object{"id": erased.id})
+		w.expectName(erased, "")
+	}
+	if w.HasKeyring() {
+		w.eraseWithReceipt(erased)
+	} else {
+		w.must("person erase", erased.id, "--tenant", tenant, "--yes", "--rows-only")
+	}
+	w.expectName(erased, "")
+	w.expectName(kept, kept.name)
+	w.expect(w.answers(erased.enrolment(), http.StatusBadRequest))
+	// The steps since then may have moved, rebuilt or restored these persons.
+	for _, earlier := range w.erased {
+		w.Report.Eventually(report.PersonsErased, w.exports(earlier, false))
+	}
+	if w.HasKeyring() {
+		w.erased = append(w.erased, erased)
+	}
+}
+
+func (p person) enrolment() cluster.Request {
+	body := cluster.Object{"id": p.id, "name": p.name}
+	return cluster.Request{Tenant: p.tenant, Path: "/v1/members", Body: body}
+}
+
+func (w *world) enrol(tenant string) person {
+	p := person{tenant, w.load.Name("member"), w.load.Name("Ada")}
+	w.call(p.enrolment())
+	return p
+}
+
+// expectName checks the export, the row on each process, and the mirror.
+func (w *world) expectName(p person, name string) {
+	w.Report.Eventually(report.PersonsErased, w.exports(p, name != ""))
+	request := cluster.Request{Tenant: p.tenant, Path: "/v1/members/" + p.id, IsStale: true}
+	for _, request.To = range w.Machines(cluster.Node, cluster.Gateway, cluster.Site) {
+		w.Report.Eventually(report.PersonsErased, func() error {
+			var row struct{ Name string }
+			reply := w.Send(request)
+			err := reply.Decode(&row)
+			return cmp.Or(err, report.Expect(row.Name == name, "expected %q in %v", name, reply))
+		})
+	}
+	for _, m := range w.Machines(cluster.Mirror) {
+		w.Report.Eventually(report.PersonsErased, func() error {
+			row, err := cluster.QueryFile(m.Database(), "select name from members where id = '"+p.id+"'")
+			return cmp.Or(err, report.Expect(row == name+"\n", "the mirror has %q, not %q", row, name))
+		})
+	}
+}
+
+// exports returns the condition that the export of a person has the name, or lacks it.
+func (w *world) exports(p person, hasName bool) func() error {
+	return func() error {
+		export := w.Run("person export", p.id, "--tenant", p.tenant)
+		return cmp.Or(export.Err, report.Expect(strings.Contains(export.Out, p.name) == hasName,
+			"expected %v for the name of %v in its export: %s", hasName, p, export.Out))
+	}
+}
+
+// eraseWithReceipt also waits for the keyrings that the receipt omits, and renews the spare copy.
+func (w *world) eraseWithReceipt(p person) {
+	spare := w.must("keyring show").Out
+	receipt := w.must("person erase", p.id, "--tenant", p.tenant, "--yes").Out
+	w.require(os.WriteFile(w.Path("receipt"), []byte(receipt), 0o644))
+	key := regexp.MustCompile(`public key: (\S+)`).FindStringSubmatch(spare)
+	w.require(report.Expect(key != nil, "the keyring shows no public key: %s", spare))
+	w.must("keyring verify", w.Path("receipt"), "--public-key", key[1])
+	status := w.must("person status", p.id, "--tenant", p.tenant).Out
+	w.Report.Check(report.PersonsErased, report.Expect(strings.HasPrefix(status, "erased at") &&
+		(!strings.Contains(status, "present") || strings.Contains(receipt, "NOT CONFIRMED")),
+		"after the receipt: %s", status))
+	w.destroyedKeys++
+	for _, m := range w.keyringHolders() {
+		w.Report.Eventually(report.PersonsErased, func() error {
+			shown := w.RunAt(cluster.Place{Machine: m}, "keyring show").Out
+			return report.Expect(strings.HasSuffix(shown, fmt.Sprint("persons: ", w.destroyedKeys)),
+				"after %d erasures, %s has %s", w.destroyedKeys, m.Name, shown)
+		})
+	}
+	w.await(func() error { return w.CopyKeyring(w.nodes()[0], w.Desk) })
+}
