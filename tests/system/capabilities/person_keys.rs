@@ -55,6 +55,7 @@ fn returning_nodes_new_nodes_and_a_second_site_destroy_the_key() {
     await_condition("all nodes lack the key", || status().matches("destroyed").count() == 3);
     let receipt = site.run("a", erase).unwrap();
     assert_eq!(receipt.matches("confirmed by node").count(), 3, "{receipt}");
+    assert!(receipt.contains("marks no field"), "{receipt}");
     check_receipt(&site, &receipt);
 
     site.run("a", "tenant erase acme --at a --yes").unwrap();

@@ -17,6 +17,7 @@ mod provider_calls;
 mod provider_webhooks;
 mod pushes;
 mod repairs;
+mod restored_persons;
 mod runs;
 mod shop;
 mod simulation;

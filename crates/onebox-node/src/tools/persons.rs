@@ -83,6 +83,10 @@ impl Person<'_> {
             Timestamp::from(Time(status.erased_at.unwrap_or_default())),
         );
         text += "not covered: the id, and values from fields that were not marked as personal\n";
+        if !status.has_personal_fields {
+            text +=
+                "NOT COVERED: all present fields, because the schema marks no field as personal\n";
+        }
         if status.activated_at > 0 {
             let time = Timestamp::from(Time(status.activated_at));
             text +=

@@ -7,7 +7,7 @@ pub mod obsolete_keys;
 
 use onebox_service::attempt::Reply;
 use onebox_service::person::{self, PersonKeys, Sealing};
-use onebox_service::{Code, Fault, Format, Keyspace, PersonErased, TenantId};
+use onebox_service::{Code, Fault, Format, Keyspace, PersonErased, TenantId, personal};
 use prost::Message;
 
 use self::obsolete_keys::ObsoleteKeys;
@@ -16,6 +16,7 @@ use super::seam::{
     Response, Room, RunsOn, find_tenant, refuse,
 };
 use crate::log::entry::RecordKind;
+use crate::writer::StateWriter;
 
 /// A command about a person, or about the keys of all persons.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -64,6 +65,9 @@ pub struct PersonStatus {
     /// Values from before this log time have public keys. 0 in an encrypted cluster.
     #[prost(fixed64, tag = "3")]
     pub activated_at: u64,
+    /// The schema marks a field as personal.
+    #[prost(bool, tag = "4")]
+    pub has_personal_fields: bool,
 }
 
 /// A person in the keyring of one node.
@@ -100,7 +104,7 @@ impl Command for PersonCommand {
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         let immediate = |response| Response::Immediate(Reply::Done { response, repeated: false });
         Ok(match self.action() {
-            PersonAction::Read => Response::done(&self.status(&leader.entry().writer.state)?),
+            PersonAction::Read => Response::done(&self.status(leader.entry().writer)?),
             PersonAction::Erase => Response::done(&self.erase(leader)?),
             PersonAction::InspectKey => {
                 immediate(self.inspect_key(leader.published().person_keys()).encode_to_vec())
@@ -123,25 +127,27 @@ impl PersonCommand {
         })
     }
 
-    fn status(&self, space: &dyn Keyspace) -> Result<PersonStatus, CommandError> {
+    fn status(&self, writer: &StateWriter) -> Result<PersonStatus, CommandError> {
+        let space = &writer.state;
         person::check_id(&self.person).map_err(CommandError::Refused)?;
         let tenant = find_tenant(space, &self.tenant)?;
         Ok(PersonStatus {
             erased_at: person::erased_at(space, tenant, &self.person)?.map(|time| time.0),
             keyring: sealing_keys(space)?.map_or(0, PersonKeys::id),
             activated_at: Sealing::read(space)?.activated_at,
+            has_personal_fields: personal::active_fields(&*writer.service, space)?.is_some(),
         })
     }
 
     fn erase(&self, leader: &mut impl LeaderContext) -> Result<PersonStatus, CommandError> {
+        check_keyring(self.status(leader.entry().writer)?.keyring, self.keyring)?;
         let state = &leader.entry().writer.state;
-        check_keyring(self.status(state)?.keyring, self.keyring)?;
         let tenant = find_tenant(state, &self.tenant)?;
         let address = sealing_keys(state)?.map(|keys| keys.address(&self.tenant, &self.person).0);
         // A repetition is logged, too, because the first erasure may have preceded the keyring.
         let entry = &mut leader.begin_entry()?;
         entry.log(tenant, &PersonErased { person: self.person.clone(), address })?;
-        self.status(&entry.writer.state)
+        self.status(entry.writer)
     }
 
     fn activate(&self, leader: &mut impl LeaderContext) -> Result<(), CommandError> {
