@@ -121,7 +121,7 @@ fn tests_of(name: &str, script: &str) -> Vec<Position> {
     let is_test = |found: &Occurrence<'_>| {
         // Reading a bare global would throw.
         let is_property = name.contains('.') || found.before.ends_with('.');
-        let is_condition = [" &&", " ||", " ?", "?.", ") {", " !=", " =="]
+        let is_condition = [" &&", " ||", " ?", "?.", ")", " !=", " =="]
             .iter()
             .any(|it| found.after.starts_with(it));
         let is_whole = !found.after.starts_with(|it| is_in_name(it) || it == '(' || it == '.');

@@ -3,6 +3,7 @@
 
 {
   const prototypes = [Date, Number, BigInt, String, Array].map((it) => it.prototype);
+  /** @type {Foreign[]} */
   const objects = [globalThis, Date, ...prototypes];
   const saved = objects.map((it) => Object.getOwnPropertyDescriptors(it));
   const { Finish } = root;

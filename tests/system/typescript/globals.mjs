@@ -1,0 +1,103 @@
+// Uses the globals of the web platform. Node and onebox must return the same lines.
+
+const PARTS = "href origin protocol username password host hostname port pathname search hash";
+const parts = (url) => PARTS.split(" ").map((name) => url[name]);
+const bytes = (...values) => new Uint8Array(values);
+const each = (inputs, run) => inputs.map((input) => () => run(input));
+const UUID = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/;
+
+const URLS = [
+  "HTTPS://ann:p%40ss@Shop.Example:443/a/../b c?q=ä ö#x y",
+  "https://müller.example/straße",
+  "http://[2001:db8:0:0::1]:8080",
+  "http://0xc0.0.2.1\\a",
+  "mailto:ann@shop.example",
+  "postgres://db.example:5432/shop",
+  " https://shop.example/\ud800\n",
+  "https://shop.example:65536",
+  "https://a b.example",
+  "/relative",
+  undefined,
+];
+const CHANGES = [
+  { protocol: "http", port: 80, username: "a@b", password: ":" },
+  { host: "other.example:81", pathname: "a?b", search: "?a b", hash: "#" },
+  { hostname: "ö.example", port: "none", search: "" },
+  { href: "none" },
+  { origin: "https://other.example" },
+];
+
+const cases = [
+  ...each(URLS, (url) => parts(new URL(url))),
+  ...each(URLS, (url) => [URL.canParse(url), URL.canParse(url, "none")]),
+  ...each(["../x", "//b.example", "?q", ""], (it) => new URL(it, new URL("https://a.example/b/c"))),
+  ...each(CHANGES, (change) => parts(Object.assign(new URL("https://a.example:8/?q"), change))),
+  ...each(["?a=1&a=2+3&&b&=%zz%ff", "??a", { a: "~ *&ü" }, new Map([[1, 2]]), [["a"]]], (given) => {
+    const query = new URLSearchParams(given);
+    return [[...query], `${query}`, query.size, query.get("a"), query.getAll("a"), query.has("b")];
+  }),
+  () => {
+    const url = new URL("https://a.example/?z=1&a=2&z=3&b=4&b=5");
+    const query = url.searchParams;
+    query.set("z", "x y");
+    query.delete("b", "4");
+    query.append("a", "1");
+    query.sort();
+    const sorted = url.href;
+    url.search = "n=1";
+    const read = [...query.keys(), ...query.values()];
+    query.delete("n");
+    return [sorted, read, url.href];
+  },
+  ...each(["", "a\0ä€😀", "\ud800", undefined], (text) => [...new TextEncoder().encode(text)]),
+  ...each([0, 4, 5, 9], (size) => new TextEncoder().encodeInto("a😀ä", new Uint8Array(size))),
+  ...each([undefined, bytes(97, 0).buffer, bytes(1, 97, 255).subarray(1), "a"], (data) =>
+    new TextDecoder().decode(data),
+  ),
+  ...each([{}, { ignoreBOM: true }, { fatal: true }], (options) =>
+    new TextDecoder("utf8", options).decode(bytes(0xef, 0xbb, 0xbf, 97, 0xc3)),
+  ),
+  ...each(["latin1", "UTF-16", "none"], (label) => new TextDecoder(label).decode(bytes(0xe4, 0x20))),
+  () => {
+    const decoder = new TextDecoder();
+    const texts = [97, 0xc3, 0xa4, 0xc3].map((it) => decoder.decode(bytes(it), { stream: true }));
+    return [texts, decoder.decode(), decoder.decode(bytes(98))];
+  },
+  ...each(["", "YQ==", "YR", " /+\n8= ", "YQ=", "Y", "-_==", "YQ==YQ==", "===="], (it) => atob(it)),
+  ...each(["", "a", "\0ÿ", "€", 12], (text) => btoa(text)),
+  () => {
+    const all = { at: new Date(5), big: 7n, text: /a/gi, list: [-0], data: bytes(1, 2).subarray(1) };
+    all.map = new Map([[all, new Set([all.list])]]);
+    all.error = new RangeError("far", { cause: all.at });
+    const copy = structuredClone(all);
+    const { at, big, text, list, data, map, error } = copy;
+    const links = [list === all.list, map.get(copy).has(list), error.cause === at];
+    return [at, `${big} ${text} ${error} ${data} ${data.byteOffset}`, links];
+  },
+  ...each([() => 1, Symbol.iterator, new WeakMap(), Object("a"), null], (it) => structuredClone([it])),
+  () => structuredClone(JSON.parse('{"__proto__":{"a":1}}')),
+  () => {
+    const { buffer } = bytes(1);
+    return [structuredClone(buffer, { transfer: [buffer] }).byteLength, buffer.byteLength];
+  },
+  () => {
+    const ids = Array.from({ length: 50 }, () => crypto.randomUUID());
+    return new Set(ids.filter((id) => UUID.test(id))).size;
+  },
+  () => {
+    const numbers = new BigUint64Array(3);
+    crypto.getRandomValues(numbers.subarray(1, 2));
+    return Array.from(numbers, Boolean);
+  },
+  ...each([new Float32Array(1), new Uint8Array(65_537), bytes()], (it) => crypto.getRandomValues(it)),
+];
+
+function outcome(run) {
+  try {
+    return JSON.stringify(run());
+  } catch (error) {
+    return `throws ${error.name}`;
+  }
+}
+
+export const lines = () => cases.map((run, number) => `${number}: ${outcome(run)}\n`).join("");
