@@ -27,7 +27,22 @@ const CHANGES = [
   { origin: "https://other.example" },
 ];
 
+const DATES = [
+  "2030/1/31",
+  "2030/01/31 23:59:58",
+  "Jan 31, 2030 12:05 AM",
+  "Thursday, January 31, 2030, 12:05 pm EST",
+  "31 Jan 2030",
+  "Thu, 31 Jan 2030 09:00:00 +0100",
+  "2030/13/01",
+  "Jan 32, 2030",
+  "soon",
+];
+const ORDERS = [(a, b) => (a % 3) - (b % 3), (a, b) => (a % 3 > b % 3 ? -1 : 1), () => -1, undefined];
+
 const cases = [
+  ...each(DATES, (text) => new Date(text)),
+  ...each(ORDERS, (order) => [...Array(40).keys()].toSorted(order)),
   ...each(URLS, (url) => parts(new URL(url))),
   ...each(URLS, (url) => [URL.canParse(url), URL.canParse(url, "none")]),
   ...each(["../x", "//b.example", "?q", ""], (it) => new URL(it, new URL("https://a.example/b/c"))),

@@ -87,9 +87,12 @@ fn globals_return_the_same_as_in_node() {
     .unwrap();
     project.write("src/lines.ts", "import { lines } from '../globals.mjs'; self.lines = lines;");
     let print = "import('./globals.mjs').then((it) => process.stdout.write(it.lines()))";
-    let expected =
-        run(programs::command("node").args(["-e", print]).current_dir(project.path(""))).unwrap();
-    let server = project.serve(&[], &[]);
+    let expected = run(programs::command("node")
+        .args(["-e", print])
+        .env("TZ", "UTC")
+        .current_dir(project.path("")))
+    .unwrap();
+    let server = project.serve(&[], &[("TZ", "JST-9")]);
     let got = evaluate(&server, "lines()");
     for (got, expected) in got.lines().zip(expected.lines()) {
         assert_eq!(got, expected);

@@ -21,6 +21,7 @@ const MODULES: &[(&str, &str)] = &[
     ("exception", include_str!("globals/exception.js")),
     ("prepare", include_str!("globals/prepare.js")),
     ("url", include_str!("globals/url.js")),
+    ("written_dates", include_str!("globals/written_dates.js")),
 ];
 
 static COMPILED: LazyLock<Vec<Bytecode>> = LazyLock::new(|| {

@@ -196,7 +196,11 @@ fn runtime(parts: usize, globals: Globals, has_rules: bool) -> &'static Bytecode
                 concat!(include_str!("runtime/legacy.js"), include_str!("runtime/globals.js"))
             }
             Globals::Present => {
-                concat!(include_str!("runtime/globals.js"), include_str!("runtime/values.js"))
+                concat!(
+                    include_str!("runtime/globals.js"),
+                    include_str!("runtime/values.js"),
+                    include_str!("runtime/like_node.js")
+                )
             }
         };
         if globals != Globals::Absent {

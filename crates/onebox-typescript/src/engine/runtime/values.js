@@ -31,7 +31,8 @@ api.time = (date) => {
   const text = typeof date === "string" ? date.trim() : "";
   // `Date` turns February 30 into a day of March, and drops the digits after the milliseconds.
   const [day] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
-  if (Number.isNaN(millis) || (day && !new Date(day).toJSON().startsWith(day))) {
+  const isStandard = !text || [ISO_DATE, ISO_TIME, TEXT_TIME].some((form) => form.test(text));
+  if (!isStandard || Number.isNaN(millis) || (day && !new Date(day).toJSON().startsWith(day))) {
     throw new RangeError(`${date} is no time; use a text like "2030-01-31T12:00:00Z"`);
   }
   const [, rest = ""] = /\.\d{3}(\d{1,6})/.exec(text) ?? [];
