@@ -1,5 +1,6 @@
 import { TZDate } from "@date-fns/tz";
-import { addDays, addMonths, format, formatDistance, intlFormat, parse, startOfDay } from "date-fns";
+import { addDays, addMonths, format, formatDistance } from "date-fns";
+import { intlFormat, parse, startOfDay } from "date-fns";
 import { TIMES } from "../inputs.mjs";
 
 const each = (run) => TIMES.map(([time, zone]) => run(new TZDate(time, zone)));

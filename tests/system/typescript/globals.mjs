@@ -38,7 +38,12 @@ const DATES = [
   "Jan 32, 2030",
   "soon",
 ];
-const ORDERS = [(a, b) => (a % 3) - (b % 3), (a, b) => (a % 3 > b % 3 ? -1 : 1), () => -1, undefined];
+const ORDERS = [
+  (a, b) => (a % 3) - (b % 3),
+  (a, b) => (a % 3 > b % 3 ? -1 : 1),
+  () => -1,
+  undefined,
+];
 
 const cases = [
   ...each(DATES, (text) => new Date(text)),
@@ -72,7 +77,9 @@ const cases = [
   ...each([{}, { ignoreBOM: true }, { fatal: true }], (options) =>
     new TextDecoder("utf8", options).decode(bytes(0xef, 0xbb, 0xbf, 97, 0xc3)),
   ),
-  ...each(["latin1", "UTF-16", "none"], (label) => new TextDecoder(label).decode(bytes(0xe4, 0x20))),
+  ...each(["latin1", "UTF-16", "none"], (label) =>
+    new TextDecoder(label).decode(bytes(0xe4, 0x20)),
+  ),
   () => {
     const decoder = new TextDecoder();
     const texts = [97, 0xc3, 0xa4, 0xc3].map((it) => decoder.decode(bytes(it), { stream: true }));
@@ -81,7 +88,8 @@ const cases = [
   ...each(["", "YQ==", "YR", " /+\n8= ", "YQ=", "Y", "-_==", "YQ==YQ==", "===="], (it) => atob(it)),
   ...each(["", "a", "\0ÿ", "€", 12], (text) => btoa(text)),
   () => {
-    const all = { at: new Date(5), big: 7n, text: /a/gi, list: [-0], data: bytes(1, 2).subarray(1) };
+    const all = { at: new Date(5), big: 7n, text: /a/gi, list: [-0] };
+    all.data = bytes(1, 2).subarray(1);
     all.map = new Map([[all, new Set([all.list])]]);
     all.error = new RangeError("far", { cause: all.at });
     const copy = structuredClone(all);
@@ -89,7 +97,9 @@ const cases = [
     const links = [list === all.list, map.get(copy).has(list), error.cause === at];
     return [at, `${big} ${text} ${error} ${data} ${data.byteOffset}`, links];
   },
-  ...each([() => 1, Symbol.iterator, new WeakMap(), Object("a"), null], (it) => structuredClone([it])),
+  ...each([() => 1, Symbol.iterator, new WeakMap(), Object("a"), null], (it) =>
+    structuredClone([it]),
+  ),
   () => structuredClone(JSON.parse('{"__proto__":{"a":1}}')),
   () => {
     const { buffer } = bytes(1);
@@ -104,7 +114,9 @@ const cases = [
     crypto.getRandomValues(numbers.subarray(1, 2));
     return Array.from(numbers, Boolean);
   },
-  ...each([new Float32Array(1), new Uint8Array(65_537), bytes()], (it) => crypto.getRandomValues(it)),
+  ...each([new Float32Array(1), new Uint8Array(65_537), bytes()], (it) =>
+    crypto.getRandomValues(it),
+  ),
 ];
 
 function outcome(run) {

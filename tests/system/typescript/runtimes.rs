@@ -166,7 +166,7 @@ fn a_value_that_would_change_fails_its_request() {
         1002003400,400000,-95040000000000
         RangeError: 2030-02-30 is no time; use a text like "2030-01-31T12:00:00Z"
         RangeError: null is no time; use a text like "2030-01-31T12:00:00Z"
-        RangeError: hours() takes a finite number or a bigint
+        RangeError: hours() takes a finite number
     "#]].assert_eq(&printed);
 }
 
@@ -232,6 +232,8 @@ fn the_check_names_missing_globals() {
     let uses = "// @ts-nocheck\nimport { guarded, unguarded } from 'library';\n\
                 globalThis.uses = [guarded, unguarded, () => process.env.KEY];";
     project.write("src/uses.ts", uses);
+    project.edit("tsconfig.json", r#""skipLibCheck": true"#, r#""skipLibCheck": false"#);
+    project.write("src/typed.ts", "export const port: string = new URL(btoa(''), 'ws://a').port;");
     let error = project.run("check").unwrap_err();
     expect![[r#"
         onebox: the code uses globals that runtime 2 lacks:
@@ -247,6 +249,7 @@ fn the_check_names_missing_globals() {
     project.run("check").unwrap();
 
     fs::remove_file(project.path("runtime.lock")).unwrap();
+    project.write("src/typed.ts", "");
     let ran = project.command(&[]).arg("check").output().unwrap();
     let warning = String::from_utf8(ran.stderr).unwrap();
     assert!(ran.status.success(), "{warning}");

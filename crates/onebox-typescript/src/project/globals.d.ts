@@ -1,11 +1,6 @@
 // The globals of the runtime beyond the language. Each build writes this file. Do not edit.
 
-/** A project with the library "dom" keeps its declarations. */
-type Declared<Name extends string, Own> = typeof globalThis extends { onmessage: unknown } & {
-  [_ in Name]: infer Other;
-}
-  ? Other
-  : Own;
+// A project with the library "dom" has `onmessage`, and keeps the variables of that library.
 
 interface URLClass {
   new (url: string | URL, base?: string | URL): URL;
@@ -32,7 +27,9 @@ declare global {
     readonly searchParams: URLSearchParams;
     toJSON(): string;
   }
-  var URL: Declared<"URL", URLClass>;
+  var URL: typeof globalThis extends { onmessage: unknown; URL: infer T }
+    ? T
+    : URLClass;
 
   interface URLSearchParams {
     readonly size: number;
@@ -49,14 +46,18 @@ declare global {
     entries(): IteratorObject<[string, string], undefined>;
     [Symbol.iterator](): IteratorObject<[string, string], undefined>;
   }
-  var URLSearchParams: Declared<"URLSearchParams", new (query?: Query) => URLSearchParams>;
+  var URLSearchParams: typeof globalThis extends { onmessage: unknown; URLSearchParams: infer T }
+    ? T
+    : new (query?: Query) => URLSearchParams;
 
   interface TextEncoder {
     readonly encoding: string;
     encode(text?: string): ReturnType<typeof Uint8Array.of>;
     encodeInto(text: string, target: Uint8Array): { read: number; written: number };
   }
-  var TextEncoder: Declared<"TextEncoder", new () => TextEncoder>;
+  var TextEncoder: typeof globalThis extends { onmessage: unknown; TextEncoder: infer T }
+    ? T
+    : new () => TextEncoder;
 
   interface TextDecoder {
     readonly encoding: string;
@@ -64,23 +65,29 @@ declare global {
     readonly ignoreBOM: boolean;
     decode(bytes?: ArrayBufferLike | ArrayBufferView, options?: { stream?: boolean }): string;
   }
-  var TextDecoder: Declared<"TextDecoder", new (label?: string, how?: Decoding) => TextDecoder>;
+  var TextDecoder: typeof globalThis extends { onmessage: unknown; TextDecoder: infer T }
+    ? T
+    : new (label?: string, how?: Decoding) => TextDecoder;
 
   interface DOMException extends Error {
     readonly code: number;
   }
-  var DOMException: Declared<"DOMException", new (message?: string, name?: string) => DOMException>;
+  var DOMException: typeof globalThis extends { onmessage: unknown; DOMException: infer T }
+    ? T
+    : new (message?: string, name?: string) => DOMException;
 
   /** Works in features, in workflows and in the step `prepare`. */
   interface Crypto {
     randomUUID(): `${string}-${string}-${string}-${string}-${string}`;
     getRandomValues<T extends ArrayBufferView>(array: T): T;
   }
-  var crypto: Declared<"crypto", Crypto>;
+  var crypto: typeof globalThis extends { onmessage: unknown; crypto: infer T }
+    ? T
+    : Crypto;
 
   function atob(base64: string): string;
   function btoa(latin1: string): string;
   function structuredClone<T>(value: T, options?: { transfer?: ArrayBuffer[] }): T;
 }
 
-export type { Declared };
+export type { URLClass };

@@ -18,7 +18,9 @@ function provide(module, ...names) {
     Object.defineProperty(globalThis, name, {
       configurable: true,
       get: () => load(module)[name],
-      set: (value) => Object.defineProperty(globalThis, name, { value, writable: true }),
+      set(value) {
+        Object.defineProperty(globalThis, name, { value, writable: true });
+      },
     });
   }
 }

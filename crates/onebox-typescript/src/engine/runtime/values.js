@@ -43,7 +43,7 @@ for (const name of ["seconds", "minutes", "hours", "days"]) {
   const nanos = api[name](1);
   api[name] = (count) => {
     if (typeof count === "bigint") return count * nanos;
-    if (!Number.isFinite(count)) throw new RangeError(`${name}() takes a finite number or a bigint`);
+    if (!Number.isFinite(count)) throw new RangeError(`${name}() takes a finite number`);
     const whole = Math.trunc(count);
     return BigInt(whole) * nanos + BigInt(Math.round((count - whole) * Number(nanos)));
   };
