@@ -8,5 +8,6 @@ fn main() {
         &["typescript/contracts/typescript/imports"],
     );
     onebox_schema::build("typescript/encoding/kinds.proto");
+    onebox_schema::build("typescript/lookups/typescript/lookups.proto");
     onebox_schema::build("typescript/personal/typescript/members.proto");
 }

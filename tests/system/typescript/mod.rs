@@ -9,6 +9,7 @@ mod later_versions;
 mod library;
 mod load;
 mod logins;
+mod lookups;
 mod migrations;
 mod nodes;
 mod personal;

@@ -85,7 +85,7 @@ impl TokenLoading {
             return Ok(None);
         }
         let indexes = personal_indexes(writer.active_schema()?);
-        if !serving.is_scanned() && (indexes.is_empty() || mutant("the token map skips its scan")) {
+        if !serving.is_scanned() && indexes.is_empty() {
             serving.finish_scan();
             return Ok(None);
         }
@@ -151,6 +151,9 @@ impl TokenJob {
 
     /// Returns true after the last tenant.
     fn scan(&mut self, map: &TokenMap) -> Result<bool, Fault> {
+        if mutant("the token map skips its scan") {
+            self.indexes.clear();
+        }
         let mut left = ENTRIES_PER_JOB_MAX;
         for tenant in directory::ids(&self.view)?.after(TenantId(self.last_tenant)) {
             for &(table, index) in &self.indexes {

@@ -11,7 +11,6 @@ use std::ops::ControlFlow;
 
 use super::spellings::Speller;
 use super::{Cursor, Entry, Row};
-use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, Bytes};
 use crate::{AddedIndex, Read, Rows, TableInfo};
 
@@ -78,7 +77,7 @@ impl Index {
         // A feature cannot refuse duplicates before it can read the index.
         let is_unique =
             entry.unique || (self.added.is_some_and(|it| it.is_unique) && self.is_complete(rows));
-        if !is_unique || mutant("a unique index admits duplicates") {
+        if !is_unique {
             return true;
         }
         let spellings = speller.stored(&clear);
