@@ -3,7 +3,10 @@
 use std::fs;
 
 use expect_test::expect;
-use onebox_typescript::{Bundle, Version};
+use onebox_service::function::registry::{FunctionCommand, Registry};
+use onebox_service::keyspace::EachRow;
+use onebox_service::{Bytes, Fault, Format, Keyspace, format};
+use onebox_typescript::{Bundle, PushedService, Version};
 use serde_json::json;
 
 use super::shop::Shop;
@@ -206,6 +209,34 @@ fn a_bundle_of_an_unknown_runtime_is_rejected() {
     let code = Bundle { runtimes: [(3, 1)].into(), ..Bundle::default() }.to_code().unwrap();
     assert!(code.starts_with(b"onebox service 2\n"));
     check_error(Version::load(&code).map(|_| String::new()), "needs runtime 3");
+}
+
+/// A state whose only row is the active format.
+struct InFormat(Format);
+
+impl Keyspace for InFormat {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        Ok((key == format::key()).then(|| self.0.encode().to_vec().into()))
+    }
+
+    fn scan(&self, _: &[u8], _: &[u8], _: &mut EachRow<'_>) -> Result<(), Fault> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_cluster_stores_runtime_2_only_from_format_5_on() {
+    let first = super::bundle(PROTO, "");
+    let second = Bundle { runtimes: [(2, 1)].into(), ..Bundle::default() }.to_code().unwrap();
+    let service = PushedService::new(Version::load(&first).unwrap());
+    let is_admitted = |code: &[u8], active| {
+        let mut store = FunctionCommand::store("", Vec::new(), code.to_vec());
+        store.module.service = Some(Default::default());
+        Registry::default().admit(&store, &service, &InFormat(active)).unwrap().is_ok()
+    };
+    assert!(is_admitted(&first, Format::V4));
+    assert!(!is_admitted(&second, Format::V4));
+    assert!(is_admitted(&second, Format::V5));
 }
 
 const LIBRARY: &str = r#"const hasWeakRef = typeof WeakRef === "function";
