@@ -3,8 +3,12 @@
 
 const MONTH = "(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6}";
 const WEEKDAY = "(?:mon|tue|wed|thu|fri|sat|sun)[a-z]{0,6}";
-const DAY = String.raw`\d{4}/\d\d?/\d\d?|(?:${MONTH} \d\d?|\d\d? ${MONTH}),? \d{4}`;
-const TIME = String.raw`\d\d?:\d\d(?::\d\d)?(?: [ap]m)?`;
+// QuickJS would take a number outside of its range for another part.
+const YEAR = String.raw`[1-9]\d{3}`;
+const TO_12 = "(?:0?[1-9]|1[0-2])";
+const TO_31 = String.raw`(?:0?[1-9]|[12]\d|3[01])`;
+const DAY = `${YEAR}/${TO_12}/${TO_31}|(?:${MONTH} ${TO_31}|${TO_31} ${MONTH}),? ${YEAR}`;
+const TIME = String.raw`${TO_12}(?::[0-5]\d){1,2} [ap]m|(?:[01]?\d|2[0-3])(?::[0-5]\d){1,2}`;
 const ZONE = String.raw`(?:GMT|UTC)?[+-]\d{4}|GMT|UTC|[ECMP][SD]T`;
 const FORM = new RegExp(`^(?:${WEEKDAY},? )?(${DAY})(?:,? (${TIME}))?(?: (${ZONE}))?$`, "i");
 
