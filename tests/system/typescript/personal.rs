@@ -3,8 +3,10 @@
 
 mod mailer;
 
+use std::fs;
 use std::process::Command;
 
+use onebox_service::person::is_sealed;
 use serde_json::{Value, json};
 
 use self::mailer::Mailer;
@@ -43,6 +45,19 @@ impl Club {
         run(command.current_dir(self.project.path("")).env_remove("CI").args(line.split(' ')))
     }
 
+    /// Uses the Rust binary, which starts faster.
+    fn inspect(&self, line: &str) -> String {
+        let line = format!("{line} --at http://{}", self.server.address());
+        run(command_of(&[], RUST, &[]).args(line.split(' '))).unwrap()
+    }
+
+    fn stored_token(&self) -> String {
+        let mut grep = Command::new("grep");
+        grep.env("LC_ALL", "C").args(["-rahoE", "\u{fdd0}[A-Za-z0-9_-]+"]);
+        let found = run(grep.arg(self.project.path("data"))).unwrap();
+        found.lines().find(|line| is_sealed(line.as_bytes())).unwrap().to_owned()
+    }
+
     fn send(&self, request: &Request) -> Value {
         self.server.connect().request(request).json()
     }
@@ -69,7 +84,7 @@ impl Club {
     }
 
     fn greetings(&self) -> usize {
-        self.run("timers list --at NODE").unwrap().matches("Greet").count()
+        self.inspect("timers").matches("Greet").count()
     }
 
     fn has_stored(&self, value: &str) -> bool {
@@ -77,9 +92,9 @@ impl Club {
         run(grep.args(["-rqF", value]).arg(self.project.path("data"))).is_ok()
     }
 
-    fn replay(&self) -> String {
+    fn replay(&self, tenant: &str) -> String {
         self.run("backup --to ARCHIVE --at NODE").unwrap();
-        self.run("replay --from ARCHIVE").unwrap()
+        self.run(&format!("replay --from ARCHIVE --tenant {tenant}")).unwrap()
     }
 }
 
@@ -106,6 +121,14 @@ fn check_all_paths(test: &str, binary: &'static str) {
         assert_eq!(club.send(&twin).to_string().matches(NAME).count(), 2);
     }
 
+    let token = club.stored_token();
+    let pasted =
+        Request::post("/members", &json!({ "name": token, "city": token })).keyed("pasted");
+    for request in [&pasted, &pasted, &Request::get("/members/2")] {
+        let member = club.send(request);
+        assert!(member["name"] == token && member["city"] == token, "{member}");
+    }
+
     let prefixes = [("soon", ""), ("own", "Hello "), ("other", "Hello "), ("mail", "Re: Dear ")];
     for (action, prefix) in prefixes {
         club.act(action);
@@ -116,8 +139,8 @@ fn check_all_paths(test: &str, binary: &'static str) {
     let conditions = ["Z", "always", "named", "Zofia"];
     let [ended, always, named, dependent] = conditions.map(|condition| {
         let run = club.post("/welcomes", json!({ "id": 1, "condition": condition }));
-        let show = format!("workflows show {} --at NODE", text(&run["run"]));
-        await_condition("the run waits", || club.run(&show).unwrap().contains("Noted"));
+        let show = format!("workflows show {}", text(&run["run"]));
+        await_condition("the run waits", || club.inspect(&show).contains("Noted"));
         run
     });
     assert_eq!(club.finish(&ended)["response"]["text"], format!("Hello {NAME}"));
@@ -142,7 +165,7 @@ fn check_all_paths(test: &str, binary: &'static str) {
     let elsewhere = Request::get("/members/1/notes/greeting").with("Onebox-Tenant", "other");
     assert_eq!(club.send(&elsewhere)["text"], NAME);
 
-    assert!(!club.replay().contains("erased"));
+    assert!(!club.replay("default").contains("erased"));
     assert!(club.has_stored(CITY) && !club.has_stored(NAME) && !club.has_stored("Qux-"));
     assert!(!club.server.log().contains(NAME), "{}", club.server.log());
 }
@@ -163,23 +186,35 @@ fn no_path_of_a_script_stores_a_clear_value() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_marks_a_field_for_ever() {
     let project = Project::of(FOLDER, "personal-push");
-    project.edit("members.proto", &format!("{MARK};\n  string kind = 3"), "; string kind = 3");
+    let marked = fs::read_to_string(project.path("members.proto")).unwrap();
+    project.write("members.proto", &marked.replace(MARK, "").replace("personal: true", ""));
+    fs::remove_file(project.path("schema.lock")).unwrap();
     project.run("build --out old.onebox").unwrap();
-    let club = Club::start(project, SERVER, &Mailer::start().endpoints);
-    club.post("/members", json!({ "name": NAME, "city": "Oldham" }));
+    let mailer = Mailer::start();
+    let club = Club::start(project, SERVER, &mailer.endpoints);
+    club.post("/members", json!({ "name": "Oldham" }));
     club.act("later");
-    // The request of the sign-up still lacks the mark.
-    let edit = |old: &str, new: &str| club.project.edit("members.proto", old, new);
-    (0..2).for_each(|_| edit("city = 4;", &format!("city = 4 {MARK};")));
-    edit("; string kind = 3", &format!("{MARK}; string kind = 3"));
+    club.post("/onebox/v1/tenants", json!({ "name": "other" }));
+    let sign_up = Request::post("/members", &json!({ "name": "Oldham" }));
+    assert_eq!(club.send(&sign_up.with("Onebox-Tenant", "other"))["id"], "1");
+    let welcome = || club.post("/welcomes", json!({ "id": 1, "condition": "always" }));
+    let waiting = welcome();
+    // The request of the sign-up still lacks the mark of the city.
+    club.project.write("members.proto", &marked.replace("city = 4;", &format!("city = 4 {MARK};")));
     club.run("push --at NODE").unwrap();
-    club.post("/members", json!({ "name": "Bob", "city": CITY }));
-    let cities = [1, 2].map(|id| club.send(&Request::get(format!("/members/{id}")))["city"].take());
-    assert_eq!(cities, ["Oldham", CITY]);
-    assert!(club.has_stored("Oldham") && !club.has_stored(CITY));
+    club.post("/members", json!({ "name": NAME, "city": CITY }));
+    let names = [1, 3].map(|id| club.send(&Request::get(format!("/members/{id}")))["name"].take());
+    assert_eq!(names, ["Oldham", NAME]);
+    assert!(club.has_stored("Oldham") && !club.has_stored(NAME) && !club.has_stored(CITY));
     club.act("later");
     assert_eq!(club.greetings(), 1);
-    club.replay();
+    club.act("mail");
+    assert_eq!(club.await_note("mail")["text"], "Re: Dear Oldham");
+    for run in [waiting, welcome()] {
+        assert_eq!(club.finish(&run)["response"]["text"], "Hello Oldham");
+    }
+    assert_eq!(mailer.texts("always"), ["Oldham"; 2]);
+    club.replay("other");
     check_error(club.run("rollback --at NODE"), "SignedUp");
     let mut push = club.project.command(&[("ONEBOX_SERVICE", "old.onebox")]);
     push.args(["push", "--unchecked", "--at", &format!("http://{}", club.server.address())]);
@@ -190,6 +225,7 @@ fn a_push_marks_a_field_for_ever() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn specs_find_missing_marks_and_changed_tokens() {
     let project = Project::of(FOLDER, "personal-mistakes");
+    fs::remove_file(project.path("schema.lock")).unwrap();
     let check = |file, old: &str, new: &str, error| {
         project.edit(file, old, new);
         check_error(project.run("spec SignUp"), error);
@@ -199,4 +235,11 @@ fn specs_find_missing_marks_and_changed_tokens() {
     let apply = |new, error| check("src/members.ts", "put(member)", new, error);
     apply("put({ ...member, name: member.name.toLowerCase() })", "Member.name that is no copy");
     apply("put({ ...member, city: `of ${member.name}` })", "into members.v1.Member.city");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_invariants_hold_while_persons_are_erased() {
+    let project = Project::of(FOLDER, "personal-simulation");
+    project.run("simulate --seed 1 --seeds 1 --duration 2s --jobs 1").unwrap();
 }

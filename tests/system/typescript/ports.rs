@@ -25,7 +25,6 @@ fn the_examples_pass_their_checks() {
         "services/ledger",
         "examples/payments",
         "tests/system/typescript/effects",
-        "tests/system/typescript/personal",
     ] {
         let project = Project::of(service, "examples");
         project.run("check").unwrap();

@@ -37,14 +37,14 @@ pub(crate) fn check_new_marks(
 }
 
 impl Comparison<'_> {
-    /// Only events and rows have sealed values in their fields.
+    /// A request keeps its mark, too, because `cancel` would not find its sealed timers.
     pub(super) fn check_kept_mark(
         &self,
         message: &str,
         number: u32,
         [old, new]: [&LockedField; 2],
     ) -> Result<(), SchemaError> {
-        let stored = self.new.events.values().chain(self.new.tables.values().map(|it| &it.row));
+        let stored = self.new.stored_messages();
         if !old.personal || new.personal || !self.new.types_in(stored).contains(message) {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! Seals and opens the messages of one request.
 //!
 //! Invariant: a personal value whose person is unknown is never stored. Work that needs the value
-//! fails, and a mere record omits it.
+//! fails, and a mere record omits it. Only values from before their mark stay clear.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -55,6 +55,8 @@ pub struct Sealer {
     pub(crate) is_journal_erased: bool,
     /// The personal values that `apply` has received, and may copy.
     pub(super) copyable: BTreeSet<Vec<u8>>,
+    /// The values from before their mark in the rows that the request has read.
+    unsealed: BTreeSet<Vec<u8>>,
     keys: Option<Persons>,
     has_format: bool,
 }
@@ -76,6 +78,7 @@ impl Sealer {
             missing: 0,
             is_journal_erased: false,
             copyable: BTreeSet::new(),
+            unsealed: BTreeSet::new(),
             keys: None,
             has_format: false,
         }
@@ -196,6 +199,7 @@ impl Sealer {
                 Opened::NotSealed | Opened::Foreign => {
                     if is_noted {
                         self.owners.note(leaf.value, leaf.person.map(str::to_owned));
+                        self.unsealed.insert(leaf.value.to_vec());
                     }
                     Edit::Keep
                 }
@@ -277,6 +281,13 @@ impl Sealer {
                 }
                 None => self.owners.of(leaf.value),
             };
+            let is_older = match purpose {
+                Purpose::Work => self.may_have_older_values(),
+                Purpose::Record | Purpose::Result => self.unsealed.contains(leaf.value),
+            };
+            if owners.is_empty() && is_older {
+                return Ok(Edit::Keep);
+            }
             let sealed = SealedValue {
                 path: leaf.path.to_vec(),
                 has_presence: leaf.field.has_presence,
@@ -325,6 +336,9 @@ impl Sealer {
                 }
             }
             let owners = self.needed_owners(value, "the result of a transaction")?;
+            if owners.is_empty() && self.may_have_older_values() {
+                return Ok(Edit::Keep);
+            }
             let sealed = self.seal_value(space, value, &owners)?;
             header.values.push(SealedValue { path: path.clone(), has_presence: true, ..sealed });
             Ok(Edit::Set(Vec::new()))
@@ -333,14 +347,22 @@ impl Sealer {
 
     fn needed_owners(&self, value: &[u8], place: &str) -> Result<Vec<String>, Failure> {
         let owners = self.owners.of_derived(value);
-        if owners.is_empty() && !self.has_only_erased_persons() {
+        if owners.is_empty() && !self.has_only_erased_persons() && !self.may_have_older_values() {
             return Err(unknown_person(place));
         }
         Ok(owners)
     }
 
+    /// Returns true if the request has read a row from before a mark, or if its timer or its run may
+    /// be that old. Such work must continue, although no token names its persons.
+    pub(crate) fn may_have_older_values(&self) -> bool {
+        let is_stored_work =
+            self.after_erasure != AfterErasure::Refuse && !self.has_missed_values();
+        self.owners.persons.is_empty() && (is_stored_work || !self.unsealed.is_empty())
+    }
+
     pub(crate) fn has_only_erased_persons(&self) -> bool {
-        self.owners.persons.is_empty() && self.has_missed_values()
+        self.owners.persons.is_empty() && self.has_missed_values() && self.unsealed.is_empty()
     }
 
     /// Seals a value for all of its owners. Omits it if it has none, or if one is erased.

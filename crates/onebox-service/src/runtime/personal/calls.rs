@@ -190,7 +190,7 @@ impl Sealer {
                 // No value can be sealed for the empty id.
                 result_owners.push(String::new());
             }
-            if result_owners.is_empty() {
+            if result_owners.is_empty() && !self.may_have_older_values() {
                 return Err(unknown_person(returns));
             }
             self.require_format(space)?;
