@@ -303,6 +303,8 @@ pub const REPLAY_EVENTS_MAX: usize = 256;
 pub const REPLAY_BYTES_MAX: usize = 128 * KIB;
 /// Rows or events in one step of a migration in TypeScript. A power of 4.
 pub const SCRIPT_STEP_ITEMS_MAX: usize = 64;
+/// Bytes of rows that such a step writes, unless it has only one row or event.
+pub const SCRIPT_STEP_BYTES_MAX: usize = MIB;
 /// Bytes of new events that a leader keeps for the tenants that a rebuild has not caught up with.
 pub const RECENT_EVENTS_BYTES_MAX: usize = 16 * MIB;
 /// Reads that a leader runs with both versions of a rebuild in one tick, and as many writes.

@@ -124,7 +124,7 @@ fn a_failure_of_the_new_code_stops_only_the_migration() {
     node.push(&first, "").unwrap();
 
     // The rows of 64 old events exceed a step, and those of one new event exceed a request.
-    let large = "for (let i = 0; i < (count > 1 ? 999 : n < 20 ? 10 : 0); i++) \
+    let large = "for (let i = 0; i < (count > 1 ? 999 : n < 12 ? 1 : 0); i++) \
                  db.t4.put({ padding: 'x'.repeat(1e5) })";
     node.push(&before_write(large), "").unwrap();
     node.run("migrate start").unwrap();

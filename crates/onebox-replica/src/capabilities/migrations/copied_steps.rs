@@ -7,7 +7,7 @@ use onebox_service::migration::step::{self, Action, Quantum, Replay};
 use onebox_service::{Failure, Fault, Format, TenantId};
 
 use crate::capabilities::seam::{EntryContext, PlatformRecord};
-use crate::limits::SCRIPT_STEP_ITEMS_MAX;
+use crate::limits::{SCRIPT_STEP_BYTES_MAX, SCRIPT_STEP_ITEMS_MAX};
 
 /// Returns true if the log has the writes of the tenants' steps, instead of the steps.
 pub(super) fn are_used(entry: &EntryContext<'_>) -> Result<bool, Fault> {
@@ -28,8 +28,9 @@ pub(super) fn log(
     while items_max > 0 {
         let savepoint = writer.state.savepoint();
         let part = shortened(action, items_max, positions);
+        let room = if items_max > 1 { bytes_max.min(SCRIPT_STEP_BYTES_MAX) } else { bytes_max };
         let executed =
-            step::execute_for_copy(&*writer.service, &mut writer.state, tenant, &part, bytes_max)?;
+            step::execute_for_copy(&*writer.service, &mut writer.state, tenant, &part, room)?;
         if let Some((items, copy)) = executed {
             writer.add_platform_record(Action::KIND, tenant, &copy.to_request())?;
             return Ok(items);
