@@ -25,6 +25,10 @@ pub fn describe(catalogue: &Catalogue, effect: &WrongRule) -> String {
 
 fn describe_row(catalogue: &Catalogue, difference: &RowDifference) -> String {
     let RowDifference { table, expected, replayed } = difference;
+    // A later push may have removed the table.
+    if catalogue.schema.tables.iter().all(|known| known.row != table.row) {
+        return format!("the first differing row is in table {}", table.name);
+    }
     let rows = [expected, replayed]
         .map(|row| row.as_ref().map(|bytes| decode(catalogue.message(table.row), bytes)));
     let key = rows.iter().flatten().flatten().next().map_or_else(String::new, |row| {

@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use std::{fs, thread};
 
+use onebox::generic_server::check_project;
+use onebox_typescript::Version;
 use serde_json::json;
 
 use super::tallies::{FIRST, NONE, OTHER_KEY, RULE, SPLIT, Source};
@@ -157,10 +159,13 @@ fn a_new_cluster_needs_no_migration_and_compacts_with_the_pushed_rules() {
 
 #[test]
 fn the_specs_find_wrong_conversions_rebuilds_and_rules() {
-    let project = empty_project("migrated-specs");
+    let check = |source: &Source| {
+        let version = Version::load(&source.bundle())?;
+        check_project(&(version as _), None).map(|count| count.to_string())
+    };
     let (split, rebuilt) = (Source::split(), Source::rebuilt(2, FIRST, OTHER_KEY));
     for source in [&split, &rebuilt, &split.with(RULE, "")] {
-        run_with(&project, source, "check").unwrap();
+        assert_eq!(check(source).unwrap(), "1");
     }
     for (source, expected) in [
         (split.with("2 * t2.count", "t2.count"), "check `restore`"),
@@ -173,10 +178,11 @@ fn the_specs_find_wrong_conversions_rebuilds_and_rules() {
         (split.with("group(0, n)", "group(256, n)"), "from 0 to 255"),
         (split.with("group(0, n)", "group(0, 'x'.repeat(5000))"), "exceeds 4096 bytes"),
         (split.with("group(0, n)", "group(0, undefined)"), "the key of a group"),
-        (split.with("compact: true", ""), "needs `compact: true`"),
     ] {
-        check_error(run_with(&project, &source, "check"), expected);
+        check_error(check(&source), expected);
     }
+    let (project, unmarked) = (empty_project("unmarked-rule"), split.with("compact: true", ""));
+    check_error(run_with(&project, &unmarked, "check"), "needs `compact: true`");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::io::{BufRead, Read};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onebox_node::archive::compaction::{
@@ -11,7 +12,7 @@ use onebox_node::archive::compaction::{
 };
 use onebox_node::archive::{ClusterArchive, Progress};
 use onebox_service::execute::RecordedEvents;
-use onebox_service::{EventId, Time, Timestamp};
+use onebox_service::{EventId, Service, Time, Timestamp};
 use onebox_spec::Catalogue;
 
 use super::{Location, Scratch, Source};
@@ -74,10 +75,13 @@ pub(super) fn run(context: &Context<'_>, action: &Action) -> Result<ExitCode, St
     | Action::Generate { scratch, .. }) = action;
     let scratch = scratch.create()?;
     let workspace = Workspace::open(service, settings, scratch.path())?;
-    let catalogue = Catalogue::new(service.schema());
     match action {
         Action::Compact(arguments) => {
-            let run = Run { catalogue, workspace, cluster: arguments.source.open(context, None)? };
+            let run = Run {
+                service: Arc::clone(service),
+                workspace,
+                cluster: arguments.source.open(context, None)?,
+            };
             for partition in 0..run.cluster.partitions.len() {
                 run.compact(partition, arguments)?;
             }
@@ -85,7 +89,7 @@ pub(super) fn run(context: &Context<'_>, action: &Action) -> Result<ExitCode, St
         }
         Action::DropOriginals(arguments) => {
             let cluster = arguments.source.open(context, None)?;
-            Run { catalogue, workspace, cluster }.drop_originals(arguments)
+            Run { service: Arc::clone(service), workspace, cluster }.drop_originals(arguments)
         }
         Action::Generate { to, .. } => {
             generate(&workspace, to.url(settings)?).map(|()| ExitCode::SUCCESS)
@@ -107,7 +111,7 @@ pub(crate) fn describe(stream: &StreamManifest) -> String {
 }
 
 struct Run<'a> {
-    catalogue: Catalogue,
+    service: Arc<dyn Service>,
     workspace: Workspace<'a>,
     cluster: ClusterArchive,
 }
@@ -141,9 +145,15 @@ impl Run<'_> {
             Err(CompactionError::Refused(tenant, effect)) => Err(format!(
                 "the compaction of partition {partition} is refused, for tenant {tenant}: {}\n\
                  Correct the rules (see docs/operate/compaction.md#a-refused-compaction)",
-                onebox_spec::compaction::describe(&self.catalogue, &effect)
+                onebox_spec::compaction::describe(&self.catalogue(), &effect)
             )),
         }
+    }
+
+    /// The checkpoint of a pushed service can have other tables than the project.
+    fn catalogue(&self) -> Catalogue {
+        let pushed = self.service.pushed();
+        Catalogue::new(pushed.map_or(self.service.schema(), |it| it.latest_schema()))
     }
 
     fn compact(&self, partition: usize, arguments: &Compact) -> Result<(), String> {
