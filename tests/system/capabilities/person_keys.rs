@@ -71,27 +71,33 @@ fn a_cluster_without_encryption_adds_a_keyring_for_persons() {
     let site = Site::new("person-keyring");
     let serve = |machine| site.serve(machine, "--data data");
     let server = serve("plain");
-    site.run("plain", "person erase 6 --yes --rows-only").unwrap();
+    site.run("plain", "person erase 6 --yes --rows-only --at data").unwrap();
     site.run("own", "keyring create --persons-only").unwrap();
-    site.check_failure("own", "keyring activate", "runs without the keyring");
+    site.check_failure("own", "keyring activate --at data", "runs without the keyring");
     server.stop();
 
     let server = serve("own");
     assert!(has_problem(&server, "keyringInactive"));
-    site.check_failure("own", "person erase 7 --yes", "run `keyring activate`");
-    site.run("own", "keyring activate").unwrap();
+    site.check_failure("own", "person erase 7 --yes --at data", "run `keyring activate`");
+    site.run("own", "keyring activate --at data").unwrap();
     await_condition("the keyring is active", || !has_problem(&server, "keyringInactive"));
-    site.run("own", "cluster add-partitions --total 2 --yes").unwrap();
+    let grow = format!("cluster add-partitions --total 2 --yes --at {}", server.address());
+    site.run("own", &grow).unwrap();
     create_acme(&server, 1);
-    let receipt = site.run("own", "person erase 7 --tenant acme --yes").unwrap();
+    let receipt = site.run("own", "person erase 7 --tenant acme --yes --at data").unwrap();
     assert!(receipt.contains("not covered: values from before the keyring"), "{receipt}");
-    site.run("own", "tenant move acme --to-partition 0").unwrap();
-    assert!(site.run("own", "person status 7 --tenant acme").unwrap().starts_with("erased at"));
-    site.check_failure("own", "tenant erase acme --yes", "has no encryption");
+    site.run("own", &format!("tenant move acme --to-partition 0 --at {}", server.address()))
+        .unwrap();
+    assert!(
+        site.run("own", "person status 7 --tenant acme --at data")
+            .unwrap()
+            .starts_with("erased at")
+    );
+    site.check_failure("own", "tenant erase acme --yes --at data", "has no encryption");
 
     // A second name of the file would keep the key.
     fs::hard_link(site.path("keys-own/inventory.keyring"), site.path("link")).unwrap();
-    site.check_failure("own", "person erase 6 --yes --timeout 0", "still has the key");
+    site.check_failure("own", "person erase 6 --yes --timeout 0 --at data", "still has the key");
     await_condition("the console names the cause", || has_problem(&server, "keyringNotWritten"));
     server.kill();
     fs::remove_file(site.path("link")).unwrap();
@@ -101,5 +107,9 @@ fn a_cluster_without_encryption_adds_a_keyring_for_persons() {
 
     let server = serve("plain");
     assert!(has_problem(&server, "keyringMissing"));
-    site.check_failure("plain", "person erase 8 --yes --rows-only", "they need the keyring");
+    site.check_failure(
+        "plain",
+        "person erase 8 --yes --rows-only --at data",
+        "they need the keyring",
+    );
 }
