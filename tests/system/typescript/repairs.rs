@@ -45,10 +45,11 @@ fn a_function_repairs_once_with_sealed_values_across_a_failover() {
 
     // The order of a map must not change between the preview and the confirmation.
     let labels = Value::from_iter((0..20).map(|it| (it.to_string(), "x")));
-    let event =
-        json!({ "type": "ItemAdded", "data": { "item": 4, "name": "Casimir", "labels": labels } });
+    let data =
+        json!({ "item": 4, "name": "Casimir", "labels": labels, "due": "2027-03-04 10:00:00+01" });
+    let event = json!({ "type": "ItemAdded", "data": data });
     project.write("fix.json", &format!("{event:#}"));
-    run(&nodes, 1, "fix.json --yes").unwrap();
+    assert!(run(&nodes, 1, "fix.json --yes").unwrap().contains("2027-03-04T09:00:00Z"));
     for (code, expected) in [
         ("(tx) => {\n throw new Error('wrong');\n}", "wrong, at bad.ts:2"),
         ("(tx) => tx.items.delete(1n)", "cannot write rows"),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use onebox_service::repair::RepairEvent;
-use onebox_service::{Outcome, Refusal, Schema};
+use onebox_service::{Outcome, Refusal, Schema, Timestamp};
 use prost::Message;
 use prost::encoding::bytes;
 use prost_reflect::{
@@ -14,6 +14,7 @@ use prost_reflect::{
 };
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
 use crate::admin_api::invalid;
@@ -87,13 +88,14 @@ impl EventTypes {
         let found =
             self.messages.iter().find(|(_, it)| it.name() == name || it.full_name() == name);
         let (id, message) = found.ok_or_else(|| self.unknown(&name))?;
-        let mut json = serde_json::Deserializer::from_str(data.get());
+        let mut json: Json =
+            serde_json::from_str(data.get()).map_err(|it| invalid(without_position(&it)))?;
+        read_times(message, &mut json)?;
         let mut track = serde_path_to_error::Track::new();
-        let json = serde_path_to_error::Deserializer::new(&mut json, &mut track);
+        let json = serde_path_to_error::Deserializer::new(json, &mut track);
         let event = DynamicMessage::deserialize(message.clone(), json).map_err(|error| {
             let fields = Vec::from_iter(message.fields().map(|it| it.json_name().to_owned()));
-            let why = without_position(&error);
-            invalid(format!("field {}: {why}; {name} has {}", track.path(), fields.join(", ")))
+            invalid(format!("field {}: {error}; {name} has {}", track.path(), fields.join(", ")))
         })?;
         check_names(data)?;
         Ok(RepairEvent { id: *id, data: canonical(&event) })
@@ -103,6 +105,33 @@ impl EventTypes {
         let names = Vec::from_iter(self.messages.values().map(MessageDescriptor::name)).join(", ");
         invalid(format!("the active schema has no event {name:?}; use one of {names}"))
     }
+}
+
+/// Converts each time to RFC 3339, from the forms that requests accept.
+fn read_times(message: &MessageDescriptor, json: &mut Json) -> Outcome<()> {
+    match json {
+        Json::String(text) if message.full_name() == "google.protobuf.Timestamp" => {
+            let time = Timestamp::read_time_or_date(text);
+            *text =
+                time.map_err(|it| invalid(format!("cannot read {text:?}: use {it}")))?.to_string();
+        }
+        Json::Array(items) => items.iter_mut().try_for_each(|it| read_times(message, it))?,
+        Json::Object(members) => {
+            for (name, value) in members {
+                let field = match message.is_map_entry() {
+                    true => Some(message.map_entry_value_field()),
+                    false => message
+                        .get_field_by_json_name(name)
+                        .or_else(|| message.get_field_by_name(name)),
+                };
+                if let Some(Kind::Message(inner)) = field.map(|field| field.kind()) {
+                    read_times(&inner, value)?;
+                }
+            }
+        }
+        Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => {}
+    }
+    Ok(())
 }
 
 /// Fails if an object has a member twice, of which the library would keep the last one.
