@@ -31,7 +31,7 @@ feature(Remind, (tx, { greeting }) => {
 });
 feature(Pinged, () => ({}));"##;
 
-/// Returns the starter with a map in its event, and the time in its row and in an index.
+/// Returns the starter with a map and a time in its event, and the time in its row and in an index.
 pub(super) fn new_project(test: &str) -> Project {
     let project = Project::of("services/starter", test);
     std::fs::remove_file(project.path("schema.lock")).ok();
@@ -39,7 +39,7 @@ pub(super) fn new_project(test: &str) -> Project {
     project.edit(
         PROTO,
         "message ItemAdded {",
-        "message ItemAdded { map<string, string> labels = 3;",
+        "message ItemAdded { map<string, string> labels = 3; google.protobuf.Timestamp due = 4;",
     );
     project.edit(PROTO, "message Item {", "message Item { google.protobuf.Timestamp at = 3;");
     project.edit(PROTO, "unique: true }", "unique: true }, { fields: [\"at\", \"name\"] }");
@@ -119,8 +119,15 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
     production.connect().succeed(&add("Balthasar"));
     verb("backup --to unmarked.backup --at data");
     mark_names(&project);
+    // The rebuild at the end fails if a row of the copy keeps this field after its retirement.
+    let nick = "string nick = 9 [(onebox.field).personal = true];";
+    project.edit(PROTO, "message Item {", &format!("message Item {{ {nick}"));
+    project.edit("src/add_item.ts", "id: item,", "id: item, nick: name,");
     verb("push --unchecked --at data");
     production.connect().succeed(&add("Casimir"));
+    project.edit(PROTO, nick, "reserved 9;");
+    project.edit("src/add_item.ts", " nick: name,", "");
+    verb("push --unchecked --accept-loss --at data");
     verb(&format!("backup --to {archive} --at data"));
     production.stop();
 

@@ -24,6 +24,8 @@ pub(super) struct StandIns {
     /// The schema of the data, and that of a project, which may mark further fields.
     schemas: Vec<&'static Schema>,
     marks: Vec<&'static PersonalFields>,
+    /// The marks of the first schema.
+    active: Option<&'static PersonalFields>,
     secret: [u8; 32],
 }
 
@@ -38,7 +40,7 @@ impl StandIns {
             schemas.push(pushed.service_of(pushed.first_module())?.schema());
         }
         let marks = schemas.iter().filter_map(|schema| PersonalFields::of(schema)).collect();
-        Ok(StandIns { schemas, marks, secret })
+        Ok(StandIns { active: PersonalFields::of(schemas[0]), schemas, marks, secret })
     }
 
     pub(super) fn has_personal_fields(&self) -> bool {
@@ -64,7 +66,11 @@ impl StandIns {
     }
 
     pub(super) fn row(&self, table: &TableInfo, row: &[u8]) -> Vec<u8> {
-        self.message(|marks| marks.row_name(table.id), row)
+        self.message(|marks| marks.row_name(table.id), &self.without_retired(table.row, row))
+    }
+
+    fn without_retired(&self, name: &str, message: &[u8]) -> Vec<u8> {
+        self.active.map_or_else(|| message.to_vec(), |it| it.without_retired(name, message))
     }
 
     /// Returns the fields in the key of an index entry, or `None` if the table lacks the index.
@@ -98,6 +104,7 @@ impl StandIns {
             marks.blank(request.name(), &value).into_owned()
         };
         let value = self.marks.iter().fold(personal::blank_envelope(&request.value), blank);
+        let value = self.without_retired(request.name(), &value);
         AnyRequest { type_url: request.type_url.clone(), value }
     }
 

@@ -146,6 +146,21 @@ impl PersonalFields {
         blank
     }
 
+    /// Returns a message without the texts, bytes and messages of retired fields, whose marks are
+    /// unknown.
+    pub fn without_retired(&self, name: &str, bytes: &[u8]) -> Vec<u8> {
+        self.remove_retired(name, bytes, &mut Vec::new()).unwrap_or_else(|| bytes.to_vec())
+    }
+
+    fn remove_retired(&self, name: &str, bytes: &[u8], path: &mut Vec<u32>) -> Option<Vec<u8>> {
+        let fields = self.declared.messages.get(name)?;
+        let Ok(edited) = rewrite::<Infallible>(bytes, path, |path, number, value| {
+            let nested = |it: &Field| Edit::of(self.remove_retired(&it.type_name, value, path));
+            Ok(fields.get(&number).map_or(Edit::Remove, nested))
+        });
+        edited
+    }
+
     /// Passes each personal value of a message to `each`.
     pub fn visit(&self, name: &str, bytes: &[u8], each: &mut dyn FnMut(PersonalValue<'_>)) {
         let Ok(_) = self.edit_personal::<Infallible>(name, bytes, &mut |leaf| {
