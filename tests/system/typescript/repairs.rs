@@ -11,8 +11,11 @@ const SHOUT: &str = r##"import "./src/add_item.ts";
 import type { Tx } from "#onebox";
 import { ItemAdded } from "#schema";
 export default (tx: Tx) => {
-  for (const { id, name } of tx.items.all().toArray()) tx.record(ItemAdded, { item: id, name: name + "!" });
-  tx.record(ItemAdded, { item: tx.newId(), name: "Zenobia", labels: new Map([["at", `${tx.random()}`]]) });
+  for (const { id, name } of tx.items.all().toArray()) {
+    tx.record(ItemAdded, { item: id, name: name + "!" });
+  }
+  const labels = new Map([["at", `${tx.random()}`]]);
+  tx.record(ItemAdded, { item: tx.newId(), name: "Zenobia", labels });
 };"##;
 
 #[test]

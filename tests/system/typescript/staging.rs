@@ -1,4 +1,5 @@
-//! `restore --staging`, from an encrypted cluster whose names became personal in its second version.
+//! `restore --staging`, from an encrypted cluster whose names became personal in its second
+//! version.
 
 use std::io::ErrorKind;
 use std::net::TcpListener;

@@ -1,6 +1,7 @@
 //! Keeps a staging copy away from production, whatever its environment and its flags contain.
 //!
-//! Invariant: if the data directory has [`FILE`], only that file can name another system or a secret.
+//! Invariant: if the data directory has [`FILE`], only that file can name another system or a
+//! secret.
 
 use toml::{Table, Value};
 

@@ -146,8 +146,8 @@ pub fn list(
 /// Returns the refusal of a repair whose preview is outdated.
 #[must_use]
 pub fn outdated() -> Refusal {
-    let message = "the events or rows differ from the preview, so nothing was recorded; preview the \
-                   repair again (see docs/operate/repairs.md#rows-that-keep-changing)";
+    let message = "the events or rows differ from the preview, so nothing was recorded; preview \
+                   the repair again (see docs/operate/repairs.md#rows-that-keep-changing)";
     Refusal::platform(Code::Aborted, message)
 }
 

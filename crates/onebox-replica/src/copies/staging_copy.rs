@@ -5,8 +5,8 @@
 //! restored entries ──history.rs──────────────────────────────────────► history
 //! ```
 //!
-//! Invariant: each byte of the copy is written anew, from a list of the data that may stay. An unknown
-//! kind of row or record is therefore left out.
+//! Invariant: each byte of the copy is written anew, from a list of the data that may stay. An
+//! unknown kind of row or record is therefore left out.
 
 mod history;
 mod rows;

@@ -60,8 +60,8 @@ pub fn record(
         (1..).zip(events).try_for_each(|(number, event)| {
             let info = schema.events.iter().find(|it| it.id.0 == event.id).ok_or_else(|| {
                 invalid(format!(
-                    "event {number} is no event of the schema; a repair cannot use timers, messages, \
-                     calls, workflows or erasures"
+                    "event {number} is no event of the schema; a repair cannot use timers, \
+                     messages, calls, workflows or erasures"
                 ))
             })?;
             guarded(|| record_event(service, tx, event, &mut changes)).map_err(|it| match it {

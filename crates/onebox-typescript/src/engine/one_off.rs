@@ -13,8 +13,8 @@ use super::program::Program;
 use crate::limits::ONE_OFF;
 
 /// The argument that hides the global `onebox` from the function's script.
-const WITHOUT_REGISTRATION: &str = "{ ...onebox, feature() {}, query() {}, workflow() {}, apply() {}, prepare() {}, \
-    convert() {}, compact() {} }";
+const WITHOUT_REGISTRATION: &str = "{ ...onebox, feature() {}, query() {}, workflow() {}, \
+    apply() {}, prepare() {}, convert() {}, compact() {} }";
 
 pub(crate) fn run(active: &Program, function: Script<'_>, tx: &mut Tx<'_>) -> Outcome<()> {
     let before = format!("{}\n;((onebox) => {{\n", active.script);

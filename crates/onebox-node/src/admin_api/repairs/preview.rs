@@ -1,7 +1,7 @@
 //! Runs a repair on a view, and compares the result with the plan of an earlier preview.
 //!
-//! A plan is `TIME-EVENTS-VALUES`. A function receives the same time and random numbers in both runs,
-//! so it records other events only if it reads other rows.
+//! A plan is `TIME-EVENTS-VALUES`. A function receives the same time and random numbers in both
+//! runs, so it records other events only if it reads other rows.
 
 use onebox_admin::{NewRepair, RepairResult, RepairedRow};
 use onebox_replica::Limits;

@@ -1,7 +1,7 @@
 //! Replaces each personal value by a token that opens as empty in the staging copy.
 //!
-//! Empty values would collide in unique indexes. The token contains a hash of the value under a secret
-//! that is stored nowhere, so it confirms no guess.
+//! Empty values would collide in unique indexes. The token contains a hash of the value under a
+//! secret that is stored nowhere, so it confirms no guess.
 //!
 //! Invariant: equal stored values get equal tokens in events, rows and index entries, so a rebuild
 //! still gives the stored rows.
