@@ -87,9 +87,11 @@ fn check_duplicates(project: &Project, node: &Server) {
     });
     // A duplicate stays writable, and stays a duplicate when its value is sealed.
     assert_eq!(status(node, &save([same_phone, member(3)])), 200);
-    check_error(project.run_at(node, "indexes check"), "values with duplicates: 1;");
+    // The verb reads the node's own replica, which may lag.
+    let check = || project.run_at(node, "indexes check");
+    await_condition("one is left", || check().is_err_and(|it| it.contains("with duplicates: 1;")));
     assert_eq!(status(node, &save([member(5)])), 200);
-    assert_eq!(project.run_at(node, "indexes check").unwrap(), "no duplicates\n");
+    await_condition("none is left", || check().is_ok_and(|it| it == "no duplicates\n"));
 }
 
 /// Member 1 has clear values, and member 3 has sealed ones.
