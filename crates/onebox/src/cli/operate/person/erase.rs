@@ -42,5 +42,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String>
         person.erase_rows()?;
         return print("the personal fields now read as empty; the files still contain the data\n");
     }
-    print(&person.erase(Duration::from_secs(arguments.timeout.into()), &mut report_waits())?)
+    let mut report = report_waits();
+    let mut progress = |reason: &str| report(&format!("the receipt: {reason}"));
+    print(&person.erase(Duration::from_secs(arguments.timeout.into()), &mut progress)?)
 }
