@@ -178,7 +178,10 @@ func addUniqueIndex(w *world) {
 			return report.Expect(found.Err != nil && isListed, "no duplicate in %s", found.Text)
 		})
 		w.call(badge("b", code+"-other"))
-		w.mustAt(w.checkout(next), "indexes check", "--tenant", tenant)
+		// The verb reads a replica, which may lag.
+		w.expect(func() error {
+			return w.RunAt(w.checkout(next), "indexes check", "--tenant", tenant).Err
+		})
 	}
 	w.expect(w.answers(badge("c", code), http.StatusConflict))
 }

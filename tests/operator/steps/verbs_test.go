@@ -14,7 +14,7 @@ import (
 // exemptions maps a reason to its verbs.
 var exemptions = map[string]string{
 	"only groups other verbs": `archive, client, cluster, cluster format, consumer, function,
-		keyring, keys, migrate, person, subscription, tenant, webhook`,
+		indexes, keyring, keys, migrate, person, subscription, tenant, webhook`,
 	"only reads": `archive list, archive verify, cluster format status, cluster plan, cluster status,
 		cluster wait, consumer list, consumer parked, events, function list, function run, imports,
 		keyring show, keyring verify, keys list, log, messages, migrate status, outside-calls, pull,
