@@ -178,10 +178,7 @@ func addUniqueIndex(w *world) {
 			return report.Expect(found.Err != nil && isListed, "no duplicate in %s", found.Text)
 		})
 		w.call(badge("b", code+"-other"))
-		// The verb reads a replica, which may lag.
-		w.expect(func() error {
-			return w.RunAt(w.checkout(next), "indexes check", "--tenant", tenant).Err
-		})
+		w.mustAt(w.checkout(next), "indexes check", "--tenant", tenant)
 	}
 	w.expect(w.answers(badge("c", code), http.StatusConflict))
 }
