@@ -36,6 +36,9 @@ pub struct Bundle {
     /// The first version of `apply` in each version of the runtime. Empty for runtime 1.
     #[prost(btree_map = "uint32, uint32", tag = "5")]
     pub runtimes: BTreeMap<u32, u32>,
+    /// The results that the top level of the script has received from `Intl` in its build.
+    #[prost(bytes = "vec", tag = "6")]
+    pub lookups: Vec<u8>,
 }
 
 /// The files of a schema.
@@ -90,7 +93,11 @@ impl Bundle {
         }
     }
 
-    pub(crate) fn from_code(code: &[u8]) -> Result<Bundle, String> {
+    /// Decodes a module.
+    ///
+    /// # Errors
+    /// It is damaged, or belongs to a later release.
+    pub fn from_code(code: &[u8]) -> Result<Bundle, String> {
         let compressed = code.strip_prefix(MAGIC).or_else(|| code.strip_prefix(FORMAT_5_MAGIC)).ok_or(
             "it is no bundle of this release of onebox; create one with `onebox build --out FILE`",
         )?;

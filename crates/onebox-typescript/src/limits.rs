@@ -32,6 +32,10 @@ pub(crate) const PASSWORD_MEMORY_KIB_MAX: u64 = 256 << 10;
 pub(crate) const PASSWORD_PASSES_MAX: u64 = 10;
 /// Bytes of the key of a group in a compaction rule.
 pub(crate) const GROUP_KEY_BYTES_MAX: usize = 4 << 10;
+/// Bytes of the arguments with which `Intl` formats one value.
+pub(crate) const LOOKUP_BYTES_MAX: usize = 64 << 10;
+/// Results of `Intl` in a journal, up to which it also keeps those from inside `flow.transact`.
+pub(crate) const TRANSACTION_LOOKUPS_MAX: usize = 500;
 /// Loaded modules that a process keeps.
 pub(crate) const LOADED_MODULES_MAX: usize = 16;
 

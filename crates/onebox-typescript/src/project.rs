@@ -21,6 +21,7 @@ pub(crate) use self::missing_globals::check_globals;
 pub(crate) use self::runtime_lock::upgrade_runtime;
 pub(crate) use self::tools::{bundle_function, check_types};
 use crate::bundle::{Bundle, SchemaSource};
+use crate::engine::program::Program;
 use crate::schema::LoadedSchema;
 use crate::version::Version;
 
@@ -73,7 +74,7 @@ fn build(folder: &Path) -> Result<Bundle, String> {
     }
     let runtimes = runtime_lock::read_or_create(folder, checked.model.versions.1)?;
     runtime_lock::write_types(folder, &runtimes)?;
-    LoadedSchema::of(&schema, Some(checked))?;
+    let loaded = LoadedSchema::of(&schema, Some(checked))?;
     write(&folder.join(LOCK), &lock)?;
     write(&folder.join("generated/schema.ts"), &types)?;
     write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
@@ -92,7 +93,9 @@ fn build(folder: &Path) -> Result<Bundle, String> {
         |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
     let web =
         files_in(&folder.join("web"))?.into_iter().map(read).collect::<Result<_, String>>()?;
-    Ok(Bundle { schema, script, source_map, web, runtimes: runtimes.0 })
+    let lookups =
+        Program::new(loaded, script.clone(), String::new(), runtimes.clone()).record_lookups();
+    Ok(Bundle { schema, script, source_map, web, runtimes: runtimes.0, lookups })
 }
 
 fn read_schema(folder: &Path) -> Result<SchemaSource, String> {

@@ -43,11 +43,13 @@ impl Version {
     /// # Errors
     /// The bundle is invalid.
     pub fn load(code: &[u8]) -> Result<Arc<Version>, String> {
-        let Bundle { schema, script, source_map, runtimes, .. } = Bundle::from_code(code)?;
+        let Bundle { schema, script, source_map, runtimes, lookups, .. } = Bundle::from_code(code)?;
         let runtimes = Runtimes(runtimes);
         runtimes.check_is_known()?;
         let loaded = LoadedSchema::of(&schema, None)?;
         let program = Program::new(loaded, script, source_map, runtimes);
+        let added = program.lookups().add_stored(&lookups);
+        added.map_err(|error| format!("the bundle is damaged: {error}; build it again"))?;
         if let Some(method) = loaded.methods.iter().find(|it| it.prepared.is_some())
             && program.runtime() == FIRST_RUNTIME
         {

@@ -4,6 +4,7 @@ mod contracts;
 mod encoding;
 mod engine;
 mod erased_person;
+mod intl;
 mod kafka;
 mod later_versions;
 mod library;

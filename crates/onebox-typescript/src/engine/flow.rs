@@ -3,6 +3,7 @@
 //! Invariant: the script settles one step at a time, in the order of their inputs, and
 //! then runs all reactions. Each replay of a journal therefore takes the same path.
 
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::panic::resume_unwind;
 use std::rc::Rc;
@@ -11,7 +12,7 @@ use std::task::Poll;
 use onebox::workflow::{Flow, FlowError, FlowResult};
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
 use onebox_service::journal::Entry as JournalEntry;
-use onebox_service::workflow::untyped::{self, Definition, Execution};
+use onebox_service::workflow::untyped::{self, Definition, Execution, Lookups};
 use onebox_service::{Time, To};
 
 use super::host::{Arguments, Scope};
@@ -26,6 +27,7 @@ pub(super) struct FlowState {
     result: Option<FlowResult<Vec<u8>>>,
     /// The errors that the script has received. It can end with one of them.
     errors: Vec<FlowError>,
+    pub(super) lookups: Option<Rc<RefCell<Lookups>>>,
 }
 
 impl Session {
@@ -53,6 +55,7 @@ impl Session {
         position: usize,
         start: JournalEntry,
     ) -> Execution<'f> {
+        self.flow.borrow_mut().lookups = Some(untyped::lookups(flow));
         Box::pin(async move {
             let request = self.decode(&self.schema.methods[position].request, &start.data);
             let begun = request.and_then(|it| {

@@ -4,6 +4,7 @@
 //! heap only when the script uses it. The module ends with one statement `export { … };`.
 
 mod conversions;
+mod lookups;
 mod random;
 
 use std::sync::LazyLock;
@@ -19,6 +20,14 @@ const MODULES: &[(&str, &str)] = &[
     ("crypto", include_str!("globals/crypto.js")),
     ("encoding", include_str!("globals/encoding.js")),
     ("exception", include_str!("globals/exception.js")),
+    ("intl", include_str!("globals/intl.js")),
+    ("intl_dates", include_str!("globals/intl_dates.js")),
+    ("intl_digits", include_str!("globals/intl_digits.js")),
+    ("intl_locale", include_str!("globals/intl_locale.js")),
+    ("intl_numbers", include_str!("globals/intl_numbers.js")),
+    ("intl_options", include_str!("globals/intl_options.js")),
+    ("intl_patterns", include_str!("globals/intl_patterns.js")),
+    ("intl_phrases", include_str!("globals/intl_phrases.js")),
     ("prepare", include_str!("globals/prepare.js")),
     ("url", include_str!("globals/url.js")),
     ("written_dates", include_str!("globals/written_dates.js")),

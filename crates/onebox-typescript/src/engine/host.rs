@@ -86,6 +86,11 @@ impl Session {
             (Put | Delete, Scope::Apply(rows)) => self.write_table(rows, operation, arguments),
             (Put | Delete, _) => cannot("write rows; write them in the apply of an event"),
             (Load, _) => self.load_module(&arguments[0]),
+            (Intl, scope) => {
+                let action = "use time zones or locales, because their data changes; compute the \
+                              value in a feature, and record it in the event";
+                self.look_up(scope, &arguments[0])?.map_or_else(|| cannot(action), Ok)
+            }
             (ConvertText, _) => self.convert_text(arguments),
             (RandomBytes, scope) => self
                 .random_bytes(scope, &arguments[0])?

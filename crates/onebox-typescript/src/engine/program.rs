@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use onebox_quickjs::{Bytecode, Idle, Limits, Machine, Stopped};
+use onebox_service::workflow::untyped::Lookups;
 use serde_json::json;
 
 use super::host::Scope;
@@ -29,6 +30,8 @@ pub(crate) struct Program {
     pub(super) globals: Globals,
     /// The same script, for the versions of `apply` that have the first runtime.
     pub(super) older: OnceLock<Arc<Program>>,
+    /// The results of `Intl` for the top level of the script.
+    pub(super) lookups: Mutex<Lookups>,
 }
 
 /// The presence of the globals of runtime 2.
@@ -65,6 +68,7 @@ impl Program {
             runtimes,
             globals: if is_first { Globals::Absent } else { Globals::Present },
             older: OnceLock::new(),
+            lookups: Mutex::default(),
         })
     }
 
@@ -77,6 +81,7 @@ impl Program {
             Runtimes::default(),
         );
         Arc::get_mut(&mut program).expect("the program is new").globals = globals;
+        *program.lookups() = self.lookups().clone();
         program
     }
 

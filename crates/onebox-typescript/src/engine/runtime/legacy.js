@@ -9,6 +9,7 @@
   const { Finish } = root;
   root.Finish = () => {
     for (const name of provided) Reflect.deleteProperty(globalThis, name);
+    Reflect.deleteProperty(BigInt.prototype, "toLocaleString");
     objects.forEach((object, at) => Object.defineProperties(object, saved[at]));
     return Finish();
   };

@@ -1,0 +1,66 @@
+// @ts-check
+// The object `Intl`. Each class loads at its first use.
+
+const { lookUp, tagsOf, unsupported } = load("intl_options");
+
+const Intl = {
+  [Symbol.toStringTag]: "Intl",
+  /** @type {Code} */
+  getCanonicalLocales: (locales) => [
+    ...new Set(Array.from(tagsOf(locales), (locale) => lookUp({ locale }).tag)),
+  ],
+  /** @type {Code} */
+  supportedValuesOf(key) {
+    if (key === "calendar") return ["gregory", "iso8601"];
+    return key === "timeZone" ? lookUp({ zones: null }) : unsupported(`supportedValuesOf("${key}")`);
+  },
+};
+
+for (const [name, module] of Object.entries({
+  DateTimeFormat: "intl_dates",
+  ListFormat: "intl_phrases",
+  Locale: "intl_locale",
+  NumberFormat: "intl_numbers",
+  PluralRules: "intl_phrases",
+  RelativeTimeFormat: "intl_phrases",
+})) {
+  Object.defineProperty(Intl, name, {
+    configurable: true,
+    get: () => load(module)[name],
+    set(value) {
+      Object.defineProperty(this, name, { value, writable: true, configurable: true });
+    },
+  });
+}
+
+/**
+ * Executes a method of a built-in type that takes locales.
+ * @param {string} name @param {Code} original The method of QuickJS, which ignores them.
+ * @param {Foreign} value @param {Foreign[]} values
+ */
+function callLocalized(name, original, value, values) {
+  if (name === "localeCompare") {
+    if (values[1] === undefined && values[2] === undefined) return original.call(value, values[0]);
+    unsupported("localeCompare with a locale or options", "sort in the client");
+  }
+  if (value instanceof Date) return load("intl_dates").formatDate(name, value, ...values);
+  if (Array.isArray(value)) return value.map((it) => it?.toLocaleString(...values)).join();
+  if (name === "toLocaleString") return load("intl_numbers").NumberFormat(...values).format(value);
+  // These languages have their own rules for upper and lower case.
+  if (/^(az|el|lt|tr)\b/i.test(tagsOf(values[0])[0])) unsupported(`${name}("${values[0]}")`);
+  return original.call(value);
+}
+
+/** Reads `1/31/2030, 1:00:00 PM`. Libraries find offsets in this way. @param {string} text */
+function parseLocalDate(text) {
+  const form = /^(\d\d?)\/(\d\d?)\/(\d{3,4})(?:,? (\d\d?):([0-5]\d)(?::([0-5]\d))?(?:\s([AP])M)?)?$/;
+  const match = form.exec(text);
+  if (!match) return NaN;
+  const [, month, day, year, hour, minute, second] = match.map((it) => Number(it ?? 0));
+  const half = match[7];
+  if (month < 1 || month > 12 || day < 1 || day > 31 || hour > (half ? 12 : 23)) return NaN;
+  const hourOfDay = half ? (hour % 12) + (half === "P" ? 12 : 0) : hour;
+  return Date.UTC(year, month - 1, day, hourOfDay, minute, second);
+}
+
+export { Intl, callLocalized, parseLocalDate };
