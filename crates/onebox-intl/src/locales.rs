@@ -1,6 +1,6 @@
 //! Reads language tags, and loads the data of a locale.
 
-use icu_calendar::preferences::CalendarPreferences;
+use icu_calendar::AnyCalendarKind;
 use icu_calendar::week::WeekInformation;
 use icu_datetime::provider::names::DatetimeNamesMonthGregorianV1;
 use icu_decimal::provider::{Baked as Decimals, DecimalDigitsV1, DecimalSymbolsV1};
@@ -24,6 +24,10 @@ pub(crate) fn describe(tag: &str) -> Result<Value> {
     LocaleExpander::new_common().maximize(&mut maximal.id);
     LocaleExpander::new_common().minimize(&mut minimal.id);
     let week = WeekInformation::try_new((&locale).into())?;
+    let calendar = match AnyCalendarKind::try_new((&maximal).into())? {
+        AnyCalendarKind::Gregorian => "gregory".to_owned(),
+        other => format!("{other:?}").to_lowercase(),
+    };
     // Only the root has no names for the months.
     let months =
         load::<DatetimeNamesMonthGregorianV1>(&icu_datetime::provider::Baked, &locale, "5")?;
@@ -34,7 +38,7 @@ pub(crate) fn describe(tag: &str) -> Result<Value> {
         "isSupported": !locale.id.language.is_unknown()
             && months.metadata.locale.is_none_or(|it| !it.language.is_unknown()),
         "numberingSystem": numbering_system(&locale)?,
-        "calendar": CalendarPreferences::from(&maximal).resolved_algorithm().as_str(),
+        "calendar": calendar,
         "firstDay": week.first_weekday as u8,
         "weekend": Vec::from_iter(week.weekend().map(|day| day as u8)),
     }))

@@ -20,10 +20,29 @@ const ZONES = {
 /** @type {Record<string, string>} */
 const CYCLES = { K: "h11", h: "h12", H: "h23" };
 const TOKEN = /'[^']*'|([a-zA-Z])\1*/g;
-const UNPADDED = /^(de)\b/;
+/** @type {[RegExp, string][]} The numeric dates of CLDR 48 that differ from ICU4X's short ones. */
+const NUMERIC_DATES = [
+  [/^(en-(AU|MV|SG)|fr-BE|ga|it-CH)\b/, "dd/MM/y"],
+  [/^(en-(BE|IE|IN)|es-(CO|GT|MX|PE)|id|ms|nl-BE|sw)\b/, "d/M/y"],
+  [/^(da|de|et|nb|nn|no)\b/, "d.M.y"],
+  [/^cs\b/, "d. M. y"],
+  [/^en-NZ\b/, "d/MM/y"],
+  [/^ja\b/, "y/M/d"],
+  [/^nl\b/, "d-M-y"],
+  [/^tr\b/, "dd.MM.y"],
+];
 
 /** @param {string} pattern */
 const lettersOf = (pattern) => pattern.replace(/'[^']*'/g, "");
+
+/** @param {string} short @param {string} locale */
+function toNumeric(short, locale) {
+  const [, numeric] = NUMERIC_DATES.find(([locales]) => locales.test(locale)) ?? [];
+  if (!numeric) return short;
+  return short
+    .replace(/[yMd]+([-./ ]+[yMd]+){2}/, numeric)
+    .replace(TOKEN, (it) => (/^(MM|dd)$/.test(it) && !numeric.includes(it) ? it[0] : it));
+}
 
 /** @param {string} locale @param {Foreign} fields @returns {string} */
 function ofStyles(locale, { dateStyle, timeStyle }) {
@@ -50,17 +69,16 @@ function ofFields(locale, fields) {
   /** @param {string} length @returns {string} */
   const find = (length) => lookUp({ pattern: { ...skeleton, length } });
   if (month === "long") return find("Long");
-  if (!(LETTERS[month] > 2)) return find("Short");
+  if (!(LETTERS[month] > 2)) return toNumeric(find("Short"), locale);
   const medium = find("Medium");
   return /MMM|LLL/.test(lettersOf(medium)) ? medium : find("Long");
 }
 
-/** @param {string} token @param {string} locale @param {Foreign} fields */
-function adjust(token, locale, fields) {
+/** @param {string} token @param {Foreign} fields */
+function adjust(token, fields) {
   const [letter] = token;
   /** @param {string} option */
-  const number = (option) =>
-    option === "2-digit" ? letter + letter : UNPADDED.test(locale) ? letter : token;
+  const number = (option) => (option === "2-digit" ? letter + letter : token);
   if (letter === "y") return fields.year === "2-digit" ? "yy" : "y";
   if (letter === "G") return letter.repeat(LETTERS[fields.era] ?? 1);
   if ("Ec".includes(letter)) return letter.repeat(LETTERS[fields.weekday]);
@@ -79,7 +97,7 @@ function findPattern(base, cycle, fields) {
   const found =
     fields.dateStyle || fields.timeStyle
       ? ofStyles(locale, fields)
-      : ofFields(locale, fields).replace(TOKEN, (token) => adjust(token, base, fields));
+      : ofFields(locale, fields).replace(TOKEN, (token) => adjust(token, fields));
   const [hour = ""] = /[KhH]/.exec(lettersOf(found)) ?? [];
   // V8 replaces the narrow space before AM, because scripts parse such times.
   return { pattern: found.replaceAll("\u202f", " "), hourCycle: CYCLES[hour] };
