@@ -72,7 +72,8 @@ fn add(server: &Server, requests: impl Iterator<Item = u32>) {
     }
 }
 
-#[test]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn tables_are_split_rebuilt_and_dropped_under_load() {
     let _turn = turn();
     let node = Node::start("migrations", &Source::plain(1, FIRST));
@@ -113,7 +114,8 @@ fn tables_are_split_rebuilt_and_dropped_under_load() {
     node.archive("verify").unwrap();
 }
 
-#[test]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn a_failure_of_the_new_code_stops_only_the_migration() {
     let _turn = turn();
     let first = Source::plain(1, NONE);
@@ -185,7 +187,8 @@ fn the_specs_find_wrong_conversions_rebuilds_and_rules() {
     check_error(run_with(&project, &unmarked, "check"), "needs `compact: true`");
 }
 
-#[test]
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn the_simulator_runs_the_migration_of_a_project() {
     let _turn = turn();
     let project = empty_project("simulated-migrations");
