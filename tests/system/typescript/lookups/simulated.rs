@@ -12,7 +12,7 @@ use onebox_service::mutant::enable_mutant;
 use onebox_service::older_build::OlderBuild;
 use onebox_service::table::inspection::find_duplicates;
 use onebox_simulator::Capability::{Backups, Confirmation, Moves, Upgrade};
-use onebox_simulator::{Options, Verdict};
+use onebox_simulator::{Capability, Options, Verdict};
 
 use crate::{number_from, turn};
 
@@ -155,22 +155,29 @@ fn compare<T: PartialEq + Debug>(found: T, expected: T) -> Result<(), String> {
     if found == expected { Ok(()) } else { Err(format!("a lookup has {found:?} for {expected:?}")) }
 }
 
+fn failure(seed: u64, capabilities: &[Capability]) -> Option<String> {
+    let options = Options { micros: 5_000_000, ..Options::only(seed, capabilities) };
+    match onebox_simulator::run(&options, &mut || Box::new(Members)).verdict {
+        Verdict::Passed => None,
+        verdict => Some(format!("seed {seed}: {verdict:?}")),
+    }
+}
+
 #[test]
 fn lookups_and_duplicates_match_the_table_despite_faults() {
     let _turn = turn();
-    let failure = |seed| {
+    for seed in 0..number_from("ONEBOX_TEST_LOOKUP_SEEDS", 3) {
         let other = [Moves, Confirmation, Backups][seed as usize % 3];
-        let capabilities = &[other, Upgrade][..2 - seed as usize % 2];
-        let options = Options { micros: 5_000_000, ..Options::only(seed, capabilities) };
-        match onebox_simulator::run(&options, &mut || Box::new(Members)).verdict {
-            Verdict::Passed => None,
-            verdict => Some(format!("seed {seed}: {verdict:?}")),
-        }
-    };
-    assert_eq!((0..number_from("ONEBOX_TEST_LOOKUP_SEEDS", 3)).find_map(failure), None);
+        assert_eq!(failure(seed, &[other, Upgrade][..2 - seed as usize % 2]), None);
+    }
+}
+
+#[test]
+fn the_simulator_finds_an_incomplete_token_map() {
+    let _turn = turn();
     for mutant in ["the token map misses writes", "the token map skips its scan"] {
         enable_mutant(mutant);
-        let found = (1..50).step_by(2).find_map(failure).expect(mutant);
+        let found = (1..50).find_map(|seed| failure(seed, &[])).expect(mutant);
         assert!(found.contains("a lookup has"), "{found}");
     }
 }
