@@ -82,7 +82,8 @@ const DateTimeFormat = publish(
     }
 
     get format() {
-      return (/** @type {Foreign} */ date) => toText(this.#parts(date));
+      // V8 replaces the narrow space before AM, because scripts parse such times.
+      return (/** @type {Foreign} */ date) => toText(this.#parts(date)).replaceAll("\u202f", " ");
     }
 
     /** @param {Foreign} date */

@@ -73,8 +73,8 @@ function joinTag(base, keywords) {
  */
 function resolveLocale(locales, options, names = []) {
   optional(options, "localeMatcher", ["best fit", "lookup"]);
-  // "default" is no language, but a widespread way to request the default.
-  const tags = tagsOf(locales).map((it) => (it === "default" ? DEFAULT_LOCALE : it));
+  // "default" and "fullwide" are no languages, but widespread ways to request the default.
+  const tags = tagsOf(locales).map((it) => it.replace(/^(default|fullwide)$/, DEFAULT_LOCALE));
   const found =
     (tags.length ? tags : [DEFAULT_LOCALE]).map(describe).find((it) => it.isSupported) ??
     unsupported(`the locale ${tags}`, `add a fallback, as in ["${tags[0]}", "en"]`);

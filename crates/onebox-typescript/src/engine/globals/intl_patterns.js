@@ -99,8 +99,7 @@ function findPattern(base, cycle, fields) {
       ? ofStyles(locale, fields)
       : ofFields(locale, fields).replace(TOKEN, (token) => adjust(token, fields));
   const [hour = ""] = /[KhH]/.exec(lettersOf(found)) ?? [];
-  // V8 replaces the narrow space before AM, because scripts parse such times.
-  return { pattern: found.replaceAll("\u202f", " "), hourCycle: CYCLES[hour] };
+  return { pattern: found, hourCycle: CYCLES[hour] };
 }
 
 export { findPattern };
