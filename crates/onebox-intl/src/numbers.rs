@@ -222,8 +222,10 @@ struct Symbols<'o>(&'o Options);
 impl DataProvider<DecimalSymbolsV1> for Symbols<'_> {
     fn load(
         &self,
-        request: DataRequest,
+        mut request: DataRequest,
     ) -> std::result::Result<DataResponse<DecimalSymbolsV1>, DataError> {
+        // A debug build would print each currency that has no separators of its own.
+        request.metadata.silent = true;
         let currency =
             DataMarkerAttributes::try_from_str(&self.0.currency).ok().filter(|it| !it.is_empty());
         let special = currency.and_then(|currency| {

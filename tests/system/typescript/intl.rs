@@ -65,7 +65,8 @@ fn results_are_those_of_node_and_other_options_throw_by_name() {
     let mut node = Command::new("node");
     node.current_dir(project.path("")).envs([("TZ", "UTC"), ("LC_ALL", "en_US")]);
     let theirs = run(node.args(["-e", print]).args(GROUPS.split(' '))).unwrap();
-    let ours = Vec::from_iter(GROUPS.split(' ').map(|it| evaluate(&server, it))).join("\n");
+    let eighths = GROUPS.split(' ').flat_map(|group| (0..8).map(move |it| format!("{group}/{it}")));
+    let ours = Vec::from_iter(eighths.map(|it| evaluate(&server, &it))).join("\n");
     assert_eq!(ours.lines().count(), theirs.lines().count(), "{ours}");
     let different = theirs.lines().zip(ours.lines()).filter(|(theirs, ours)| theirs != ours);
     let different = different.map(|(theirs, ours)| format!("node   {theirs}\nonebox {ours}\n"));

@@ -125,6 +125,7 @@ function methods() {
     zones: () => Intl.supportedValuesOf("timeZone").includes("Europe/Oslo"),
     supported: () => Intl.NumberFormat.supportedLocalesOf(["xx", "DE-at", "iw"]),
     locale: () => `${new Intl.Locale("zh", { region: "TW", hourCycle: "h23" }).maximize()}`,
+    temporal: () => new Date("0000-01-01T00:00Z").toLocaleDateString("en-US-u-ca-indian"),
     badLocale: () => date.toLocaleString("de_DE"),
     badZone: () => date.toLocaleString("de", { timeZone: "Berlin" }),
     badStyle: () => date.toLocaleString("de", { dateStyle: "long", hour: N }),
@@ -133,10 +134,15 @@ function methods() {
   });
 }
 
-/** Returns one line for each sample of a group, which is a locale or the name of a function. */
-export function results(group) {
-  const samples = { zones, digits, methods }[group]?.() ?? ofLocale(group);
-  return Array.from(samples, ([name, run]) => {
+/**
+ * Returns one line for each sample of a group, which is a locale or the name of a function.
+ * `GROUP/0` to `GROUP/7` select an eighth, which fits into one request of a debug build.
+ */
+export function results(selection) {
+  const [group, eighth] = selection.split("/");
+  const all = [...({ zones, digits, methods }[group]?.() ?? ofLocale(group))];
+  const samples = all.filter((_, at) => !eighth || Math.floor((8 * at) / all.length) === +eighth);
+  return samples.map(([name, run]) => {
     const label = `${group} ${JSON.stringify(name).replaceAll('"', "")}`;
     try {
       return `${label} => ${[run()].flat().join(" | ")}`;

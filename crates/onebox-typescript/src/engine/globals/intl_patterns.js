@@ -52,6 +52,21 @@ function ofStyles(locale, { dateStyle, timeStyle }) {
   return lookUp({ pattern: { locale, length: LENGTHS[dateStyle ?? "medium"], date, time, zone } });
 }
 
+/**
+ * A zone without a time takes the place of the time, because libraries split at that separator.
+ * @param {Foreign} skeleton @returns {string}
+ */
+function ofSkeleton(skeleton) {
+  const { locale, length, time, zone } = skeleton;
+  if (time || !zone) return lookUp({ pattern: skeleton });
+  const [whole, clock, name] = [
+    { ...skeleton, time: "Minute", zone: "" },
+    { locale, length, time: "Minute" },
+    { locale, zone },
+  ].map((pattern) => lookUp({ pattern }));
+  return whole.includes(clock) ? whole.replace(clock, name) : lookUp({ pattern: skeleton });
+}
+
 /** @param {string} locale @param {Foreign} fields @returns {string} */
 function ofFields(locale, fields) {
   const { weekday, era, year, month, day, hour, minute, second, fractionalSecondDigits } = fields;
@@ -67,7 +82,7 @@ function ofFields(locale, fields) {
   if (time && !hour) return minute && second ? "mm:ss" : minute ? "m" : "s";
   const skeleton = { locale, date, year: year && (era ? "WithEra" : "Full"), time, zone };
   /** @param {string} length @returns {string} */
-  const find = (length) => lookUp({ pattern: { ...skeleton, length } });
+  const find = (length) => ofSkeleton({ ...skeleton, length });
   if (month === "long") return find("Long");
   if (!(LETTERS[month] > 2)) return toNumeric(find("Short"), locale);
   const medium = find("Medium");
