@@ -1,10 +1,15 @@
 // Lets a unit test in Node import the code of the service. Each build writes this file. Do not edit.
 
 if (!("onebox" in globalThis)) {
-  const unit = (milliseconds: number) => (count: number | bigint) =>
-    BigInt(Math.round(Number(count) * milliseconds)) * 1_000_000n;
+  const unit = (milliseconds: number) => (count: number | bigint) => {
+    const [nanos, fraction] = [milliseconds * 1e6, Number(count) % 1];
+    return BigInt(Math.trunc(Number(count))) * BigInt(nanos) + BigInt(Math.round(fraction * nanos));
+  };
   const pure: Record<string | symbol, unknown> = {
-    time: (date: string | Date) => BigInt(new Date(date).getTime()) * 1_000_000n,
+    time(date: string | Date): bigint {
+      const [, rest = ""] = /\.\d{3}(\d{1,6})/.exec(`${date}`) ?? [];
+      return BigInt(new Date(date).getTime()) * 1_000_000n + BigInt(rest.padEnd(6, "0"));
+    },
     toDate: (time: bigint) => new Date(Number((time < 0n ? time - 999_999n : time) / 1_000_000n)),
     seconds: unit(1_000),
     minutes: unit(60_000),
