@@ -184,6 +184,20 @@ fn no_path_of_a_script_stores_a_clear_value() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn no_journal_keeps_a_value_that_a_transaction_has_formatted() {
+    let project = Project::of(FOLDER, "personal-intl");
+    fs::remove_file(project.path("schema.lock")).unwrap();
+    let formatted = "({ id, name: new Intl.ListFormat().format([tx.members.get(id).name]) })";
+    project.edit("src/members.ts", "tx.members.get(id) ?? {}", formatted);
+    let mailer = Mailer::start();
+    let club = Club::start(project, SERVER, &mailer.endpoints);
+    club.post("/members", json!({ "name": NAME, "city": CITY }));
+    assert_eq!(club.post("/welcomes", json!({ "id": 1, "condition": "never" }))["done"], false);
+    assert!(club.has_stored(CITY) && !club.has_stored(NAME));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_marks_a_field_for_ever() {
     let project = Project::of(FOLDER, "personal-push");
     let marked = fs::read_to_string(project.path("members.proto")).unwrap();

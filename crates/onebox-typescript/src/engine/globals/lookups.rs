@@ -33,6 +33,8 @@ impl Session {
             Scope::Apply(_) | Scope::Conversion | Scope::Compaction(_) => return Ok(None),
             Scope::TopLevel => self.program.lookups().get(&lookup, usize::MAX, look_up),
             Scope::Workflow(_) => of_run(usize::MAX),
+            // A result can show a personal value, and the journal does not seal it.
+            Scope::Feature(_) if self.program.schema.personal.is_some() => of_run(0),
             // A replay skips `transact`, but a library may have cached a result for later steps.
             Scope::Feature(_) => of_run(TRANSACTION_LOOKUPS_MAX),
             Scope::Query(_) | Scope::Prepare(..) | Scope::Finish(_) | Scope::Workload(_) => {
