@@ -47,6 +47,7 @@ const ORDERS = [
 
 const cases = [
   ...each(DATES, (text) => new Date(text)),
+  ...each(["+2400", "+0199"], (it) => new Date(`3 Jan 2030 10:00 ${it}`).getFullYear() === +it),
   ...each(ORDERS, (order) => [...Array(40).keys()].toSorted(order)),
   ...each(URLS, (url) => parts(new URL(url))),
   ...each(URLS, (url) => [URL.canParse(url), URL.canParse(url, "none")]),

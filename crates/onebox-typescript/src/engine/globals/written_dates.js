@@ -9,7 +9,7 @@ const TO_12 = "(?:0?[1-9]|1[0-2])";
 const TO_31 = String.raw`(?:0?[1-9]|[12]\d|3[01])`;
 const DAY = `${YEAR}/${TO_12}/${TO_31}|(?:${MONTH} ${TO_31}|${TO_31} ${MONTH}),? ${YEAR}`;
 const TIME = String.raw`${TO_12}(?::[0-5]\d){1,2} [ap]m|(?:[01]?\d|2[0-3])(?::[0-5]\d){1,2}`;
-const ZONE = String.raw`(?:GMT|UTC)?[+-]\d{4}|GMT|UTC|[ECMP][SD]T`;
+const ZONE = String.raw`(?:GMT|UTC)?[+-](?:[01]\d|2[0-3])[0-5]\d|GMT|UTC|[ECMP][SD]T`;
 const FORM = new RegExp(`^(?:${WEEKDAY},? )?(${DAY})(?:,? (${TIME}))?(?: (${ZONE}))?$`, "i");
 
 /**
