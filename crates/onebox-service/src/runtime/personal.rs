@@ -22,6 +22,7 @@ pub use crate::author::personal::fields::{PersonalFields, PersonalValue};
 pub use crate::author::personal::owners::OWNERS_MAX;
 use crate::author::personal::rows::PersonalAccess;
 pub use crate::author::personal::sealer::{SEALING_BYTES_MAX, Sealer};
+use crate::runtime::workflow::Wake;
 use crate::{BadRequest, Failure, Fault, Keyspace, MethodId, Read, Service, TenantId, Tx};
 
 /// Returns the personal fields of the version of a service that is active in a state.
@@ -110,7 +111,10 @@ pub(super) fn open_request<'r>(
     request: &'r [u8],
 ) -> Result<Cow<'r, [u8]>, Failure> {
     let opened = tx.with_sealer(|sealer, space| {
-        if sealer.fields.has(name) || sealer.fields.has(sealer.fields.response_name(name)) {
+        let has_fields =
+            sealer.fields.has(name) || sealer.fields.has(sealer.fields.response_name(name));
+        // The check of a journal sends a wake to a state without a format.
+        if has_fields && Wake::of(request).is_none() {
             sealer.require_format(space)?;
         }
         let clear = sealer.open(space, request)?;
