@@ -138,7 +138,7 @@ fn specs_and_verbs_show_the_calendar_of_a_timer() {
     project.edit(SOURCE, "feature(Pay,", "void (Pay,");
     project.write("src/calendars.ts", include_str!("intl/calendars.ts"));
     let report = project.run("spec").unwrap();
-    assert!(report.contains("2 specs"), "{report}");
+    assert!(report.contains("2 passed"), "{report}");
     let server = project.serve(&[], &[]);
     server.connect().succeed(&Request::post("/pay", &json!({ "text": "Asia/Tokyo" })));
     let listed = server.connect().succeed(&Request::get("/onebox/v1/admin/timers")).to_string();
