@@ -237,6 +237,21 @@ fn a_push_marks_a_field_for_ever() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_keeps_the_name_that_an_erased_person_shared() {
+    let project = Project::of(FOLDER, "personal-namesakes");
+    let both = "[1n, id].map((it) => tx.members.get(it))[1] ?? {}";
+    project.edit("src/members.ts", "tx.members.get(id) ?? {}", both);
+    let club = Club::start(project, SERVER, &Mailer::start().endpoints);
+    club.post("/members", json!({ "name": NAME.to_lowercase() }));
+    club.post("/members", json!({ "name": NAME }));
+    club.post("/welcomes", json!({ "id": 2, "condition": "never" }));
+    club.act("erase");
+    let journal = club.inspect("workflows show 3");
+    assert!(journal.contains(NAME), "{journal}");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn specs_find_missing_marks_and_changed_tokens() {
     let project = Project::of(FOLDER, "personal-mistakes");
     fs::remove_file(project.path("schema.lock")).unwrap();

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use super::encoding::{self, Value};
 use super::fields::PersonalFields;
 
 /// Persons for whom one value is sealed, if its message names none. Each erasure removes the value.
@@ -57,6 +58,21 @@ impl Owners {
     pub(crate) fn of(&self, value: &[u8]) -> Vec<String> {
         let equal = self.values.get(&normalized(value)).filter(|it| !it.is_empty());
         self.select(equal.unwrap_or(&self.persons))
+    }
+
+    /// Returns the known persons whose ids are outermost fields of a message of unknown type.
+    pub(super) fn named_in(&self, message: &[u8]) -> BTreeSet<String> {
+        let ids = encoding::fields(message).filter_map(|(_, value)| match value {
+            Value::Number(id) => self.persons.get(id.to_string().as_str()),
+            Value::Delimited(id) => self.persons.get(str::from_utf8(id).ok()?),
+        });
+        ids.cloned().collect()
+    }
+
+    /// Returns those of these persons who have an equal value. Empty if they are too many.
+    pub(super) fn among(&self, persons: &BTreeSet<String>, value: &[u8]) -> Vec<String> {
+        let Some(equal) = self.values.get(&normalized(value)) else { return Vec::new() };
+        self.select(&(equal & persons))
     }
 
     /// Like [`Owners::of`], but also searches the value for known ones, which is slow.

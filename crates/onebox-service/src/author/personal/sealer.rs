@@ -321,6 +321,7 @@ impl Sealer {
         path: &mut Vec<u32>,
         header: &mut Header,
     ) -> Result<Option<Vec<u8>>, Failure> {
+        let named = self.owners.named_in(clear);
         rewrite(clear, path, |path, _, value| {
             if value.is_empty() {
                 return Ok(Edit::Keep);
@@ -335,7 +336,11 @@ impl Sealer {
                     return Ok(Edit::Keep);
                 }
             }
-            let owners = self.needed_owners(value, "the result of a transaction")?;
+            // Several persons can have this value. The id beside it selects its owner.
+            let mut owners = self.owners.among(&named, value);
+            if owners.is_empty() {
+                owners = self.needed_owners(value, "the result of a transaction")?;
+            }
             if owners.is_empty() && self.may_have_older_values() {
                 return Ok(Edit::Keep);
             }
