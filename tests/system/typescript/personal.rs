@@ -248,6 +248,9 @@ fn a_run_keeps_the_name_that_an_erased_person_shared() {
     club.act("erase");
     let journal = club.inspect("workflows show 3");
     assert!(journal.contains(NAME), "{journal}");
+    let export = club.run("person export 2 --at NODE").unwrap();
+    let is_run = |line: &str| line.contains(r#""kind":"run""#) && line.contains(NAME);
+    assert!(export.lines().any(is_run), "{export}");
 }
 
 #[test]

@@ -3,8 +3,9 @@
 use std::ops::ControlFlow;
 
 use onebox_admin::{PersonDataItem, PersonDataPage};
-use onebox_replica::capabilities::workflows::{Journal, RunFilter};
-use onebox_service::journal::EntryKind;
+use onebox_replica::capabilities::workflows::RunFilter;
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::journal::{EntryKind, Run};
 use onebox_service::personal::{Opener, Stored};
 use onebox_service::timer::{self, TimerId};
 use onebox_service::workflow::Wake;
@@ -97,8 +98,9 @@ impl Search<'_> {
             if self.page.admit(&[], run.bytes as usize).is_break() {
                 return Ok(Place::State(Section::Runs { before: run.id + 1 }));
             }
-            let journal = Journal::read(&read.view, read.tenant, run.id)?;
-            let own = self.own_journal(journal.expect("the view has listed the run"))?;
+            // The list omits the response.
+            let stored = Run::get(&read.view, read.tenant, &run.id)?;
+            let own = self.own_journal(stored.expect("the view has listed the run"))?;
             self.add("run", &run.workflow, own);
         }
         let log = Place::Log { stay: usize::MAX, entry: u64::MAX };
@@ -106,10 +108,9 @@ impl Search<'_> {
     }
 
     /// Returns a run with only those data of its entries that concern the person, if it has any.
-    fn own_journal(
-        &self,
-        Journal { mut run, mut entries, .. }: Journal,
-    ) -> Result<Option<Value>, Fault> {
+    fn own_journal(&self, mut run: Run) -> Result<Option<Value>, Fault> {
+        // Only the sealed form of an entry names the persons of its values.
+        let mut entries = run.journal(&self.read.view, self.read.tenant)?;
         let mut is_own = false;
         let mut open = |name: &str, data: &mut Vec<u8>| -> Result<(), Fault> {
             let own = self.opener.open_for(&self.person, Stored::Body(name), data)?;
