@@ -255,6 +255,22 @@ fn a_run_keeps_the_name_that_an_erased_person_shared() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_without_a_person_fetches_no_personal_value() {
+    let project = Project::of(FOLDER, "personal-fetch");
+    let read = "const { name } = flow.transact";
+    let fetch = "await flow.sleep(1_000_000n); await flow.call(SendMail, { kind: condition });";
+    project.edit("src/members.ts", read, &format!("{fetch} {read}"));
+    let mailer = Mailer::start();
+    let club = Club::start(project, SERVER, &mailer.endpoints);
+    club.post("/welcomes", json!({ "condition": "fetch" }));
+    await_condition("the run is parked", || {
+        club.inspect("workflows show 1").contains("cannot seal")
+    });
+    assert!(mailer.texts("fetch").is_empty());
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn specs_find_missing_marks_and_changed_tokens() {
     let project = Project::of(FOLDER, "personal-mistakes");
     fs::remove_file(project.path("schema.lock")).unwrap();

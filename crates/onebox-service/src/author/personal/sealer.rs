@@ -366,6 +366,13 @@ impl Sealer {
         self.owners.persons.is_empty() && (is_stored_work || !self.unsealed.is_empty())
     }
 
+    /// Returns true if a call concerns values from before their mark. Only then may its result stay
+    /// clear.
+    pub(crate) fn is_about_older_values(&self, name: &str, request: &[u8]) -> bool {
+        self.may_have_older_values()
+            && (!self.unsealed.is_empty() || *self.fields.blank(name, request) != *request)
+    }
+
     pub(crate) fn has_only_erased_persons(&self) -> bool {
         self.owners.persons.is_empty() && self.has_missed_values() && self.unsealed.is_empty()
     }

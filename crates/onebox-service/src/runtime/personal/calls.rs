@@ -190,7 +190,9 @@ impl Sealer {
                 // No value can be sealed for the empty id.
                 result_owners.push(String::new());
             }
-            if result_owners.is_empty() && !self.may_have_older_values() {
+            if result_owners.is_empty()
+                && !self.is_about_older_values(request.name(), &request.value)
+            {
                 return Err(unknown_person(returns));
             }
             self.require_format(space)?;
