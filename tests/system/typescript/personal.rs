@@ -120,6 +120,11 @@ fn check_all_paths(test: &str, binary: &'static str) {
     for _ in 0..2 {
         assert_eq!(club.send(&twin).to_string().matches(NAME).count(), 2);
     }
+    let mut stranger = body.clone();
+    stranger["name"] = "Quentin".into();
+    for key in ["first", "twin"] {
+        assert_eq!(club.send(&Request::post("/members", &stranger).keyed(key))["code"], "ABORTED");
+    }
 
     let token = club.stored_token();
     let pasted =

@@ -64,7 +64,9 @@ impl Executor {
                 self.check_mark(mark, tenant_name, (attempt, disk_is_low))
             }
             (None, Some(key)) if is_webhook => self.check_webhook((tenant, tenant_name), key),
-            (None, Some(key)) => self.check_key((tenant, tenant_name), key, fingerprint),
+            (None, Some(key)) => {
+                self.check_key((tenant, tenant_name), key, (fingerprint, unmarked))
+            }
             (None, None) => Ok(None),
         };
         let known = match (check(fingerprint)?, unmarked) {
@@ -107,7 +109,7 @@ impl Executor {
                 return self.refuse_key(
                     attempt,
                     tenant,
-                    (key, fingerprint),
+                    (key, fingerprint, unmarked),
                     broken.refusal(),
                     None,
                 );
@@ -198,6 +200,10 @@ impl Executor {
                     if sealer.has_missed_values() {
                         inputs.clear();
                     }
+                    if let Some(whole) = unmarked.filter(|_| row.is_none()) {
+                        logged_response =
+                            sealer.add_fingerprint(state, &logged_response, whole)?.into();
+                    }
                 }
                 let record = NewRecord {
                     tenant,
@@ -227,7 +233,7 @@ impl Executor {
                         self.refuse_key(
                             attempt,
                             tenant,
-                            (key, fingerprint),
+                            (key, fingerprint, unmarked),
                             refusal,
                             recorded.sealer.take(),
                         )?
@@ -241,7 +247,8 @@ impl Executor {
     }
 
     /// Returns the fingerprint to store. It omits personal fields, because it would confirm a guess
-    /// after an erasure. The second one recognizes a request from before these fields were marked.
+    /// after an erasure. The second one has them. It is stored sealed, and also recognizes a request
+    /// from before these fields were marked.
     fn fingerprints(
         &self,
         caller: &Caller,
@@ -268,19 +275,21 @@ impl Executor {
         &mut self,
         attempt: &Attempt,
         tenant: TenantId,
-        (idempotency_key, fingerprint): (&str, u128),
+        (idempotency_key, fingerprint, whole): (&str, u128, Option<u128>),
         refusal: Refusal,
         sealer: Option<Box<Sealer>>,
     ) -> Result<ExecutionOutcome, Fault> {
         let encode = |refusal: Refusal| RefusalMessage::from(refusal).encode_to_vec();
         let response = match sealer {
             None => encode(refusal.clone()),
-            Some(mut sealer) => sealer.seal_refusal(
-                &self.writer.state,
-                refusal.clone(),
-                RefusalMessage::PERSONAL_FIELDS,
-                encode,
-            )?,
+            Some(mut sealer) => {
+                let (state, fields) = (&self.writer.state, RefusalMessage::PERSONAL_FIELDS);
+                let sealed = sealer.seal_refusal(state, refusal.clone(), fields, encode)?;
+                match whole {
+                    Some(whole) => sealer.add_fingerprint(state, &sealed, whole)?,
+                    None => sealed,
+                }
+            }
         };
         let record = NewRecord {
             tenant,
@@ -327,7 +336,7 @@ impl Executor {
             let (state, now) = (&self.writer.state, self.writer.open.time);
             for key in [&own_key[..], mark.row.former_key] {
                 let requests = &mut self.writer.requests;
-                match requests.known_key(state, mark.tenant, key, mark.fingerprint, now)? {
+                match requests.known_key(state, mark.tenant, key, (mark.fingerprint, None), now)? {
                     KnownKey::Answered(response) => return Ok(done(response, true)),
                     KnownKey::Unconfirmed => return Ok(unconfirmed_reply()),
                     KnownKey::New
@@ -347,7 +356,11 @@ impl Executor {
         tenant_name: &str,
         (attempt, disk_is_low): (&Attempt, bool),
     ) -> Result<Option<ExecutionOutcome>, Fault> {
-        match self.check_key((mark.tenant, tenant_name), mark.row.former_key, mark.fingerprint)? {
+        match self.check_key(
+            (mark.tenant, tenant_name),
+            mark.row.former_key,
+            (mark.fingerprint, None),
+        )? {
             Some(ExecutionOutcome::NoEffect(reply @ Reply::Done { .. }))
                 if self.entry().check_admission(attempt, disk_is_low).is_none() =>
             {
@@ -370,7 +383,7 @@ impl Executor {
         if mutant("webhook id ignored") {
             return Ok(None);
         }
-        self.check_key(tenant, key, 0)
+        self.check_key(tenant, key, (0, None))
     }
 
     /// Returns the outcome if the idempotency key decides it.
@@ -378,7 +391,7 @@ impl Executor {
         &mut self,
         (tenant, name): (TenantId, &str),
         key: &str,
-        fingerprint: u128,
+        fingerprints: (u128, Option<u128>),
     ) -> Result<Option<ExecutionOutcome>, Fault> {
         let now = self.writer.open.time;
         let tenant = match mutant("tenants share idempotency keys") {
@@ -390,7 +403,7 @@ impl Executor {
                 &self.writer.state,
                 tenant,
                 key,
-                fingerprint,
+                fingerprints,
                 now,
             )? {
                 KnownKey::New => None,

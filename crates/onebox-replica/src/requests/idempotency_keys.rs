@@ -1,7 +1,7 @@
 //! The idempotency keys of the request table: their lookup, their rows and their expiry.
 
 use onebox_service::mutant::mutant;
-use onebox_service::personal::open_stored;
+use onebox_service::personal::{open_fingerprint, open_stored};
 use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
 
@@ -28,13 +28,14 @@ pub(crate) enum KnownKey {
 }
 
 impl RequestTable {
-    /// Looks up an idempotency key at log time `now`.
+    /// Looks up an idempotency key at log time `now`. `whole` also covers the personal fields of the
+    /// request.
     pub(crate) fn known_key(
         &mut self,
         space: &dyn Keyspace,
         tenant: TenantId,
         key: &str,
-        fingerprint: u128,
+        (fingerprint, whole): (u128, Option<u128>),
         now: Time,
     ) -> Result<KnownKey, Fault> {
         if mutant("idempotency key ignored") {
@@ -44,7 +45,13 @@ impl RequestTable {
         if let Some(row) =
             live(key)?.map_or_else(|| live(&other_spelling(key)), |it| Ok(Some(it)))?
         {
-            return Ok(match row.fingerprint == fingerprint {
+            let is_same = match whole {
+                Some(whole) if row.fingerprint == fingerprint => {
+                    open_fingerprint(space, tenant, &row.response)?.is_none_or(|it| it == whole)
+                }
+                Some(_) | None => row.fingerprint == fingerprint,
+            };
+            return Ok(match is_same {
                 true if row.is_refused && row.response.is_empty() => KnownKey::Unconfirmed,
                 true if row.is_refused => {
                     KnownKey::Refused(open_stored(space, tenant, row.response)?)

@@ -15,8 +15,8 @@ use std::rc::Rc;
 pub use self::calls::{CallErased, open_call, open_for_destination};
 pub use self::opener::{Opener, Stored, may_be_sealed};
 pub use crate::author::personal::envelope::{
-    blank as blank_envelope, enclose, identity, is_envelope, open_envelope, open_stored,
-    open_with_keys, sealed_field_numbers, tokens, without_header,
+    blank as blank_envelope, enclose, identity, is_envelope, open_envelope, open_fingerprint,
+    open_stored, open_with_keys, sealed_field_numbers, tokens, without_header,
 };
 pub use crate::author::personal::fields::{PersonalFields, PersonalValue};
 pub use crate::author::personal::owners::OWNERS_MAX;

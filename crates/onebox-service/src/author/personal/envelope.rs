@@ -32,6 +32,8 @@ pub(crate) struct Header {
     pub(crate) http: Option<SealedValue>,
     #[prost(uint32, repeated, tag = "6")]
     pub(crate) nested: Vec<u32>,
+    #[prost(message, optional, tag = "7")]
+    pub(crate) fingerprint: Option<SealedValue>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -125,6 +127,22 @@ pub fn is_envelope(bytes: &[u8]) -> bool {
 #[inline]
 pub fn identity(bytes: &[u8]) -> Option<u64> {
     Header::split(bytes).map(|(header, _)| header.identity)
+}
+
+/// Returns the fingerprint of the whole request in a stored response, unless it is erased.
+///
+/// # Errors
+/// As for [`open_stored`].
+pub fn open_fingerprint(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    response: &[u8],
+) -> Result<Option<u128>, Fault> {
+    let Some(sealed) = Header::split(response).and_then(|it| it.0.fingerprint) else {
+        return Ok(None);
+    };
+    let opened = sealed.open(&Persons::of(space, tenant)?, space)?;
+    Ok(opened.and_then(|it| it.value.try_into().ok()).map(u128::from_le_bytes))
 }
 
 /// Removes all headers, whose tokens must not be opened if they come from outside.

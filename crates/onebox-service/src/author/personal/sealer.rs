@@ -107,6 +107,26 @@ impl Sealer {
         Ok(self.seal_or_omit(space, name, &clear, Purpose::Record)?.map_or(clear, Cow::Owned))
     }
 
+    /// Adds the fingerprint of the whole request to a stored response or refusal. It is sealed,
+    /// because it would confirm a guess after an erasure.
+    ///
+    /// # Errors
+    /// As for [`Sealer::seal_record`].
+    pub fn add_fingerprint(
+        mut self,
+        space: &dyn Keyspace,
+        response: &[u8],
+        fingerprint: u128,
+    ) -> Result<Vec<u8>, Fault> {
+        let owners = Vec::from_iter(self.owners.persons.iter().take(OWNERS_MAX).cloned());
+        let sealed = unless_refused(self.seal_value(space, &fingerprint.to_le_bytes(), &owners))?;
+        let Some(sealed) = sealed.filter(|it| !it.token.is_empty()) else {
+            return Ok(response.to_vec());
+        };
+        let (header, message) = Header::split(response).unwrap_or((Header::default(), response));
+        Ok(Header { fingerprint: Some(sealed), ..header }.wrap(message))
+    }
+
     /// Returns a message that a later request needs, as it is stored.
     ///
     /// # Errors
