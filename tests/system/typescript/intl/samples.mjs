@@ -125,7 +125,6 @@ function methods() {
     zones: () => Intl.supportedValuesOf("timeZone").includes("Europe/Oslo"),
     supported: () => Intl.NumberFormat.supportedLocalesOf(["xx", "DE-at", "iw"]),
     locale: () => `${new Intl.Locale("zh", { region: "TW", hourCycle: "h23" }).maximize()}`,
-    temporal: () => new Date("0000-01-01T00:00Z").toLocaleDateString("en-US-u-ca-indian"),
     badLocale: () => date.toLocaleString("de_DE"),
     badZone: () => date.toLocaleString("de", { timeZone: "Berlin" }),
     badStyle: () => date.toLocaleString("de", { dateStyle: "long", hour: N }),

@@ -126,8 +126,6 @@ const DateTimeFormat = publish(
 function formatDate(method, date, locales, options = {}) {
   const millis = Date.prototype.getTime.call(date);
   if (isNaN(millis)) return "Invalid Date";
-  // @js-temporal/polyfill formats this day when it loads, to detect a bug of V8.
-  if (locales === "en-US-u-ca-indian" && millis === Date.parse("0000-01-01")) return "10/11/-79 Śaka";
   const showsDate = method !== "toLocaleTimeString";
   const showsTime = method !== "toLocaleDateString";
   if (!showsDate && options.dateStyle) throw new TypeError(`${method} takes no dateStyle`);
