@@ -85,16 +85,23 @@ impl Run<'_> {
                 // The timers that would fire here are not part of this run.
                 Given::Wait(_) => return,
                 Given::Event(event) => self.apply(event, into),
-                Given::Request(method, request) => execute::execute(
-                    self.service,
-                    *method,
-                    request,
-                    &mut self.rows,
-                    &Context { caller: &self.spec.sender_at(position), ..context },
-                    &mut RecordedEvents::default(),
-                )
-                .map(drop)
-                .map_err(drop),
+                Given::Request(method, request) => {
+                    let caller = &self.spec.sender_at(position);
+                    let (service, context) = (self.service, &Context { caller, ..context });
+                    let run = |rows: &mut Rows| {
+                        let events = &mut RecordedEvents::default();
+                        execute::execute(service, *method, request, rows, context, events)
+                            .map(drop)
+                            .map_err(drop)
+                    };
+                    let before = self.rows.clone();
+                    // The request may need a later format, for example to set a calendar timer.
+                    run(&mut self.rows).or_else(|()| {
+                        self.rows = before;
+                        let _ = format::set_active(&mut self.rows, Format::V5);
+                        run(&mut self.rows)
+                    })
+                }
             };
             if result.is_err() {
                 return;
