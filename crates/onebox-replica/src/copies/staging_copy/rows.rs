@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use onebox_service::delivery::Source;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
+use onebox_service::migration::progress::TenantProgress;
 use onebox_service::row_numbers::*;
 use onebox_service::timer::{Timer, TimerId, due_key_of_row};
 use onebox_service::workflow::Wake;
@@ -33,7 +34,7 @@ const KEPT: &[u32] = &[
     // Code, indexes and migrations.
     SCRIPT, MODULE_REGISTRY, MODULE_CODE, METHOD_MODULE, SERVING_MODULE, UNSTORED_DATA,
     ACTIVE_VERSION,
-    FILL_NEXT_ROW, FILL_NEXT_TENANT, TENANT_MIGRATION, OUTDATED_ROW, PARTITION_MIGRATION,
+    FILL_NEXT_ROW, FILL_NEXT_TENANT, OUTDATED_ROW, PARTITION_MIGRATION,
     // The cluster.
     ENDED, PAUSED, RESTORED_AT, RECOVERED, GROWTH,
 ];
@@ -129,6 +130,10 @@ impl Writer<'_> {
                 let new = TenantRow::new(self.stand_ins.hash_key(parts.tenant));
                 let last_event = TenantRow::decode(value).last_event;
                 self.tenants.insert(parts.tenant, TenantRow { last_event, ..new });
+            }
+            TENANT_MIGRATION => {
+                let progress = decode::<TenantProgress>(value).without_values();
+                self.state.put(key, &progress.encode_to_vec())?;
             }
             TIMER => self.add_timer(parts.tenant, decode(value))?,
             SOURCE => {

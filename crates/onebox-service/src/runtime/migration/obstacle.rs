@@ -47,6 +47,15 @@ impl Obstacle {
         Obstacle { cause: Cause::RowsDiffer as i32, id: table, detail: fields.to_vec() }
     }
 
+    /// The message of a script can quote any value. A primary key is never personal.
+    pub(super) fn without_message(self) -> Obstacle {
+        if self.cause() == Cause::StepFailed {
+            Obstacle::step_failed("a step failed in the original of this copy")
+        } else {
+            self
+        }
+    }
+
     /// Describes the obstacle for an operator.
     pub fn describe(&self, schema: &Schema) -> String {
         let event = schema.event_name(EventId(self.id));

@@ -174,6 +174,18 @@ impl TenantProgress {
         self.phase() == Phase::Old && self.problem.is_none()
     }
 
+    /// Returns the row for a staging copy. A deletion begins again, because its position can be an
+    /// index entry with a personal value.
+    #[must_use]
+    pub fn without_values(self) -> TenantProgress {
+        TenantProgress {
+            problem: self.problem.map(Obstacle::without_message),
+            no_way_back: self.no_way_back.map(Obstacle::without_message),
+            deleted_until: Vec::new(),
+            ..self
+        }
+    }
+
     /// Begins a phase. The problem of the previous phase no longer matters.
     pub(super) fn enter(&mut self, phase: Phase) {
         self.set_phase(phase);
@@ -195,4 +207,23 @@ fn read<M: Message + Default>(
         let detail = format!("the migration row of {tenant} is invalid: {error}");
         Fault::new(FaultKind::Corruption, "read", "checkpoint.redb", detail)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_staging_copy_keeps_a_failure_without_its_values() {
+        let failed = Some(Obstacle::step_failed("cannot convert Annabel"));
+        let row = TenantProgress {
+            problem: failed.clone(),
+            no_way_back: failed,
+            deleted_until: b"Annabel".to_vec(),
+            ..TenantProgress::default()
+        };
+        let copy = row.without_values();
+        assert!(copy.problem.is_some() && copy.no_way_back.is_some());
+        assert!(!String::from_utf8_lossy(&copy.encode_to_vec()).contains("Annabel"));
+    }
 }
