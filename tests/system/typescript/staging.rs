@@ -166,7 +166,13 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
         copy.connect().succeed(&Request::post("/onebox/v1/admin/sql", &count))["rows"],
         json!([[8]])
     );
+    project.run("backup --to seen.backup --at copy").unwrap();
     copy.stop();
+    let behind = new_project("staging-behind");
+    let mut restore = behind.command(&[]);
+    restore.args(["restore", "--staging", "--data", "copy", "--from"]);
+    let report = run(restore.arg(project.path("seen.backup"))).unwrap();
+    assert!(report.contains("lacks table seen") && !report.contains("table items"), "{report}");
     assert_eq!(outside.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     assert!(!project.path("archive").exists());
 }

@@ -48,6 +48,8 @@ pub struct Omissions {
     pub lacks_old_events: bool,
     /// A schema marks at least one field as personal.
     pub has_personal_fields: bool,
+    /// The tables that have only the marks of the version in the backup.
+    pub tables_outside_project: BTreeSet<&'static str>,
 }
 
 struct Writer<'w> {
@@ -78,6 +80,7 @@ pub(super) fn copy(
     omissions: &mut Omissions,
 ) -> Result<(), Fault> {
     omissions.has_personal_fields |= stand_ins.has_personal_fields();
+    omissions.tables_outside_project.extend(stand_ins.tables_outside_project());
     state.set_replaying(true);
     // A release without staging copies would start with the settings of production.
     format::set_active(state, format::active(original)?.max(Format::V5))?;

@@ -47,6 +47,13 @@ impl StandIns {
         !self.marks.is_empty()
     }
 
+    /// Returns the tables of the data that the project lacks, and therefore cannot mark.
+    pub(super) fn tables_outside_project(&self) -> Vec<&'static str> {
+        let [data, project] = self.schemas[..] else { return Vec::new() };
+        let has = |id: u32| project.tables.iter().any(|table| table.id == id);
+        data.tables.iter().filter(|table| !has(table.id)).map(|table| table.name).collect()
+    }
+
     pub(super) fn hash_key(&self, tenant: TenantId) -> HashKey {
         let material = [&self.secret[..], &tenant.0.to_le_bytes()].concat();
         let key =
