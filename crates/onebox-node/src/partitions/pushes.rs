@@ -35,7 +35,9 @@ pub(crate) async fn command(
     handle: &PartitionHandle,
     command: FunctionCommand,
 ) -> Outcome<Registry> {
-    let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX;
+    // A large bundle gets a further second for each 512 KiB.
+    let transfer = Duration::from_secs((command.code.len() >> 19) as u64);
+    let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX + transfer;
     send(handle, PartitionCommand::Function(Box::new(command)), until).await
 }
 
