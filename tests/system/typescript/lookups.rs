@@ -129,11 +129,14 @@ fn check_erasure(node: &Server) {
     assert_eq!(node.connect().request(&find(3)).json()["id"], 4);
 }
 
-/// A retry cannot test a guess of a personal field.
+/// After an erasure, a retry cannot test a guess of a personal field.
 fn check_fingerprints(project: &Project, node: &Server) {
     let requests = [member(20), with(20, "email", "mail-21"), with(20, "seat", 21)];
-    let statuses = requests.map(|it| status(node, &save([it]).with("Idempotency-Key", "new")));
-    assert_eq!(statuses, [200, 200, 409]);
+    let requests = requests.map(|it| save([it]).with("Idempotency-Key", "new"));
+    let statuses = || requests.each_ref().map(|it| status(node, it));
+    assert_eq!(statuses(), [200, 409, 409]);
+    assert_eq!(status(node, &post("/erase", &json!({ "id": 20 }))), 200);
+    assert_eq!(statuses(), [200, 200, 409]);
     assert_eq!(status(node, &find(21)), 404);
     project.write("calls", &format!("Save {}", json!({ "members": [with(22, "seat", 1)] })));
     check_error(project.run_at(node, "call --file calls --tenant other"), "confirms a guess");
