@@ -264,12 +264,19 @@ fn answer_query(
     context: &Context<'_>,
     arrival: Arrival,
 ) -> (Result<Vec<u8>, Failure>, QueryUse) {
-    let active = with_active(service, keyspace, method, |it, method| {
-        ((it.schema(), it.personal_fields()), it.schema().info(method), it.request_rules(method))
+    let active = guarded(|| {
+        with_active(service, keyspace, method, |it, method| {
+            (
+                (it.schema(), it.personal_fields()),
+                it.schema().info(method),
+                it.request_rules(method),
+            )
+        })
+        .map_err(Failure::Fault)
     });
     let (schema, info, rules) = match active {
         Ok(active) => active,
-        Err(fault) => return (Err(fault.into()), QueryUse::default()),
+        Err(failure) => return (Err(failure), QueryUse::default()),
     };
     let counted = with_reader_of(service, schema, keyspace, context, |reader| {
         let mut is_affected_by_rules = false;
