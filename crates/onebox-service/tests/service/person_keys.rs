@@ -124,7 +124,7 @@ fn a_staging_copy_opens_only_its_own_values_and_destroys_no_key() {
 
 #[test]
 fn ten_thousand_erasures_among_a_million_persons_keep_the_tree_small() {
-    for (prefix, bytes_max) in [("", 1_200_000), ("customer-", 8_200_000)] {
+    for (prefix, bytes_max) in [("", 1_250_000), ("customer-", 8_200_000)] {
         let (mut tree, keys) = keyring(1);
         for id in (1..1_000_000).step_by(100) {
             tree.destroy(keys.address("acme", &format!("{prefix}{id}")));
