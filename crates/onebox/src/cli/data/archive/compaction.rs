@@ -174,9 +174,17 @@ impl Run<'_> {
         for partition in 0..self.cluster.partitions.len() {
             let options = Workspace::options(false)?;
             let joined = self.in_partition(partition, |work| work.join_moved(options, &streams))?;
-            if let (Some(compacted), took) = joined {
-                print("with the earlier events of moved tenants:\n")?;
-                print_result(partition, &compacted, took)?;
+            match joined {
+                (Some(Compacted::Published(stream, rows)), took) => print(&format!(
+                    "partition {partition}: joined the earlier events of moved tenants into stream \
+                     {}, with {} of {} events\n{}",
+                    stream.manifest().number,
+                    grouped(stream.manifest().compacted.events),
+                    grouped(stream.manifest().original.events),
+                    details(&stream, rows, took)
+                ))?,
+                (Some(other), took) => print_result(partition, &other, took)?,
+                (None, _) => {}
             }
         }
         Ok(())
@@ -253,11 +261,14 @@ fn print_result(partition: usize, compacted: &Compacted, replay: Duration) -> Re
 }
 
 fn summary(stream: &CompactedStream, rows: u64, replay: Duration) -> String {
+    format!("published {}\n{}", describe(stream.manifest()), details(stream, rows, replay))
+}
+
+fn details(stream: &CompactedStream, rows: u64, replay: Duration) -> String {
     let manifest = stream.manifest();
     let mut text = format!(
-        "published {}\n  bytes of the events: {} of {}\n  equal to the checkpoint: {} rows with \
-         the digest {:016x}\n",
-        describe(manifest),
+        "  bytes of the events: {} of {}\n  equal to the checkpoint: {} rows with the digest \
+         {:016x}\n",
         grouped(manifest.compacted.bytes),
         grouped(manifest.original.bytes),
         grouped(rows),
