@@ -3,6 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
+use serde_json::json;
+
 use super::nodes::{Addresses, Nodes};
 use super::{Project, check_error};
 use crate::setup::client::Request;
@@ -112,4 +114,11 @@ fn each_node_serves_a_site_with_folders_and_a_large_picture() {
         assert_eq!(get(whole.header("etag").unwrap()).status, 304);
     }
     nodes.await_equal_digests();
+    project.run_at(nodes.server(0), "cluster add-partitions --total 3 --yes").unwrap();
+    let tenant = json!({ "name": "third", "partition": 2 });
+    addresses.send(0, &Request::post("/onebox/v1/tenants", &tenant));
+    let add =
+        Request::post("/v1/items", &json!({ "name": "Apple" })).with("Onebox-Tenant", "third");
+    addresses.send(1, &add.with("Idempotency-Key", "apple"));
+    project.run_at(nodes.server(2), "rollback").unwrap();
 }

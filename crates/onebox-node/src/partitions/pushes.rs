@@ -10,9 +10,10 @@ use std::time::Duration;
 use onebox_gateway::erased;
 use onebox_replica::PartitionCommand;
 use onebox_service::function::ModuleId;
+use onebox_service::function::parts::LARGE_BUNDLE;
 use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
 use onebox_service::pushed::{Pushed, ServiceChange};
-use onebox_service::{Code, Outcome, Refusal};
+use onebox_service::{Code, Format, Outcome, Refusal};
 use tokio::time::Instant;
 
 use super::Partitions;
@@ -35,9 +36,7 @@ pub(crate) async fn command(
     handle: &PartitionHandle,
     command: FunctionCommand,
 ) -> Outcome<Registry> {
-    // A large bundle gets a further second for each 512 KiB.
-    let transfer = Duration::from_secs((command.code.len() >> 19) as u64);
-    let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX + transfer;
+    let until = Instant::now() + FUNCTION_COMMAND_TIME_MAX;
     send(handle, PartitionCommand::Function(Box::new(command)), until).await
 }
 
@@ -50,9 +49,20 @@ pub(crate) async fn registries(partitions: &Partitions) -> Outcome<Vec<Registry>
 }
 
 pub(crate) async fn fetch(handle: &PartitionHandle, id: ModuleId) -> Outcome<Vec<u8>> {
-    let code = command(handle, FunctionCommand::change(Verb::Fetch, id, 0)).await?.fetched;
-    let message = format!("partition {} lacks version {id}; push it again", handle.partition);
-    if code.is_empty() { Err(Refusal::platform(Code::NotFound, message)) } else { Ok(code) }
+    let (mut code, first) = (Vec::new(), FunctionCommand::change(Verb::Fetch, id, 0));
+    loop {
+        let next = FunctionCommand { offset: code.len() as u64, ..first.clone() };
+        let Registry { mut fetched, has_more, .. } = command(handle, next).await?;
+        if fetched.is_empty() {
+            let message =
+                format!("partition {} lacks version {id}; push it again", handle.partition);
+            return Err(Refusal::platform(Code::NotFound, message));
+        }
+        code.append(&mut fetched);
+        if !has_more {
+            return Ok(code);
+        }
+    }
 }
 
 /// Runs slow work of the loader outside of the network threads.
@@ -78,10 +88,32 @@ pub(crate) async fn store(
     let mut store = FunctionCommand::store(name, Vec::new(), code);
     (store.module.caller, store.module.service) =
         (caller.to_owned(), Some(ServiceChange::default()));
+    let (id, parts) = (store.module.id(), store.into_parts());
     for handle in partitions.all() {
-        command(handle, store.clone()).await?;
+        upload(handle, id, &parts).await?;
     }
-    Ok(store.module.id())
+    Ok(id)
+}
+
+/// Sends the parts of a module that the partition lacks.
+async fn upload(handle: &PartitionHandle, id: ModuleId, parts: &[FunctionCommand]) -> Outcome<()> {
+    let mut uploaded = 0;
+    for part in parts {
+        if part.end() <= uploaded {
+            continue;
+        }
+        let registry = command(handle, part.clone()).await?;
+        if registry.modules.iter().any(|it| it.id() == id) {
+            break;
+        }
+        uploaded = registry.uploaded(id);
+        // Release 0.2.0 takes the unknown verb for a query.
+        if uploaded == 0 {
+            let required = Format::V4.require(Format::V5, LARGE_BUNDLE);
+            required.map_err(|why| Refusal::platform(Code::FailedPrecondition, why))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the command for each partition that activates a stored module at its present revision.

@@ -1,7 +1,8 @@
 //! Stores, activates and deactivates the modules of functions and of pushed services.
 //! `onebox-service` has their rows.
 
-use onebox_service::function::registry::{self, FunctionCommand, MODULE_BYTES_MAX, Registry, Verb};
+use onebox_service::function::parts::{self, LARGE_BUNDLE};
+use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
 use onebox_service::{Fault, Format, TenantId, format, version};
 
 use super::seam::{
@@ -13,11 +14,11 @@ use crate::log::entry::RecordKind;
 
 impl Command for FunctionCommand {
     fn policy(&self) -> Policy {
-        let is_large = self.module.service.is_some() && self.code.len() > MODULE_BYTES_MAX;
+        let is_large = self.is_part();
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: is_large.then_some((Format::V5, "a bundle of more than 512 KiB")),
+            needs_format: is_large.then_some((Format::V5, LARGE_BUNDLE)),
             needs_disk_space: is_large,
             needs_room: if is_large { Room::InEntry } else { Room::ForResponse },
             after_fault: AfterFault::Retry,
@@ -30,8 +31,9 @@ impl Command for FunctionCommand {
         }
         let mut registry = Registry::read(&leader.entry().writer.state)?;
         if self.verb() == Verb::Fetch {
-            registry.fetched =
-                registry::code(&leader.entry().writer.state, self.module.id())?.to_vec();
+            let (part, has_more) =
+                parts::read(&leader.entry().writer.state, self.module.id(), self.offset)?;
+            (registry.fetched, registry.has_more) = (part.to_vec(), has_more);
         }
         // This call only checks the command, so it does not need the log time.
         let after = registry.after(&self, leader.clock().wall).map_err(CommandError::Refused)?;

@@ -12,7 +12,6 @@
 mod defaults;
 
 use onebox_service::attempt::Reply;
-use onebox_service::function::registry;
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::state::View;
@@ -167,14 +166,8 @@ impl GrowthCommand {
             return Ok(Vec::new());
         }
         let (partition, defaults) = (row.open, Defaults::read(first)?);
-        let mut steps = Vec::new();
-        // All modules together would not fit into an entry.
-        let codes = defaults.modules.iter().map(|it| Ok(registry::code(first, it.id())?.to_vec()));
-        for code in codes.chain([Ok::<_, Fault>(Vec::new())]) {
-            let (defaults, as_of) = (defaults.clone(), first.position().index.0);
-            let inheritance = Inheritance { defaults, as_of, code: code? };
-            steps.push((partition, Step::Inherit(Box::new(inheritance))));
-        }
+        let copy = defaults.copy(first, first.position().index.0)?.into_iter();
+        let mut steps = Vec::from_iter(copy.map(|it| (partition, Step::Inherit(Box::new(it)))));
         steps.push((0, Step::Open(Box::new(Opening { partition, defaults }))));
         Ok(steps.into_iter().map(|(to, step)| (to, GrowthCommand { step: Some(step) })).collect())
     }

@@ -8,6 +8,7 @@
 //! This module does not depend on WebAssembly. The crate `onebox-wasm` implements [`Runtime`].
 
 mod host;
+pub mod parts;
 pub mod registry;
 pub mod services;
 mod trace;

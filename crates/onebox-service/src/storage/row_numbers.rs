@@ -161,7 +161,7 @@ row_numbers! {
     PARTITION_MIGRATION = 52;
     /// The list of the stored modules of functions.
     MODULE_REGISTRY = 53;
-    /// The code of each module, by hash.
+    /// The code of each module, by hash. Parts before the last one also have their offset.
     MODULE_CODE = 54;
     /// The active module of each method, by the name of the method.
     METHOD_MODULE = 55;

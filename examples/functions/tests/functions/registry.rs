@@ -90,3 +90,25 @@ fn a_full_registry_keeps_the_modules_that_serve() {
     let large = FunctionCommand::store("", Vec::new(), vec![0; MODULE_BYTES_MAX + 1]);
     assert_eq!(replicas.command(&large).unwrap_err().code, Code::InvalidArgument);
 }
+
+#[test]
+fn parts_form_their_module_after_repetitions_and_an_interrupted_upload() {
+    let (mut replicas, code) = (Replicas::new(Depot), b"abcdefghij");
+    let parts =
+        |code: &[u8], bytes| FunctionCommand::store("", Vec::new(), code.to_vec()).split(bytes);
+    let stored =
+        |replicas: &Replicas| registry::code(replicas.state(), ModuleId::of(code)).unwrap();
+    let [ones, twos, threes] = [1, 2, 3].map(|bytes| parts(code, bytes));
+    for part in ones[..9].iter().chain(&parts(b"other", 2)[..1]) {
+        replicas.command(part).unwrap();
+    }
+    assert_eq!(replicas.command(&ones[9]).unwrap_err().code, Code::Aborted);
+    for part in [&twos[0], &twos[1], &twos[0], &threes[1], &twos[3]] {
+        replicas.command(part).unwrap();
+        assert!(stored(&replicas).is_empty());
+    }
+    for part in [&twos[4], &twos[0]] {
+        replicas.command(part).unwrap();
+        assert_eq!((&*stored(&replicas), replicas.registry().upload), (&code[..], None));
+    }
+}

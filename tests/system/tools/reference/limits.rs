@@ -8,7 +8,7 @@ use super::{check, header, repository, row, wrapped};
 
 /// The heading of each table, with crates and their limits. A limit is a constant or a field of
 /// `Limits`. `file:NAME` selects one of several constants with the same name.
-const SECTIONS: [(&str, &[(&str, &str)]); 9] = [
+const SECTIONS: [(&str, &[(&str, &str)]); 10] = [
     (
         "Requests",
         &[
@@ -44,11 +44,13 @@ const SECTIONS: [(&str, &[(&str, &str)]); 9] = [
             ("replica", "CALL_REASON_BYTES_MAX LISTED_CALLS_MAX"),
         ],
     ),
+    ("Personal values", &[("service", "OWNERS_MAX SEALING_BYTES_MAX")]),
     ("Workflows", &[("service", "JOURNAL_ENTRIES_MAX JOURNAL_BYTES_MAX")]),
     (
         "Functions and scripts",
         &[
             ("service", "MODULE_BYTES_MAX MODULES_MAX CURSORS_MAX BATCH_MEMORY_BYTES_MAX"),
+            ("service", "BUNDLE_BYTES_MAX"),
             ("wasm", "FUNCTIONS_MAX PARAMETERS_MAX GLOBALS_MAX COMPLEXITY_MAX TABLE_ELEMENTS_MAX"),
             ("wasm", "START_MEMORY_BYTES_MAX START_FUEL STACK_BYTES_MAX"),
             ("script", "SCRIPT_BYTES_MAX"),

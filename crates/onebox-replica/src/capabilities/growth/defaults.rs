@@ -3,7 +3,7 @@
 //! Invariant: a late copy changes neither a partition with tenants nor a newer copy.
 
 use onebox_service::function::ModuleId;
-use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
+use onebox_service::function::registry::{self, FunctionCommand, Module, Registry, Verb};
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::person::Sealing;
 use onebox_service::usage::Quota;
@@ -31,7 +31,7 @@ pub(super) struct Defaults {
     #[prost(bool, tag = "4")]
     is_paused: bool,
     #[prost(message, repeated, tag = "5")]
-    pub(super) modules: Vec<Module>,
+    modules: Vec<Module>,
     /// Lost entries may have added a partition with the same number, and used its ids.
     #[prost(bool, tag = "6")]
     has_skipped_ids: bool,
@@ -43,13 +43,16 @@ pub(super) struct Defaults {
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Inheritance {
     #[prost(message, required, tag = "1")]
-    pub(super) defaults: Defaults,
+    defaults: Defaults,
     /// The entry of partition 0 at which the defaults were read.
     #[prost(uint64, tag = "2")]
-    pub(super) as_of: u64,
+    as_of: u64,
     /// The code of one module. The last part has none.
     #[prost(bytes = "vec", tag = "3")]
-    pub(super) code: Vec<u8>,
+    code: Vec<u8>,
+    /// Replaces `code` for a large bundle.
+    #[prost(message, optional, boxed, tag = "4")]
+    bundle_part: Option<Box<FunctionCommand>>,
 }
 
 impl Defaults {
@@ -63,6 +66,22 @@ impl Defaults {
             has_skipped_ids: SkippedIds::read(space)?.count() > 0,
             sealing: Some(Sealing::read(space)?).filter(|it| *it != Sealing::default()),
         })
+    }
+
+    /// Returns the parts of a copy, because all modules together would not fit into an entry.
+    pub(super) fn copy(&self, first: &dyn Keyspace, as_of: u64) -> Result<Vec<Inheritance>, Fault> {
+        let last = Inheritance { defaults: self.clone(), as_of, ..Inheritance::default() };
+        let mut parts = Vec::new();
+        for module in self.modules.iter().cloned() {
+            let (verb, code) = (Verb::Store as i32, registry::code(first, module.id())?.to_vec());
+            let store = FunctionCommand { verb, module, code, ..FunctionCommand::default() };
+            parts.extend(store.into_parts().into_iter().map(|it| match it.is_part() {
+                true => Inheritance { bundle_part: Some(Box::new(it)), ..last.clone() },
+                false => Inheritance { code: it.code, ..last.clone() },
+            }));
+        }
+        parts.push(last);
+        Ok(parts)
     }
 
     /// Raises the format and the version. The founders support both, because they vote in partition 0.
@@ -127,11 +146,20 @@ impl Inheritance {
             let message = "the leader's build cannot read partition 0; upgrade that node";
             return refuse(Code::FailedPrecondition, message);
         }
+        if let Some(part) = &self.bundle_part {
+            let after = Registry::read(&writer.state)?.after(part, writer.open.time);
+            if after.map_err(CommandError::Refused)?.is_none() {
+                return Ok(());
+            }
+        }
         memory.growth.first_version = Some(defaults.version);
         let entry = &mut leader.begin_entry()?;
         defaults.activate(entry)?;
         // The keyring may come from a timeline that had a partition with this number.
         removal::erase_unreadable_tenants(entry)?;
+        if let Some(part) = &self.bundle_part {
+            return Ok(entry.log(PLATFORM, &**part)?);
+        }
         let id = ModuleId::of(&self.code);
         if let Some(module) = defaults.modules.iter().find(|it| it.id() == id) {
             return Ok(change_module(entry, Verb::Store, module, self.code)?);

@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 use super::ModuleId;
+use super::parts::{self, Upload};
 use crate::author::pushed::ServiceChange;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
-use crate::storage::row_numbers::{METHOD_MODULE, MODULE_CODE, MODULE_REGISTRY};
+use crate::storage::row_numbers::{METHOD_MODULE, MODULE_REGISTRY};
 use crate::{Bytes, Code, Fault, Key, Keyspace, KeyspaceMut, Outcome, Refusal, TenantId, Time};
 
 /// The maximum size of a module.
@@ -32,9 +33,15 @@ pub struct Registry {
     /// In the order in which they were last stored or activated.
     #[prost(message, repeated, tag = "2")]
     pub modules: Vec<Module>,
-    /// The binary encoding of a module. Only the response to [`Verb::Fetch`] has it.
+    /// A part of a module. Only the response to [`Verb::Fetch`] has it.
     #[prost(bytes = "vec", tag = "3")]
     pub fetched: Vec<u8>,
+    /// Further parts follow `fetched`.
+    #[prost(bool, tag = "4")]
+    pub has_more: bool,
+    /// The unfinished bundle.
+    #[prost(message, optional, tag = "5")]
+    pub upload: Option<Upload>,
 }
 
 /// The description of a stored module.
@@ -69,7 +76,7 @@ pub struct FunctionCommand {
     /// The module. Only [`Verb::Store`] uses its name and its methods.
     #[prost(message, required, tag = "2")]
     pub module: Module,
-    /// The binary encoding of the module, for [`Verb::Store`].
+    /// The binary encoding of the module from `offset` on, for the verbs that store.
     #[prost(bytes = "vec", tag = "3")]
     pub code: Vec<u8>,
     /// The revision that the operator has seen. A delayed activation or deactivation thus cannot
@@ -80,6 +87,9 @@ pub struct FunctionCommand {
     /// cut contains the command only with these.
     #[prost(btree_map = "uint32, uint64", tag = "5")]
     pub after: BTreeMap<u32, u64>,
+    /// The position of the [part](parts) to store or to fetch.
+    #[prost(uint64, tag = "6")]
+    pub offset: u64,
 }
 
 /// The operation of a [`FunctionCommand`].
@@ -88,16 +98,18 @@ pub struct FunctionCommand {
 pub enum Verb {
     /// Changes nothing.
     List = 0,
-    /// Stores a module, so that all nodes compile it.
+    /// Stores a module or its last part, so that all nodes compile it.
     Store = 1,
     /// Makes a stored module serve its methods.
     Activate = 2,
     /// Returns the methods of a module to earlier modules, or to their code in Rust.
     Deactivate = 3,
-    /// Changes nothing, and returns the code of a module.
+    /// Changes nothing, and returns a part of a module.
     Fetch = 4,
     /// Notes that stored data depends on the module of a service.
     MarkUsed = 5,
+    /// Stores a part of a bundle that is not the last.
+    StorePart = 6,
 }
 
 impl Module {
@@ -146,6 +158,11 @@ impl Registry {
         serving
     }
 
+    /// Returns the hashes of the modules that have rows.
+    fn hashes(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.modules.iter().map(|it| &it.hash).chain(self.upload.iter().map(|it| &it.hash))
+    }
+
     /// Returns the registry after a command, or `None` if the command changes nothing.
     ///
     /// # Errors
@@ -159,7 +176,7 @@ impl Registry {
             |it: &Module| it.id() == id && it.trial_tenants() == command.module.trial_tenants();
         match (command.verb(), position) {
             (Verb::List | Verb::Fetch, _)
-            | (Verb::Store, Some(_))
+            | (Verb::Store | Verb::StorePart, Some(_))
             | (Verb::Deactivate | Verb::MarkUsed, None) => return Ok(None),
             (Verb::MarkUsed, Some(position)) => {
                 if let (Some(own), Some(mark)) =
@@ -173,6 +190,12 @@ impl Registry {
             // activation may still be on its way.
             (Verb::Deactivate, Some(_)) if !is_active && command.revision != self.revision => {
                 return Ok(None);
+            }
+            (Verb::StorePart, None) if command.end() <= self.uploaded(id) => return Ok(None),
+            (Verb::StorePart, None) => {
+                self.check_code(command)?;
+                let upload = Some(Upload { hash: id.0.to_vec(), bytes: command.end() });
+                return Ok(Some(Registry { revision: self.revision, upload, ..next }));
             }
             (Verb::Store, None) => return self.with_stored(command).map(Some),
             (Verb::Activate, None) => {
@@ -210,15 +233,27 @@ impl Registry {
         Ok(Some(next))
     }
 
+    fn check_code(&self, command: &FunctionCommand) -> Outcome<()> {
+        let (id, invalid) = (command.module.id(), Code::InvalidArgument);
+        check_size(&command.code).map_err(|why| Refusal::platform(invalid, why))?;
+        if command.end() > BUNDLE_BYTES_MAX as u64 {
+            let message = format!("the bundle has more than {BUNDLE_BYTES_MAX} bytes");
+            return Err(Refusal::platform(invalid, message));
+        }
+        if !command.is_part() && ModuleId::of(&command.code) != id {
+            return Err(Refusal::platform(invalid, "the module has another hash"));
+        }
+        if !(command.offset..=command.end()).contains(&self.uploaded(id)) {
+            let message = "another push has interrupted the upload; push again";
+            return Err(Refusal::platform(Code::Aborted, message));
+        }
+        Ok(())
+    }
+
     fn with_stored(&self, command: &FunctionCommand) -> Outcome<Registry> {
-        if command.module.service.is_none() || command.code.len() > BUNDLE_BYTES_MAX {
-            check_size(&command.code)
-                .map_err(|why| Refusal::platform(Code::InvalidArgument, why))?;
-        }
-        if ModuleId::of(&command.code) != command.module.id() {
-            return Err(Refusal::platform(Code::InvalidArgument, "the module has another hash"));
-        }
+        self.check_code(command)?;
         let (mut next, serving) = (self.clone(), self.serving());
+        next.upload.take_if(|it| it.hash == command.module.hash);
         if self.modules.len() >= MODULES_MAX {
             let is_unused = |module: &Module| {
                 serving.values().all(|id| *id != module.id())
@@ -264,12 +299,11 @@ pub fn apply(
 ) -> Result<(), Fault> {
     let old = Registry::read(space)?;
     let Ok(Some(new)) = old.after(command, now) else { return Ok(()) };
-    for module in old.modules.iter().filter(|old| new.modules.iter().all(|it| it.hash != old.hash))
-    {
-        space.delete(&key(MODULE_CODE, &&module.hash[..]))?;
+    for hash in old.hashes().filter(|old| new.hashes().all(|it| it != *old)) {
+        parts::delete(space, hash)?;
     }
-    if command.verb() == Verb::Store {
-        space.put(&key(MODULE_CODE, &&command.module.hash[..]), &command.code)?;
+    if matches!(command.verb(), Verb::Store | Verb::StorePart) {
+        parts::write(space, command, old.uploaded(command.module.id()))?;
     }
     if !mutant("rollback keeps the function") {
         old.serving().keys().try_for_each(|method| space.delete(&key(METHOD_MODULE, method)))?;
@@ -286,7 +320,14 @@ pub fn apply(
 /// # Errors
 /// The fault of reading a row.
 pub fn code(space: &dyn Keyspace, id: ModuleId) -> Result<Bytes, Fault> {
-    Ok(space.get(&key(MODULE_CODE, &&id.0[..]))?.unwrap_or_default())
+    let mut code = Vec::new();
+    loop {
+        let (part, has_more) = parts::read(space, id, code.len() as u64)?;
+        code.extend_from_slice(&part);
+        if !has_more {
+            return Ok(code.into());
+        }
+    }
 }
 
 pub(super) fn active_module(space: &dyn Keyspace, method: &str) -> Result<Option<ModuleId>, Fault> {

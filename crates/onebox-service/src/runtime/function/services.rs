@@ -149,7 +149,7 @@ impl Registry {
                 self.check_activation(&command.module, change, version::active(space)?)
             }
             Verb::Deactivate => self.check_rollback(command.module.id()),
-            Verb::List | Verb::Store | Verb::Fetch | Verb::MarkUsed => Ok(()),
+            Verb::List | Verb::Store | Verb::StorePart | Verb::Fetch | Verb::MarkUsed => Ok(()),
         })
     }
 

@@ -28,7 +28,7 @@ impl ActiveModules {
     /// Adds a committed command.
     pub(crate) fn add(&mut self, command: &[u8], workload: &dyn Workload) -> Result<(), Violation> {
         let command = FunctionCommand::decode(command).expect("the operator has encoded it");
-        if matches!(command.verb(), Verb::Store | Verb::MarkUsed) {
+        if matches!(command.verb(), Verb::Store | Verb::StorePart | Verb::MarkUsed) {
             return Ok(());
         }
         if command.revision != self.revision {

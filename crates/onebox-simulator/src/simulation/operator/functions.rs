@@ -66,7 +66,8 @@ impl Simulation {
         let (schema, modules) = (self.service.schema(), self.tenants.all[0].workload.modules());
         if let Some(loader) = self.service.pushed() {
             let code = (!self.random.one_in(3)).then(|| self.random.choose(&modules));
-            return push_commands(loader, registry, &modules, code);
+            let parts = self.random.between(1, 3) as usize;
+            return push_commands(loader, registry, &modules, code, parts);
         }
         let is_stored = |id| registry.modules.iter().any(|module| module.id() == id);
         let store = |code: &&[u8]| {
@@ -101,6 +102,7 @@ fn push_commands(
     registry: &Registry,
     modules: &[&[u8]],
     code: Option<&[u8]>,
+    parts: usize,
 ) -> Vec<FunctionCommand> {
     let with = |mut command: FunctionCommand, change| {
         command.module.service = Some(change);
@@ -115,5 +117,7 @@ fn push_commands(
     };
     let Ok(change) = loader.change(old.unwrap_or_default(), code) else { return Vec::new() };
     let store = FunctionCommand::store("simulated", Vec::new(), code.to_vec());
-    vec![with(store, ServiceChange::default()), switch(Verb::Activate, ModuleId::of(code), change)]
+    let mut commands = with(store, ServiceChange::default()).split(code.len().div_ceil(parts));
+    commands.push(switch(Verb::Activate, ModuleId::of(code), change));
+    commands
 }
