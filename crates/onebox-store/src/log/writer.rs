@@ -253,11 +253,11 @@ impl LogWriter {
         };
         // A sudden load must not wait for the zeros of a whole segment. Small ones follow each other
         // until the preallocation has ended.
-        let small = self.options.small_segment_bytes();
-        let stays_small = (self.segment_bytes <= small || self.start_new_segment)
-            && self.created < SMALL_SEGMENTS_MAX
-            && SEGMENT_HEADER_BYTES + frame_bytes <= small;
-        let bytes = if stays_small { small } else { self.options.segment_bytes };
+        let (small, whole) = (self.options.small_segment_bytes(), self.options.segment_bytes);
+        let stays_small = (self.segment_bytes < whole || self.start_new_segment)
+            && self.created < SMALL_SEGMENTS_MAX;
+        let fitting = (SEGMENT_HEADER_BYTES + frame_bytes).next_multiple_of(small).min(whole);
+        let bytes = if stays_small { fitting } else { whole };
         (self.file, self.segment_bytes) =
             segment::create(&*self.disk, &self.options, &header, bytes)?;
         self.start_new_segment = false;

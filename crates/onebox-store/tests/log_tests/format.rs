@@ -183,9 +183,9 @@ fn a_log_stays_small_until_it_is_written() {
         );
         due.push(opened.writer.needs_preallocation());
     }
-    assert_eq!(due, [false, true, true, false, true]);
-    let sizes = [1, 2, 3].map(|number| disk.read_file(&segment(number)).unwrap().len() >> 10);
-    assert_eq!(sizes, [32, 32, 2048]);
+    assert_eq!(due, [false, true, true, true, true]);
+    let sizes = [1, 2, 3, 4].map(|number| disk.read_file(&segment(number)).unwrap().len() >> 10);
+    assert_eq!(sizes, [32, 32, 64, 128]);
     drop(opened);
     assert_eq!(open_all(&disk, 2 << 20).expect("opens").reader.last(), LogIndex(5));
 }
