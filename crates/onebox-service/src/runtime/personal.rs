@@ -100,7 +100,7 @@ impl PersonalFields {
 
 pub(super) fn access(fields: &'static PersonalFields, tenant: TenantId) -> PersonalAccess {
     let sealer = Rc::new(RefCell::new(Sealer::new(fields, tenant)));
-    PersonalAccess { sealer, seal_event: events::seal_recorded }
+    PersonalAccess { sealer, seal_event: events::seal_recorded, allows_clear_values: false }
 }
 
 /// Returns a request as its feature receives it.

@@ -3,7 +3,7 @@
 //! Invariant: a comparison changes no row and no response.
 
 use onebox_service::execute::{self, Context, RecordedEvents};
-use onebox_service::{Code, Failure, Fault, MethodId, Service};
+use onebox_service::{Code, Failure, Fault, MethodId, Reason, Service};
 use onebox_store::state::State;
 use prost::Message;
 
@@ -87,6 +87,8 @@ impl Comparison {
                 {
                     return Ok(());
                 }
+                // Each of the two runs loads a further part of an index on a personal field.
+                Err(Failure::Refused(it)) if Reason::IndexLoading.explains(it) => return Ok(()),
                 Ok(_) | Err(Failure::Refused(_) | Failure::Bug(_)) => {}
             }
         }

@@ -1,17 +1,19 @@
 //! Opens the rows that features and queries read, and checks the rows that `apply` writes.
 //!
-//! Invariant: `apply` only copies personal values, and only into personal fields. The leader checks
-//! this before it logs an event, so followers and rebuilds need neither the check nor a key.
+//! Invariant: `apply` and migrations only copy personal values, and only into personal fields. The
+//! check needs no key. The leader runs it before it logs an event, so followers skip it for the
+//! serving version of `apply`.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use super::fields::PersonalFields;
 use super::sealer::{AfterErasure, Sealer};
-use crate::person::MARK;
+use crate::person::{MARK, is_sealed};
 use crate::storage::keyspace;
 use crate::values::failure::{or_abort, or_fail};
-use crate::{EventId, Failure, Keyspace, Tx};
+use crate::{EventId, Failure, Keyspace, TenantId, Tx};
 
 /// Returns the stored form of an event that a request records, unless it is the event itself.
 type SealEvent = fn(&mut Tx<'_>, EventId, &[u8]) -> Option<Vec<u8>>;
@@ -22,6 +24,8 @@ pub(crate) struct PersonalAccess {
     pub(crate) sealer: Rc<RefCell<Sealer>>,
     /// The events of the platform belong to a higher layer.
     pub(crate) seal_event: SealEvent,
+    /// Skips the check of rows until the code has received a token.
+    pub(crate) allows_clear_values: bool,
 }
 
 /// The code that reads a row.
@@ -39,6 +43,28 @@ impl RowUser {
 }
 
 impl PersonalAccess {
+    /// Guards the code of a migration. That code also meets values from before their mark, which a
+    /// build without the mark has migrated unchecked.
+    pub(crate) fn of_migration(
+        fields: &'static PersonalFields,
+        tenant: TenantId,
+    ) -> PersonalAccess {
+        let sealer = Rc::new(RefCell::new(Sealer::new(fields, tenant)));
+        PersonalAccess { sealer, seal_event: |_, _, _| None, allows_clear_values: true }
+    }
+
+    /// Lets the code copy the personal values of a stored message.
+    pub(crate) fn accept(&self, name: &str, stored: &[u8]) {
+        let sealer = &mut *self.sealer.borrow_mut();
+        sealer.fields.visit(name, stored, &mut |it| sealer.copyable.extend([it.value.to_vec()]));
+    }
+
+    /// Like [`PersonalAccess::accept`], for an event.
+    pub(crate) fn accept_event(&self, id: EventId, event: &[u8]) {
+        let fields = self.sealer.borrow().fields;
+        self.accept(fields.event_name(id).unwrap_or_default(), event);
+    }
+
     /// Returns a stored value as its user sees it.
     pub(crate) fn read<'v>(
         &self,
@@ -58,20 +84,28 @@ impl PersonalAccess {
 
     /// Ends the request if a written row has a changed or a misplaced personal value.
     pub(crate) fn check_write(&self, key: &[u8], row: &[u8]) {
+        let Some(name) = row_name(&self.sealer.borrow(), key) else { return };
+        self.check_row("apply", name, row);
+    }
+
+    /// Like [`PersonalAccess::check_write`], for a row that the function `writer` has computed.
+    pub(crate) fn check_row(&self, writer: &str, name: &str, row: &[u8]) {
         let sealer = self.sealer.borrow();
-        let Some(name) = row_name(&sealer, key) else { return };
+        if self.allows_clear_values && !sealer.copyable.iter().any(|it| is_sealed(it)) {
+            return;
+        }
         or_fail(sealer.fields.edit(name, row, &mut |leaf| {
             let field = &leaf.field.full_name;
             if leaf.is_personal() && !sealer.copyable.contains(leaf.value) {
                 return Err(Failure::Bug(format!(
-                    "apply has written a value into the personal field {field} that is no copy of \
-                     a personal field; mark the field of the event `personal`, and compute the \
+                    "{writer} has written a value into the personal field {field} that is no copy \
+                     of a personal field; mark the field of the event `personal`, and compute the \
                      value in the feature"
                 )));
             }
             if !leaf.is_personal() && has_token(&sealer, leaf.value) {
                 return Err(Failure::Bug(format!(
-                    "apply has copied a personal value into {field}; mark that field \
+                    "{writer} has copied a personal value into {field}; mark that field \
                      `(onebox.field).personal`"
                 )));
             }
@@ -117,11 +151,9 @@ impl Tx<'_> {
 
     /// Lets `apply` copy the personal values of an event that is sealed already.
     pub(crate) fn accept_sealed_event(&self, id: EventId, event: &[u8]) {
-        self.with_sealer(|sealer, _| {
-            let name = sealer.fields.event_name(id).unwrap_or_default();
-            sealer.fields.visit(name, event, &mut |it| sealer.copyable.extend([it.value.to_vec()]));
-            Ok(())
-        });
+        if let Some(personal) = &self.access().personal {
+            personal.accept_event(id, event);
+        }
     }
 
     /// Returns true if an erased person has this id. That happens to an unused id after a restore.

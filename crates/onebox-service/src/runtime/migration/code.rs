@@ -2,7 +2,9 @@
 
 use super::Migration;
 use crate::author::lifetime::{CompiledConversion, NewRows, Origin};
+use crate::author::personal::rows::PersonalAccess;
 use crate::author::table::Entry;
+use crate::runtime::personal::{self, PersonalFields};
 use crate::runtime::untyped;
 use crate::{EventId, Fault, Keyspace, Rows, Service, TableInfo, TableScript, TenantId};
 
@@ -11,6 +13,8 @@ pub(super) struct MigrationCode<'s> {
     pub(super) migration: Migration,
     service: &'s dyn Service,
     script: Option<Box<dyn TableScript>>,
+    personal: Option<&'static PersonalFields>,
+    tenant: TenantId,
 }
 
 impl<'s> MigrationCode<'s> {
@@ -20,7 +24,14 @@ impl<'s> MigrationCode<'s> {
         space: &dyn Keyspace,
         tenant: TenantId,
     ) -> Result<MigrationCode<'s>, Fault> {
-        Ok(MigrationCode { migration, service, script: service.table_script(space, tenant)? })
+        let script = service.table_script(space, tenant)?;
+        let personal = personal::active_fields(service, space)?;
+        Ok(MigrationCode { migration, service, script, personal, tenant })
+    }
+
+    /// Returns the check of personal values for one call of the code.
+    pub(super) fn guard(&self) -> Option<PersonalAccess> {
+        self.personal.map(|fields| PersonalAccess::of_migration(fields, self.tenant))
     }
 
     pub(super) fn table(&self, id: u32) -> &'static TableInfo {
@@ -45,14 +56,23 @@ impl<'s> MigrationCode<'s> {
             Some(script) => new.0 = script.convert(table, row),
             None => (self.compiled(table).convert)(row, &mut new),
         }
+        if let Some(guard) = self.guard() {
+            guard.accept(self.table(table).row, row);
+            new.0.iter().for_each(|(id, row)| guard.check_row("convert", self.table(*id).row, row));
+        }
         new
     }
 
     pub(super) fn restore(&self, table: u32, new: &NewRows) -> Vec<u8> {
-        match &self.script {
+        let old = match &self.script {
             Some(script) => script.restore(table, &new.0),
             None => (self.compiled(table).restore)(new),
+        };
+        if let Some(guard) = self.guard() {
+            new.0.iter().for_each(|(id, row)| guard.accept(self.table(*id).row, row));
+            guard.check_row("restore", self.table(table).row, &old);
         }
+        old
     }
 
     /// Returns the primary key and the index entries of an old or a new row of a conversion.

@@ -109,7 +109,8 @@ pub(super) fn apply<'e>(
     let mut space = Scratch::new(space, migration);
     let is_own = |id| migration.schema.events.iter().any(|event| event.id == id);
     for (time, id, bytes) in events.filter(|(_, id, _)| is_own(*id)) {
-        let access = Access::new(&unlimited(tenant, time), Some(version));
+        let mut access = Access::new(&unlimited(tenant, time), Some(version));
+        access.personal = code.guard().inspect(|guard| guard.accept_event(id, bytes));
         let mut ids = Ids::default();
         let rows = &mut Rows::new(&mut space, &access, &mut ids);
         guarded(|| code.apply(id, bytes, rows).map_err(Failure::Bug))
