@@ -25,8 +25,11 @@ mod public;
 mod rules;
 
 /// Returns the reasons why the schema `new` cannot replace `old`. `model` has the public names.
-pub(crate) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
-    let errors = check_stored(old, new, model);
+///
+/// `deployed` is the latest schema that is known to have served. In a push, it can be ahead of the
+/// release `old`, and the caller must then compare `new` with both.
+pub(crate) fn check(old: &Lock, deployed: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
+    let errors = check_stored(old, deployed, new, model);
     // Each of these errors would cause a second one about a name.
     if !errors.is_empty() || old.released.is_none() {
         return errors;
@@ -34,7 +37,7 @@ pub(crate) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
     public::check(old, new, model)
 }
 
-fn check_stored(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
+fn check_stored(old: &Lock, deployed: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
     let mut comparison = Comparison::new(old, new, model, "stored messages");
     // Moved ids would cause misleading errors in the other checks.
     if let Err(error) = comparison.check_moved_ids() {
@@ -49,17 +52,24 @@ fn check_stored(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
         keep(checked, &mut errors);
     }
     for (id, old_table) in &old.tables {
+        let replaced_in = deployed.tables.get(id).unwrap_or(old_table).replaced_in;
         let checked = match new.tables.get(id) {
             Some(new_table) => comparison
                 .check_message(&old_table.row, &new_table.row)
                 .and_then(|()| comparison.check_table(old_table, new_table)),
-            None if old_table.replaced_in.is_some_and(|it| it <= model.versions.0) => Ok(()),
+            None if replaced_in.is_some_and(|it| it <= model.versions.0) => Ok(()),
+            // A draft can correct its migration. The nodes refuse that unless it is cancelled.
+            None if old.released.is_none() && old_table.filled_in > Some(model.versions.0) => {
+                Ok(())
+            }
             None => Err(comparison.removed_table(*id, old_table)),
         };
         keep(checked, &mut errors);
     }
     for (id, table) in &new.tables {
-        keep(comparison.check_index_versions(*id, table), &mut errors);
+        if old.tables.contains_key(id) || !deployed.tables.contains_key(id) {
+            keep(comparison.check_index_versions(*id, table), &mut errors);
+        }
         keep(comparison.check_migration(*id, table), &mut errors);
     }
     for old_method in &old.methods {
@@ -69,7 +79,7 @@ fn check_stored(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
         keep(comparison.check_call(request, response), &mut errors);
     }
     if let Some(released) = old.released {
-        keep(comparison.check_versions(released), &mut errors);
+        keep(comparison.check_versions(released, deployed.newest_version), &mut errors);
         for event in &model.events {
             keep(comparison.check_new_event(event, released), &mut errors);
         }
@@ -101,11 +111,11 @@ impl<'c> Comparison<'c> {
     }
 
     /// A node does not open data whose active version is outside of the range of its build.
-    fn check_versions(&self, released: u32) -> Result<(), SchemaError> {
+    fn check_versions(&self, released: u32, deployed: u32) -> Result<(), SchemaError> {
         let (oldest, newest) = self.model.versions;
         let problem = if newest < released {
             format!("newest_version is {newest}; set it to {released} or more")
-        } else if oldest > self.old.newest_version {
+        } else if oldest > deployed {
             format!(
                 "oldest_version is {oldest}; raise it only after version {oldest} is released and \
                  active"

@@ -115,7 +115,8 @@ impl fmt::Display for SchemaErrors {
             write!(
                 f,
                 "\nThis schema was never released. If its data need not be kept, run `onebox schema \
-                 accept`. {}",
+                 accept`. A cluster with data refuses the schema afterwards. To keep the data, follow \
+                 the advice above, or take schema.lock from the deployed commit. {}",
                 onebox_input::error_tags::DRAFT_CHANGED
             )?;
         }
@@ -178,7 +179,7 @@ fn next_lock(public: &Model, committed: Option<&str>) -> Result<(LockFile, Strin
     };
     let old = LockFile::parse(committed, public)?;
     let next = old.after_build(current);
-    let errors = compatibility::check(old.protected(), &next.built, public);
+    let errors = compatibility::check(old.protected(), old.protected(), &next.built, public);
     if !errors.is_empty() {
         return Err(SchemaErrors {
             is_draft_change: old.release.is_none(),

@@ -78,7 +78,7 @@ impl Checked {
             ))]));
         }
         for old in running.locked.release.iter().chain([&stored]) {
-            let errors = compatibility::check(old, &self.locked.built, &self.public);
+            let errors = compatibility::check(old, &stored, &self.locked.built, &self.public);
             if !errors.is_empty() {
                 return Err(SchemaErrors::new(errors));
             }
