@@ -95,6 +95,23 @@ pub fn replay(
     }
 }
 
+/// Adds the remedy to the fault of a replay that has stopped in a removed version of `apply`.
+#[must_use]
+pub fn explain(state: &ArchivedState, fault: Fault) -> Fault {
+    let writer = &state.executor.writer;
+    let oldest = *writer.service.versions().start();
+    let Some(removed) = version::active(&writer.state).ok().filter(|it| *it < oldest) else {
+        return fault;
+    };
+    let detail = format!(
+        "{}\nThe archive has version {removed} of apply here, which this build has removed. Pass \
+         `--since` with a time after a checkpoint of version {oldest}; `backup --to URL` adds one. \
+         For earlier requests, use a build with version {removed}.",
+        fault.detail
+    );
+    Fault { detail, ..fault }
+}
+
 struct Replay<'r> {
     scope: Scope<'r>,
     report: &'r mut Report,
@@ -142,6 +159,16 @@ impl Replay<'_> {
             && self.diverged.insert(tenant)
             && self.includes(tenant, origin, 0..0)
         {
+            if header.service_version < *executor.writer.service.versions().start() {
+                let object = format!("entry {}", self.index);
+                let detail = "this build lacks the code for its events";
+                return Err(StopReason::Fault(Fault::new(
+                    FaultKind::Archive,
+                    "replay",
+                    object,
+                    detail,
+                )));
+            }
             let method = if is_request { record.method } else { "onebox" };
             self.report.add(method, Change::Rows, self.id(origin), || Detail::Text(what));
         }

@@ -99,11 +99,12 @@ pub fn replay(
         let mut state =
             ArchivedState::open(archive, &disk, service, options.clone(), until, loading)?;
         if let Some(start) = start {
-            state.advance(start, loading)?;
+            state.advance(start, loading).map_err(|fault| replay::explain(&state, fault))?;
         }
         replay::replay(&mut state, scope, &mut report, &mut |at, report| {
             progress(partition, at, report)
         })
+        .map_err(|fault| replay::explain(&state, fault))
     };
     (0..).zip(from.partitions).try_for_each(replay).map_err(|fault| fault.to_string())?;
     Ok(report)
