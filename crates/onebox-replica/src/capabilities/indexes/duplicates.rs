@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use onebox_service::migration::Migration;
 use onebox_service::table::inspection::{added_unique, find_duplicates};
 use onebox_service::{Failure, Fault, FaultKind, Keyspace, Schema, TenantId};
 
@@ -35,7 +36,7 @@ pub(crate) const DUPLICATES: Monitor<String> = Monitor {
 pub(crate) struct DuplicateSearch {
     /// `None` if the schema has no added unique index.
     schema: Option<&'static Schema>,
-    /// The tenants without duplicates. A complete index admits no new ones.
+    /// The tenants without duplicates. Only a migration can add new ones to a complete index.
     clean: BTreeSet<TenantId>,
     /// The tenant that is being searched, and the position in its indexes.
     position: Option<(TenantId, Vec<u8>)>,
@@ -77,10 +78,19 @@ impl DuplicateSearch {
             self.has_found = true;
             each(format!("index {} of table {}", duplicate.index, duplicate.table.name));
         }
-        if search.next.is_none() && !self.has_found {
+        if search.next.is_none() && !self.has_found && !can_gain_duplicates(schema, space)? {
             self.clean.insert(tenant);
         }
         self.position = search.next.filter(|_| search.incomplete.is_none()).map(|it| (tenant, it));
         Ok(self.position.is_none())
     }
+}
+
+/// Returns true if a pending migration replaces a table with an added unique index. The writes that
+/// keep that table current for the way back are not checked.
+fn can_gain_duplicates(schema: &'static Schema, space: &dyn Keyspace) -> Result<bool, Fault> {
+    let Some(Migration { version, .. }) = Migration::pending(schema, space)? else {
+        return Ok(false);
+    };
+    Ok(added_unique(schema).iter().any(|(table, _)| table.lifetime.replaced_in == Some(version)))
 }
