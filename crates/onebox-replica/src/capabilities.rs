@@ -188,6 +188,7 @@ const MONITORS: &[&dyn monitor::AnyMonitor] = &[
     &deliveries::monitors::CALLS,
     &deliveries::monitors::CONSUMERS,
     &indexes::duplicates::DUPLICATES,
+    &migrations::monitor::TENANTS,
     &repairs::MONITOR,
     &timers::monitor::TIMERS,
     &workflows::monitor::PARKED_RUNS,

@@ -11,6 +11,7 @@
 pub(crate) mod commands;
 pub(crate) mod comparison;
 mod copied_steps;
+pub(crate) mod monitor;
 pub(crate) mod pushes;
 pub(crate) mod recent_events;
 pub(crate) mod schedule;
