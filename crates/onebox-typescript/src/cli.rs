@@ -1,5 +1,6 @@
 //! The command line of the generic server: the verbs of a Rust service, and those for its versions.
 
+mod indexes;
 mod migration;
 mod versions;
 
@@ -148,6 +149,7 @@ fn run(verb: Verb) -> Result<(), String> {
                     cluster.check_runs(Arc::clone(&project.version) as _)?;
                 }
             }
+            let adds_unique = indexes::adds_unique(&cluster, &project.version);
             migration.before_push(&cluster, &project.version);
             versions::push(
                 &cluster.connect()?,
@@ -156,6 +158,9 @@ fn run(verb: Verb) -> Result<(), String> {
                 &tenants,
                 Waivers { unchecked, accept_loss },
             )?;
+            if adds_unique {
+                indexes::warn_of_duplicates(&cluster);
+            }
             migration.after_push(&cluster, project.version)
         }
         Verb::Rollback { id, unchecked, cluster } => versions::roll_back(

@@ -15,7 +15,7 @@ use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
 use super::operate::migrate::pushed;
 pub use super::operate::migrate::pushed::MigrationGoal;
-use super::operate::repair;
+use super::operate::{indexes, repair};
 use super::target::{Target, client_at, for_clients};
 use super::{process, terminal, verbs};
 pub use crate::api::json::{Scalar, bad_variable, parse_with};
@@ -44,6 +44,11 @@ impl Cluster {
     pub fn check_runs(&self, service: Arc<dyn Service>) -> Result<(), String> {
         let context = context(service, None);
         super::operate::workflows::check(&context, &self.node.as_url(context.settings()?)?)
+    }
+
+    /// Waits for the added unique indexes, and describes their duplicates, if there are any.
+    pub fn list_duplicates(&self) -> Result<Option<String>, String> {
+        indexes::list_duplicates(self.connect()?.0)
     }
 
     pub fn migrate(

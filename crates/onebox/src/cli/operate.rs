@@ -3,7 +3,7 @@
 pub(super) mod cluster;
 mod consumer;
 mod imports;
-mod indexes;
+pub(super) mod indexes;
 mod keyring;
 mod keys;
 mod messages;

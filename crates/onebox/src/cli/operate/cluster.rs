@@ -20,6 +20,7 @@ use std::time::Duration;
 use clap::value_parser;
 use onebox_node::admin::{self, ClusterStatus, Command, NewCluster, Operator, SameHost};
 use onebox_node::backup::{Inconsistency, RecoveryReason};
+use onebox_service::table::inspection::added_unique;
 
 use crate::cli::context::Context;
 use crate::cli::data::restore::Consistency;
@@ -186,6 +187,9 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         _ => operator.command_all(command)?,
     }
     print("done\n");
+    if matches!(arguments.action, Action::Activate(_)) && !added_unique(schema).is_empty() {
+        eprintln!("warning: an added unique index can have old duplicates; run `indexes check`");
+    }
     Ok(ExitCode::SUCCESS)
 }
 

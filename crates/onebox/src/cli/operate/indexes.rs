@@ -39,16 +39,8 @@ type Found = Vec<(String, Duplicate)>;
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let Action::Check(form) = &arguments.action;
-    let mut api = AdminApi::new(context, &arguments.target)?;
-    let tenants = match &arguments.target.tenant {
-        Some(tenant) => vec![tenant.clone()],
-        None => all_tenants(&api)?.into_iter().map(|tenant| tenant.name).collect(),
-    };
-    let mut found = Found::new();
-    for tenant in tenants {
-        api = api.for_tenant(&tenant);
-        search(&api, &tenant, &mut found)?;
-    }
+    let api = AdminApi::new(context, &arguments.target)?;
+    let found = search_tenants(api, arguments.target.tenant.as_deref())?;
     let duplicates = Vec::from_iter(found.iter().map(|(tenant, duplicate)| {
         let mut duplicate = json!(duplicate);
         duplicate["tenant"] = json!(tenant);
@@ -59,6 +51,25 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         eprintln!("the search has ended early; resolve these duplicates, and repeat the command");
     }
     Ok(if found.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns the list of the duplicates in all tenants, if there are any.
+pub(in crate::cli) fn list_duplicates(api: AdminApi) -> Result<Option<String>, String> {
+    let found = search_tenants(api, None)?;
+    Ok((!found.is_empty()).then(|| describe(&found)))
+}
+
+fn search_tenants(mut api: AdminApi, only: Option<&str>) -> Result<Found, String> {
+    let tenants = match only {
+        Some(tenant) => vec![tenant.to_owned()],
+        None => all_tenants(&api)?.into_iter().map(|tenant| tenant.name).collect(),
+    };
+    let mut found = Found::new();
+    for tenant in tenants {
+        api = api.for_tenant(&tenant);
+        search(&api, &tenant, &mut found)?;
+    }
+    Ok(found)
 }
 
 fn search(api: &AdminApi, tenant: &str, found: &mut Found) -> Result<(), String> {
