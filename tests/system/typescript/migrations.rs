@@ -16,7 +16,7 @@ use crate::setup::server::{Server, await_condition};
 use crate::setup::test_folder::TestFolder;
 use crate::turn;
 
-fn empty_project(name: &str) -> Project {
+pub(super) fn empty_project(name: &str) -> Project {
     let project = Project(TestFolder::new(&format!("typescript-{name}")));
     fs::create_dir_all(project.path("")).unwrap();
     project
