@@ -8,6 +8,7 @@
 mod cells;
 mod model;
 pub(crate) mod notes;
+pub(crate) mod repairs;
 pub(crate) mod service;
 mod stamps;
 mod tables;

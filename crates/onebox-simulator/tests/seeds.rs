@@ -475,3 +475,12 @@ fn a_late_message_of_a_deleted_replica_does_not_stop_its_successor() {
         assert_eq!(report.verdict, Verdict::Passed);
     }
 }
+
+#[test]
+fn the_events_of_repairs_take_effect_once() {
+    let repairs = [Capability::named("repairs").expect("the replica lists repairs")];
+    for seed in 1..=3 {
+        let options = Options { micros: 10_000_000, ..Options::only(seed, &repairs) };
+        assert_eq!(simulate(&options).verdict, Verdict::Passed, "seed {seed}");
+    }
+}

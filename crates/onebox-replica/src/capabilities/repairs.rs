@@ -229,6 +229,9 @@ impl RecordRepair {
         let budget = writer.limits.budget;
         let context = Context { tenant, now: place.time, seed: 0, budget, caller: &ANONYMOUS };
         let mut recorded = RecordedEvents::default();
+        if mutant("repair loses its events") && self.expected.values.is_none() {
+            return Ok(recorded);
+        }
         let effects = repair::record(
             &*writer.service,
             &self.events,

@@ -6,6 +6,7 @@
 mod capabilities_accept_rows;
 mod index_entries_have_rows;
 mod pushed_code_has_stored_tables;
+mod repairs_apply_once;
 mod workload_accepts_rows;
 
 use onebox_service::{Budget, Schema, TenantId};
@@ -24,6 +25,7 @@ const INVARIANTS: &[Invariant] = &[
     index_entries_have_rows::check,
     workload_accepts_rows::check,
     pushed_code_has_stored_tables::check,
+    repairs_apply_once::check,
 ];
 
 /// The rows of one tenant in a published state, and the conditions of the run at that moment.
@@ -35,6 +37,7 @@ pub(crate) struct TenantRows<'r> {
     pub(crate) tenant: &'r Tenant,
     pub(crate) schema: &'r Schema,
     pub(crate) is_pushed: bool,
+    pub(crate) repairs_have_events: bool,
     pub(crate) query_budget: Budget,
     /// This is the last state of a cluster that has finished its work.
     pub(crate) is_final: bool,

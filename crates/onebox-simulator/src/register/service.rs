@@ -44,7 +44,7 @@ const fn method(name: &'static str, read_only: bool) -> MethodInfo {
     }
 }
 
-static SCHEMA: Schema = Schema {
+pub(super) static SCHEMA: Schema = Schema {
     name: "register",
     service: "register.v1.Register",
     methods: &[

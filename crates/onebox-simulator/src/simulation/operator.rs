@@ -32,6 +32,7 @@ use onebox_service::buggify;
 use crate::invariants::tenants::{NewWorkload, OTHER};
 use crate::plan::capabilities::Capability;
 use crate::plan::faults::Fault;
+use crate::register::repairs;
 use crate::report::tally::WRONG_HASHES;
 use crate::report::trace::Location;
 use crate::report::verdict::seconds;
@@ -128,7 +129,13 @@ impl Simulation {
                 && let Some(leader) = self.leader(partition)
                 && self.random.one_in(8)
             {
-                let command = (listed.command)(TENANTS[OTHER], &mut |max| self.random.below(max));
+                let mut command =
+                    (listed.command)(TENANTS[OTHER], &mut |max| self.random.below(max));
+                if let PartitionCommand::RecordRepair(repair) = &mut command
+                    && repairs::have_events(&self.options, self.service.schema())
+                {
+                    repairs::add_events(repair, self.now);
+                }
                 self.tally.meet(capability);
                 self.note(self.location(leader), format!("operator sends {command:?}"));
                 self.admin_command(leader, command);

@@ -1,6 +1,7 @@
 //! Repairs in the simulator: the operator repeats a few names, and sends outdated previews.
 //!
 //! These repairs have no events, because the model of a workload follows only its own requests.
+//! The simulator adds events for its register workload.
 
 use std::collections::BTreeSet;
 

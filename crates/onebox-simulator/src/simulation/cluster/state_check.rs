@@ -5,6 +5,7 @@ use onebox_service::pushed::active_schema;
 use onebox_store::state::View;
 
 use crate::invariants::rows::{self, TenantRows};
+use crate::register::repairs;
 use crate::report::verdict::Violation;
 use crate::simulation::Simulation;
 
@@ -44,6 +45,7 @@ impl Simulation {
                 tenant,
                 schema,
                 is_pushed: self.service.pushed().is_some(),
+                repairs_have_events: repairs::have_events(&self.options, self.service.schema()),
                 query_budget: self.plan.limits.query_budget,
                 is_final,
                 is_migrating,
