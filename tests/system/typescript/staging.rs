@@ -169,10 +169,64 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
     project.run("backup --to seen.backup --at copy").unwrap();
     copy.stop();
     let behind = new_project("staging-behind");
+    mark_names(&behind);
     let mut restore = behind.command(&[]);
     restore.args(["restore", "--staging", "--data", "copy", "--from"]);
     let report = run(restore.arg(project.path("seen.backup"))).unwrap();
-    assert!(report.contains("lacks table seen") && !report.contains("table items"), "{report}");
+    assert!(
+        report.contains("wrote the staging copy") && !report.contains("omitted rows"),
+        "{report}"
+    );
     assert_eq!(outside.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     assert!(!project.path("archive").exists());
+}
+
+#[test]
+#[ignore = "needs esbuild; run tests/all"]
+fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
+    const OLD: &str = r#"message Old {
+      option (onebox.table) = { id: 2 name: "old" key: ["name"] }; string name = 5;
+    }"#;
+    const NEW: &str = r#"message New {
+      option (onebox.table) = { id: 3 name: "fresh" key: ["item"] rebuilt_in_version: 2 };
+      uint64 item = 1; string name = 5 [(onebox.field).personal = true];
+    }"#;
+    let old = new_project("staging-old");
+    old.edit(PROTO, "service Starter {", DECLARATIONS);
+    old.write("src/reminders.ts", REMINDERS);
+    old.edit(PROTO, "message Item {", &format!("{OLD} message Item {{ string nick = 9;"));
+    let timer = "tx.schedule(tx.now(), Remind, { greeting: name }); return { item }";
+    old.edit("src/add_item.ts", "return { item }", timer);
+    old.edit("src/add_item.ts", "{ AddItem,", "{ AddItem, Remind,");
+    old.edit("src/add_item.ts", "id: item,", "id: item, nick: name,");
+    old.edit(
+        "src/add_item.ts",
+        "rows.items.put",
+        "if (item > 1) rows.old.put({ name }); rows.items.put",
+    );
+    let production = old.serve(&[], &[]);
+    old.run("pause --at data").unwrap();
+    for (name, backup) in [("Annabel", "without-row"), ("Balthasar", "with-row")] {
+        production.connect().succeed(&add(name));
+        old.run(&format!("backup --to {backup} --at data")).unwrap();
+    }
+    production.stop();
+
+    // This project lacks the table, the field `nick` and the method of the timer.
+    let project = new_project("staging-new");
+    mark_names(&project);
+    let restore = |backup: &str| {
+        let mut restore = project.command(&[]);
+        restore.args(["restore", "--staging", "--data", backup, "--from"]).arg(old.path(backup));
+        let result = run(&mut restore);
+        assert_eq!(files_with(&project.path(backup), &["Annabel", "Balthasar"]), "");
+        result
+    };
+    let report = restore("without-row").unwrap();
+    assert!(report.contains("timers whose request the schema lacks: 1"), "{report}");
+    check_error(restore("with-row"), "table old: the project marks more fields");
+    let replaced = OLD.replace("id: 2", "id: 2 replaced_in_version: 2");
+    project.edit(PROTO, "message Item {", &format!("{replaced} {NEW} message Item {{"));
+    project.edit(PROTO, "inline_text: true", "newest_version: 2");
+    check_error(restore("with-row"), "table old: its field `name` is personal only in table fresh");
 }

@@ -11,6 +11,7 @@
 mod history;
 mod rows;
 mod stand_ins;
+mod unmarked_tables;
 
 use std::sync::Arc;
 
@@ -52,7 +53,7 @@ impl Original {
     /// for all partitions, and stored nowhere.
     ///
     /// # Errors
-    /// A disk or the archive has failed.
+    /// A disk or the archive has failed, or a table can have personal values without a mark.
     pub fn copy_to(
         self,
         target: &dyn Target,

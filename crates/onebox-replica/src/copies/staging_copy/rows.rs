@@ -19,6 +19,7 @@ use prost::Message;
 use super::COPY_BYTES;
 use super::stand_ins::StandIns;
 use crate::copies::follower::run_flushes;
+use crate::copies::pipeline::Error;
 use crate::log::counters::{Counter, write_counter};
 use crate::log::rows::{self, TenantRow};
 use crate::tenants::tenant_removal::{self, Reason};
@@ -48,8 +49,6 @@ pub struct Omissions {
     pub lacks_old_events: bool,
     /// A schema marks at least one field as personal.
     pub has_personal_fields: bool,
-    /// The tables that have only the marks of the version in the backup.
-    pub tables_outside_project: BTreeSet<&'static str>,
 }
 
 struct Writer<'w> {
@@ -78,9 +77,8 @@ pub(super) fn copy(
     stand_ins: &StandIns,
     erased: &BTreeSet<TenantId>,
     omissions: &mut Omissions,
-) -> Result<(), Fault> {
+) -> Result<(), Error> {
     omissions.has_personal_fields |= stand_ins.has_personal_fields();
-    omissions.tables_outside_project.extend(stand_ins.tables_outside_project());
     state.set_replaying(true);
     // A release without staging copies would start with the settings of production.
     format::set_active(state, format::active(original)?.max(Format::V5))?;
@@ -100,25 +98,26 @@ pub(super) fn copy(
         writer.commit()?;
         next = chunk.rows.last().filter(|_| !chunk.is_last).map(|row| row.key.clone());
     }
-    writer.finish()
+    Ok(writer.finish()?)
 }
 
 impl Writer<'_> {
-    fn add_service_row(&mut self, parts: KeyParts<'_>, value: &[u8]) -> Result<(), Fault> {
+    fn add_service_row(&mut self, parts: KeyParts<'_>, value: &[u8]) -> Result<(), Error> {
         let Some(table) = self.stand_ins.table(parts.table) else {
             self.count("rows of tables that the schema lacks");
             return Ok(());
         };
+        self.stand_ins.check_marks(table)?;
         let mut key = keyspace::key(parts.tenant, parts.table, parts.index, &());
         if parts.index == 0 {
             key.extend(parts.fields);
-            return self.put(parts.tenant, &key, &self.stand_ins.row(table, value));
+            return Ok(self.put(parts.tenant, &key, &self.stand_ins.row(table, value))?);
         }
         let Some(fields) = self.stand_ins.index_fields(table, parts.index, parts.fields) else {
             self.count("entries of indexes that the schema lacks");
             return Ok(());
         };
-        self.put(parts.tenant, &[key, fields].concat(), value)
+        Ok(self.put(parts.tenant, &[key, fields].concat(), value)?)
     }
 
     fn add_platform_row(
@@ -162,7 +161,10 @@ impl Writer<'_> {
         else {
             return Ok(());
         };
-        let request = self.stand_ins.request(request);
+        let Some(request) = self.stand_ins.request(request) else {
+            self.count("timers whose request the schema lacks");
+            return Ok(());
+        };
         let key = rows::key(tenant, TIMER, &TimerId::of(&request).0.to_be_bytes().as_slice());
         if self.state.get(&key)?.is_some() {
             self.count("timers that differ from another one only in personal fields");

@@ -6,7 +6,7 @@
 //! Invariant: equal stored values get equal tokens in events, rows and index entries, so a rebuild
 //! still gives the stored rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use foundationdb_tuple::unpack;
 use onebox_service::key_fields::elements;
@@ -17,6 +17,7 @@ use onebox_service::{
     EventId, Keyspace, Schema, Service, TableInfo, TenantId, keyspace, person, pushed,
 };
 
+use super::unmarked_tables;
 use crate::copies::pipeline::Error;
 use crate::log::row_hashes::HashKey;
 
@@ -26,6 +27,10 @@ pub(super) struct StandIns {
     marks: Vec<&'static PersonalFields>,
     /// The marks of the first schema.
     active: Option<&'static PersonalFields>,
+    /// The marks of a project that has marked fields since. A field that it lacks can be one of them.
+    later: Option<&'static PersonalFields>,
+    /// The error for each table that must have no rows.
+    unmarked_tables: BTreeMap<u32, String>,
     secret: [u8; 32],
 }
 
@@ -40,18 +45,27 @@ impl StandIns {
             schemas.push(pushed.service_of(pushed.first_module())?.schema());
         }
         let marks = schemas.iter().filter_map(|schema| PersonalFields::of(schema)).collect();
-        Ok(StandIns { active: PersonalFields::of(schemas[0]), schemas, marks, secret })
+        let data = schemas[0];
+        let project = schemas[schemas.len() - 1];
+        let later = PersonalFields::of(project).filter(|it| it.adds_marks_to(data));
+        let unmarked_tables = unmarked_tables::find(data, later.map_or(data, |_| project));
+        Ok(StandIns {
+            schemas,
+            marks,
+            active: PersonalFields::of(data),
+            later,
+            unmarked_tables,
+            secret,
+        })
     }
 
     pub(super) fn has_personal_fields(&self) -> bool {
         !self.marks.is_empty()
     }
 
-    /// Returns the tables of the data that the project lacks, and therefore cannot mark.
-    pub(super) fn tables_outside_project(&self) -> Vec<&'static str> {
-        let [data, project] = self.schemas[..] else { return Vec::new() };
-        let has = |id: u32| project.tables.iter().any(|table| table.id == id);
-        data.tables.iter().filter(|table| !has(table.id)).map(|table| table.name).collect()
+    /// Fails if the marks may not cover the personal values of a table.
+    pub(super) fn check_marks(&self, table: &TableInfo) -> Result<(), Error> {
+        self.unmarked_tables.get(&table.id).map_or(Ok(()), |error| Err(error.clone().into()))
     }
 
     pub(super) fn hash_key(&self, tenant: TenantId) -> HashKey {
@@ -69,7 +83,12 @@ impl StandIns {
     /// The events of the platform become empty, because they contain requests and errors.
     pub(super) fn event(&self, id: EventId, event: &[u8]) -> Vec<u8> {
         let is_own = self.schemas.iter().flat_map(|it| it.events).any(|it| it.id == id);
-        if is_own { self.message(|marks| marks.event_name(id), event) } else { Vec::new() }
+        if !is_own {
+            return Vec::new();
+        }
+        // A later version may have recorded further fields.
+        let known = self.active.and_then(|it| Some(it.without_retired(it.event_name(id)?, event)));
+        self.message(|marks| marks.event_name(id), known.as_deref().unwrap_or(event))
     }
 
     pub(super) fn row(&self, table: &TableInfo, row: &[u8]) -> Vec<u8> {
@@ -77,7 +96,8 @@ impl StandIns {
     }
 
     fn without_retired(&self, name: &str, message: &[u8]) -> Vec<u8> {
-        self.active.map_or_else(|| message.to_vec(), |it| it.without_retired(name, message))
+        let marks = self.active.iter().chain(&self.later);
+        marks.fold(message.to_vec(), |message, it| it.without_retired(name, &message))
     }
 
     /// Returns the fields in the key of an index entry, or `None` if the table lacks the index.
@@ -105,14 +125,17 @@ impl StandIns {
         Some(fields)
     }
 
-    /// Returns the request of a timer with empty personal fields.
-    pub(super) fn request(&self, request: &AnyRequest) -> AnyRequest {
+    /// Returns the request of a timer with empty personal fields, or `None` if its marks are unknown.
+    pub(super) fn request(&self, request: &AnyRequest) -> Option<AnyRequest> {
+        if self.later.or(self.active).is_some_and(|it| !it.declares(request.name())) {
+            return None;
+        }
         let blank = |value: Vec<u8>, marks: &&PersonalFields| {
             marks.blank(request.name(), &value).into_owned()
         };
         let value = self.marks.iter().fold(personal::blank_envelope(&request.value), blank);
         let value = self.without_retired(request.name(), &value);
-        AnyRequest { type_url: request.type_url.clone(), value }
+        Some(AnyRequest { type_url: request.type_url.clone(), value })
     }
 
     fn message(

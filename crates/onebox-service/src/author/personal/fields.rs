@@ -146,6 +146,31 @@ impl PersonalFields {
         blank
     }
 
+    /// Returns true if the schema has a message with this name.
+    pub fn declares(&self, name: &str) -> bool {
+        self.declared.messages.contains_key(name)
+    }
+
+    /// Returns true if another version of the schema has one of the personal fields without its mark.
+    pub fn adds_marks_to(&self, other: &Schema) -> bool {
+        Declarations::read(other.descriptors).messages.iter().any(|(name, fields)| {
+            let mut unmarked = fields.iter().filter(|(_, field)| field.mark != Mark::Personal);
+            unmarked.any(|(number, _)| self.is_personal(name, *number))
+        })
+    }
+
+    /// Returns the name of a text that is personal in the message `marked`, but not in `other`.
+    pub fn unmarked_namesake(&self, marked: &str, other: &str) -> Option<&str> {
+        let personal = self.fields(marked).filter(|it| it.mark == Mark::Personal);
+        personal.filter_map(|it| it.full_name.rsplit('.').next()).find(|name| {
+            self.fields(other).any(|it| {
+                it.mark != Mark::Personal
+                    && matches!(it.kind, Type::String | Type::Bytes)
+                    && it.full_name == format!("{other}.{name}")
+            })
+        })
+    }
+
     /// Returns a message without the texts, bytes and messages of retired fields, whose marks are
     /// unknown.
     pub fn without_retired(&self, name: &str, bytes: &[u8]) -> Vec<u8> {

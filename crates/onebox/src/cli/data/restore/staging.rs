@@ -57,12 +57,6 @@ fn describe(data: &Path, omissions: &Omissions) -> String {
             .iter()
             .map(|(kind, count)| format!("omitted {kind}: {}\n", grouped(*count))),
     );
-    text.extend(omissions.tables_outside_project.iter().map(|table| {
-        format!(
-            "WARNING: the project lacks table {table}, so fields that were marked after the \
-             backup stay readable there\n"
-        )
-    }));
     if omissions.lacks_old_events {
         text +=
             "WARNING: the source lacks old events, so the copy cannot rebuild tables from them\n";
