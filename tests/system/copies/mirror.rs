@@ -2,7 +2,7 @@
 //! `tests/system/install/postgres` installs the server.
 
 #[path = "../../../crates/onebox/src/mirror/test_server.rs"]
-mod test_server;
+pub(crate) mod test_server;
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,6 +1,7 @@
 //! Each route, verb and copy shows a personal value until its person is erased, and never a token.
 
 mod club;
+mod edges;
 mod outputs;
 
 use std::io::{BufRead, BufReader, Read, Write};
