@@ -86,13 +86,16 @@ fn develop(
     loop {
         stop.check()?;
         let started = Instant::now();
-        running.take_if(|service| service.has_old_clock());
+        // The old service stays until a new one can start.
+        let has_old_clock = running.as_ref().is_some_and(Running::has_old_clock);
+        let needs_start = running.is_none() || has_old_clock;
+        watcher.widen_after_failure();
         let mut inputs = if is_pushed { push::inputs()? } else { watcher.inputs_of_cargo(None) };
         watcher.add(&inputs);
-        let build = match (is_pushed, &running) {
+        let build = match (is_pushed, needs_start) {
             (false, _) => build::build(folder, is_first, stop)?,
-            (true, Some(_)) => Build::Done { binary: server::path(), is_unchanged: true },
-            (true, None) => match push::run(&["build"])? {
+            (true, false) => Build::Done { binary: server::path(), is_unchanged: true },
+            (true, true) => match push::run(&["build"], None)? {
                 Ok(_) => Build::Done { binary: server::path(), is_unchanged: false },
                 Err(question) => Build::Failed(question),
             },
@@ -104,12 +107,12 @@ fn develop(
         }
         let mut question = match build {
             Build::Failed(question) => question,
-            Build::Done { is_unchanged: true, .. } if running.is_some() => None,
+            Build::Done { is_unchanged: true, .. } if !needs_start => None,
             Build::Done { binary, .. } => {
                 // The service releases its port and its data.
-                drop(running.take());
+                let next_entry = running.take().and_then(Running::stop);
                 let is_new = !data.exists();
-                match Running::start(&binary, &data, &sender)? {
+                match Running::start(&binary, &data, next_entry, &sender)? {
                     Start::Ready(service) => {
                         let url = service.url();
                         print(&format!(
@@ -130,13 +133,14 @@ fn develop(
                 }
             }
         };
-        if let Some(service) = running.as_mut().filter(|_| is_pushed) {
+        if let Some(service) = running.as_mut().filter(|_| is_pushed && !has_failed) {
             let failure = push_and_check(service, started, stop)?.err();
             (has_failed, question) = (failure.is_some(), failure.flatten());
         }
         inputs.extend(clock::file(&data));
         watcher.finish(inputs, has_failed);
-        if running.as_ref().is_some_and(Running::has_old_clock) {
+        // The clock may have advanced before its file was watched.
+        if !has_old_clock && running.as_ref().is_some_and(Running::has_old_clock) {
             continue;
         }
         is_first = false;
@@ -178,13 +182,15 @@ fn push_and_check(
     started: Instant,
     stop: &Stop,
 ) -> Result<Result<(), Option<Question>>, String> {
-    match push::run(&["push", "--unchecked", "--accept-loss", "--dev", "--at", &service.url()])? {
+    let mut warnings = String::new();
+    let push = ["push", "--unchecked", "--accept-loss", "--dev", "--at", &service.url()];
+    match push::run(&push, Some(&mut warnings))? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
         Err(question) => return Ok(Err(question)),
     }
     stop.check()?;
     service.follow_schema()?;
-    Ok(push::run(&["check"])?.map(|summary| print(&summary)))
+    Ok(push::run(&["check"], Some(&mut warnings))?.map(|summary| print(&summary)))
 }
 
 /// Waits for a change of the files, for the end of the service, for a signal, or for the answer `y`

@@ -68,10 +68,29 @@ impl Watcher {
         let parents = parents.into_iter().map(|it| (it, RecursiveMode::NonRecursive));
         let folders = paths.iter().map(|it| (&**it, RecursiveMode::Recursive));
         for (folder, mode) in parents.chain(folders).filter(|it| it.0.is_dir()) {
-            if let Err(error) = self.watcher.watch(folder, mode) {
-                super::print(&format!("cannot watch {}: {error}", folder.display()));
+            self.watch(folder, mode);
+        }
+    }
+
+    /// A file that the last build has missed can appear in any folder of the project.
+    pub(super) fn widen_after_failure(&mut self) {
+        if lock(&self.inputs).has_failed {
+            for folder in self.source_folders() {
+                self.watch(&folder, RecursiveMode::Recursive);
             }
         }
+    }
+
+    fn watch(&mut self, folder: &Path, mode: RecursiveMode) {
+        if let Err(error) = self.watcher.watch(folder, mode) {
+            super::print(&format!("cannot watch {}: {error}", folder.display()));
+        }
+    }
+
+    fn source_folders(&self) -> Vec<PathBuf> {
+        let root = lock(&self.inputs).root.clone();
+        let entries = fs::read_dir(&root).into_iter().flatten().flatten().map(|it| it.path());
+        entries.filter(|it| it.is_dir() && is_source(&root, it)).collect()
     }
 
     /// Ends a build that has read these paths. After a failure, the earlier paths stay.
@@ -82,6 +101,8 @@ impl Watcher {
         if !has_failed {
             inputs.paths = paths;
         }
+        drop(inputs);
+        self.widen_after_failure();
     }
 
     /// Returns the inputs of cargo, which lists the sources of a binary in a file beside it. Without
@@ -99,8 +120,7 @@ impl Watcher {
                     && !target.as_ref().is_some_and(|target| it.starts_with(target))
             }));
         } else {
-            let entries = fs::read_dir(&root).into_iter().flatten().flatten().map(|it| it.path());
-            paths.extend(entries.filter(|it| it.is_dir() && is_source(&root, it)));
+            paths.extend(self.source_folders());
         }
         paths
     }
@@ -115,9 +135,10 @@ impl Inputs {
         }
         let is_own = is_source(&self.root, path);
         (is_own && ends_in(&["proto"]))
+            || (self.has_failed && is_own && path.is_dir())
             || (self.has_failed
                 && (is_own || !path.starts_with(&self.root))
-                && ends_in(&["ts", "tsx", "mts", "js", "mjs", "json", "rs", "toml"]))
+                && ends_in(&["ts", "tsx", "mts", "js", "mjs", "cjs", "json", "rs", "toml"]))
     }
 }
 

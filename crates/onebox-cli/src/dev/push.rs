@@ -8,13 +8,20 @@ use super::{Question, print, question_for};
 use crate::server;
 
 /// Runs a verb of the generic server, and prints its problems. Returns its output, or the question
-/// that its failure raises.
-pub(super) fn run(arguments: &[&str]) -> Result<Result<String, Option<Question>>, String> {
+/// that its failure raises. A verb that succeeds prints only with `printed`, and only new lines.
+pub(super) fn run(
+    arguments: &[&str],
+    printed: Option<&mut String>,
+) -> Result<Result<String, Option<Question>>, String> {
     let ran = Command::new(server::path()).args(arguments).output();
     let ran = ran.map_err(|error| server::cannot_start(&error))?;
     let problems = String::from_utf8_lossy(&ran.stderr);
-    // The push has printed the warnings of `check`.
-    problems.lines().filter(|_| arguments[0] == "push" || !ran.status.success()).for_each(print);
+    if !ran.status.success() {
+        problems.lines().for_each(print);
+    } else if let Some(printed) = printed {
+        problems.lines().filter(|line| !printed.lines().any(|it| it == *line)).for_each(print);
+        printed.push_str(&problems);
+    }
     Ok(match ran.status.success() {
         true => Ok(String::from_utf8_lossy(&ran.stdout).trim_end().to_owned()),
         false => Err(question_for(&problems)),
@@ -23,5 +30,5 @@ pub(super) fn run(arguments: &[&str]) -> Result<Result<String, Option<Question>>
 
 /// Returns the files and folders that a build reads.
 pub(super) fn inputs() -> Result<BTreeSet<PathBuf>, String> {
-    Ok(run(&["build", "--inputs"])?.unwrap_or_default().lines().map(PathBuf::from).collect())
+    Ok(run(&["build", "--inputs"], None)?.unwrap_or_default().lines().map(PathBuf::from).collect())
 }

@@ -3,6 +3,8 @@
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Sender};
 use std::thread;
 use std::time::Duration;
@@ -27,18 +29,22 @@ pub(super) struct Running {
     address: String,
     service: Child,
     events: Child,
+    /// The first log entry whose events are not printed yet, or 0 if it is unknown.
+    next_entry: Arc<AtomicU64>,
     seconds_ahead: u64,
     _clock_lock: Option<std::fs::File>,
 }
 
 impl Running {
-    /// Starts the service, and waits until it accepts requests.
+    /// Starts the service, and waits until it accepts requests. Prints the events from `next_entry`
+    /// on, because overdue timers fire before a reader of the log can connect.
     pub(super) fn start(
         binary: &Path,
         data: &Path,
+        next_entry: Option<u64>,
         events: &Sender<Event>,
     ) -> Result<Start, String> {
-        let has_data = data.exists();
+        let from = if data.exists() { next_entry } else { Some(1) };
         let (seconds_ahead, mut command) = (clock::wanted(data), Command::new(binary));
         // A service on an older release knows no such setting.
         if seconds_ahead > 0 {
@@ -78,7 +84,8 @@ impl Running {
                 return Ok(Start::Failed(failed.ok().and_then(Result::err)));
             }
         };
-        let events = follow_events(binary, data, !has_data)?;
+        let next_entry = Arc::new(AtomicU64::new(from.unwrap_or(0)));
+        let events = follow_events(binary, data, from, Arc::clone(&next_entry))?;
         let (binary, data) = (binary.to_owned(), data.to_owned());
         Ok(Start::Ready(Running {
             schema: lock_of(&data),
@@ -88,8 +95,16 @@ impl Running {
             address,
             service,
             events,
+            next_entry,
             seconds_ahead,
         }))
+    }
+
+    /// Returns the first log entry whose events are not printed.
+    pub(super) fn stop(self) -> Option<u64> {
+        let next_entry = Arc::clone(&self.next_entry);
+        drop(self);
+        Some(next_entry.load(Ordering::Relaxed)).filter(|it| *it > 0)
     }
 
     pub(super) fn has_old_clock(&self) -> bool {
@@ -100,7 +115,8 @@ impl Running {
     pub(super) fn follow_schema(&mut self) -> Result<(), String> {
         if std::mem::replace(&mut self.schema, lock_of(&self.data)) != self.schema {
             self.stop_events();
-            self.events = follow_events(&self.binary, &self.data, false)?;
+            self.events =
+                follow_events(&self.binary, &self.data, None, Arc::clone(&self.next_entry))?;
         }
         Ok(())
     }
@@ -149,16 +165,21 @@ fn lock_of(data: &Path) -> Vec<u8> {
     std::fs::read(data.with_file_name("schema.lock")).unwrap_or_default()
 }
 
-fn follow_events(binary: &Path, data: &Path, is_new: bool) -> Result<Child, String> {
+fn follow_events(
+    binary: &Path,
+    data: &Path,
+    from: Option<u64>,
+    next_entry: Arc<AtomicU64>,
+) -> Result<Child, String> {
     let mut log = Command::new(binary);
     log.args(["log", "--json", "--follow", "--at"]).arg(data);
-    if is_new {
-        log.args(["--from", "1"]);
+    if let Some(from) = from {
+        log.args(["--from", &from.to_string()]);
     }
     let events = log.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
     let mut events = events.map_err(|error| format!("cannot print the events: {error}"))?;
     let lines = events.stdout.take().expect("standard output is piped");
-    thread::spawn(move || print_events(lines));
+    thread::spawn(move || print_events(lines, &next_entry));
     Ok(events)
 }
 
@@ -205,9 +226,12 @@ fn print_requests(log: impl Read, started: &Sender<Result<String, Question>>) {
 }
 
 /// Prints the events of each request in the log.
-fn print_events(lines: impl Read) {
+fn print_events(lines: impl Read, next_entry: &AtomicU64) {
     for line in BufReader::new(lines).lines().map_while(Result::ok) {
         let request: Value = serde_json::from_str(&line).unwrap_or_default();
+        if let Some(entry) = request["entry"].as_u64() {
+            next_entry.store(entry + 1, Ordering::Relaxed);
+        }
         for event in request["events"].as_array().into_iter().flatten() {
             print(&format!(
                 "    {} {}",

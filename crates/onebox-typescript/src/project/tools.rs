@@ -118,6 +118,8 @@ fn run(folder: &Path, tool: &str, arguments: &[&str], input: &str) -> Result<Str
     if ran.status.success() {
         Ok(output.into_owned())
     } else {
+        // Without its install script, esbuild runs behind a wrapper that adds its own stack.
+        let errors = errors.split("\nnode:child_process:").next().unwrap_or_default();
         Err(format!("{tool} has found errors:\n{}", (output + errors).trim_end()))
     }
 }
