@@ -261,7 +261,8 @@ fn the_check_names_missing_globals() {
     fs::create_dir_all(project.path("node_modules/library")).unwrap();
     project.write("node_modules/library/index.js", LIBRARY);
     let uses = "// @ts-nocheck\nimport { guarded, unguarded } from 'library';\n\
-                globalThis.uses = [guarded, unguarded, () => process.env.KEY];";
+                globalThis.uses = [guarded, unguarded, () => process.env.KEY];\n\
+                globalThis.more = (it) => [it.fetch ?? fetch, self.setInterval(it)];";
     project.write("src/uses.ts", uses);
     project.edit("tsconfig.json", r#""skipLibCheck": true"#, r#""skipLibCheck": false"#);
     project.write("src/typed.ts", "export const port: string = new URL(btoa(''), 'ws://a').port;");
@@ -270,9 +271,11 @@ fn the_check_names_missing_globals() {
         onebox: the code uses globals that runtime 2 lacks:
           Blob, at node_modules/library/index.js:9
           crypto.subtle, at node_modules/library/index.js:11
+          fetch, at src/uses.ts:4
           process, at src/uses.ts:3
+          setInterval, at src/uses.ts:4
           setTimeout, at node_modules/library/index.js:11
-        Replace this code. If it never runs, add to package.json: "onebox": {"allowMissing":["Blob","crypto.subtle","process","setTimeout"]}
+        Replace this code. If it never runs, add to package.json: "onebox": {"allowMissing":["Blob","crypto.subtle","fetch","process","setInterval","setTimeout"]}
     "#]].assert_eq(&error);
 
     let advice = error.split_once("package.json: ").unwrap().1;

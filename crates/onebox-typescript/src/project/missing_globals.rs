@@ -110,7 +110,8 @@ fn mark(folder: &Path, script: &str, session: &Session) -> Result<(String, Strin
     for name in names {
         flags.push(format!("--define:typeof${name}={:?}", session.type_of(name)?));
         flags.push(format!("--define:{name}={MARK}{name}"));
-        flags.push(format!("--define:globalThis.{name}=_{MARK}{name}"));
+        flags
+            .extend(["globalThis", "self"].map(|it| format!("--define:{it}.{name}=_{MARK}{name}")));
     }
     tools::simplify(folder, &folded, &flags)
 }
@@ -118,7 +119,13 @@ fn mark(folder: &Path, script: &str, session: &Session) -> Result<(String, Strin
 /// Returns the places where the script tests whether a global or its member exists.
 fn tests_of(name: &str, script: &str) -> Vec<Position> {
     let before_test = Regex::new(r"(typeof |!)(\w+\.)?$").expect("the pattern is valid");
+    let global_object =
+        Regex::new(r"(?i)(global|self|window|root)\w*\??\.$").expect("the pattern is valid");
     let is_test = |found: &Occurrence<'_>| {
+        // `options.fetch ?? fetch` tests no global.
+        if found.before.ends_with('.') && !global_object.is_match(found.before) {
+            return false;
+        }
         // Reading a bare global would throw.
         let is_property = name.contains('.') || found.before.ends_with('.');
         let is_condition = [" &&", " ||", " ?", "?.", ")", " !=", " =="]
