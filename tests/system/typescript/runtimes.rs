@@ -178,6 +178,7 @@ fn a_value_that_would_change_fails_its_request() {
 fn a_released_apply_keeps_its_runtime() {
     let _turn = turn();
     let project = project("upgrade");
+    project.write("src/mode.ts", "// @ts-nocheck\nglobalThis.mode = process.env.NODE_ENV;");
     project.run("build").unwrap();
     let newest = fs::read_to_string(project.path("runtime.lock")).unwrap();
     fs::remove_file(project.path("runtime.lock")).unwrap();
@@ -186,6 +187,7 @@ fn a_released_apply_keeps_its_runtime() {
     let server = project.serve(&[], &[]);
     let lossy = "store({ json: { a: new Map() } })";
     assert_eq!(evaluate(&server, lossy), r#"{"a":{}} undefined undefined"#);
+    assert_eq!(evaluate(&server, "mode"), "development");
 
     check_error(project.run("build --upgrade-runtime"), "set newest_version of the service to 2");
     project.write("runtime.lock", &newest);
@@ -194,8 +196,11 @@ fn a_released_apply_keeps_its_runtime() {
     fs::remove_file(project.path("runtime.lock")).unwrap();
 
     project.edit("starter.proto", "newest_version: 1", "newest_version: 2");
-    project.run("build --upgrade-runtime").unwrap();
+    let ran = project.command(&[]).args(["build", "--upgrade-runtime"]).output().unwrap();
+    let warning = String::from_utf8(ran.stderr).unwrap();
+    assert!(ran.status.success() && warning.contains("read it:\n  src/mode.ts\n"), "{warning}");
     project.run_at(&server, "push").unwrap();
+    assert_eq!(evaluate(&server, "mode"), "production");
     assert_eq!(evaluate(&server, "store({})"), "0 function function");
     // The old `apply` lacks the globals even if the top level needs them.
     project.edit(SOURCE, "atStart = typeof atob", "atStart = atob('') || undefined");

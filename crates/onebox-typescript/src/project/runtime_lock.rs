@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::{LOCK, read_schema, unreadable, write};
+use super::{LOCK, files_in, location, read_schema, tools, unit_tests, unreadable, write};
 use crate::runtimes::{FIRST_RUNTIME, NEWEST_RUNTIME, Runtimes};
 
 const FILE: &str = "runtime.lock";
@@ -32,6 +32,11 @@ pub(super) fn read_or_create(folder: &Path, newest_version: u32) -> Result<Runti
     lines.map(entry).collect::<Result<_, _>>().map(Runtimes)
 }
 
+pub(super) fn keeps_first_runtime(folder: &Path) -> bool {
+    folder.join(LOCK).exists()
+        && read_or_create(folder, u32::MAX).is_ok_and(|it| it.of_version(u32::MAX) == FIRST_RUNTIME)
+}
+
 /// Declares the globals. A project of the first runtime may have its own declarations.
 pub(super) fn write_types(folder: &Path, runtimes: &Runtimes) -> Result<(), String> {
     let text = match runtimes.of_version(u32::MAX) {
@@ -43,8 +48,7 @@ pub(super) fn write_types(folder: &Path, runtimes: &Runtimes) -> Result<(), Stri
 
 /// Gives the newest version of `apply` the newest runtime.
 pub(crate) fn upgrade_runtime() -> Result<(), String> {
-    let path = std::env::var_os("ONEBOX_SERVICE").filter(|it| !it.is_empty());
-    let folder = &path.map_or(Ok(".".into()), onebox_input::path::read)?;
+    let folder = &location()?;
     let checked = read_schema(folder)?.check().map_err(|errors| errors.to_string())?;
     let newest = checked.model.versions.1;
     let mut runtimes = read_or_create(folder, newest)?;
@@ -58,8 +62,24 @@ pub(crate) fn upgrade_runtime() -> Result<(), String> {
             newest + 1
         ));
     }
+    warn_of_node_env(folder)?;
     runtimes.0.insert(NEWEST_RUNTIME, newest);
     store(folder, &runtimes)
+}
+
+/// All versions of `apply` share one script, into which esbuild writes the value.
+fn warn_of_node_env(folder: &Path) -> Result<(), String> {
+    let files = unit_tests::service_files(folder, &files_in(&folder.join("src"))?)?;
+    let readers = Vec::from_iter(tools::readers_of_node_env(folder, files.into_iter())?);
+    if !readers.is_empty() {
+        eprintln!(
+            "warning: process.env.NODE_ENV changes from \"development\" to \"production\", also in \
+             the earlier versions of apply. If their rows depend on it, test rows.version() \
+             instead. These files read it:\n  {}",
+            readers.join("\n  ")
+        );
+    }
+    Ok(())
 }
 
 fn parse(line: &str) -> Option<(u32, u32)> {

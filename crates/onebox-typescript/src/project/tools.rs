@@ -1,13 +1,15 @@
 //! Runs esbuild and tsc, which npm has installed for the project or for onebox itself. If a tool
 //! is missing and the project's package.json lists it, npm installs the project's packages first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+
+use super::runtime_lock;
 
 const ESBUILD_FLAGS: &[&str] = &[
     "--bundle",
@@ -19,10 +21,12 @@ const ESBUILD_FLAGS: &[&str] = &[
     "--legal-comments=none",
     // `"sideEffects": false` in package.json would drop all code of the service.
     "--ignore-annotations",
-    // Any bundle can reach production, and the specs must test the code that runs there.
-    "--define:process.env.NODE_ENV=\"production\"",
     "--log-level=error",
 ];
+/// Any bundle can reach production, and the specs must test the code that runs there.
+const PRODUCTION: &str = "--define:process.env.NODE_ENV=\"production\"";
+/// Lets esbuild run before the build has written `generated`.
+const WITHOUT_GENERATED: [&str; 3] = ["--external:#onebox", "--external:#schema", "--format=esm"];
 const SOURCE_MAP: &str = "//# sourceMappingURL=data:application/json;base64,";
 
 /// Joins these files of `src` and their imports. Returns the script and its source map.
@@ -30,7 +34,28 @@ pub(super) fn bundle(
     folder: &Path,
     files: impl Iterator<Item = String>,
 ) -> Result<(String, String), String> {
-    split_source_map(&run(folder, "esbuild", ESBUILD_FLAGS, &entry(files))?)
+    split_source_map(&run(folder, "esbuild", &flags_of(folder), &entry(files))?)
+}
+
+/// The first runtime keeps esbuild's `"development"`, because a released `apply` may read it.
+fn flags_of(folder: &Path) -> Vec<&'static str> {
+    let mut flags = ESBUILD_FLAGS.to_vec();
+    flags.extend((!runtime_lock::keeps_first_runtime(folder)).then_some(PRODUCTION));
+    flags
+}
+
+/// Returns the files that read `process.env.NODE_ENV`, among these files of `src` and their imports.
+pub(super) fn readers_of_node_env(
+    folder: &Path,
+    files: impl Iterator<Item = String>,
+) -> Result<BTreeSet<String>, String> {
+    let flags = [ESBUILD_FLAGS, &WITHOUT_GENERATED, &["--define:process.env.NODE_ENV=onebox$mode"]]
+        .concat();
+    let script = run(folder, "esbuild", &flags, &entry(files))?;
+    // The code of each file follows a comment with its name.
+    let readers = script.split("\n// ").filter(|code| code.contains("onebox$mode"));
+    let names = readers.filter_map(|code| code.trim_start_matches("// ").lines().next());
+    Ok(names.map(str::to_owned).collect())
 }
 
 /// Like [`bundle`], for a file whose default export is the function of a repair. The result does not
@@ -39,7 +64,7 @@ pub(crate) fn bundle_function(file: &Path) -> Result<(String, String), String> {
     let folder = Path::new(".").join(file.parent().unwrap_or(file));
     let name = serde_json::json!(format!("./{}", file.file_name().unwrap_or_default().display()));
     let entry = format!("import repair from {name};\nglobalThis.oneboxRepair = repair;\n");
-    split_source_map(&run(&folder, "esbuild", ESBUILD_FLAGS, &entry)?)
+    split_source_map(&run(&folder, "esbuild", &[ESBUILD_FLAGS, &[PRODUCTION]].concat(), &entry)?)
 }
 
 /// Applies `--define` flags to a script, and removes the branches that they rule out.
@@ -74,8 +99,8 @@ pub(super) fn imports(
     files: impl Iterator<Item = String>,
     follows_packages: bool,
 ) -> Result<BTreeMap<String, Vec<String>>, String> {
-    let mut flags = ESBUILD_FLAGS.to_vec();
-    flags.extend(["--external:#onebox", "--external:#schema", "--format=esm"]);
+    let mut flags = flags_of(folder);
+    flags.extend(WITHOUT_GENERATED);
     flags.extend(["--outfile=/dev/null", "--metafile=/dev/stdout"]);
     flags.extend((!follows_packages).then_some("--packages=external"));
     let graph: serde_json::Value =
