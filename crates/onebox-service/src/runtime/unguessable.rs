@@ -1,4 +1,4 @@
-//! Random bytes that a caller cannot guess, and that a replay of the request draws again.
+//! Random bytes for ids, with at most 64 secret bits, that a replay of the request draws again.
 //!
 //! One result of [`Tx::random`] reveals all others of its request. These bytes therefore also depend
 //! on the tenant's hash key, which no response contains. A tenant lacks that key in its first entry.

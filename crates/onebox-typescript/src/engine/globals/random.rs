@@ -19,7 +19,11 @@ impl Session {
         let count = self.unsigned(count)?.min(RANDOM_BYTES_MAX) as usize;
         let mut entropy = match scope {
             Scope::Feature(tx) => untyped::draw_entropy(tx),
-            Scope::Workflow(flow) => workflow::untyped::draw_entropy(flow),
+            Scope::Workflow(flow) => {
+                // The 64 bits of a draw alone would repeat among billions of runs.
+                let drawn = workflow::untyped::draw_entropy(flow).bytes::<32>();
+                Entropy::new(&[&drawn[..], &flow.id().to_le_bytes()].concat())
+            }
             Scope::Workload(random) => Entropy::new(&random.next_u64().to_le_bytes()),
             Scope::Prepare(_, entropy) => Entropy::new(&entropy.bytes::<32>()),
             _ => return Ok(None),
