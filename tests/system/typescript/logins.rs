@@ -42,6 +42,9 @@ fn only_the_password_begins_a_session() {
     // The routes stay with the older version during a trial.
     project.edit(SOURCE, "signer.sign(session)", "'of the trial'");
     project.edit(SOURCE, "hashPassword(password)", "hashPassword(password, { passes: 11 })");
+    // A test vector of Argon2 1.0, whose hashes name no version.
+    let old = "$argon2i$m=256,t=2,p=1$c29tZXNhbHQ$/U3YPXYsSb3q9XxHvc0MLxur+GP960kN9j7emXX8zwY";
+    project.edit(SOURCE, "(password, hash)", &format!("('password', '{old}')"));
     project.run_at(&server, "push --unchecked --tenants default").unwrap();
     assert_eq!(
         connection.succeed(&post("/sessions", "ann", "correct horse"))["token"],

@@ -50,9 +50,9 @@ struct Cost {
 }
 
 impl Cost {
-    /// Reads a PHC string, like `$argon2id$v=19$m=19456,t=2,p=1$SALT$HASH`.
+    /// Reads a PHC string, like `$argon2id$v=19$m=19456,t=2,p=1$SALT$HASH`. `v=` is optional.
     fn of_hash(hash: &str) -> Option<Cost> {
-        let (memory, rest) = hash.split('$').nth(3)?.strip_prefix("m=")?.split_once(",t=")?;
+        let (memory, rest) = hash.rsplit('$').nth(2)?.strip_prefix("m=")?.split_once(",t=")?;
         Some(Cost {
             memory_kib: memory.parse().ok()?,
             passes: rest.split_once(',')?.0.parse().ok()?,
