@@ -36,6 +36,10 @@ const DATES = [
   "Thu, 31 Jan 2030 09:00:00 +0100",
   "2030/13/01",
   "Jan 32, 2030",
+  "Thu Jan 31 2030 09:00:00 GMT+0100 (Central European Standard Time)",
+  "Sat, 01 Jan 10000 00:00:00 GMT",
+  "Thu Jan 32 2030 09:00:00 GMT",
+  "Thu, 31 Jan 2030 25:61:00 GMT",
   "soon",
 ];
 const ORDERS = [
@@ -48,6 +52,7 @@ const ORDERS = [
 const cases = [
   ...each(DATES, (text) => new Date(text)),
   ...each(["+2400", "+0199"], (it) => new Date(`3 Jan 2030 10:00 ${it}`).getFullYear() === +it),
+  () => new Date("Thu Jan 03 2030 10:00:00 GMT+0199").getFullYear() === 199,
   ...each(ORDERS, (order) => [...Array(40).keys()].toSorted(order)),
   ...each(URLS, (url) => parts(new URL(url))),
   ...each(URLS, (url) => [URL.canParse(url), URL.canParse(url, "none")]),

@@ -11,6 +11,11 @@ const DAY = `${YEAR}/${TO_12}/${TO_31}|(?:${MONTH} ${TO_31}|${TO_31} ${MONTH}),?
 const TIME = String.raw`${TO_12}(?::[0-5]\d){1,2} [ap]m|(?:[01]?\d|2[0-3])(?::[0-5]\d){1,2}`;
 const ZONE = String.raw`(?:GMT|UTC)?[+-](?:[01]\d|2[0-3])[0-5]\d|GMT|UTC|[ECMP][SD]T`;
 const FORM = new RegExp(`^(?:${WEEKDAY},? )?(${DAY})(?:,? (${TIME}))?(?: (${ZONE}))?$`, "i");
+// The form of `toString()` and `toUTCString()`, which can have any year and a comment.
+const PRINTED = new RegExp(
+  String.raw`^\S+ (?:${MONTH} ${TO_31}|${TO_31} ${MONTH}) \d+ (?:${TIME}|24:00:00) (?:${ZONE})(?: |$)`,
+  "i",
+);
 
 /**
  * QuickJS would read a text without a zone in that of the machine. Returns "" for another form.
@@ -21,4 +26,4 @@ function withZone(text) {
   return day ? `${day} ${time} ${zone}` : "";
 }
 
-export { withZone };
+export { PRINTED, withZone };

@@ -20,7 +20,9 @@ Array.prototype.toSorted = function (compare) {
 };
 
 const { parse: parseCommonDate } = Date;
-Date.parse = (text) => {
+Date.parse = (value) => {
+  const text = String(value).trim();
+  if (TEXT_TIME.test(text) && !load("written_dates").PRINTED.test(text)) return NaN;
   const millis = parseCommonDate(text);
   return Number.isNaN(millis) ? systemParse(load("written_dates").withZone(text)) : millis;
 };
