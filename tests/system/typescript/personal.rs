@@ -194,6 +194,7 @@ fn no_journal_keeps_a_value_that_a_transaction_has_formatted() {
     fs::remove_file(project.path("schema.lock")).unwrap();
     let formatted = "({ id, name: new Intl.ListFormat().format([tx.members.get(id).name]) })";
     project.edit("src/members.ts", "tx.members.get(id) ?? {}", formatted);
+    project.run("build --out members.onebox").unwrap();
     let mailer = Mailer::start();
     let club = Club::start(project, SERVER, &mailer.endpoints);
     club.post("/members", json!({ "name": NAME, "city": CITY }));
