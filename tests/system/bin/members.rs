@@ -95,6 +95,19 @@ impl Feature for Replied {
 impl Workflow for Welcome {
     async fn run(flow: &Flow<'_>, request: WelcomeRequest) -> FlowResult<Letter> {
         let WelcomeRequest { id, condition: kind } = request;
+        if kind == "forward" {
+            loop {
+                forward_signal(flow).await?;
+            }
+        }
+        if kind == "undo" {
+            flow.compensate(async |flow| {
+                forward_signal(flow).await?;
+                Err(NameTaken::default().into())
+            });
+            flow.sleep(Duration::default()).await;
+            return Err(NameTaken::default().into());
+        }
         let name = flow.transact("read", |tx| Ok(tx.members().get(id).unwrap_or_default()))?.name;
         if kind == "always" || (kind == "named" && !name.is_empty()) || name.starts_with(&kind) {
             flow.call(&SendMail { text: name, kind: kind.clone() }).await?;
@@ -106,6 +119,11 @@ impl Workflow for Welcome {
     fn specs() -> Vec<Spec> {
         Vec::new()
     }
+}
+
+async fn forward_signal(flow: &Flow<'_>) -> FlowResult<Letter> {
+    let Noted { text, kind, .. } = flow.signal::<Noted>().await;
+    flow.call(&SendMail { text: format!("Dear {text}"), kind }).await
 }
 
 impl Apply for SignedUp {

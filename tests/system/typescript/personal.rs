@@ -1,6 +1,7 @@
 //! Personal values on each path through a service, in both languages. Nothing else is encrypted, so
 //! a search of the files would find a clear value.
 
+mod call_keys;
 mod mailer;
 
 use std::fs;

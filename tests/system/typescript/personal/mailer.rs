@@ -35,13 +35,19 @@ impl Mailer {
         mails.iter().filter(|it| it["kind"] == kind).map(|it| text(&it["text"]).into()).collect()
     }
 
+    /// Returns the idempotency keys of all attempts.
+    pub(super) fn keys(&self) -> Vec<String> {
+        self.mails.lock().unwrap().iter().map(|it| text(&it["key"]).into()).collect()
+    }
+
     fn respond(&self, mut stream: BufReader<TcpStream>) -> Option<()> {
         let lines = (&mut stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty());
         let lines = Vec::from_iter(lines.map(|line| line.to_ascii_lowercase()));
         let length = lines.iter().find_map(|line| line.strip_prefix("content-length: "))?;
         let mut body = vec![0; length.parse().ok()?];
         stream.read_exact(&mut body).ok()?;
-        let mail: Value = serde_json::from_slice(&body).ok()?;
+        let mut mail: Value = serde_json::from_slice(&body).ok()?;
+        mail["key"] = lines.iter().find_map(|line| line.strip_prefix("idempotency-key: ")).into();
         let status = text(&mail["kind"]).parse().unwrap_or(200);
         let body = json!({ "text": format!("Re: {}", text(&mail["text"])) }).to_string();
         self.mails.lock().unwrap().push(mail);

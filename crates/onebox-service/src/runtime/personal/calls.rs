@@ -221,7 +221,7 @@ impl Sealer {
         Ok(())
     }
 
-    fn prefer(&mut self, persons: BTreeSet<String>) {
+    pub(crate) fn prefer(&mut self, persons: BTreeSet<String>) {
         self.owners.persons.extend(persons.iter().cloned());
         self.owners.preferred = persons;
     }

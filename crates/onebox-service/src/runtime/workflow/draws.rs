@@ -3,7 +3,7 @@
 //! Invariant: a number depends only on the run's seed, its purpose, and the earlier draws for that
 //! purpose. A restored run therefore repeats its keys, even if results arrive in another order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed as hash;
 
@@ -15,49 +15,95 @@ pub(super) struct Draws {
     recent: Vec<Draw>,
     /// The draws that the next attempt receives again, in their order.
     repeated: Vec<Draw>,
+    /// The requests that were refused in the earlier attempts.
+    refused: BTreeSet<u64>,
+    /// The numbers that the journal has supplied. `counts` lacks them.
+    stored: BTreeSet<u64>,
 }
 
 struct Draw {
-    /// A hash of the step without its personal values.
+    /// A hash of the step. It would confirm a guess of a personal value, so it stays in memory.
     request: u64,
+    /// The hash without the personal values, if the journal has lost one of them.
+    erased: Option<u64>,
     number: u64,
     step: u64,
 }
 
+/// The step that needs a number.
+#[derive(Clone, Copy)]
+pub(super) struct Purpose<'p> {
+    pub(super) name: &'p str,
+    pub(super) clear: &'p [u8],
+    /// The data without its personal values.
+    pub(super) blank: &'p [u8],
+    /// The form of the data that determines a new number.
+    pub(super) sealed: &'p [u8],
+    pub(super) stored: Option<StoredDraw>,
+}
+
+/// The number of a call with personal fields, which the journal keeps.
+#[derive(Clone, Copy)]
+pub(super) struct StoredDraw {
+    pub(super) number: u64,
+    pub(super) is_erased: bool,
+}
+
+impl<'p> Purpose<'p> {
+    /// Describes a step without personal values.
+    pub(super) fn new(name: &'p str, data: &'p [u8]) -> Purpose<'p> {
+        Purpose { name, clear: data, blank: data, sealed: data, stored: None }
+    }
+}
+
 impl Draws {
-    /// Returns the number for a step with this name and data. `blank` is the data without the fields
-    /// that are personal now. It differs if a mark is newer than the step.
-    pub(super) fn draw(
-        &mut self,
-        seed: u64,
-        step: u64,
-        (name, data): (&str, &[u8]),
-        blank: &[u8],
-    ) -> u64 {
-        let purpose = hash(data, hash(name.as_bytes(), seed));
-        let request =
-            if blank == data { purpose } else { hash(blank, hash(name.as_bytes(), seed)) };
-        let earlier = self.repeated.iter().position(|draw| draw.request == request);
-        let number = if let Some(position) = earlier {
-            self.repeated.remove(position).number
+    /// Returns the number for a step.
+    pub(super) fn draw(&mut self, seed: u64, step: u64, purpose: Purpose<'_>) -> u64 {
+        let seed = hash(purpose.name.as_bytes(), seed);
+        let request = hash(purpose.clear, seed);
+        let hash_of = |data: &[u8]| if data == purpose.clear { request } else { hash(data, seed) };
+        let blank = hash_of(purpose.blank);
+        let number = if let Some(stored) = purpose.stored {
+            self.stored.insert(stored.number);
+            stored.number
         } else {
-            let count = self.counts.entry(purpose).or_default();
-            *count += 1;
-            hash(&count.to_le_bytes(), purpose)
+            self.earlier(request, blank).unwrap_or_else(|| self.unused(hash_of(purpose.sealed)))
         };
-        self.recent.push(Draw { request, number, step });
+        self.repeated.retain(|draw| draw.number != number);
+        let erased = purpose.stored.is_some_and(|it| it.is_erased).then_some(blank);
+        self.recent.push(Draw { request, erased, number, step });
         number
+    }
+
+    /// Returns the number of an equal call in an earlier attempt. An erased value equals any value.
+    fn earlier(&self, request: u64, blank: u64) -> Option<u64> {
+        let equal = self.repeated.iter().find(|draw| draw.request == request);
+        let erased = self.repeated.iter().find(|draw| draw.erased == Some(blank));
+        equal.or(erased.filter(|_| !self.refused.contains(&request))).map(|draw| draw.number)
+    }
+
+    fn unused(&mut self, purpose: u64) -> u64 {
+        let count = self.counts.entry(purpose).or_default();
+        loop {
+            *count += 1;
+            let number = hash(&count.to_le_bytes(), purpose);
+            if !self.stored.contains(&number) {
+                return number;
+            }
+        }
     }
 
     pub(super) fn begin_compensation(&mut self) {
         self.recent.clear();
         self.repeated.clear();
+        self.refused.clear();
     }
 
     /// A call that may have taken effect keeps its key, so that the provider does not refund twice.
     /// A refused call needs a new key, because the provider would repeat its refusal.
     pub(super) fn retry_compensation(&mut self, was_refused: impl Fn(u64) -> bool) {
-        self.recent.retain(|draw| !was_refused(draw.step));
+        let refused = self.recent.extract_if(.., |draw| was_refused(draw.step));
+        self.refused.extend(refused.filter(|it| it.erased.is_none()).map(|it| it.request));
         self.recent.append(&mut self.repeated);
         self.repeated = std::mem::take(&mut self.recent);
     }

@@ -3,7 +3,7 @@
 //! Invariant: a step takes effect when the function creates it for the first time, and never in a
 //! replay. The function sees a result only as the journal stores it.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -144,10 +144,13 @@ impl<'a> Flow<'a> {
     /// Returns the number of the step.
     pub(super) fn take_call(
         &self,
-        step: Entry,
+        mut step: Entry,
         send: impl FnOnce(&mut Tx<'_>, ReplyTemplate, (Time, u64)),
     ) -> u64 {
-        let random = self.replay.borrow_mut().draw(&step.name, &step.data);
+        let random = {
+            let tx = self.transaction();
+            self.replay.borrow_mut().draw_key(&tx, &mut step)
+        };
         let entry = self.take_step(step, |tx, run, _| {
             send(tx, Wake::reply(run), (Time(run.started_at), random));
         });
@@ -248,13 +251,13 @@ impl<'a> Flow<'a> {
 
     /// Returns a random number, as [`Tx::random`] does. A restored run draws the same numbers.
     pub fn random(&self) -> u64 {
-        let random = self.replay.borrow_mut().draw("random", &[]);
+        let random = self.replay.borrow_mut().draw("random");
         self.number("random", |_| random)
     }
 
     /// The journal keeps the seed, because a move gives the tenant another hash key.
     pub(super) fn draw_entropy(&self) -> crate::Entropy {
-        let drawn = self.replay.borrow_mut().draw("entropy", &[]).to_le_bytes();
+        let drawn = self.replay.borrow_mut().draw("entropy").to_le_bytes();
         let step = self.take_step(Entry::new(EntryKind::Transaction, "entropy"), |tx, _, step| {
             step.data = crate::runtime::unguessable::seed(tx, &drawn).to_vec();
         });
@@ -374,13 +377,17 @@ impl<'a> Flow<'a> {
         mut step: Entry,
         effect: impl FnOnce(&mut Tx<'a>, &Run, &mut Entry),
     ) -> Entry {
-        let tx = self.tx.try_borrow_mut();
-        let mut tx = tx.expect("the closure of `transact` must use its `tx`, and not `flow`");
+        let mut tx = self.transaction();
         if let Some(stored) = self.replay.borrow_mut().stored(&step) {
             return stored;
         }
         effect(&mut tx, &self.replay.borrow().event.run, &mut step);
         self.replay.borrow_mut().append(tx.now(), step)
+    }
+
+    fn transaction(&self) -> RefMut<'_, Tx<'a>> {
+        let tx = self.tx.try_borrow_mut();
+        tx.expect("the closure of `transact` must use its `tx`, and not `flow`")
     }
 }
 

@@ -1,16 +1,18 @@
 //! Opens the personal values of a journal for a replay.
 //!
 //! Invariant: an erasure changes neither the steps that a run has taken nor the idempotency keys of
-//! its calls. Both are therefore determined without the personal values.
+//! its calls, and no key confirms a guess afterwards. A key is therefore drawn from the tokens of
+//! its call, and the journal keeps it.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::author::personal::envelope::{self, is_envelope, open_stored};
+use super::draws::{Purpose, StoredDraw};
+use crate::author::personal::envelope::{self, Header, is_envelope, open_stored};
 use crate::author::personal::fields::PersonalFields;
 use crate::platform::journal::{Entry, EntryKind};
 use crate::values::failure::or_abort;
-use crate::{Read, Tx};
+use crate::{Format, Read, Tx, format};
 
 /// The facts about sealed calls that a replay needs.
 #[derive(Default)]
@@ -18,21 +20,29 @@ pub(super) struct SealedCalls {
     fields: Option<&'static PersonalFields>,
     /// The journal lacks values.
     is_erased: bool,
-    /// The requests without their sealed values, by the numbers of their entries.
-    blanks: BTreeMap<u64, Vec<u8>>,
+    /// The draws of the calls, by the numbers of their entries.
+    draws: BTreeMap<u64, StoredDraw>,
 }
 
 impl SealedCalls {
     /// Replaces the data of each entry by its clear text.
     pub(super) fn open(tx: &Tx<'_>, workflow: &str, entries: &mut [Entry]) -> SealedCalls {
         let sealed = entries.iter().filter(|it| it.kind() == EntryKind::Call);
-        let sealed = sealed.filter(|it| is_envelope(&it.data));
-        let blanks = sealed.map(|it| (it.number, envelope::blank(&it.data))).collect();
-        let mut calls = SealedCalls { blanks, ..SealedCalls::default() };
+        let draws = sealed.filter_map(|it| {
+            Some((
+                it.number,
+                StoredDraw { number: envelope::identity(&it.data)?, is_erased: false },
+            ))
+        });
+        let mut calls = SealedCalls { draws: draws.collect(), ..SealedCalls::default() };
         tx.with_sealer(|sealer, space| {
             let missing = sealer.missing;
             for entry in entries.iter_mut() {
+                let missing_before = sealer.missing;
                 entry.data = sealer.open(space, &entry.data)?.into_owned();
+                if let Some(draw) = calls.draws.get_mut(&entry.number) {
+                    draw.is_erased = sealer.missing > missing_before;
+                }
                 let name = sealer.fields.type_of_entry(workflow, entry);
                 sealer.note(&name, &entry.data);
             }
@@ -49,13 +59,44 @@ impl SealedCalls {
     }
 
     /// Returns a request without its personal values.
-    pub(super) fn blank<'d>(&self, name: &str, data: &'d [u8]) -> Cow<'d, [u8]> {
+    fn blank<'d>(&self, name: &str, data: &'d [u8]) -> Cow<'d, [u8]> {
         self.fields.map_or(Cow::Borrowed(data), |fields| fields.blank(name, data))
     }
 
-    /// Returns the bytes from which a stored call has drawn its key, with the marks of that time.
-    pub(super) fn drawn_from<'c>(&'c self, call: &'c Entry) -> &'c [u8] {
-        self.blanks.get(&call.number).unwrap_or(&call.data)
+    /// Repeats the draw of a stored call.
+    pub(super) fn draw_stored(&self, call: &Entry, draw: impl FnOnce(Purpose<'_>) -> u64) -> u64 {
+        let blank = self.blank(&call.name, &call.data);
+        let stored = self.draws.get(&call.number).copied();
+        draw(Purpose { blank: &blank, stored, ..Purpose::new(&call.name, &call.data) })
+    }
+
+    /// Draws the number of a new call. With personal fields, its data becomes an envelope.
+    pub(super) fn draw_new(
+        &self,
+        tx: &Tx<'_>,
+        call: &mut Entry,
+        draw: impl FnOnce(Purpose<'_>) -> u64,
+    ) -> u64 {
+        let purpose = Purpose::new(&call.name, &call.data);
+        let sealed = tx.with_sealer(|sealer, space| {
+            if !sealer.fields.has(&call.name) || format::active(space)? < Format::V5 {
+                return Ok(None);
+            }
+            sealer.prefer(sealer.fields.persons(&call.name, &call.data));
+            let sealed = sealer.seal_work(space, &call.name, call.data.clone());
+            sealer.owners.preferred.clear();
+            Ok(Some((sealed?, sealer.keys(space)?.is_protected())))
+        });
+        let Some((sealed, is_protected)) = sealed.flatten() else { return draw(purpose) };
+        let identity = draw(Purpose {
+            blank: &self.blank(&call.name, &call.data),
+            // Tokens with public keys hide nothing, and differ between the tenants of a spec.
+            sealed: if is_protected { &sealed } else { &call.data },
+            ..purpose
+        });
+        let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
+        call.data = Header { identity, ..header }.wrap(message);
+        identity
     }
 
     pub(super) fn is_same_request(&self, stored: &Entry, step: &Entry) -> bool {

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::panic::resume_unwind;
 use std::rc::Rc;
 
-use super::draws::Draws;
+use super::draws::{Draws, Purpose};
 use super::lookups::Lookups;
 use super::personal::SealedCalls;
 use crate::platform::journal::{
@@ -49,13 +49,21 @@ impl Replay {
     }
 
     /// Returns a random number for the next step.
-    pub(super) fn draw(&mut self, name: &str, data: &[u8]) -> u64 {
+    pub(super) fn draw(&mut self, name: &str) -> u64 {
         let step = self.due_step().map_or(self.event.run.next, |step| step.number);
-        let blank = self.sealed.blank(name, data);
-        let stored =
-            self.steps.front().filter(|it| it.number == step && it.kind() == EntryKind::Call);
-        let data = stored.map_or(&blank[..], |call| self.sealed.drawn_from(call));
-        self.draws.draw(self.event.run.seed, step, (name, data), &blank)
+        self.draws.draw(self.event.run.seed, step, Purpose::new(name, &[]))
+    }
+
+    /// Returns the random number for the idempotency key of the next step, and seals a new step.
+    pub(super) fn draw_key(&mut self, tx: &Tx<'_>, call: &mut Entry) -> u64 {
+        let is_replaying = self.is_replaying();
+        let step = self.due_step().map_or(self.event.run.next, |step| step.number);
+        let draw = |purpose: Purpose<'_>| self.draws.draw(self.event.run.seed, step, purpose);
+        if is_replaying {
+            self.sealed.draw_stored(self.steps.front().unwrap_or(call), draw)
+        } else {
+            self.sealed.draw_new(tx, call, draw)
+        }
     }
 
     /// Ends the execution if the function waits, and has omitted a step or a compensation.

@@ -1,0 +1,120 @@
+//! The idempotency keys of a workflow's calls that differ only in their personal values.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::sync::Arc;
+
+use serde_json::json;
+
+use super::{FOLDER, Mailer, Project, RUST, run};
+use crate::setup::client::Request;
+use crate::setup::server::{Server, await_condition, command_of};
+
+/// A club with the members 1 and 2, and with the run 3, which mails the name in each signal.
+struct Site {
+    project: Project,
+    mailer: Arc<Mailer>,
+    keyring: &'static str,
+}
+
+impl Site {
+    fn start(test: &str, condition: &str) -> (Site, Server) {
+        let site =
+            Site { project: Project::of(FOLDER, test), mailer: Mailer::start(), keyring: "keys" };
+        site.project.write("master", "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=");
+        site.run("keyring create --persons-only");
+        let server = site.serve("data");
+        for name in ["Ann", "Bob"] {
+            server.connect().succeed(&Request::post("/members", &json!({ "name": name })));
+        }
+        server.connect().succeed(&Request::post("/welcomes", &json!({ "condition": condition })));
+        site.run("backup --to backup --at data");
+        site.run("keyring activate --at data");
+        (site, server)
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let settings = [
+            ("ONEBOX_ENDPOINTS", &self.mailer.endpoints[..]),
+            ("ONEBOX_KEYRING", self.keyring),
+            ("ONEBOX_MASTER_KEY", "file:master"),
+        ];
+        let mut command = command_of(&[], RUST, &settings);
+        command.current_dir(self.project.path("")).args(line.split(' '));
+        command
+    }
+
+    fn run(&self, line: &str) -> String {
+        run(&mut self.command(line)).expect(line)
+    }
+
+    fn serve(&self, data: &str) -> Server {
+        let line = format!("serve --listen 127.0.0.1:0 --data {data}");
+        let server = Server::run_until_it_listens(self.command(&line));
+        await_condition("the node is ready", || server.is_ready());
+        server
+    }
+
+    fn restore(&self, data: &str) -> Server {
+        self.run(&format!("restore --from backup --data {data}"));
+        let server = self.serve(data);
+        self.run(&format!("keyring activate --at {data}"));
+        self.run(&format!("resume --at {data}"));
+        server
+    }
+
+    /// Returns the key of the mail to a member.
+    fn mail(&self, server: &Server, id: u64) -> String {
+        let earlier = self.mailer.keys().len();
+        act(server, id, "signal");
+        await_condition("the mail arrives", || self.mailer.keys().len() > earlier);
+        self.mailer.keys().remove(earlier)
+    }
+}
+
+fn act(server: &Server, id: u64, action: &str) {
+    let body = json!({ "id": id, "action": action, "run": 3 });
+    server.connect().succeed(&Request::post("/actions", &body));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_restored_run_repeats_the_key_of_each_value_only_with_its_keyring() {
+    let (mut site, server) = Site::start("personal-restored-keys", "forward");
+    let keys = [1, 2, 2].map(|id| site.mail(&server, id));
+    assert_eq!(BTreeSet::from_iter(&keys).len(), 3);
+    server.stop();
+
+    let server = site.restore("restored");
+    assert_eq!(site.mail(&server, 2), keys[1]);
+    assert_eq!(site.mail(&server, 1), keys[0]);
+    act(&server, 1, "erase");
+    assert_eq!(site.mail(&server, 2), keys[2]);
+    server.stop();
+
+    // The seed of the run and the right name do not suffice to compute a key.
+    site.keyring = "other-keys";
+    site.run("keyring create --persons-only");
+    let server = site.restore("guessed");
+    assert!(!keys.contains(&site.mail(&server, 1)));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_retried_compensation_repeats_the_key_of_each_value_also_after_an_erasure() {
+    let (site, server) = Site::start("personal-retried-keys", "undo");
+    let workflows =
+        |verb| site.run(&format!("workflows {verb} 3 --at http://{}", server.address()));
+    let is_parked = || workflows("show").contains("has failed with");
+    let attempt = |id| {
+        let key = site.mail(&server, id);
+        await_condition("the compensation fails", is_parked);
+        workflows("retry");
+        key
+    };
+    let [ann, bob] = [1, 2].map(attempt);
+    assert_ne!(ann, bob);
+    assert_eq!(attempt(1), ann);
+    act(&server, 1, "erase");
+    assert_eq!([2, 1].map(attempt), [bob, ann]);
+}
