@@ -108,6 +108,21 @@ impl Workflow for Welcome {
             flow.sleep(Duration::default()).await;
             return Err(NameTaken::default().into());
         }
+        let first_name = |tx: &mut Tx<'_>| -> String {
+            tx.members()
+                .get(id)
+                .unwrap_or_default()
+                .name
+                .chars()
+                .take_while(|it| *it != '-')
+                .collect()
+        };
+        if kind == "marked part" {
+            flow.transact("part", |tx| Ok(Letter { text: first_name(tx) }))?;
+        }
+        if kind == "bare part" {
+            flow.transact("part", |tx| Ok(first_name(tx)))?;
+        }
         let name = flow.transact("read", |tx| Ok(tx.members().get(id).unwrap_or_default()))?.name;
         if kind == "always" || (kind == "named" && !name.is_empty()) || name.starts_with(&kind) {
             flow.call(&SendMail { text: name, kind: kind.clone() }).await?;

@@ -205,6 +205,23 @@ fn no_journal_keeps_a_value_that_a_transaction_has_formatted() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn no_journal_of_a_rust_service_keeps_a_part_of_a_value() {
+    let club = Club::start(Project::of(FOLDER, "personal-part"), RUST, &Mailer::start().endpoints);
+    club.post("/members", json!({ "name": NAME, "city": CITY }));
+    let run = club.post("/welcomes", json!({ "id": 1, "condition": "marked part" }));
+    let bare = Request::post("/welcomes", &json!({ "id": 1, "condition": "bare part" }));
+    assert_eq!(club.send(&bare)["code"], "INTERNAL");
+    club.server.await_line("return a message of the schema");
+    assert_eq!(club.inspect("workflows show 2").matches("Zofia").count(), 2);
+    club.act("erase");
+    let journal = club.inspect("workflows show 2");
+    assert!(journal.contains(CITY) && !journal.contains("Zofia"), "{journal}");
+    assert!(is_empty(&club.finish(&run)["refusal"]));
+    assert!(club.has_stored(CITY) && !club.has_stored("Zofia"));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_marks_a_field_for_ever() {
     let project = Project::of(FOLDER, "personal-push");
     let marked = fs::read_to_string(project.path("members.proto")).unwrap();

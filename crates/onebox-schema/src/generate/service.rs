@@ -172,11 +172,21 @@ fn personal_fields_text(model: &Model) -> String {
     if !model.has_personal_fields() {
         return String::new();
     }
+    let mut names = String::new();
+    for message in super::types::all_messages(model) {
+        let path = model.rust_path(message.full_name());
+        let _ = writeln!(
+            names,
+            "(::std::any::type_name::<{path}>(), {:?}),",
+            message.public_full_name()
+        );
+    }
     format!(
         "fn personal_fields(&self) -> Option<&'static {TYPE}> {{\n\
          static FIELDS: ::std::sync::OnceLock<Option<&'static {TYPE}>> = \
          ::std::sync::OnceLock::new();\n\
-         *FIELDS.get_or_init(|| {TYPE}::of(&SCHEMA))\n}}\n"
+         *FIELDS.get_or_init(|| {TYPE}::of(&SCHEMA)\
+         .inspect(|fields| fields.set_rust_types(&[\n{names}])))\n}}\n"
     )
 }
 

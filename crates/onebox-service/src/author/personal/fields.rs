@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use prost_types::field_descriptor_proto::Type;
 
@@ -20,6 +20,8 @@ pub struct PersonalFields {
     personal: BTreeSet<String>,
     events: BTreeMap<u32, String>,
     rows: BTreeMap<u32, &'static str>,
+    /// The full name of each generated message, by the name of its Rust type.
+    rust_types: OnceLock<BTreeMap<&'static str, &'static str>>,
 }
 
 /// A value of a personal field that is not empty.
@@ -89,7 +91,24 @@ impl PersonalFields {
         let events = schema.events.iter().map(|it| (it.id.0, format!("{package}.{}", it.name)));
         let events = events.collect();
         let rows = schema.tables.iter().map(|table| (table.id, table.row)).collect();
-        (!personal.is_empty()).then_some(PersonalFields { declared, personal, events, rows })
+        (!personal.is_empty()).then_some(PersonalFields {
+            declared,
+            personal,
+            events,
+            rows,
+            rust_types: OnceLock::new(),
+        })
+    }
+
+    /// Receives the `type_name` and the full name of each message from the generated code.
+    #[doc(hidden)]
+    pub fn set_rust_types(&self, names: &[(&'static str, &'static str)]) {
+        self.rust_types.get_or_init(|| names.iter().copied().collect());
+    }
+
+    /// Returns the full name of a generated message.
+    pub(super) fn name_of_rust_type(&self, type_name: &str) -> Option<&'static str> {
+        self.rust_types.get()?.get(type_name).copied()
     }
 
     /// Returns true if a message has a personal field, at any depth.

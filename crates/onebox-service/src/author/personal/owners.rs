@@ -40,6 +40,10 @@ impl Owners {
         fields.visit(name, clear, &mut |it| self.note(it.value, it.person.map(str::to_owned)));
     }
 
+    pub(super) fn has_values(&self) -> bool {
+        !self.values.is_empty()
+    }
+
     pub(super) fn is_known(&self, value: &[u8]) -> bool {
         self.values.contains_key(&normalized(value))
     }

@@ -9,7 +9,7 @@ use std::fmt;
 
 use prost::Message;
 
-use super::encoding::{Edit, is_message, rewrite};
+use super::encoding::{Edit, Value, is_message, rewrite};
 use super::envelope::{Header, OpenedValue, SealedValue, is_envelope};
 use super::fields::PersonalFields;
 use super::owners::{OWNERS_MAX, Owners};
@@ -256,6 +256,28 @@ impl Sealer {
     /// Keeps the values and persons of a clear message as evidence.
     pub(crate) fn note(&mut self, name: &str, clear: &[u8]) {
         self.owners.note_message(self.fields, name, clear);
+    }
+
+    /// Notes the result of a transaction in Rust. Only a mark identifies a part of a personal value,
+    /// so the text of a type without marks is an error.
+    pub(crate) fn note_result(
+        &mut self,
+        transaction: &str,
+        type_name: &str,
+        clear: &[u8],
+    ) -> Result<(), Failure> {
+        if let Some(name) = self.fields.name_of_rust_type(type_name) {
+            self.note(name, clear);
+        } else if self.owners.has_values()
+            && super::encoding::fields(clear).any(|it| matches!(it.1, Value::Delimited(_)))
+        {
+            return Err(Failure::Bug(format!(
+                "the transaction `{transaction}` returns {type_name} in a run with personal \
+                 values, and an erasure could miss that result; return a message of the schema, \
+                 and mark its personal fields (see docs/build/personal-data.md)"
+            )));
+        }
+        Ok(())
     }
 
     /// Like [`Sealer::seal_message`], but omits the values instead of a refusal.

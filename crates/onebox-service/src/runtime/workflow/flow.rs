@@ -3,6 +3,7 @@
 //! Invariant: a step takes effect when the function creates it for the first time, and never in a
 //! replay. The function sees a result only as the journal stores it.
 
+use std::any::type_name;
 use std::cell::{Cell, RefCell, RefMut};
 use std::marker::PhantomData;
 use std::pin::Pin;
@@ -188,7 +189,8 @@ impl<'a> Flow<'a> {
     }
 
     /// Runs `work` once, like a feature: it can read rows and record events. The journal stores its
-    /// result, which is a message, a number, a `bool`, a `String` or `()`.
+    /// result, which is a message, a number, a `bool`, a `String` or `()`. A run with personal values
+    /// must return text in a message of the schema, whose marks then apply.
     ///
     /// # Errors
     /// The refusal of `work`, whose events are then undone.
@@ -198,7 +200,11 @@ impl<'a> Flow<'a> {
         // A closure that could change a variable would not do so in a replay.
         work: impl Fn(&mut Tx<'_>) -> Outcome<T>,
     ) -> FlowResult<T> {
-        let entry = self.take_transaction(name, |tx| Ok(work(tx)?.encode_to_vec()))?;
+        let entry = self.take_transaction(name, |tx| {
+            let result = work(tx)?.encode_to_vec();
+            tx.with_sealer(|sealer, _| sealer.note_result(name, type_name::<T>(), &result));
+            Ok(result)
+        })?;
         Ok(data_of(&entry))
     }
 
