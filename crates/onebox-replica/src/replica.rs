@@ -132,6 +132,8 @@ pub struct Replica {
     /// The tick from which the keys of erased tenants may be destroyed.
     destroy_keys_at: u64,
     keyring_failures: u64,
+    /// The partition has activated a keyring for persons that this node lacks.
+    lacks_keyring: bool,
     formats: format::Formats,
     ticks: u64,
     /// The position at which the log writes its next frame.
@@ -315,7 +317,10 @@ impl Replica {
             self.check_keyring().map_err(StopReason::Fault)?;
             self.activate_first_format()?;
             self.executor.writer.time.begin_steps();
-            capabilities::take_steps(&mut Turn { replica: self, clock })?;
+            // A timer or a delivery with personal values would stop this replica.
+            if !self.lacks_keyring || !self.has_successor() {
+                capabilities::take_steps(&mut Turn { replica: self, clock })?;
+            }
             self.execute_queue(clock)?;
             self.seal_if_possible()?;
             self.request_read_index();
@@ -348,6 +353,7 @@ impl Replica {
             .check_divergence()
             .and_then(|()| self.check_lost_checkpoint())
             .and_then(|()| self.compare_states())
+            .and_then(|()| self.follow_active_keyring().map_err(StopReason::Fault))
             .and_then(|()| self.destroy_keys().map_err(StopReason::Fault))
         {
             return self.stop(stop);
@@ -442,7 +448,7 @@ impl Replica {
         self.is_leader()
             && !self.draining
             && !self.sync_stall.is_stalled()
-            && !self.resigns_for_disk_space()
+            && !self.redirects_writes()
     }
 
     /// Returns true if this replica can serve stale reads.

@@ -23,6 +23,39 @@ fn has_problem(server: &Server, kind: &str) -> bool {
     cluster["problems"].as_array().unwrap().iter().any(|problem| problem["kind"] == kind)
 }
 
+fn await_missing_keyring(server: &Server) {
+    await_condition("the node names the cause", || {
+        let health = server.connect().request(&Request::get("/health/ready"));
+        health.status == 503 && health.json().to_string().contains("lacks the keyring")
+    });
+    assert!(has_problem(server, "keyringMissing"));
+}
+
+#[test]
+fn a_node_with_another_keyring_is_not_ready_and_does_not_lead() {
+    let _turn = turn();
+    let site = Site::new("person-other-keyring");
+    for machine in ["own", "other"] {
+        site.run(machine, "keyring create --persons-only").unwrap();
+    }
+    site.copy_keyring("own", "b");
+    let line = "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0";
+    let a = Server::run(site.command("own", line));
+    a.create_cluster(&[]);
+    await_condition("the node is ready", || a.is_ready());
+    site.run("own", "keyring activate --at a").unwrap();
+    a.stop();
+
+    let a = Server::run_until_it_listens(site.command("other", line));
+    await_missing_keyring(&a);
+    let b = site.join("b", &a);
+    b.await_line("this node is the leader");
+    create_acme(&b, 0);
+    let transfer = format!("cluster transfer {} --at b", a.peer_address());
+    site.check_failure("b", &transfer, "lacks the keyring");
+    assert!(!a.is_ready());
+}
+
 #[test]
 fn returning_nodes_new_nodes_and_a_second_site_destroy_the_key() {
     let _turn = turn();
@@ -105,8 +138,9 @@ fn a_cluster_without_encryption_adds_a_keyring_for_persons() {
     await_condition("the erasure continues", || has_erased(&site, "own", 2));
     server.stop();
 
-    let server = serve("plain");
-    assert!(has_problem(&server, "keyringMissing"));
+    let line = "serve --listen 127.0.0.1:0 --data data";
+    let server = Server::run_until_it_listens(site.command("plain", line));
+    await_missing_keyring(&server);
     site.check_failure(
         "plain",
         "person erase 8 --yes --rows-only --at data",

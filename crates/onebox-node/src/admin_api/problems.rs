@@ -197,10 +197,11 @@ fn of_member(
     let mut problems = Vec::from_iter(of_disk(cluster, member, node, command));
     let (lag, skew) = (cluster.lag(member), cluster.clock_skew(member));
     let has_leaders = cluster.partitions.iter().all(|partition| partition.leader.is_some());
+    let missing = member.replicas().find(|it| it.keyring_defect == Some(KeyringDefect::Missing));
     let unready = member.replicas().find(|it| !it.is_ready && it.stall_micros == 0);
     let advice = "The node catches up by itself. If it makes no progress, check its log, its disk \
                   and its network. This command shows the progress:";
-    if let Some(replica) = unready.filter(|_| has_leaders) {
+    if let Some(replica) = unready.filter(|_| has_leaders && missing.is_none()) {
         let title = format!("A replica on {node} is not ready: {}", replica.health);
         problems.push(new("notReady", title, advice, &command("cluster status")));
     } else if lag > LAG_ENTRIES_MAX {
@@ -224,7 +225,8 @@ fn of_member(
             &format!("{program} archive list"),
         ));
     }
-    let defect = member.replicas().filter(|it| it.is_ready).find_map(|it| it.keyring_defect);
+    let ready = member.replicas().filter(|it| it.is_ready);
+    let defect = missing.into_iter().chain(ready).find_map(|it| it.keyring_defect);
     problems.extend(defect.map(|defect| of_keyring(defect, node, program, command)));
     let lacks = |from: &Member, to: &Member| {
         to.report.is_some() && from.report.as_ref().is_some_and(|it| !it.connected.contains(&to.id))

@@ -31,6 +31,17 @@ impl KeyringDefect {
     }
 }
 
+/// Returns the reason why a node without the activated keyring is not ready.
+pub(crate) fn missing_keyring(rows: &dyn Keyspace) -> Option<String> {
+    let sealing =
+        Sealing::read(rows).ok().filter(|it| it.is_keyring_missing(rows.person_keys()))?;
+    Some(format!(
+        "this node lacks the keyring {:016x} for personal fields; copy it from another node, set \
+         keyring and master_key, and restart (see docs/operate/persons.md)",
+        sealing.keyring
+    ))
+}
+
 /// Warns once in a process: at its start, or after the push that marks the first field.
 pub(crate) fn warn_of_public_keys(service: &dyn Service, rows: &dyn Keyspace) {
     static WARNING: Once = Once::new();

@@ -2,6 +2,7 @@
 //! its log.
 
 use onebox_service::mutant::mutant;
+use onebox_service::person::Sealing;
 use onebox_service::{Fault, FaultKind, Keyspace, TenantId};
 
 use super::Replica;
@@ -14,6 +15,15 @@ const KEYRING_RETRY_TICKS: u64 = 100;
 const KEYRING_PAUSE_TICKS: u64 = 20;
 
 impl Replica {
+    /// Compares the keyring of this node with the activated one. Repeated at every tick.
+    pub(super) fn follow_active_keyring(&mut self) -> Result<(), Fault> {
+        if self.has_readable_state() {
+            self.lacks_keyring =
+                Sealing::read(&self.view)?.is_keyring_missing(self.view.person_keys());
+        }
+        Ok(())
+    }
+
     /// Begins to destroy the keys that the checkpoint no longer needs.
     pub(super) fn destroy_keys(&mut self) -> Result<(), Fault> {
         // A snapshot that is on its way replaces the checkpoint, and may be older than the erasure.

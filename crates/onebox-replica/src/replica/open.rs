@@ -268,6 +268,7 @@ impl Replica {
             draining: false,
             destroy_keys_at: 0,
             keyring_failures: 0,
+            lacks_keyring: false,
             formats,
             ticks: 0,
             write_position: log.writer.write_position(),

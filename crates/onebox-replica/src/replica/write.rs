@@ -98,7 +98,7 @@ impl Replica {
         if self.leader().is_some_and(|leader| clock.uptime < leader.queue_held_until) {
             return Ok(());
         }
-        let resigns = self.resigns_for_disk_space();
+        let resigns = self.redirects_writes();
         let rows_max = self.executor.rows_used() + self.limits.turn_rows_max;
         let (mut turn_cost, mut has_caller) = (0, false);
         self.executor.writer.time.begin_queue();

@@ -213,6 +213,12 @@ impl Sealing {
         self.keyring == 0 || self.keyring == keys.id()
     }
 
+    /// Returns true if a node with these keys lacks the activated keyring.
+    #[must_use]
+    pub fn is_keyring_missing(&self, keys: Option<&PersonKeys>) -> bool {
+        self.is_protected(None) && keys.is_none_or(|keys| !self.accepts(keys))
+    }
+
     /// Returns the fault of a node that lacks the activated keyring.
     #[must_use]
     pub fn missing_keyring(&self) -> Fault {

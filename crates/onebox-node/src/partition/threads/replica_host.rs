@@ -15,7 +15,7 @@ use super::effect_host::EffectHost;
 use crate::machine::clocks::Clocks;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionStatus;
-use crate::partition::keyring_defect::{KeyringDefect, warn_of_public_keys};
+use crate::partition::keyring_defect::{KeyringDefect, missing_keyring, warn_of_public_keys};
 
 /// Ticks between two checks of the free disk space.
 const DISK_FREE_TICKS: u64 = 4;
@@ -158,6 +158,11 @@ impl ReplicaHost {
 
     fn health(&self, status: &Status, members: &Membership) -> Health {
         let (readiness, Status { applied, last, .. }) = (self.replica.readiness(status), status);
+        if readiness != Readiness::Removed
+            && let Some(reason) = missing_keyring(self.replica.view())
+        {
+            return Health { ready: false, reason };
+        }
         let reason = match readiness {
             Readiness::Leading if status.disk_low => {
                 "ready for reads; writes are refused because the disk is nearly full".to_owned()
