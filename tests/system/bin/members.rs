@@ -138,7 +138,7 @@ impl Workflow for Welcome {
 
 async fn forward_signal(flow: &Flow<'_>) -> FlowResult<Letter> {
     let Noted { text, kind, .. } = flow.signal::<Noted>().await;
-    flow.call(&SendMail { text: format!("Dear {text}"), kind }).await
+    flow.call(&SendMail { text, kind }).await
 }
 
 impl Apply for SignedUp {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::erasure::{Site, check_receipt};
 use crate::setup::client::Request;
@@ -51,7 +51,8 @@ fn a_node_with_another_keyring_is_not_ready_and_does_not_lead() {
     let b = site.join("b", &a);
     b.await_line("this node is the leader");
     create_acme(&b, 0);
-    let transfer = format!("cluster transfer {} --at b", a.peer_address());
+    let start: Value = serde_json::from_str(&a.await_line("listening for other nodes")).unwrap();
+    let transfer = format!("cluster transfer {} --at b", start["node"].as_str().unwrap());
     site.check_failure("b", &transfer, "lacks the keyring");
     assert!(!a.is_ready());
 }

@@ -49,7 +49,8 @@ impl Mailer {
         let mut mail: Value = serde_json::from_slice(&body).ok()?;
         mail["key"] = lines.iter().find_map(|line| line.strip_prefix("idempotency-key: ")).into();
         let status = text(&mail["kind"]).parse().unwrap_or(200);
-        let body = json!({ "text": format!("Re: {}", text(&mail["text"])) }).to_string();
+        let body = json!({ "text": format!("Re: {}", mail["text"].as_str().unwrap_or_default()) })
+            .to_string();
         self.mails.lock().unwrap().push(mail);
         let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length");
         write!(stream.get_mut(), "{head}: {}\r\n\r\n{body}", body.len()).ok()
