@@ -14,13 +14,11 @@ use crate::setup::server::{Server, await_condition, command_of};
 struct Site {
     project: Project,
     mailer: Arc<Mailer>,
-    keyring: &'static str,
 }
 
 impl Site {
     fn start(test: &str, condition: &str) -> (Site, Server) {
-        let site =
-            Site { project: Project::of(FOLDER, test), mailer: Mailer::start(), keyring: "keys" };
+        let site = Site { project: Project::of(FOLDER, test), mailer: Mailer::start() };
         site.project.write("master", "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=");
         site.run("keyring create --persons-only");
         let server = site.serve("data");
@@ -36,7 +34,7 @@ impl Site {
     fn command(&self, line: &str) -> Command {
         let settings = [
             ("ONEBOX_ENDPOINTS", &self.mailer.endpoints[..]),
-            ("ONEBOX_KEYRING", self.keyring),
+            ("ONEBOX_KEYRING", "keys"),
             ("ONEBOX_MASTER_KEY", "file:master"),
         ];
         let mut command = command_of(&[], RUST, &settings);
@@ -58,7 +56,6 @@ impl Site {
     fn restore(&self, data: &str) -> Server {
         self.run(&format!("restore --from backup --data {data}"));
         let server = self.serve(data);
-        self.run(&format!("keyring activate --at {data}"));
         self.run(&format!("resume --at {data}"));
         server
     }
@@ -79,24 +76,15 @@ fn act(server: &Server, id: u64, action: &str) {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_restored_run_repeats_the_key_of_each_value_only_with_its_keyring() {
-    let (mut site, server) = Site::start("personal-restored-keys", "forward");
+fn a_restored_run_repeats_its_keys_after_an_erasure_and_without_the_activation_of_the_keyring() {
+    let (site, server) = Site::start("personal-restored-keys", "forward");
     let keys = [1, 2, 2].map(|id| site.mail(&server, id));
     assert_eq!(BTreeSet::from_iter(&keys).len(), 3);
     server.stop();
 
     let server = site.restore("restored");
-    assert_eq!(site.mail(&server, 2), keys[1]);
-    assert_eq!(site.mail(&server, 1), keys[0]);
     act(&server, 1, "erase");
-    assert_eq!(site.mail(&server, 2), keys[2]);
-    server.stop();
-
-    // The seed of the run and the right name do not suffice to compute a key.
-    site.keyring = "other-keys";
-    site.run("keyring create --persons-only");
-    let server = site.restore("guessed");
-    assert!(!keys.contains(&site.mail(&server, 1)));
+    assert_eq!([1, 2, 2].map(|id| site.mail(&server, id)), keys);
 }
 
 #[test]

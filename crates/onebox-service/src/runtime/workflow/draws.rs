@@ -37,8 +37,8 @@ pub(super) struct Purpose<'p> {
     pub(super) clear: &'p [u8],
     /// The data without its personal values.
     pub(super) blank: &'p [u8],
-    /// The form of the data that determines a new number.
-    pub(super) sealed: &'p [u8],
+    /// The form of the data that determines a new number: blank, by the marks of that time.
+    pub(super) source: &'p [u8],
     pub(super) stored: Option<StoredDraw>,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct StoredDraw {
 impl<'p> Purpose<'p> {
     /// Describes a step without personal values.
     pub(super) fn new(name: &'p str, data: &'p [u8]) -> Purpose<'p> {
-        Purpose { name, clear: data, blank: data, sealed: data, stored: None }
+        Purpose { name, clear: data, blank: data, source: data, stored: None }
     }
 }
 
@@ -67,7 +67,7 @@ impl Draws {
             self.stored.insert(stored.number);
             stored.number
         } else {
-            self.earlier(request, blank).unwrap_or_else(|| self.unused(hash_of(purpose.sealed)))
+            self.earlier(request, blank).unwrap_or_else(|| self.unused(hash_of(purpose.source)))
         };
         self.repeated.retain(|draw| draw.number != number);
         let erased = purpose.stored.is_some_and(|it| it.is_erased).then_some(blank);

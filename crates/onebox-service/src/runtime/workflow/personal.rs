@@ -1,8 +1,8 @@
 //! Opens the personal values of a journal for a replay.
 //!
 //! Invariant: an erasure changes neither the steps that a run has taken nor the idempotency keys of
-//! its calls, and no key confirms a guess afterwards. A key is therefore drawn from the tokens of
-//! its call, and the journal keeps it.
+//! its calls, and no key confirms a guess afterwards. A key is therefore drawn without the personal
+//! values. The journal keeps it, because the retry of a compensation chooses by these values.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -85,15 +85,11 @@ impl SealedCalls {
             sealer.prefer(sealer.fields.persons(&call.name, &call.data));
             let sealed = sealer.seal_work(space, &call.name, call.data.clone());
             sealer.owners.preferred.clear();
-            Ok(Some((sealed?, sealer.keys(space)?.is_protected())))
+            sealed.map(Some)
         });
-        let Some((sealed, is_protected)) = sealed.flatten() else { return draw(purpose) };
-        let identity = draw(Purpose {
-            blank: &self.blank(&call.name, &call.data),
-            // Tokens with public keys hide nothing, and differ between the tenants of a spec.
-            sealed: if is_protected { &sealed } else { &call.data },
-            ..purpose
-        });
+        let Some(sealed) = sealed.flatten() else { return draw(purpose) };
+        let blank = self.blank(&call.name, &call.data);
+        let identity = draw(Purpose { blank: &blank, source: &blank, ..purpose });
         let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
         call.data = Header { identity, ..header }.wrap(message);
         identity
