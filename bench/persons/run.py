@@ -14,6 +14,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.error
@@ -109,6 +110,8 @@ class Node:
         """Sends one request for each number. Returns the processor time of each, in microseconds."""
         before = self.cpu_seconds()
         for first in range(0, len(numbers), BATCH_CALLS):
+            if first % (100 * BATCH_CALLS) == 0:
+                print(f"{method}: {first:,} of {len(numbers):,}", file=sys.stderr)
             batch = numbers[first : first + BATCH_CALLS]
             calls = (json.dumps({"method": method, "request": request(it)}) for it in batch)
             _, replies = self.send("/onebox/v1/calls", "\n".join(calls) + "\n", "x-ndjson")
