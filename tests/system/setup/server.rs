@@ -124,7 +124,8 @@ impl Server {
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
             .or_else(|| self.log.last_address("serving "))
-            .expect("the server was waited for")
+            .or_else(|| self.await_address())
+            .expect("the server logs its address")
     }
 
     /// Returns the address for other nodes.
