@@ -55,6 +55,9 @@ impl Feature for Act {
             "signal" => {
                 tx.signal_workflow(run, Noted { id, kind, text: name, error: String::new() });
             }
+            "rename" => {
+                tx.record(SignedUp { id, name: format!("{name}ie"), ..SignedUp::default() })
+            }
             "own" => tx.send_with_reply(To::SameTenant, &greeting, &reply),
             "other" => tx.send_with_reply(To::Tenant("other"), &greeting, &reply),
             _ => tx.call_endpoint(&SendMail { text: format!("Dear {name}"), kind }, &reply),

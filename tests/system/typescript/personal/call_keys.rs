@@ -89,7 +89,7 @@ fn a_restored_run_repeats_its_keys_after_an_erasure_and_without_the_activation_o
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_retried_compensation_repeats_the_key_of_each_value_also_after_an_erasure() {
+fn a_retried_compensation_repeats_the_key_of_each_person_after_a_new_name_or_an_erasure() {
     let (site, server) = Site::start("personal-retried-keys", "undo");
     let workflows =
         |verb| site.run(&format!("workflows {verb} 3 --at http://{}", server.address()));
@@ -100,9 +100,11 @@ fn a_retried_compensation_repeats_the_key_of_each_value_also_after_an_erasure() 
         workflows("retry");
         key
     };
-    let [ann, bob] = [1, 2].map(attempt);
-    assert_ne!(ann, bob);
+    let ann = attempt(1);
+    act(&server, 1, "rename");
     assert_eq!(attempt(1), ann);
     act(&server, 1, "erase");
+    let bob = attempt(2);
+    assert_ne!(ann, bob);
     assert_eq!([2, 1].map(attempt), [bob, ann]);
 }

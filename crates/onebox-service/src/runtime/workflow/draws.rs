@@ -24,8 +24,9 @@ pub(super) struct Draws {
 struct Draw {
     /// A hash of the step. It would confirm a guess of a personal value, so it stays in memory.
     request: u64,
-    /// The hash without the personal values, if the journal has lost one of them.
-    erased: Option<u64>,
+    /// The hash without the personal values.
+    blank: u64,
+    persons: Option<u64>,
     number: u64,
     step: u64,
 }
@@ -39,20 +40,16 @@ pub(super) struct Purpose<'p> {
     pub(super) blank: &'p [u8],
     /// The form of the data that determines a new number: blank, by the marks of that time.
     pub(super) source: &'p [u8],
-    pub(super) stored: Option<StoredDraw>,
-}
-
-/// The number of a call with personal fields, which the journal keeps.
-#[derive(Clone, Copy)]
-pub(super) struct StoredDraw {
-    pub(super) number: u64,
-    pub(super) is_erased: bool,
+    /// A hash of the persons of its values, if each value has exactly one.
+    pub(super) persons: Option<u64>,
+    /// The number of a call with personal fields, which the journal keeps.
+    pub(super) stored: Option<u64>,
 }
 
 impl<'p> Purpose<'p> {
     /// Describes a step without personal values.
     pub(super) fn new(name: &'p str, data: &'p [u8]) -> Purpose<'p> {
-        Purpose { name, clear: data, blank: data, source: data, stored: None }
+        Purpose { name, clear: data, blank: data, source: data, persons: None, stored: None }
     }
 }
 
@@ -62,24 +59,23 @@ impl Draws {
         let seed = hash(purpose.name.as_bytes(), seed);
         let request = hash(purpose.clear, seed);
         let hash_of = |data: &[u8]| if data == purpose.clear { request } else { hash(data, seed) };
-        let blank = hash_of(purpose.blank);
-        let number = if let Some(stored) = purpose.stored {
-            self.stored.insert(stored.number);
-            stored.number
-        } else {
-            self.earlier(request, blank).unwrap_or_else(|| self.unused(hash_of(purpose.source)))
-        };
+        let (blank, persons) = (hash_of(purpose.blank), purpose.persons);
+        self.stored.extend(purpose.stored);
+        let known = purpose.stored.or_else(|| self.earlier(request, blank, persons));
+        let number = known.unwrap_or_else(|| self.unused(hash_of(purpose.source)));
         self.repeated.retain(|draw| draw.number != number);
-        let erased = purpose.stored.is_some_and(|it| it.is_erased).then_some(blank);
-        self.recent.push(Draw { request, erased, number, step });
+        self.recent.push(Draw { request, blank, persons, number, step });
         number
     }
 
-    /// Returns the number of an equal call in an earlier attempt. An erased value equals any value.
-    fn earlier(&self, request: u64, blank: u64) -> Option<u64> {
+    /// Returns the number of an equal call in an earlier attempt, or else of a call whose persons
+    /// may have changed or lost their values since.
+    fn earlier(&self, request: u64, blank: u64, persons: Option<u64>) -> Option<u64> {
         let equal = self.repeated.iter().find(|draw| draw.request == request);
-        let erased = self.repeated.iter().find(|draw| draw.erased == Some(blank));
-        equal.or(erased.filter(|_| !self.refused.contains(&request))).map(|draw| draw.number)
+        let changed = self.repeated.iter().find(|draw| {
+            draw.blank == blank && draw.persons.zip(persons).is_none_or(|(old, new)| old == new)
+        });
+        equal.or(changed.filter(|_| !self.refused.contains(&request))).map(|draw| draw.number)
     }
 
     fn unused(&mut self, purpose: u64) -> u64 {
@@ -103,7 +99,7 @@ impl Draws {
     /// A refused call needs a new key, because the provider would repeat its refusal.
     pub(super) fn retry_compensation(&mut self, was_refused: impl Fn(u64) -> bool) {
         let refused = self.recent.extract_if(.., |draw| was_refused(draw.step));
-        self.refused.extend(refused.filter(|it| it.erased.is_none()).map(|it| it.request));
+        self.refused.extend(refused.map(|it| it.request));
         self.recent.append(&mut self.repeated);
         self.repeated = std::mem::take(&mut self.recent);
     }

@@ -5,11 +5,14 @@
 //! values. The journal keeps it, because the retry of a compensation chooses by these values.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::draws::{Purpose, StoredDraw};
-use crate::author::personal::envelope::{self, Header, is_envelope, open_stored};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::draws::Purpose;
+use crate::author::personal::envelope::{Header, is_envelope, open_stored};
 use crate::author::personal::fields::PersonalFields;
+use crate::person::person_of;
 use crate::platform::journal::{Entry, EntryKind};
 use crate::values::failure::or_abort;
 use crate::{Format, Read, Tx, format};
@@ -20,29 +23,20 @@ pub(super) struct SealedCalls {
     fields: Option<&'static PersonalFields>,
     /// The journal lacks values.
     is_erased: bool,
-    /// The draws of the calls, by the numbers of their entries.
-    draws: BTreeMap<u64, StoredDraw>,
+    /// The headers of the calls, by the numbers of their entries.
+    headers: BTreeMap<u64, Header>,
 }
 
 impl SealedCalls {
     /// Replaces the data of each entry by its clear text.
     pub(super) fn open(tx: &Tx<'_>, workflow: &str, entries: &mut [Entry]) -> SealedCalls {
         let sealed = entries.iter().filter(|it| it.kind() == EntryKind::Call);
-        let draws = sealed.filter_map(|it| {
-            Some((
-                it.number,
-                StoredDraw { number: envelope::identity(&it.data)?, is_erased: false },
-            ))
-        });
-        let mut calls = SealedCalls { draws: draws.collect(), ..SealedCalls::default() };
+        let headers = sealed.filter_map(|it| Some((it.number, Header::split(&it.data)?.0)));
+        let mut calls = SealedCalls { headers: headers.collect(), ..SealedCalls::default() };
         tx.with_sealer(|sealer, space| {
             let missing = sealer.missing;
             for entry in entries.iter_mut() {
-                let missing_before = sealer.missing;
                 entry.data = sealer.open(space, &entry.data)?.into_owned();
-                if let Some(draw) = calls.draws.get_mut(&entry.number) {
-                    draw.is_erased = sealer.missing > missing_before;
-                }
                 let name = sealer.fields.type_of_entry(workflow, entry);
                 sealer.note(&name, &entry.data);
             }
@@ -66,8 +60,9 @@ impl SealedCalls {
     /// Repeats the draw of a stored call.
     pub(super) fn draw_stored(&self, call: &Entry, draw: impl FnOnce(Purpose<'_>) -> u64) -> u64 {
         let blank = self.blank(&call.name, &call.data);
-        let stored = self.draws.get(&call.number).copied();
-        draw(Purpose { blank: &blank, stored, ..Purpose::new(&call.name, &call.data) })
+        let header = self.headers.get(&call.number);
+        let (stored, persons) = (header.map(|it| it.identity), header.and_then(hash_of_persons));
+        draw(Purpose { blank: &blank, persons, stored, ..Purpose::new(&call.name, &call.data) })
     }
 
     /// Draws the number of a new call. With personal fields, its data becomes an envelope.
@@ -89,8 +84,9 @@ impl SealedCalls {
         });
         let Some(sealed) = sealed.flatten() else { return draw(purpose) };
         let blank = self.blank(&call.name, &call.data);
-        let identity = draw(Purpose { blank: &blank, source: &blank, ..purpose });
         let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
+        let persons = hash_of_persons(&header);
+        let identity = draw(Purpose { blank: &blank, source: &blank, persons, ..purpose });
         call.data = Header { identity, ..header }.wrap(message);
         identity
     }
@@ -100,4 +96,11 @@ impl SealedCalls {
             || (self.is_erased
                 && self.blank(&stored.name, &stored.data) == self.blank(&step.name, &step.data))
     }
+}
+
+/// Returns `None` unless a call has values, each of one person. An erasure keeps the result.
+fn hash_of_persons(header: &Header) -> Option<u64> {
+    let persons = header.values.iter().map(|it| person_of(&it.token).filter(|_| it.layers <= 1));
+    let persons = persons.collect::<Option<BTreeSet<_>>>().filter(|it| !it.is_empty())?;
+    Some(persons.iter().fold(0, |hash, person| xxh3_64_with_seed(person.as_bytes(), hash)))
 }
