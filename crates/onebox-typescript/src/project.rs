@@ -66,7 +66,8 @@ fn build(folder: &Path) -> Result<Bundle, String> {
     let checked = schema.check().map_err(|errors| errors.to_string())?;
     let (lock, types) = (checked.lock.clone(), types::text(&checked.model)?);
     let is_current = schema.lock.replace(lock.clone()).is_some_and(|old| old == lock);
-    if !is_current && env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false")) {
+    let is_ci = env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false"));
+    if !is_current && is_ci {
         return Err(format!(
             "{LOCK} does not match the schema; run `onebox build` without the CI environment \
              variable, and commit the file"
@@ -75,7 +76,9 @@ fn build(folder: &Path) -> Result<Bundle, String> {
     let runtimes = runtime_lock::read_or_create(folder, checked.model.versions.1)?;
     runtime_lock::write_types(folder, &runtimes)?;
     let loaded = LoadedSchema::of(&schema, Some(checked))?;
-    write(&folder.join(LOCK), &lock)?;
+    if !is_ci {
+        write(&folder.join(LOCK), &runtime_lock::with_comment(lock, &runtimes))?;
+    }
     write(&folder.join("generated/schema.ts"), &types)?;
     write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
     write(&folder.join("generated/outside.ts"), include_str!("project/outside.ts"))?;
@@ -117,7 +120,8 @@ fn read_schema(folder: &Path) -> Result<SchemaSource, String> {
     let files = all.map(|(name, path)| Ok((name, text(&path)?))).collect::<Result<_, String>>()?;
     // A missing lock of a released schema is an error.
     let has_lock = [LOCK, "apply.lock"].iter().any(|name| folder.join(name).exists());
-    Ok(SchemaSource { main, files, lock: has_lock.then(|| text(&folder.join(LOCK))).transpose()? })
+    let lock = has_lock.then(|| text(&folder.join(LOCK))).transpose()?;
+    Ok(SchemaSource { main, files, lock: lock.as_deref().map(runtime_lock::without_comment) })
 }
 
 /// Returns the files below a folder that may be missing, by their relative paths.

@@ -62,6 +62,13 @@ specs(Run, (spec) => [
 ]);
 "##;
 
+/// Gives a project the locks that release 0.2.0 has written.
+pub(super) fn use_first_runtime(project: &Project) {
+    fs::remove_file(project.path("runtime.lock")).unwrap();
+    let lock = fs::read_to_string(project.path("schema.lock")).unwrap();
+    project.write("schema.lock", &lock.replace("# This project began with runtime 2.\n", ""));
+}
+
 fn project(name: &str) -> Project {
     let project = Project::of("services/starter", name);
     for file in ["schema.lock", "runtime.lock", "src/list_items.ts", "src/workload.ts"] {
@@ -182,6 +189,9 @@ fn a_released_apply_keeps_its_runtime() {
     project.run("build").unwrap();
     let newest = fs::read_to_string(project.path("runtime.lock")).unwrap();
     fs::remove_file(project.path("runtime.lock")).unwrap();
+    project.run("build").unwrap();
+    assert_eq!(fs::read_to_string(project.path("runtime.lock")).unwrap(), newest);
+    use_first_runtime(&project);
     project.edit("schema.lock", "newest_version 1", "released 1\nnewest_version 1");
     project.run("check").unwrap();
     let server = project.serve(&[], &[]);
@@ -193,7 +203,7 @@ fn a_released_apply_keeps_its_runtime() {
     project.write("runtime.lock", &newest);
     check_error(project.run("check"), "the meaning of old events has changed");
     check_error(project.run_at(&server, "push --unchecked"), "would get runtime 2");
-    fs::remove_file(project.path("runtime.lock")).unwrap();
+    use_first_runtime(&project);
 
     project.edit("starter.proto", "newest_version: 1", "newest_version: 2");
     let ran = project.command(&[]).args(["build", "--upgrade-runtime"]).output().unwrap();
@@ -287,7 +297,7 @@ fn the_check_names_missing_globals() {
     project.edit("package.json", "{", &format!("{{{advice},"));
     project.run("check").unwrap();
 
-    fs::remove_file(project.path("runtime.lock")).unwrap();
+    use_first_runtime(&project);
     project.write("src/typed.ts", "");
     let ran = project.command(&[]).arg("check").output().unwrap();
     let warning = String::from_utf8(ran.stderr).unwrap();
