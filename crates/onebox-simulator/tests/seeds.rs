@@ -484,3 +484,14 @@ fn the_events_of_repairs_take_effect_once() {
         assert_eq!(simulate(&options).verdict, Verdict::Passed, "seed {seed}");
     }
 }
+
+#[test]
+fn a_delayed_record_executes_when_the_clock_reaches_log_time() {
+    let (micros, requests_per_second) = (8_000_000, 60);
+    let report = simulate(&Options {
+        micros,
+        requests_per_second,
+        ..Options::of_seed(1_798_842_224_295_590)
+    });
+    assert_eq!(report.verdict, Verdict::Passed);
+}

@@ -19,6 +19,7 @@ pub(crate) const FOLLOWED_EVENT: &str = "source.v1.Noted";
 const REFUSED: u64 = 5;
 /// A note whose number is a multiple of this one mostly fails in one of three such periods.
 const DELAYED: (u64, u64) = (7, 170_000);
+pub(crate) const DELAY_MESSAGE: &str = "the number is delayed";
 /// Notes whose first number is a multiple of this one go to a tenant that does not exist.
 const LOST: u64 = 31;
 
@@ -87,7 +88,7 @@ pub(super) fn execute(method: MethodId, tx: &mut Tx<'_>, request: &[u8]) -> Outc
     let is_due =
         note.number.is_multiple_of(DELAYED.0) && (tx.now().0 / DELAYED.1).is_multiple_of(3);
     if is_due && !tx.random().is_multiple_of(8) {
-        return refuse(Refusal::platform(Code::Unavailable, "the number is delayed"));
+        return refuse(Refusal::platform(Code::Unavailable, DELAY_MESSAGE));
     } else if note.is_lost {
         assert!(note.is_reply && !note.refusal.is_empty(), "a lost note returns as refused");
     } else if note.is_reply {

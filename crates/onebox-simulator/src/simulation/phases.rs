@@ -118,7 +118,7 @@ impl Simulation {
                     self.check_whole_run();
                 } else if self.now > since + limit {
                     let waiting = self.check_provider().and_then(|()| self.check_workflows());
-                    if waiting.is_err() && self.wait_for_log_time() {
+                    if (waiting.is_err() || self.has_delayed_note()) && self.wait_for_log_time() {
                         self.phase = Phase::CatchingUp { since: self.now };
                         return;
                     }

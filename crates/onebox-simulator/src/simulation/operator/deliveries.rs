@@ -290,6 +290,15 @@ impl Simulation {
         self.send_command(Command::Delivery { tenant, body }, None);
     }
 
+    /// Returns true if the register service holds up a delivery because of the log time.
+    pub(crate) fn has_delayed_note(&self) -> bool {
+        self.tenants.all.iter().any(|Tenant { history, .. }| {
+            let outboxes = history.outboxes.values().map(|it| &it.error);
+            let mut errors = outboxes.chain(history.consumer.iter().map(|it| &it.error));
+            errors.any(|it| it.contains(crate::register::notes::DELAY_MESSAGE))
+        })
+    }
+
     /// Checks that everything is delivered, at the end of a run.
     pub(crate) fn check_deliveries(&self) -> Result<(), Violation> {
         for Tenant { history, accepted, topic, .. } in
