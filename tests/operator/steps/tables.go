@@ -16,13 +16,13 @@ import (
 )
 
 var tableSteps = []kind{
-	{name: "add-table", run: addTable, weight: 1, needs: isTypeScript,
+	{name: "add-table", run: addTable, weight: 2, needs: isTypeScript,
 		verbs: "migrate start, migrate switch, migrate back, migrate cancel, migrate finish"},
-	{name: "change-key", run: changeKey, weight: 1, needs: isTypeScript},
+	{name: "change-key", run: changeKey, weight: 2, needs: isTypeScript},
 	{name: "split-table", run: splitTable, weight: 2, needs: isTypeScript},
-	{name: "correct-apply", run: correctApply, weight: 1, needs: isTypeScript},
-	{name: "drop-table", run: dropTable, weight: 1, needs: isTypeScript},
-	{name: "add-unique-index", run: addUniqueIndex, weight: 2, needs: isTypeScript},
+	{name: "correct-apply", run: correctApply, weight: 2, needs: isTypeScript},
+	{name: "drop-table", run: dropTable, weight: 2, needs: isTypeScript},
+	{name: "add-unique-index", run: addUniqueIndex, weight: 2, needs: isTypeScript, verbs: "indexes check"},
 }
 
 // addTable replaces the entries, if they exist.
