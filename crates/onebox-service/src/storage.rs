@@ -7,6 +7,7 @@ pub mod format;
 pub mod key_fields;
 pub mod keyspace;
 pub mod person;
+pub mod restore_time;
 pub mod row_numbers;
 pub mod token_map;
 pub mod version;

@@ -1,10 +1,8 @@
 //! Stores the log time of the last restore, recovery or promotion.
-//!
-//! Invariant: work of a tenant that began after this time exists in no lost entry. Earlier work may
-//! have continued in the original cluster without a trace in this log.
 
+use onebox_service::restore_time::{of, read};
 use onebox_service::row_numbers::RESTORED_AT;
-use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, format};
+use onebox_service::{Fault, Format, KeyspaceMut, TenantId, Time, format};
 
 use crate::log::rows;
 
@@ -14,11 +12,6 @@ pub(crate) fn record(space: &mut dyn KeyspaceMut, now: Time) -> Result<(), Fault
         return Ok(());
     }
     write(space, TenantId::PLATFORM, now)
-}
-
-/// Returns the time that applies to a tenant.
-pub(crate) fn of(space: &dyn Keyspace, tenant: TenantId) -> Result<Option<Time>, Fault> {
-    Ok(read(space, TenantId::PLATFORM)?.max(read(space, tenant)?))
 }
 
 /// Copies the time to a tenant before its move, because the destination may have none.
@@ -32,12 +25,6 @@ pub(crate) fn attach(space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<()
 /// Follows a reset of log time, after which new work would otherwise count as old.
 pub(super) fn reset(space: &mut dyn KeyspaceMut, tenant: TenantId, now: Time) -> Result<(), Fault> {
     if read(space, tenant)? > Some(now) { write(space, tenant, now) } else { Ok(()) }
-}
-
-fn read(space: &dyn Keyspace, tenant: TenantId) -> Result<Option<Time>, Fault> {
-    let row = space.get(&rows::key(tenant, RESTORED_AT, &()))?;
-    let bytes = row.map(|row| row[..].try_into().expect("rows of the platform are valid"));
-    Ok(bytes.map(u64::from_be_bytes).map(Time))
 }
 
 fn write(space: &mut dyn KeyspaceMut, tenant: TenantId, time: Time) -> Result<(), Fault> {

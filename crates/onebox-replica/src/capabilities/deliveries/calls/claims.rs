@@ -10,10 +10,9 @@
 use onebox_service::message::Receipt;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{DueCall, EndpointCalled};
-use onebox_service::{Code, Fault, Keyspace};
+use onebox_service::{Code, Fault, Keyspace, restore_time};
 
 use crate::capabilities::deliveries::Scope;
-use crate::capabilities::timelines::restore_time;
 
 /// Returns the result of a call that must not be sent.
 pub(super) fn refusal(
@@ -23,8 +22,7 @@ pub(super) fn refusal(
     row: &DueCall,
 ) -> Result<Option<Receipt>, Fault> {
     let began = call.key_time().unwrap_or_default();
-    // A time in the future is older than a reset of log time.
-    let is_restored = restore_time::of(space, tenant)?.is_some_and(|at| began <= at || began > now);
+    let is_restored = restore_time::since(space, tenant, began, now)?.is_some();
     let cause = if row.is_claimed && !mutant("call claimed twice") {
         "its only attempt was interrupted"
     } else if is_restored && !mutant("restored call sent again") {
