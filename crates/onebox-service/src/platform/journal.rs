@@ -101,6 +101,12 @@ pub struct Run {
     /// The compensations that the function has registered. Always 0 in a run of format 4.
     #[prost(uint32, tag = "19")]
     pub compensations: u32,
+    /// True if the run is parked because a restore may have swapped the keys of its calls.
+    #[prost(bool, tag = "20")]
+    pub has_uncertain_keys: bool,
+    /// The time of the restore after which an operator has accepted these keys, in microseconds.
+    #[prost(uint64, tag = "21")]
+    pub accepted_restore: u64,
 }
 
 /// The kind of an entry. An *input* comes from outside, and a *step* from the function.

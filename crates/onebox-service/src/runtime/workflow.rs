@@ -19,6 +19,7 @@ mod races;
 mod replay;
 mod requests;
 mod step;
+mod uncertain_keys;
 #[doc(hidden)]
 pub mod untyped;
 mod wake;

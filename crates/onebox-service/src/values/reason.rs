@@ -67,6 +67,8 @@ reasons! {
     ImportStopped = 14, "IMPORT_STOPPED", FailedPrecondition;
     /// The node has yet to load an index on a personal field.
     IndexLoading = 20, "INDEX_LOADING", Unavailable;
+    /// A restore may have swapped the idempotency keys of a run's calls.
+    CallKeysUncertain = 21, "CALL_KEYS_UNCERTAIN", FailedPrecondition;
 }
 
 impl Reason {

@@ -60,6 +60,20 @@ impl Site {
         server
     }
 
+    fn workflows(&self, server: &Server, verb: &str) -> String {
+        self.run(&format!("workflows {verb} 3 --at http://{}", server.address()))
+    }
+
+    /// Requests a mail that must wait for an operator.
+    fn hold(&self, server: &Server, id: u64) {
+        let earlier = self.mailer.keys();
+        act(server, id, "signal");
+        await_condition("the run is parked", || {
+            assert_eq!(self.mailer.keys(), earlier);
+            self.workflows(server, "show").contains("may have swapped")
+        });
+    }
+
     /// Returns the key of the mail to a member.
     fn mail(&self, server: &Server, id: u64) -> String {
         let earlier = self.mailer.keys().len();
@@ -84,15 +98,36 @@ fn a_restored_run_repeats_its_keys_after_an_erasure_and_without_the_activation_o
 
     let server = site.restore("restored");
     act(&server, 1, "erase");
-    assert_eq!([1, 2, 2].map(|id| site.mail(&server, id)), keys);
+    site.mail(&server, 1);
+    site.hold(&server, 2);
+    site.workflows(&server, "retry");
+    await_condition("the held mail arrives", || site.mailer.keys().len() == 5);
+    site.mail(&server, 2);
+    assert_eq!(site.mailer.keys()[3..], keys);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_restored_run_with_another_order_does_not_repeat_a_call_under_a_new_key() {
+    let (site, server) = Site::start("personal-swapped-keys", "forward");
+    site.mail(&server, 1);
+    server.stop();
+
+    let server = site.restore("restored");
+    site.mail(&server, 2);
+    // An erased value in the journal must not end the run instead.
+    act(&server, 2, "erase");
+    site.hold(&server, 1);
+    site.workflows(&server, "abandon");
+    await_condition("the run ends", || site.workflows(&server, "show").contains("ABORTED"));
+    assert_eq!(site.mailer.keys().len(), 2);
 }
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_retried_compensation_repeats_the_key_of_each_person_after_a_new_name_or_an_erasure() {
     let (site, server) = Site::start("personal-retried-keys", "undo");
-    let workflows =
-        |verb| site.run(&format!("workflows {verb} 3 --at http://{}", server.address()));
+    let workflows = |verb| site.workflows(&server, verb);
     let is_parked = || workflows("show").contains("has failed with");
     let attempt = |id| {
         let key = site.mail(&server, id);

@@ -100,6 +100,7 @@ fn open(tx: Tx<'_>, mut event: WorkflowAdvanced) -> Flow<'_> {
 
 pub(super) fn unpark(run: &mut Run, state: RunState) {
     (run.state, run.problem, run.has_failed_compensation) = (state.into(), String::new(), false);
+    run.has_uncertain_keys = false;
 }
 
 /// Polls the future once after each input.

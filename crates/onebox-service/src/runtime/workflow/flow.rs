@@ -14,6 +14,7 @@ use prost::Message;
 use super::error::{FlowError, FlowResult};
 use super::replay::{Replay, stop};
 use super::step::{Received, Step, check_success, data_of};
+use super::uncertain_keys;
 use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{Entry, EntryKind, Run, RunState};
 use crate::platform::message::{MessageSent, ReplyTemplate};
@@ -30,6 +31,9 @@ pub trait Callable<Via>: Message + Sized {
     type Response: Message + Default + 'static;
     /// The full name of the request.
     const CALL_NAME: &'static str;
+    /// True for the request of an endpoint.
+    #[doc(hidden)]
+    const IS_OUTSIDE: bool = false;
     /// Sends the request. `key` is for an idempotency key.
     #[doc(hidden)]
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64));
@@ -54,6 +58,7 @@ impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> f
 impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     type Response = R::Response;
     const CALL_NAME: &'static str = R::FULL_NAME;
+    const IS_OUTSIDE: bool = true;
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64)) {
         record_call(tx, EndpointCalled::new(self, reply), key);
     }
@@ -139,19 +144,25 @@ impl<'a> Flow<'a> {
     /// begins at once, so several can be under way before the first `await`.
     pub fn call<R: Callable<V>, V>(&self, request: &R) -> Step<'_, R::Response> {
         let step = call_entry(R::CALL_NAME, request);
-        self.step(self.take_call(step, |tx, reply, key| request.send(tx, reply, key)))
+        self.step(
+            self.take_call(step, R::IS_OUTSIDE, |tx, reply, key| request.send(tx, reply, key)),
+        )
     }
 
     /// Returns the number of the step.
     pub(super) fn take_call(
         &self,
         mut step: Entry,
+        is_outside: bool,
         send: impl FnOnce(&mut Tx<'_>, ReplyTemplate, (Time, u64)),
     ) -> u64 {
         let random = {
             let tx = self.transaction();
             self.replay.borrow_mut().draw_key(&tx, &mut step)
         };
+        if is_outside {
+            uncertain_keys::check(&self.transaction(), &self.replay.borrow(), &step.name);
+        }
         let entry = self.take_step(step, |tx, run, _| {
             send(tx, Wake::reply(run), (Time(run.started_at), random));
         });

@@ -13,7 +13,7 @@ use super::flow::Flow;
 use super::replay::stop;
 use super::step::data_of;
 use super::wake::{Wake, WakeAction};
-use super::{Workflow, WorkflowMethod, driver, inbox};
+use super::{Workflow, WorkflowMethod, driver, inbox, uncertain_keys};
 use crate::author::context::{RecordedEvents, unlimited};
 use crate::author::personal::envelope::open_stored;
 use crate::author::personal::sealer::AfterErasure;
@@ -85,7 +85,7 @@ pub fn resume<W: Workflow>(tx: &mut Tx<'_>, wake: Wake) {
 
 /// Like [`resume`], for a workflow without types.
 pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
-    let Some(run) = open_run(tx, &wake) else { return };
+    let Some(mut run) = open_run(tx, &wake) else { return };
     let kind = match wake.action() {
         WakeAction::Expire => return,
         WakeAction::Check => return compare(workflow, tx, run),
@@ -99,7 +99,10 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
         WakeAction::Continue => None,
         WakeAction::Cancel if !inbox::can_cancel(&run) => return,
         WakeAction::Cancel => Some(EntryKind::Cancel),
-        WakeAction::Retry => run.has_failed_compensation.then_some(EntryKind::Retry),
+        WakeAction::Retry => {
+            uncertain_keys::accept(tx, &mut run);
+            run.has_failed_compensation.then_some(EntryKind::Retry)
+        }
         WakeAction::Skip => run.has_failed_compensation.then_some(EntryKind::Skip),
     };
     let has_stand_ins = wake.action() == WakeAction::Continue && wake.step == WITH_STAND_INS;
@@ -111,7 +114,7 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
     let advanced =
         nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance(workflow, tx, event.clone()))));
     let Err(failure) = advanced else { return };
-    if !may_stem_from_erasure(tx, &failure) {
+    if uncertain_keys::explains(&failure) || !may_stem_from_erasure(tx, &failure) {
         park(tx, event, failure);
     } else if !has_stand_ins {
         // The function may have tested whether a value is empty.
@@ -159,6 +162,7 @@ fn open_run(tx: &mut Tx<'_>, wake: &Wake) -> Option<Run> {
 
 /// Stores the input of a run whose function cannot continue.
 fn park(tx: &mut Tx<'_>, mut event: WorkflowAdvanced, failure: Failure) {
+    event.run.has_uncertain_keys = uncertain_keys::explains(&failure);
     let problem = match failure {
         Failure::Fault(fault) => resume_unwind(Box::new(Abort::Fault(fault))),
         Failure::Bug(bug) => format!("the code has panicked: {bug}"),

@@ -26,7 +26,7 @@ pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
         tx.record_message(to, MessageSent { reply: Some(reply), ..message })
     };
     match to {
-        To::SameTenant => flow.take_call(step, |tx, reply, _| send(tx, reply)),
+        To::SameTenant => flow.take_call(step, false, |tx, reply, _| send(tx, reply)),
         To::Tenant(_) => flow.take_step(step, |tx, run, _| send(tx, Wake::reply(run))).number,
     }
 }
@@ -37,7 +37,7 @@ pub fn call_endpoint(
     request: &AnyRequest,
     call: impl FnOnce(ReplyTemplate) -> Outcome<EndpointCalled>,
 ) -> u64 {
-    flow.take_call(call_entry(request), |tx, reply, key| record_call(tx, call(reply), key))
+    flow.take_call(call_entry(request), true, |tx, reply, key| record_call(tx, call(reply), key))
 }
 
 /// Begins a sleep. `until` receives the current time.

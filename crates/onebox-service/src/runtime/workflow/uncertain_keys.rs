@@ -1,0 +1,40 @@
+//! Parks a restored run before a call whose idempotency key may differ from that of the lost call.
+//!
+//! Calls that differ only in personal values receive their keys by order, which a restore can change.
+//! Invariant: a restored run sends only the first of them, until an operator accepts the risk.
+
+use super::replay::{Replay, stop};
+use crate::platform::journal::Run;
+use crate::values::failure::or_abort;
+use crate::{Failure, Read, Reason, Time, Tx, restore_time};
+
+/// Ends the execution unless the key that the run has just drawn for an outside call is safe.
+pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &str) {
+    let run = &replay.event.run;
+    if replay.draws.depends_on_order
+        && !replay.is_replaying()
+        && last_restore(tx, run).is_some_and(|at| at.0 != run.accepted_restore)
+    {
+        stop(Reason::CallKeysUncertain.refusal(format!(
+            "the calls `{call}` of this run differ only in personal values, so a restore may have \
+             swapped their idempotency keys; compare the journal with the provider's records, and \
+             `retry` if the lost run made no such call in another order, or else `abandon`"
+        )));
+    }
+}
+
+/// Returns true for the failure of [`check`].
+pub(super) fn explains(failure: &Failure) -> bool {
+    matches!(failure, Failure::Refused(it) if Reason::CallKeysUncertain.explains(it))
+}
+
+/// Lets a run that [`check`] has parked make all its calls, until the next restore.
+pub(super) fn accept(tx: &Tx<'_>, run: &mut Run) {
+    if run.has_uncertain_keys {
+        run.accepted_restore = last_restore(tx, run).unwrap_or_default().0;
+    }
+}
+
+fn last_restore(tx: &Tx<'_>, run: &Run) -> Option<Time> {
+    or_abort(restore_time::since(tx.keyspace(), tx.tenant(), Time(run.started_at), tx.now()))
+}
