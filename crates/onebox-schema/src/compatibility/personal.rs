@@ -1,5 +1,7 @@
 //! Checks changes of the mark `personal`. Code without the mark would show sealed values as text.
 
+use std::collections::BTreeSet;
+
 use super::Comparison;
 use crate::declaration::Declaration;
 use crate::lock::{Lock, LockedField};
@@ -13,27 +15,58 @@ pub(crate) fn check_new_marks(
     new: &Lock,
     model: &Model,
 ) -> Result<(), SchemaError> {
-    let next = release.newest_version + 1;
-    for name in release.types_in(release.events.values()) {
-        let (Some(old), Some(now)) = (release.messages.get(name), new.messages.get(name)) else {
-            continue;
-        };
-        for (number, _) in old.fields.iter().filter(|(_, field)| !field.personal) {
-            if !now.fields.get(number).is_some_and(|field| field.personal) {
+    let comparison = Comparison::new(release, new, model, "events");
+    let newly_marked = |types: &BTreeSet<&str>| {
+        let mut fields = Vec::new();
+        for &name in types {
+            let Some((old, now)) = release.messages.get(name).zip(new.messages.get(name)) else {
                 continue;
+            };
+            for (number, _) in old.fields.iter().filter(|(_, field)| !field.personal) {
+                if now.fields.get(number).is_some_and(|field| field.personal) {
+                    fields.push((name.to_owned(), comparison.field(name, *number)));
+                }
             }
-            let field = Comparison::new(release, new, model, "events").field(name, *number);
-            if options::field(&field).personal_since < next {
-                return Err(field.error(format!(
-                    "field `{}` of {name} was not personal in the release, whose nodes would show \
-                     sealed values during an upgrade; add `personal_since: {next}` to the field, \
-                     and set newest_version of the service to {next}",
-                    field.name()
-                )));
-            }
+        }
+        fields
+    };
+    let rows = release.tables.values().map(|table| &table.row);
+    let migrated = release.types_in(release.events.values().chain(rows));
+    if let Some(version) = shared_migration(release, model)
+        && has_marks(release, &migrated)
+        && let Some((name, field)) = newly_marked(&migrated).first()
+    {
+        return Err(field.error(format!(
+            "field `{}` of {name} was not personal in the release, whose nodes would check the \
+             migration to version {version} by other marks; finish that migration, and set \
+             oldest_version of the service to {version}",
+            field.name()
+        )));
+    }
+    let next = release.newest_version + 1;
+    for (name, field) in newly_marked(&release.types_in(release.events.values())) {
+        if options::field(&field).personal_since < next {
+            return Err(field.error(format!(
+                "field `{}` of {name} was not personal in the release, whose nodes would show \
+                 sealed values during an upgrade; add `personal_since: {next}` to the field, \
+                 and set newest_version of the service to {next}",
+                field.name()
+            )));
         }
     }
     Ok(())
+}
+
+/// Returns the version of a migration that both the release and the new build can run.
+fn shared_migration(release: &Lock, model: &Model) -> Option<u32> {
+    let versions = release.tables.values().filter_map(|it| it.filled_in.max(it.replaced_in));
+    versions.max().filter(|version| *version > model.versions.0)
+}
+
+/// Without a mark, no value is sealed, and a migration checks nothing.
+fn has_marks(lock: &Lock, types: &BTreeSet<&str>) -> bool {
+    let mut messages = types.iter().filter_map(|name| lock.messages.get(*name));
+    messages.any(|message| message.fields.values().any(|field| field.personal))
 }
 
 impl Comparison<'_> {

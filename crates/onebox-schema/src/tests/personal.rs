@@ -49,3 +49,21 @@ fn a_mark_needs_a_version_after_a_release_and_then_stays() {
     let later = schema(2, "[(onebox.field) = { personal: true personal_since: 2 }]");
     compile_text(&later, Some(&release(&draft))).unwrap();
 }
+
+#[test]
+fn a_further_mark_waits_for_the_end_of_a_released_migration() {
+    let schema = |oldest: u32, [name, city]: [&str; 2]| {
+        let rebuilt = if oldest == 1 { "rebuilt_in_version: 2" } else { "" };
+        format!(
+            "service S {{ option (onebox.service) = {{ oldest_version: {oldest} newest_version: 2 \
+             }}; rpc F(R) returns (R); }} message R {{}} message T {{ option (onebox.table) = {{ \
+             id: 1 name: \"rows\" key: \"id\" {rebuilt} }}; uint64 id = 1; string name = 2 {name}; \
+             string city = 3 {city}; }}"
+        )
+    };
+    let released = |marks| release(&compile_text(&schema(1, marks), None).unwrap().lock);
+    let (marked, both) = (released([PERSONAL, ""]), [PERSONAL; 2]);
+    check(&schema(1, both), Some(&marked), "finish that migration");
+    compile_text(&schema(2, both), Some(&marked)).unwrap();
+    compile_text(&schema(1, both), Some(&released(["", ""]))).unwrap();
+}
