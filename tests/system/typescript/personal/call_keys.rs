@@ -118,6 +118,7 @@ fn a_restored_run_with_another_order_does_not_repeat_a_call_under_a_new_key() {
     // An erased value in the journal must not end the run instead.
     act(&server, 2, "erase");
     site.hold(&server, 1);
+    site.run(&format!("workflows retry --all --at http://{}", server.address()));
     site.workflows(&server, "abandon");
     await_condition("the run ends", || site.workflows(&server, "show").contains("ABORTED"));
     assert_eq!(site.mailer.keys().len(), 2);

@@ -89,7 +89,10 @@ pub(super) fn retry_parked(
     let filter = RunFilter { state: Some(RunState::Parked.into()), before };
     let mut list = filter.list(&entry.writer.state, tenant, LISTED_RUNS_MAX)?;
     for run in std::mem::take(&mut list.runs) {
-        if !has_other_decision(&entry.writer.state, tenant, &run, WakeAction::Retry)? {
+        // Uncertain keys need a decision about the single run.
+        if !run.has_uncertain_keys
+            && !has_other_decision(&entry.writer.state, tenant, &run, WakeAction::Retry)?
+        {
             wake(entry, tenant, &run, WakeAction::Retry)?;
             list.runs.push(run);
         }

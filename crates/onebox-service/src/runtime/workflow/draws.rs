@@ -19,8 +19,8 @@ pub(super) struct Draws {
     refused: BTreeSet<u64>,
     /// The numbers that the journal has supplied. `counts` lacks them.
     stored: BTreeSet<u64>,
-    /// The first request for each blank one, or `None` once a second request differs.
-    requests: BTreeMap<u64, Option<u64>>,
+    /// The first request and its persons for each blank one, or `None` once a second one differs.
+    requests: BTreeMap<u64, Option<(u64, Option<u64>)>>,
     /// Only the order distinguishes the last number from that of a call with other personal values.
     pub(super) depends_on_order: bool,
 }
@@ -67,8 +67,8 @@ impl Draws {
         self.stored.extend(purpose.stored);
         let known = purpose.stored.or_else(|| self.earlier(request, blank, persons));
         let number = known.unwrap_or_else(|| self.unused(hash_of(purpose.source)));
-        let only = self.requests.entry(blank).or_insert(Some(request));
-        only.take_if(|it| *it != request);
+        let only = self.requests.entry(blank).or_insert(Some((request, persons)));
+        only.take_if(|it| *it != (request, persons));
         self.depends_on_order = known.is_none() && only.is_none();
         self.repeated.retain(|draw| draw.number != number);
         self.recent.push(Draw { request, blank, persons, number, step });

@@ -1,7 +1,7 @@
 //! Parks a restored run before a call whose idempotency key may differ from that of the lost call.
 //!
 //! Calls that differ only in personal values receive their keys by order, which a restore can change.
-//! Invariant: a restored run sends only the first of them, until an operator accepts the risk.
+//! Invariant: a restored run sends at most the first of them, until an operator accepts the risk.
 
 use super::replay::{Replay, stop};
 use crate::platform::journal::Run;
@@ -17,8 +17,8 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &str) {
     {
         stop(Reason::CallKeysUncertain.refusal(format!(
             "the calls `{call}` of this run differ only in personal values, so a restore may have \
-             swapped their idempotency keys; compare the journal with the provider's records, and \
-             `retry` if the lost run made no such call in another order, or else `abandon`"
+             swapped their idempotency keys; look up the lost calls at the provider; `retry` this \
+             run by its id if it makes them in the same order, or else `abandon` it"
         )));
     }
 }
