@@ -48,12 +48,22 @@ pub(super) struct Purpose<'p> {
     pub(super) persons: Option<u64>,
     /// The number of a call with personal fields, which the journal keeps.
     pub(super) stored: Option<u64>,
+    /// True for a new call with personal fields. A call from before their mark keeps the old rules.
+    pub(super) is_personal: bool,
 }
 
 impl<'p> Purpose<'p> {
     /// Describes a step without personal values.
     pub(super) fn new(name: &'p str, data: &'p [u8]) -> Purpose<'p> {
-        Purpose { name, clear: data, blank: data, source: data, persons: None, stored: None }
+        Purpose {
+            name,
+            clear: data,
+            blank: data,
+            source: data,
+            persons: None,
+            stored: None,
+            is_personal: false,
+        }
     }
 }
 
@@ -65,7 +75,7 @@ impl Draws {
         let hash_of = |data: &[u8]| if data == purpose.clear { request } else { hash(data, seed) };
         let (blank, persons) = (hash_of(purpose.blank), purpose.persons);
         self.stored.extend(purpose.stored);
-        let known = purpose.stored.or_else(|| self.earlier(request, blank, persons));
+        let known = purpose.stored.or_else(|| self.earlier(request, blank, &purpose));
         let number = known.unwrap_or_else(|| self.unused(hash_of(purpose.source)));
         let only = self.requests.entry(blank).or_insert(Some((request, persons)));
         only.take_if(|it| *it != (request, persons));
@@ -77,12 +87,15 @@ impl Draws {
 
     /// Returns the number of an equal call in an earlier attempt, or else of a call whose persons
     /// may have changed or lost their values since.
-    fn earlier(&self, request: u64, blank: u64, persons: Option<u64>) -> Option<u64> {
+    fn earlier(&self, request: u64, blank: u64, purpose: &Purpose<'_>) -> Option<u64> {
         let equal = self.repeated.iter().find(|draw| draw.request == request);
         let changed = self.repeated.iter().find(|draw| {
-            draw.blank == blank && draw.persons.zip(persons).is_none_or(|(old, new)| old == new)
+            draw.blank == blank
+                && draw.persons.zip(purpose.persons).is_none_or(|(old, new)| old == new)
         });
-        equal.or(changed.filter(|_| !self.refused.contains(&request))).map(|draw| draw.number)
+        equal
+            .or(changed.filter(|_| purpose.is_personal && !self.refused.contains(&request)))
+            .map(|draw| draw.number)
     }
 
     fn unused(&mut self, purpose: u64) -> u64 {
@@ -109,5 +122,23 @@ impl Draws {
         self.refused.extend(refused.map(|it| it.request));
         self.recent.append(&mut self.repeated);
         self.repeated = std::mem::take(&mut self.recent);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_mark_does_not_change_the_numbers_of_earlier_attempts() {
+        let attempts = |is_marked: bool| {
+            let mut draws = Draws::default();
+            [&b"Ann"[..], b"Bob"].map(|clear| {
+                draws.retry_compensation(|_| false);
+                let blank = if is_marked { &[] } else { clear };
+                draws.draw(1, 1, Purpose { blank, ..Purpose::new("Mail", clear) })
+            })
+        };
+        assert_eq!(attempts(true), attempts(false));
     }
 }

@@ -86,7 +86,8 @@ impl SealedCalls {
         let blank = self.blank(&call.name, &call.data);
         let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
         let persons = hash_of_persons(&header);
-        let identity = draw(Purpose { blank: &blank, source: &blank, persons, ..purpose });
+        let identity =
+            draw(Purpose { blank: &blank, source: &blank, persons, is_personal: true, ..purpose });
         call.data = Header { identity, ..header }.wrap(message);
         identity
     }
