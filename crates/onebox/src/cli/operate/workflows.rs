@@ -67,7 +67,7 @@ enum Action {
         /// Id of the run
         #[arg(required_unless_present = "all")]
         run: Option<u64>,
-        /// Retries all parked runs of the tenant
+        /// Retries all parked runs of the tenant, except those whose keys a restore may have swapped
         #[arg(long, conflicts_with = "run")]
         all: bool,
     },
