@@ -279,6 +279,8 @@ pub const LOST_CHECKPOINT_TICKS_MAX: u64 = 60;
 /// Consecutive failures after which the upload of a checkpoint starts over. Its read transaction
 /// keeps the checkpoint from reusing pages.
 pub const CHECKPOINT_UPLOAD_FAILURES_MAX: u32 = 10;
+/// Consecutive failures of the archive that raise no alarm while a new leader fetches old entries.
+pub const ARCHIVE_GAP_FAILURES_MAX: u32 = 20;
 /// Members of a partition, including learners.
 pub const MEMBERS_MAX: usize = 16;
 /// Voters below which a replica syncs entries before it acknowledges them, with any durability.

@@ -22,7 +22,8 @@ use super::{Archive, ArchiveEnd, CheckpointUpload, Descriptor, EntriesUpload};
 use crate::capabilities::timelines::Fence;
 use crate::capabilities::timelines::begun_archive::BegunArchive;
 use crate::limits::{
-    ARCHIVE_DELAY_TICKS_MAX, ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX,
+    ARCHIVE_DELAY_TICKS_MAX, ARCHIVE_DRAIN_TICKS_MAX, ARCHIVE_GAP_FAILURES_MAX,
+    CHECKPOINT_UPLOAD_FAILURES_MAX,
 };
 use crate::protocol::notice::Notice;
 use crate::transfer::snapshot_transfer::{metadata_of, read_chunk};
@@ -289,6 +290,7 @@ impl Archiver {
             ArchiveStatus { end: worker.end, checkpoint, failures, is_current, restorable_until };
         self.is_uploading_samples = !worker.batch.samples.is_empty();
         self.fence = self.fence.or(worker.fence);
+        let is_expected = worker.lacks_entries && failures <= ARCHIVE_GAP_FAILURES_MAX;
         self.worker = Some(worker);
         let interval = self.config.interval_ticks;
         match result {
@@ -299,7 +301,11 @@ impl Archiver {
             Err(fault) => {
                 let backoff = Backoff { first: 1, max: interval }.delay(failures);
                 self.next_at = ticks + if has_more { 0 } else { backoff };
-                notices.push(Notice::ArchiveFailed { fault, failures });
+                notices.push(if is_expected {
+                    Notice::ArchiveAwaitsEntries
+                } else {
+                    Notice::ArchiveFailed { fault, failures }
+                });
                 None
             }
         }
@@ -329,6 +335,8 @@ struct Worker {
     fence: Option<Fence>,
     /// The latest term that another uploader has archived.
     foreign_term: Term,
+    /// The last step lacked the entries that follow the archive.
+    lacks_entries: bool,
 }
 
 /// The next checkpoint of a leader.
@@ -404,6 +412,7 @@ struct StepResult {
 impl ArchiveJob {
     /// Takes the step.
     pub fn run(mut self) -> Box<ArchiveStep> {
+        self.worker.lacks_entries = false;
         let result = self.step();
         Box::new(ArchiveStep { worker: self.worker, result })
     }
@@ -468,6 +477,7 @@ impl ArchiveJob {
             return Err(upload.archive.fault("continue", detail));
         }
         let mut next = upload.next().max(self.reader.first());
+        self.worker.lacks_entries = next > upload.end().index.next();
         let (mut entries, mut room) = (Vec::new(), self.config.chunk_bytes);
         while next <= last && room > 0 {
             for entry in self.reader.read(next, last.next(), room as u64)? {

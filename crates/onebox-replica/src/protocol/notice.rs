@@ -165,6 +165,8 @@ pub enum Notice {
         /// The number of consecutive failures.
         failures: u32,
     },
+    /// This leader must fetch old entries from a peer before it can continue the archive.
+    ArchiveAwaitsEntries,
     /// This leader stops before it has archived all entries.
     ArchiveIncomplete {
         /// The last archived entry.

@@ -162,6 +162,7 @@ pub(super) fn log(
             last = last.0,
             "stopping before the last entries are archived; keep this data directory"
         ),
+        Notice::ArchiveAwaitsEntries => tracing::info!("the archive waits for entries from a peer"),
         Notice::ArchiveRecovered => tracing::info!("the archive works again"),
         Notice::ArchiveUnreadable(fault) => {
             tracing::warn!(%fault, "cannot read old events from the archive")
