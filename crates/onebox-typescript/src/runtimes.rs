@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 /// The runtime of a bundle that names none.
 pub(crate) const FIRST_RUNTIME: u32 = 1;
+/// The runtime of release 0.3.0. It is closed: a new global or conversion needs the next runtime.
 pub(crate) const NEWEST_RUNTIME: u32 = 2;
 
 /// The first version of `apply` in each runtime after the first one.

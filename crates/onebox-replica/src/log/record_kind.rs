@@ -2,7 +2,8 @@
 
 use onebox_service::Format;
 
-/// The kinds of records. The numbers are part of the log format.
+/// The kinds of records. The numbers are part of the log format. Give a new kind the number after
+/// the highest one, because the simulator checks the highest number of each released format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 pub enum RecordKind {
     /// Calls a method of the service.

@@ -22,13 +22,15 @@ impl Format {
     pub const V3: Format = Format(3);
     /// The format of release 0.2.0. It is closed: nothing can be added to it.
     pub const V4: Format = Format(4);
-    /// The draft that receives all changes until release 0.3.0.
+    /// The format of release 0.3.0. It is closed.
     pub const V5: Format = Format(5);
+    /// The draft that receives all changes until release 0.4.0.
+    pub const V6: Format = Format(6);
 
     /// The oldest format that this build reads and writes.
     pub const OLDEST: Format = Format::V3;
     /// The newest format that this build reads and writes.
-    pub const NEWEST: Format = Format::V5;
+    pub const NEWEST: Format = Format::V6;
 
     /// Returns true if this build reads and writes the format.
     #[must_use]
@@ -143,10 +145,9 @@ mod tests {
     #[test]
     fn a_file_of_format_3_keeps_its_own_version_number() {
         assert_eq!([Format::V3, Format::V4].map(|format| format.to_file_version(2)), [2, 4]);
-        let formats = [1, 2, 3, 4, 5, 6].map(|version| Format::from_file_version(version, 2).ok());
-        assert_eq!(
-            formats,
-            [None, Some(Format::V3), None, Some(Format::V4), Some(Format::V5), None]
-        );
+        let read = |version| Format::from_file_version(version, 2).ok();
+        assert_eq!([1, 2, 3, 4].map(read), [None, Some(Format::V3), None, Some(Format::V4)]);
+        assert_eq!(read(Format::NEWEST.0), Some(Format::NEWEST));
+        assert_eq!(read(Format::NEWEST.0 + 1), None);
     }
 }

@@ -21,7 +21,7 @@ from pathlib import Path
 
 ROWS = 12
 SECONDS_MAX = 60
-# The rows in the file during the runs of 0.2.0, of this build in format 4, and in format 5.
+# The rows in the file during the runs of 0.2.0, of this build in format 4, and in the newest one.
 SCHEDULES = [(4, 12, 12), (4, 8, 12), (4, 0, 12)]
 
 

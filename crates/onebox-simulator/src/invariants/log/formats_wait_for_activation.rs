@@ -21,6 +21,7 @@ struct Released {
 const RELEASED: [Released; (Format::NEWEST.0 - Format::OLDEST.0) as usize] = [
     Released { format: Format::V3, kind_max: 23, event_max: (1 << 27) + 14 },
     Released { format: Format::V4, kind_max: 29, event_max: (1 << 27) + 17 },
+    Released { format: Format::V5, kind_max: 45, event_max: (1 << 27) + 18 },
 ];
 
 #[derive(Default)]
