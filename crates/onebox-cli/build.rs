@@ -1,1 +1,1 @@
-../onebox/build.rs
+../onebox-verbs/build.rs

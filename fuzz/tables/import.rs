@@ -1,6 +1,6 @@
 //! Reads a file as the verb `import` does, for a request with a field of each kind.
 
-use onebox_input::table::{Field, Kind, Options, Table};
+use onebox_spreadsheets::{Field, Kind, Options, Table};
 use serde_json::value::RawValue;
 
 /// The first line of `data` has flags with their values. `to_file` makes a file of the rest.

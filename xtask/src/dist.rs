@@ -127,7 +127,7 @@ fn pack_crates(folder: &Path, shared: &Path) -> Outcome {
     let commit = output(git(root()).args(["rev-parse", "HEAD"]))?;
     let changes = output(git(root()).args(["status", "--porcelain", "--"]).args(CRATES))?;
     fs::write(
-        folder.join("crates/onebox/.cargo_vcs_info.json"),
+        folder.join("crates/onebox-verbs/.cargo_vcs_info.json"),
         format!(r#"{{"git": {{"sha1": "{}", "dirty": {}}}}}"#, commit.trim(), !changes.is_empty()),
     )?;
     pack(folder, &shared.join(format!("onebox-{VERSION}-crates.tar.gz")))

@@ -1,1 +1,1 @@
-../../onebox/src/cli/completions.rs
+../../onebox-verbs/src/completions.rs

@@ -7,8 +7,6 @@
 
 pub mod error_tags;
 pub mod path;
-#[cfg(feature = "tables")]
-pub mod table;
 pub mod text;
 mod values;
 pub mod webhook_template;

@@ -1,8 +1,10 @@
 //! Decides who sends a request, and protects the ids and positions that clients receive.
 
-pub(crate) mod authentication;
+#![allow(missing_docs, reason = "some items are public only for onebox-tools")]
+
+pub mod authentication;
 mod claims;
-pub(crate) mod client_ids;
+pub mod client_ids;
 mod jwt;
 pub(crate) mod oidc;
 pub(crate) mod sender_certificates;

@@ -3,23 +3,24 @@
 //! An [`Address`] selects the transport: the protocol between nodes, or the admin API at a URL,
 //! which relays the same packets. The code above `client` and `observer` does not depend on it.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-tools")]
+
 mod address;
-pub(crate) mod client;
+pub mod client;
 mod commands;
 mod creation;
 mod error;
 mod growth;
 mod journals;
-pub(crate) mod leader_search;
-pub(crate) mod leaders;
+pub mod leader_search;
 mod legacy;
-pub(crate) mod observer;
+pub mod observer;
 pub(crate) mod operations;
-pub(crate) mod personal_values;
+pub mod personal_values;
 mod placement;
 mod ports;
 mod relay_client;
-mod status;
+pub mod status;
 mod tenant_commands;
 
 pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
@@ -31,7 +32,7 @@ pub use self::creation::{NewCluster, create_cluster};
 pub use self::error::OperationError;
 pub use self::journals::unfinished_runs;
 pub use self::operations::{Execute, Operator};
-pub(crate) use self::placement::decode_response;
+pub use self::placement::decode_response;
 pub use self::placement::remove_placed;
 pub use self::ports::client_address;
 pub use self::status::{ClusterStatus, health_of};

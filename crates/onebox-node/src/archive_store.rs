@@ -16,10 +16,10 @@ use onebox_store::objects::ObjectStore;
 use crate::settings::Settings;
 
 /// The uncompressed size of an object. A read of one old event downloads one object.
-pub(crate) const CHUNK_BYTES: usize = 4 << 20;
+pub const CHUNK_BYTES: usize = 4 << 20;
 
 /// Opens a store without sending a request.
-pub(crate) fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
+pub fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
     match url.split_once("://") {
         Some(("file", rest)) if let Some(path) = folder_of(rest) => {
             Ok(Arc::new(folder_store::FolderStore::new(&path)))
@@ -66,7 +66,7 @@ fn store_fault(operation: &'static str, name: &str, error: impl ToString) -> Fau
 }
 
 /// Returns the configuration of a partition's archiver.
-pub(crate) fn config(
+pub fn config(
     settings: &Settings,
     store: &Arc<dyn ObjectStore>,
     descriptor: Descriptor,

@@ -1,13 +1,15 @@
 //! The data directory: its files, its lock, the identity of its node, and its keys.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-tools")]
+
 pub(crate) mod cluster_key;
-pub(crate) mod data_format;
-pub(crate) mod directory_lock;
+pub mod data_format;
+pub mod directory_lock;
 pub mod folder;
-pub(crate) mod identity;
-pub(crate) mod keyring;
-pub(crate) mod newest_segment;
-pub(crate) mod partition_count;
+pub mod identity;
+pub mod keyring;
+pub mod newest_segment;
+pub mod partition_count;
 mod real_file;
 mod slices;
 pub(crate) mod small_files;

@@ -3,7 +3,6 @@
 use std::fmt;
 
 use onebox_replica::StopReason;
-use onebox_replica::copies::pipeline;
 use onebox_service::Fault;
 
 /// How a node ended.
@@ -50,12 +49,6 @@ impl fmt::Display for StartError {
 impl From<Fault> for StartError {
     fn from(fault: Fault) -> StartError {
         StartError::Fault(fault)
-    }
-}
-
-impl From<pipeline::Error> for StartError {
-    fn from(error: pipeline::Error) -> StartError {
-        StartError::Other(error.into())
     }
 }
 

@@ -1,15 +1,9 @@
-//! Keeps the data, the settings and the commands of the release 9932910 working.
+//! Keeps the settings and the commands of the release 9932910 working.
 //!
-//! Only the module `legacy` of the crate onebox uses this module.
-
-mod conversion;
-mod in_place;
-mod leftovers;
+//! Only the verbs use this module.
 
 use std::path::Path;
 
-pub use self::conversion::{Conversion, Progress};
-pub use self::in_place::convert_in_place;
 use crate::directory::directory_lock::DirectoryLock;
 use crate::directory::folder::Folder;
 use crate::directory::{identity, partition_count};

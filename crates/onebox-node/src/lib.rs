@@ -26,37 +26,40 @@
 //! | `admin_api` | the operations below `/onebox/v1/admin/` |
 //! | `routing` | the gateway's backend: from a client's request to a partition |
 //! | `startup` | starts and stops a node with data; creates or joins its cluster |
-//! | `tools` | backup, restore, migration and the other long tasks of operators |
-//! | [`legacy`] | the data and the settings of older releases |
-//! | `roles` | processes that are no members: gateway node, second site, mirror |
+//! | [`legacy`] | the settings and the commands of older releases |
+//! | `gateway_node` | a node without data |
 //!
 //! To follow a write, read `startup::node`, `routing::calls`, `partition::handle`,
 //! `partition::turn_scheduler` and `partition::threads`.
 
-mod access;
+pub mod access;
 pub mod admin;
 mod admin_api;
-mod archive_store;
-mod directory;
+pub mod archive_store;
+pub mod directory;
 mod exit;
+mod gateway_node;
 mod kafka;
 pub mod legacy;
-mod machine;
+pub mod machine;
 pub mod outgoing_http;
-mod partition;
-mod partitions;
-mod peers;
+pub mod partition;
+pub mod partitions;
+pub mod peers;
 #[cfg(test)]
 mod property_checks;
-mod roles;
-mod routing;
-mod settings;
-mod startup;
+pub mod routing;
+pub mod settings;
+pub mod startup;
 mod tasks;
 mod telemetry;
-mod tools;
 mod transports;
 
+pub use admin_api::{Formats, MessageFormat};
+pub use directory::folder;
+pub use directory::keyring::Keyring;
+pub use exit::{Exit, StartError};
+pub use gateway_node::serve_gateway;
 #[doc(hidden)]
 pub use machine::huge_pages;
 pub use machine::per_schema::PerSchema;
@@ -64,21 +67,11 @@ pub use onebox_gateway::{
     CONSOLE_POLICY, Page, SharedPort, SpecEncoding, SpecMethod, SpecRunner, WebhookDraft,
     WebhookSettings, WebhookSigner, erased, refusal_to_json, webhook_headers, webhook_needs_secret,
 };
-pub use outgoing_http::known_fields::KNOWN_FIELDS;
-
-pub use admin_api::{Formats, MessageFormat};
-pub use directory::folder;
-pub use directory::keyring::Keyring;
-pub use exit::{Exit, StartError};
 pub use onebox_store::state::View;
+pub use outgoing_http::known_fields::KNOWN_FIELDS;
 pub use partition::event_feed::EventFormat;
-pub use roles::gateway_node::serve_gateway;
-pub use roles::{mirror, second_site};
 pub use routing::clients::serve_shared_port;
 pub use settings::kafka::KafkaSettings;
 pub use settings::peer_tls::PeerTls;
 pub use settings::{LogFormat, SETTINGS, SettingDoc, Settings, SettingsError};
 pub use startup::node::serve;
-pub use tools::offline::{read_all_offline, read_offline};
-pub use tools::staging;
-pub use tools::{archive, backup, cluster_format, erasure, migration, persons, request_log};

@@ -1,8 +1,10 @@
 //! The clocks of the machine, and the processor time, memory limit and build of this process.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-tools")]
+
 pub(crate) mod beat;
 pub(crate) mod build_id;
-pub(crate) mod clocks;
+pub mod clocks;
 pub(crate) mod held_abort;
 pub mod huge_pages;
 pub(crate) mod memory_limit;

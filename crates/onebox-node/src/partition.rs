@@ -3,9 +3,9 @@
 pub(crate) mod bell;
 pub(crate) mod disk_faults;
 pub(crate) mod event_feed;
-pub(crate) mod handle;
+pub mod handle;
 pub(crate) mod keyring_defect;
-pub(crate) mod queries;
+pub mod queries;
 pub(crate) mod recent_load;
 pub(crate) mod recent_syncs;
 pub(crate) mod residences;

@@ -15,7 +15,7 @@ pub(crate) mod move_commands;
 pub(crate) mod node_report;
 pub(crate) mod placement;
 pub(crate) mod pushes;
-pub(crate) mod redirects;
+pub mod redirects;
 pub(crate) mod tenant_search;
 pub(crate) mod version_check;
 

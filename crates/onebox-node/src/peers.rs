@@ -5,12 +5,14 @@
 //! requests without a response have failed. Sending never blocks: if an outbox is full, the message
 //! is dropped, and the consensus or the client repeats it.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-tools")]
+
 pub(crate) mod admin_socket;
 mod connection;
 pub(crate) mod gateway_wire;
 mod incoming;
-pub(crate) mod legacy;
-pub(crate) mod network_threads;
+pub mod legacy;
+pub mod network_threads;
 pub(crate) mod observers;
 mod outdated;
 pub(crate) mod placement_wire;
@@ -21,7 +23,7 @@ mod relay;
 mod server;
 pub(crate) mod survey;
 pub(crate) mod tls;
-pub(crate) mod wire;
+pub mod wire;
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -44,7 +46,7 @@ use self::observers::Observers;
 use self::outdated::OutdatedClients;
 pub(crate) use self::outdated::release_of;
 pub(crate) use self::rediscovery::search_moved_nodes;
-pub(crate) use self::registry::PeerRegistry;
+pub use self::registry::PeerRegistry;
 use self::relay::RelayChannels;
 pub(crate) use self::server::{Acceptor, Sender, serve, serve_admin_socket};
 use self::tls::{HostProof, Security};

@@ -2,7 +2,7 @@
 
 pub(crate) mod backend;
 mod calls;
-pub(crate) mod clients;
+pub mod clients;
 pub(crate) mod event_reads;
 mod events;
 pub(crate) mod metrics;

@@ -4,6 +4,8 @@
 //! To add a setting, add its field to [`Settings`]. The field's name gives the name in the file and
 //! the variable, and its doc comment is the text of `--help`.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-tools")]
+
 pub(crate) mod addresses;
 mod checks;
 pub(crate) mod kafka;
@@ -12,7 +14,7 @@ pub(crate) mod peer_tls;
 mod replicas;
 pub(crate) mod sources;
 mod spellings;
-pub(crate) mod staging;
+pub mod staging;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -86,7 +88,7 @@ impl From<DurabilitySetting> for Durability {
 
 /// The largest number of partitions. On every node, each partition has at least five threads and
 /// its own log.
-pub(crate) const PARTITIONS_MAX: u32 = onebox_replica::capabilities::growth::PARTITIONS_MAX;
+pub const PARTITIONS_MAX: u32 = onebox_replica::capabilities::growth::PARTITIONS_MAX;
 
 declare_settings! {
     /// The settings of a node. [`SETTINGS`] lists them for operators.

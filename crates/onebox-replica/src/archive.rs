@@ -10,19 +10,24 @@
 //! neither a lease nor a stored position.
 //!
 //! A restored cluster has a new timeline. Its older entries stay with the timeline that it
-//! continues, its *parent*. A [`Compaction`] adds a second, shorter stream of the events, and an
+//! continues, its *parent*. A compaction adds a second, shorter stream of the events, and an
 //! operator can then give up the entries before a [`Cut`].
-//! [Pruning](crate::copies::pruning) replaces old chunks with larger, *joined* ones. FORMAT.md
+//! Pruning replaces old chunks with larger, *joined* ones. FORMAT.md
 //! specifies the objects.
+
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
 
 pub(crate) mod archiver;
 mod cut;
-pub(crate) mod deletion;
-pub(crate) mod objects;
-pub(crate) mod prune_mark;
+pub mod deletion;
+mod give_up;
+mod log_end;
+pub mod objects;
+pub mod prune_mark;
 pub(crate) mod reader;
-pub(crate) mod samples;
-pub(crate) mod upload;
+pub mod samples;
+pub mod stream;
+pub mod upload;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +41,7 @@ use prost::Message;
 
 pub use self::archiver::{ArchiveConfig, ArchiveStatus};
 pub use self::cut::Cut;
+pub use self::log_end::LogEnd;
 pub use self::objects::{CheckpointName, Descriptor};
 use self::objects::{Chunk, Manifest, TIMELINES, newest_first, time_of};
 use self::prune_mark::PruneMark;
@@ -51,14 +57,14 @@ const ROOT_NAMES_MAX: usize = 256;
 /// The archive of one partition on one timeline.
 #[derive(Debug, Clone)]
 pub struct Archive {
-    pub(crate) store: Arc<dyn ObjectStore>,
-    pub(crate) descriptor: Descriptor,
+    pub store: Arc<dyn ObjectStore>,
+    pub descriptor: Descriptor,
     /// Has the entries before [`Descriptor::first`].
     pub(crate) parent: Option<Box<Archive>>,
     /// The newest known cut of this timeline.
-    pub(crate) cut: Option<Cut>,
+    pub cut: Option<Cut>,
     /// The newest known mark of this timeline.
-    pub(crate) mark: Arc<PruneMark>,
+    pub mark: Arc<PruneMark>,
     /// The mark of the joined chunk that was read last.
     cached_mark: Arc<PruneMark>,
     /// The chunk that was read last.
@@ -181,7 +187,7 @@ impl Archive {
 
     /// The parent is a timeline with the same log hash before the first entry of the descriptor.
     /// If the parent has given up that entry, the log hashes are equal at its cut.
-    pub(crate) fn with_parent(
+    pub fn with_parent(
         store: &Arc<dyn ObjectStore>,
         descriptor: Descriptor,
     ) -> Result<Archive, Fault> {
@@ -213,7 +219,7 @@ impl Archive {
         Ok(own)
     }
 
-    pub(crate) fn alone(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Archive {
+    pub fn alone(store: &Arc<dyn ObjectStore>, descriptor: Descriptor) -> Archive {
         Archive {
             store: Arc::clone(store),
             descriptor,
@@ -258,7 +264,7 @@ impl Archive {
     }
 
     /// Returns the first entry of this timeline that is neither joined nor given up.
-    pub(crate) fn first_unjoined(&self) -> LogIndex {
+    pub fn first_unjoined(&self) -> LogIndex {
         self.joined().max(self.own_start().0).next()
     }
 
@@ -348,7 +354,7 @@ impl Archive {
     }
 
     /// Downloads and verifies the chunks with these entries, unless they are given up.
-    pub(crate) fn check_chunks(&mut self, first: LogIndex, last: LogIndex) -> Result<(), Fault> {
+    pub fn check_chunks(&mut self, first: LogIndex, last: LogIndex) -> Result<(), Fault> {
         let mut next = first.max(self.given_up().next());
         while next <= last {
             let chunk = self.chunk(next)?;
@@ -357,7 +363,7 @@ impl Archive {
         Ok(())
     }
 
-    pub(crate) fn missing_chunk(&self, index: LogIndex) -> Fault {
+    pub fn missing_chunk(&self, index: LogIndex) -> Fault {
         let last = self.given_up();
         if index <= last {
             let detail = format!(
@@ -381,10 +387,7 @@ impl Archive {
     }
 
     /// Returns the chunk with an entry, and the last entry of the chunk that this timeline shares.
-    pub(crate) fn chunk(
-        &mut self,
-        index: LogIndex,
-    ) -> Result<Option<(Arc<Chunk>, LogIndex)>, Fault> {
+    pub fn chunk(&mut self, index: LogIndex) -> Result<Option<(Arc<Chunk>, LogIndex)>, Fault> {
         let (before, _) = self.own_start();
         if index <= before {
             let Some(parent) = &mut self.parent else { return Ok(None) };
@@ -471,19 +474,19 @@ impl Archive {
         Ok(checkpoints)
     }
 
-    pub(crate) fn own_checkpoints(&self, count: usize) -> Result<Vec<CheckpointName>, Fault> {
+    pub fn own_checkpoints(&self, count: usize) -> Result<Vec<CheckpointName>, Fault> {
         let names = self.store.list(&self.descriptor.path("checkpoints"), "", count)?;
         let oldest = self.cut.as_ref().map_or(LogIndex(0), Cut::oldest_state);
         let names = names.iter().filter_map(|name| CheckpointName::parse(name));
         Ok(names.filter(|it| it.index >= oldest && self.mark.keeps_checkpoint(it.index)).collect())
     }
 
-    pub(crate) fn manifest(&self, name: CheckpointName) -> Result<Manifest, Fault> {
+    pub fn manifest(&self, name: CheckpointName) -> Result<Manifest, Fault> {
         let owner = self.owner(name.index);
         owner.read_of_checkpoint(name.index, &owner.descriptor.manifest_name(name))
     }
 
-    pub(crate) fn rows(
+    pub fn rows(
         &self,
         keys: &Keys,
         manifest: &Manifest,
@@ -495,7 +498,7 @@ impl Archive {
         decrypt_rows(keys, owner.read_of_checkpoint(index, &name)?)
     }
 
-    pub(crate) fn fault(&self, operation: &'static str, detail: impl Into<String>) -> Fault {
+    pub fn fault(&self, operation: &'static str, detail: impl Into<String>) -> Fault {
         Fault::new(FaultKind::Archive, operation, self.descriptor.path(""), detail)
     }
 }

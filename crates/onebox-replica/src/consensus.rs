@@ -10,12 +10,14 @@
 //!
 //! This module does not interpret the data of entries.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
+
 mod catch_up;
 mod convert;
 pub mod dialer;
-pub(crate) mod durability;
+pub mod durability;
 pub mod formation;
-pub(crate) mod generations;
+pub mod generations;
 mod leadership;
 pub(crate) mod leadership_transfer;
 mod membership_changes;
@@ -37,7 +39,7 @@ use onebox_store::{LogHash, LogIndex, Term};
 use raft::eraftpb::{self, EntryType};
 use raft::{Config, RawNode, ReadOnlyOption, ReadState, Ready, StateRole};
 
-pub(crate) use self::convert::{membership_after, membership_entries};
+pub use self::convert::{membership_after, membership_entries};
 use self::generations::Generation;
 use self::leadership::{ElectionTimeout, PendingTransfer};
 use self::outbox::Outbox;

@@ -7,10 +7,12 @@
 //! This module does not depend on the consensus or on callers. Specs run services with it, without
 //! a replica.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
+
 mod apply;
 mod attempts;
 mod by_record;
-pub(crate) mod call;
+pub mod call;
 pub mod prefetch;
 mod tenants;
 
@@ -32,7 +34,7 @@ use crate::writer::StateWriter;
 
 /// A service, its state, and the open entry.
 pub struct Executor {
-    pub(crate) writer: StateWriter,
+    pub writer: StateWriter,
     pub(crate) memory: Memory,
     /// The newest format that this executor applies.
     pub(crate) format_max: Format,
@@ -131,7 +133,7 @@ impl Executor {
     }
 
     /// Replaces the seed of the open entry, whose requests were executed elsewhere.
-    pub(crate) fn set_entry_seed(&mut self, seed: u64) {
+    pub fn set_entry_seed(&mut self, seed: u64) {
         self.writer.open.seed = seed;
     }
 

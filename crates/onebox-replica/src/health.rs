@@ -1,9 +1,11 @@
 //! Decides whether the clock, the disk, the state and the peers of a replica can be trusted.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
+
 pub(crate) mod ack_policy;
 pub(crate) mod clock_skew;
 pub(crate) mod confirmation;
-pub(crate) mod disk_space;
+pub mod disk_space;
 pub(crate) mod divergence;
 pub(crate) mod flush_gate;
 pub(crate) mod lag;

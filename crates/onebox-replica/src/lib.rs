@@ -20,34 +20,31 @@
 //! | `health` | clocks, disks and divergence |
 //! | `watches` | the key ranges of live queries |
 //! | `replica` | the state machine that joins them; begin at `input`, `effect` and `turn` |
-//! | `copies`, `legacy` | programs that work on a copy of the data |
+//! | `rebuild` | builds a state from an archive, before a replica opens it |
 
 pub mod archive;
 pub mod capabilities;
-mod consensus;
-pub mod copies;
-mod executor;
-mod health;
-pub mod legacy;
+pub mod consensus;
+pub mod executor;
+pub mod health;
 pub mod limits;
-mod log;
-mod protocol;
+pub mod log;
+pub mod protocol;
+pub mod rebuild;
 pub mod replica;
 mod requests;
-mod tenants;
-mod transfer;
+pub mod tenants;
+pub mod transfer;
 pub mod watches;
-mod writer;
+pub mod writer;
 
 pub use capabilities::PartitionCommand;
 pub use capabilities::timelines::{EndedTimeline, EndedTimelines, TimelineId};
 pub use capabilities::timers::firing::FiredTimer;
-pub use consensus::PersistBatch;
 pub use consensus::durability::Durability;
 pub use consensus::generations::Generation;
-pub use consensus::{dialer, formation, succession};
-pub use executor::Executor;
-pub use executor::prefetch;
+pub use consensus::{PersistBatch, dialer, formation, succession};
+pub use executor::{Executor, prefetch};
 pub use health::ack_policy::AckPolicy;
 pub use health::lost_checkpoint::REBUILD_CHECKPOINT;
 pub use health::verdict;
@@ -66,8 +63,9 @@ pub use replica::effect::{AppliedEntry, Query};
 pub use replica::execution_observer::ExecutionObserver;
 pub use replica::input::Input;
 pub use replica::job::{Job, JobDone};
-pub use replica::{Bootstrap, Origin, Readiness, Replica, ReplicaConfig, Status};
-pub use replica::{effect, input, reader_queue, turn};
+pub use replica::{
+    Bootstrap, Origin, Readiness, Replica, ReplicaConfig, Status, effect, input, reader_queue, turn,
+};
 pub use requests::request_ids;
 pub use tenants::directory::{absent_tenant, erased_refusal, tenant, tenant_ids};
 pub use tenants::tenant_removal::is_removed;

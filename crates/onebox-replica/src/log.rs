@@ -1,11 +1,13 @@
 //! The stored forms that all other modules share: entries, keys and values of rows, their hashes
 //! and their encryption.
 
-pub(crate) mod counters;
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
+
+pub mod counters;
 pub mod encryption;
 pub mod entry;
-pub(crate) mod record_kind;
+pub mod record_kind;
 pub mod refusal_message;
-pub(crate) mod row_changes;
-pub(crate) mod row_hashes;
-pub(crate) mod rows;
+pub mod row_changes;
+pub mod row_hashes;
+pub mod rows;

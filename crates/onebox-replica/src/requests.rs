@@ -69,7 +69,7 @@ pub(crate) struct EffectiveRequest<'r> {
 
 /// The request table of one replica.
 #[derive(Debug)]
-pub(crate) struct RequestTable {
+pub struct RequestTable {
     limits: Limits,
     /// Caches the sessions used since the last undo.
     sessions: BTreeMap<u64, CachedSession>,
@@ -296,7 +296,7 @@ impl RequestTable {
     }
 
     /// Writes the rows of a new session.
-    pub(crate) fn apply_session(
+    pub fn apply_session(
         &mut self,
         space: &mut dyn KeyspaceMut,
         session: SessionId,

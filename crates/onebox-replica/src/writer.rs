@@ -2,11 +2,13 @@
 //!
 //! This module has no rules of its own about requests or commands, and names no capability.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
+
 pub(crate) mod outcome;
-pub(crate) mod records;
+pub mod records;
 pub(crate) mod reexecution;
 pub mod samples;
-pub(crate) mod seeds;
+pub mod seeds;
 pub(crate) mod turn_time;
 pub mod watchdog;
 
@@ -30,11 +32,11 @@ use crate::requests::RequestTable;
 use crate::tenants::activity::Activity;
 
 /// A service, its state, and the open entry.
-pub(crate) struct StateWriter {
-    pub(crate) service: Arc<dyn Service>,
-    pub(crate) limits: Limits,
-    pub(crate) state: State,
-    pub(crate) requests: RequestTable,
+pub struct StateWriter {
+    pub service: Arc<dyn Service>,
+    pub limits: Limits,
+    pub state: State,
+    pub requests: RequestTable,
     pub(crate) open: OpenEntry,
     /// The rows that all requests so far have read, scanned and written.
     pub(crate) rows_used: u64,
@@ -121,7 +123,7 @@ impl StateWriter {
     }
 
     /// Returns the schema whose tables and indexes the state has.
-    pub(crate) fn active_schema(&self) -> Result<&'static Schema, Fault> {
+    pub fn active_schema(&self) -> Result<&'static Schema, Fault> {
         pushed::active_schema(&*self.service, &self.state)
     }
 

@@ -2,8 +2,8 @@
 //!
 //! The check uses the compactor, the replay and the comparison of `archive compact`.
 
-use onebox_replica::copies::WrongRule;
-use onebox_replica::copies::event_replay::{EventReplay, RowDifference, compare_tables};
+use onebox_copies::WrongRule;
+use onebox_copies::event_replay::{EventReplay, RowDifference, compare_tables};
 use onebox_service::compaction::{self, Cursor, StreamEvent};
 use onebox_service::{Failure, Keyspace, Service, TenantId};
 use onebox_store::state::State;

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use onebox_replica::copies::replay::Case;
+use onebox_copies::replay::Case;
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::row_numbers::ID_COUNTER;
 use onebox_service::spec::{Given, Spec, Then, empty_spec};

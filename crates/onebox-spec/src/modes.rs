@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use onebox_replica::copies::event_replay::events_of;
+use onebox_copies::event_replay::events_of;
 use onebox_service::compaction::{StreamEvent, has_rule};
 use onebox_service::spec::{Spec, Then};
 use onebox_service::{Caller, EncodedEvent, MethodId};

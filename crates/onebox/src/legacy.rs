@@ -4,13 +4,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::ExitCode;
 use std::sync::Arc;
 
 pub use onebox_simulator::legacy::{Ask, Record};
 use onebox_spec::{Catalogue, page};
+pub use onebox_verbs::main_with;
 
-use crate::{Binary, CallResult, EncodedEvent, Random, Service, Workload};
+use crate::{CallResult, EncodedEvent, Random, Service};
 
 /// The former name of [`EncodedEvent`].
 #[deprecated(since = "0.2.0", note = "use `EncodedEvent`")]
@@ -30,15 +30,6 @@ pub type Ended = CallResult;
 #[macro_export]
 macro_rules! facts {
     ($($event:expr),* $(,)?) => { $crate::events![$($event),*] };
-}
-
-/// Runs the binary of a service with a workload for `simulate`.
-#[deprecated(since = "0.2.0", note = "use `Binary::new(service).simulation_workload(..).run()`")]
-pub fn main_with<W: Workload + 'static>(
-    service: impl Service,
-    workload: impl Fn() -> W + Sync,
-) -> ExitCode {
-    Binary::new(service).run_with(Some(&|| Box::new(workload())))
 }
 
 /// The former name of [`uncovered_by_specs`](crate::uncovered_by_specs).

@@ -2,35 +2,16 @@
 //! code generated from its schema, its `main`, and checks for its tests.
 //!
 //! A service needs no other crate of onebox, except `onebox-schema` in its `build.rs`.
-//!
-//! The private modules form layers. Each imports only from the rows above its own.
-//!
-//! | module | job |
-//! |---|---|
-//! | `api` | the API for authors, and the support for generated code |
-//! | `describe` | the comments and options in the descriptors of a schema |
-//! | `clients` | the generators of the TypeScript and Python clients, and of OpenAPI |
-//! | `console` | the pages of the console |
-//! | `web` | the list of served pages, the page `/docs`, and conversions to JSON |
-//! | `exports` | tables as files of SQLite and Parquet |
-//! | `mirror` | the databases of a mirror: PostgreSQL and SQLite |
-//! | `cli` | the verbs of the binary |
 
-pub use api::load::{Load, ServiceClient};
-pub use api::saved_journals::check_workflows;
-pub use api::scenario::{Check, Scenario, ServiceClients};
-#[cfg(feature = "functions")]
-pub use api::testing::check_function;
-pub use api::testing::{check_specs, uncovered_by_specs};
-pub use api::web_file::WebFile;
-pub use cli::binary::{Binary, main};
-#[doc(hidden)]
-pub use cli::generic_server;
-pub use cli::services::Services;
-#[doc(hidden)]
-pub use cli::verbs::{GROUPS as VERB_GROUPS, command as command_line};
 #[doc(hidden)]
 pub use legacy::*;
+pub use onebox_api::load::{Load, ServiceClient};
+pub use onebox_api::saved_journals::check_workflows;
+pub use onebox_api::scenario::{Check, Scenario, ServiceClients};
+#[cfg(feature = "functions")]
+pub use onebox_api::testing::check_function;
+pub use onebox_api::testing::{check_specs, uncovered_by_specs};
+pub use onebox_api::web_file::WebFile;
 #[cfg(feature = "hooks")]
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::calendar::{Calendar, Weekday};
@@ -47,29 +28,24 @@ pub use onebox_service::{
 pub use onebox_simulator::{
     Call, CallResult, Operation, ProviderCall, ProviderResponse, Random, SentMessage, Workload,
 };
+#[doc(hidden)]
+pub use onebox_verbs::generic_server;
+pub use onebox_verbs::{Binary, Services, main};
+#[doc(hidden)]
+pub use onebox_verbs::{GROUPS as VERB_GROUPS, command as command_line};
 
-mod api;
-mod cli;
-mod clients;
-mod console;
-mod describe;
-mod exports;
 mod legacy;
-#[cfg(any(feature = "postgres", feature = "sqlite"))]
-mod mirror;
 #[doc(hidden)]
 pub mod private;
-mod web;
 
 /// Everything that a feature, a query or an `apply` needs: `use onebox::prelude::*;`
 pub mod prelude {
     pub use crate::{
-        Apply, Code, Convert, Duration, Entropy, Feature, Missed, NewRows, Outcome, Prepare, Query,
-        Read, Reader, Refusal, Rows, ScriptInstalled, Signer, Spec, Time, Timestamp, To, Tx,
-        events, refuse, spec,
+        Apply, CanvasProtected, CanvasWiped, CanvasWritten, Code, Compact, Compactor, Convert,
+        Duration, Entropy, Feature, Missed, NewRows, Outcome, Prepare, Protection, Query, Read,
+        Reader, Refusal, Rows, ScriptInstalled, Signer, Spec, Time, Timestamp, To, Tx, events,
+        refuse, spec,
     };
-    pub use crate::{CanvasProtected, CanvasWiped, CanvasWritten, Protection};
-    pub use crate::{Compact, Compactor};
     #[cfg(feature = "hooks")]
     pub use crate::{ScriptError, Scripts};
 }

@@ -7,6 +7,19 @@
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
 
+pub use onebox_api::contract_rules::ContractRules;
+pub use onebox_api::field_mask::MaskPaths;
+use onebox_api::json::decode_request_of;
+pub use onebox_api::json::{
+    VariableError, Variables, add_enumeration, add_scalar, refusal_to_json, request_from_binary,
+    request_from_json, response_to_json, set_enumeration, set_scalar,
+};
+pub use onebox_api::json_values::{Base64, EnumValue, Fields, Floats, Number, Numeric, OrNumber};
+pub use onebox_api::outside_call::{
+    CallDeclaration, CallDescriptors, Lists, Times as CallTimes, descriptors_of, parse_call_error,
+};
+pub use onebox_api::rules::{FieldRules, Pattern, Rules, Value, check_each, check_nested};
+pub use onebox_api::times::{Times, check_request_times, check_times_in};
 pub use onebox_service::added_index::AddedIndex;
 pub use onebox_service::compaction::{CompactionRule, rule_of};
 use onebox_service::expected_keys;
@@ -21,28 +34,16 @@ pub use onebox_service::outside_call::{EndpointRequest, HttpCall};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
 use onebox_service::workflow::{Wake, Workflow};
 pub use onebox_service::{
-    Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
+    self, Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
     IndexInfo, Method, MethodId, MethodInfo, MethodLimits, Outcome, Query, Read, Reader, Refusal,
     RefusalInfo, RefusalMessage, ReplyRequest, Request, Route, Row, Rows, Scan, Schema, Sendable,
-    Service, Spec, Table, TableInfo, Timestamp, Tx, Verb,
+    Service, Spec, Table, TableInfo, Timestamp, Tx, Verb, prost_with_text, wire, workflow,
 };
-pub use onebox_service::{prost_with_text, wire, workflow};
+pub use pbjson;
+pub use prost;
 use prost::Message;
-pub use {onebox_service, pbjson, prost, serde, serde_json};
-
-pub use crate::api::contract_rules::ContractRules;
-pub use crate::api::field_mask::MaskPaths;
-use crate::api::json::decode_request_of;
-pub use crate::api::json::{
-    VariableError, Variables, add_enumeration, add_scalar, refusal_to_json, request_from_binary,
-    request_from_json, response_to_json, set_enumeration, set_scalar,
-};
-pub use crate::api::json_values::{Base64, EnumValue, Fields, Floats, Number, Numeric, OrNumber};
-pub use crate::api::outside_call::{
-    CallDeclaration, CallDescriptors, Lists, Times as CallTimes, descriptors_of, parse_call_error,
-};
-pub use crate::api::rules::{FieldRules, Pattern, Rules, Value, check_each, check_nested};
-pub use crate::api::times::{Times, check_request_times, check_times_in};
+pub use serde;
+pub use serde_json;
 
 /// The runtime of functions.
 #[cfg(feature = "functions")]

@@ -1,12 +1,13 @@
 //! The SQL mirror in PostgreSQL and SQLite, and the export to Parquet.
 //! `tests/system/install/postgres` installs the server.
 
-#[path = "../../../crates/onebox/src/mirror/test_server.rs"]
+#[path = "../../../crates/onebox-verbs/src/mirror/test_server.rs"]
 pub(crate) mod test_server;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant, SystemTime};
 use std::{fs, thread};
 

@@ -14,7 +14,7 @@ use crate::access::oidc;
 const API_KEY_PREFIX: &str = "ob_";
 
 /// Checks the tokens of requests.
-pub(crate) struct Authentication {
+pub struct Authentication {
     mode: Mode,
     jwt: Option<Issuers>,
     login_pages: [Page; 2],
@@ -49,12 +49,12 @@ impl Authentication {
     }
 
     /// Returns the public pages that the console needs for a login.
-    pub(crate) fn login_pages(&self) -> &[Page] {
+    pub fn login_pages(&self) -> &[Page] {
         &self.login_pages
     }
 
     /// Returns what a token allows.
-    pub(crate) fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
+    pub fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
         let Some(token) = token.filter(|_| self.mode != Mode::None) else {
             return match self.mode {
                 Mode::None | Mode::Optional => {

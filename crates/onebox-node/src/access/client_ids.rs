@@ -13,7 +13,7 @@ use crate::directory::cluster_key::ClusterKey;
 
 /// Formats and parses the position tokens and request ids of one cluster.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ClientIds {
+pub struct ClientIds {
     /// The timeline of the cluster.
     pub(crate) timeline: TimelineId,
     key: ClusterKey,
@@ -21,10 +21,10 @@ pub(crate) struct ClientIds {
 
 /// A position that a client sent. The current timeline may not have its entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Position {
-    pub(crate) timeline: TimelineId,
-    pub(crate) partition: u32,
-    pub(crate) index: LogIndex,
+pub struct Position {
+    pub timeline: TimelineId,
+    pub partition: u32,
+    pub index: LogIndex,
 }
 
 impl ClientIds {
@@ -42,7 +42,7 @@ impl ClientIds {
     }
 
     /// Parses a position token. Returns `None` if the token is invalid.
-    pub(crate) fn read(token: &str) -> Option<Position> {
+    pub fn read(token: &str) -> Option<Position> {
         let mut parts = token.split('-');
         let timeline = TimelineId(u32::from_str_radix(parts.next()?, 16).ok()?);
         let partition = u32::from_str_radix(parts.next()?, 16).ok()?;
@@ -63,7 +63,7 @@ impl ClientIds {
     }
 
     /// Parses the id of an event. Returns `None` if the id is invalid.
-    pub(crate) fn read_event(id: &str) -> Option<(Position, TenantId, EventPosition)> {
+    pub fn read_event(id: &str) -> Option<(Position, TenantId, EventPosition)> {
         let EventCursor { timeline, partition, tenant, position } = EventCursor::parse(id)?;
         Some((Position { timeline, partition, index: position.entry }, tenant, position))
     }
@@ -78,7 +78,7 @@ impl ClientIds {
     }
 }
 
-pub(crate) fn write_position(Position { timeline, partition, index }: Position) -> String {
+pub fn write_position(Position { timeline, partition, index }: Position) -> String {
     // `format!` would enlarge its text twice.
     let mut token = String::with_capacity(32);
     write!(token, "{timeline}-{partition:x}-{:x}", index.0).expect("a string takes any text");
@@ -86,7 +86,7 @@ pub(crate) fn write_position(Position { timeline, partition, index }: Position) 
 }
 
 /// Returns the timeline of the cluster that the node `creator` created.
-pub(crate) fn timeline_of(creator: NodeId) -> TimelineId {
+pub fn timeline_of(creator: NodeId) -> TimelineId {
     TimelineId((creator.0 >> 96) as u32)
 }
 

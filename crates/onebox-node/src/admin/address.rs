@@ -79,7 +79,7 @@ impl Address {
     }
 
     /// Returns an address that always reaches `node`, which has responded at this address.
-    pub(crate) fn pinned_to(&self, node: u64) -> Address {
+    pub fn pinned_to(&self, node: u64) -> Address {
         let mut pinned = self.clone();
         if let Route::Relayed { node: receiver, .. } = &mut pinned.0 {
             *receiver = Some(node);

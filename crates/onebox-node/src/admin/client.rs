@@ -27,16 +27,16 @@ pub(super) const CHANGE_QUERIES_MAX: usize = 200;
 
 /// An admin client for one partition.
 #[derive(Clone, Copy)]
-pub(crate) struct AdminClient<'a> {
-    pub(crate) settings: &'a Settings,
-    pub(crate) schema: &'a Schema,
-    pub(crate) partition: u32,
+pub struct AdminClient<'a> {
+    pub settings: &'a Settings,
+    pub schema: &'a Schema,
+    pub partition: u32,
 }
 
 impl AdminClient<'_> {
     /// Sends a request to the leader until the leader executes or refuses it. The request must have
     /// the same effect if it is repeated.
-    pub(crate) async fn ask_leader(
+    pub async fn ask_leader(
         self,
         address: &Address,
         body: &RequestBody,
@@ -74,7 +74,7 @@ impl AdminClient<'_> {
     ///
     /// # Errors
     /// The node at the address did not respond.
-    pub(crate) async fn leader(self, address: &Address) -> Result<Option<Leader>, String> {
+    pub async fn leader(self, address: &Address) -> Result<Option<Leader>, String> {
         match find_leader(vec![address.clone()], async |at| self.status(at).await).await {
             Ok(leader) => Ok(Some(leader)),
             Err(NoLeader { has_response: true, .. }) => Ok(None),
@@ -84,10 +84,7 @@ impl AdminClient<'_> {
 
     /// Returns a node with the data of the partition and its status: the node at an address, or else the
     /// leader.
-    pub(crate) async fn holder(
-        self,
-        address: &Address,
-    ) -> Result<(Address, ClusterStatus), String> {
+    pub async fn holder(self, address: &Address) -> Result<(Address, ClusterStatus), String> {
         for _ in 0..LEADER_ATTEMPTS_MAX {
             let status = self.status(address).await?;
             if !status.is_remote {
@@ -101,7 +98,7 @@ impl AdminClient<'_> {
         Err(format!("partition {} has no leader; check the status and retry", self.partition))
     }
 
-    pub(crate) async fn status(self, address: &Address) -> Result<ClusterStatus, String> {
+    pub async fn status(self, address: &Address) -> Result<ClusterStatus, String> {
         let AdminResponse { hello, response } =
             self.request(address, RequestBody::Status(())).await?;
         match response.reply {
@@ -111,7 +108,7 @@ impl AdminClient<'_> {
         }
     }
 
-    pub(crate) async fn request(
+    pub async fn request(
         self,
         address: &Address,
         body: RequestBody,
@@ -143,7 +140,7 @@ impl AdminClient<'_> {
 }
 
 /// Runs a future on this thread.
-pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+pub fn block_on<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
     erased::block_on(&runtime, work)

@@ -51,7 +51,7 @@ pub enum Command {
     Resume,
     /// Pauses outgoing work.
     Pause,
-    /// Activates a format. [`crate::tools::cluster_format::activate`] checks all nodes first.
+    /// Activates a format. `onebox_tools::cluster_format::activate` checks all nodes first.
     ActivateFormat(Format),
 }
 

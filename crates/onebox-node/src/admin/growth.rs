@@ -43,7 +43,7 @@ impl AdminClient<'_> {
 
     /// Fails if the cluster has more than the `known` partitions. The node that has reported that
     /// number may lag, or partitions were added since.
-    pub(crate) async fn confirm_partitions(self, at: &Address, known: u32) -> Result<(), String> {
+    pub async fn confirm_partitions(self, at: &Address, known: u32) -> Result<(), String> {
         let first = AdminClient { partition: 0, ..self };
         if first.status(at).await?.format >= Format::V4
             && first.grow(at, GrowthCommand::default()).await?.partitions() > known

@@ -6,22 +6,22 @@ use std::collections::BTreeMap;
 use super::{Address, ClusterStatus};
 
 /// A node that reports itself as the leader of a partition.
-pub(crate) struct Leader {
-    pub(crate) address: Address,
-    pub(crate) status: ClusterStatus,
+pub struct Leader {
+    pub address: Address,
+    pub status: ClusterStatus,
 }
 
 /// The result of a search without success.
-pub(crate) struct NoLeader {
+pub struct NoLeader {
     /// True if a node responded. The partition may then be electing a leader.
     pub(crate) has_response: bool,
     /// The reason for each address.
-    pub(crate) reasons: String,
+    pub reasons: String,
 }
 
 /// Queries the status of the candidates, from the last to the first, and of the leaders that they
 /// name. Only the leader's own status counts, because another node may lag without noticing.
-pub(super) async fn find_leader(
+pub async fn find_leader(
     mut candidates: Vec<Address>,
     mut status_of: impl AsyncFnMut(&Address) -> Result<ClusterStatus, String>,
 ) -> Result<Leader, NoLeader> {

@@ -22,10 +22,10 @@ use crate::settings::Settings;
 const OBSERVER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection that stays with the node that has answered its hello.
-pub(crate) struct ObserverConnection {
+pub struct ObserverConnection {
     id: u64,
     /// The hello of the node.
-    pub(super) hello: Hello,
+    pub hello: Hello,
     transport: Transport,
 }
 
@@ -39,7 +39,7 @@ impl ObserverConnection {
     ///
     /// # Errors
     /// The connection or the handshake failed.
-    pub(crate) async fn open(
+    pub async fn open(
         schema: &Schema,
         settings: &Settings,
         address: &Address,
@@ -65,7 +65,7 @@ impl ObserverConnection {
     ///
     /// # Errors
     /// The connection has ended, `take` failed, or the replica does not respond.
-    pub(crate) async fn request<T>(
+    pub async fn request<T>(
         &mut self,
         partition: u32,
         request: PeerBody,
@@ -112,7 +112,7 @@ impl ObserverConnection {
     }
 
     /// Reads committed entries from `from` on, at most up to `last`.
-    pub(crate) async fn entries(
+    pub async fn entries(
         &mut self,
         partition: u32,
         from: u64,
@@ -126,7 +126,7 @@ impl ObserverConnection {
     }
 
     /// Sends an admin request. A caller that cancels the wait must drop the connection.
-    pub(super) async fn admin_request(
+    pub async fn admin_request(
         &mut self,
         partition: u32,
         body: RequestBody,

@@ -66,11 +66,11 @@ impl<'o> Operator<'o> {
     }
 
     /// Returns an operator that uses another node.
-    pub(crate) fn through(&self, at: Address) -> Operator<'o> {
+    pub fn through(&self, at: Address) -> Operator<'o> {
         Operator { at, ..*self }
     }
 
-    pub(crate) fn client_of(&self, partition: u32) -> AdminClient<'o> {
+    pub fn client_of(&self, partition: u32) -> AdminClient<'o> {
         AdminClient { settings: self.settings, schema: self.schema, partition }
     }
 
@@ -84,7 +84,7 @@ impl<'o> Operator<'o> {
     }
 
     /// Returns the client of the first partition.
-    pub(crate) fn client(&self) -> AdminClient<'_> {
+    pub fn client(&self) -> AdminClient<'_> {
         self.client_of(0)
     }
 }

@@ -18,7 +18,7 @@ use crate::peers::wire::RequestBody;
 const BATCH_BYTES: usize = 256 << 10;
 
 /// An encoded message, with its id if it is an event.
-pub(crate) type Slot<'m> = (Option<EventId>, &'m mut Vec<u8>);
+pub type Slot<'m> = (Option<EventId>, &'m mut Vec<u8>);
 
 impl Operator<'_> {
     /// Opens the personal values in requests, responses and the data of journals.
@@ -31,7 +31,7 @@ impl Operator<'_> {
     }
 
     /// Opens messages from the log of a partition, in which their tenant had this id.
-    pub(crate) async fn open_logged(
+    pub async fn open_logged(
         &self,
         partition: u32,
         tenant: TenantId,

@@ -35,7 +35,7 @@ impl AdminClient<'_> {
     }
 
     /// Returns the roster before a change, or `None` if the format of the cluster has no roster.
-    pub(crate) async fn roster(
+    pub async fn roster(
         self,
         at: &Address,
         change: RosterChange,
@@ -129,8 +129,6 @@ pub(super) fn response_of(reply: Option<ReplyMessage>) -> Result<Vec<u8>, String
     }
 }
 
-pub(crate) fn decode_response<M: Message + Default>(
-    reply: Option<ReplyMessage>,
-) -> Result<M, String> {
+pub fn decode_response<M: Message + Default>(reply: Option<ReplyMessage>) -> Result<M, String> {
     M::decode(&response_of(reply)?[..]).map_err(|error| error.to_string())
 }

@@ -85,7 +85,7 @@ pub struct ClusterStatus {
 }
 
 impl ClusterStatus {
-    pub(crate) fn count(&self) -> PartitionCount {
+    pub fn count(&self) -> PartitionCount {
         PartitionCount { homes: self.homes, all: self.partitions }
     }
 
@@ -209,11 +209,7 @@ pub fn health_of(verdict: &Verdict) -> Health {
     }
 }
 
-pub(super) fn cluster_status(
-    address: &Address,
-    hello: Hello,
-    status: StatusMessage,
-) -> ClusterStatus {
+pub fn cluster_status(address: &Address, hello: Hello, status: StatusMessage) -> ClusterStatus {
     let outdated = status.outdated.into_iter();
     // Only the nodes of format 1 send the name of their cluster without its key. A relay removes
     // the key.

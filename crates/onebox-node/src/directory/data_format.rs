@@ -11,7 +11,7 @@ use crate::directory::folder::Folder;
 /// The checkpoint in format 1. No later format has this file.
 const FORMAT_1_FILE: &str = "base.redb";
 /// The folder that exists while the result of a conversion replaces the files of format 1.
-pub(crate) const CONVERTED: &str = "format-1.converted";
+pub const CONVERTED: &str = "format-1.converted";
 
 /// Checks the folders of all partitions. A directory that does not exist passes.
 ///
@@ -39,7 +39,7 @@ pub(crate) fn check(data: &Path) -> Result<(), String> {
 }
 
 /// Returns the directory and those of its folders that may belong to a partition.
-pub(crate) fn partition_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
+pub fn partition_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
     let is_partition = |entry: &fs::DirEntry| {
         entry.file_name().to_str().is_some_and(|name| name.starts_with("partition-"))
     };

@@ -26,7 +26,7 @@ const SMALL_FILE_SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 /// The file that exists while a restore writes the directory.
 const RESTORING: &str = "restoring";
 /// The file that exists in the directory of a second site until its promotion is complete.
-pub(crate) const FOLLOWING: &str = "following";
+pub const FOLLOWING: &str = "following";
 /// The file that exists in the directory of a mirror.
 const MIRROR: &str = "mirror";
 /// A folder that some file systems have in their root.
@@ -34,7 +34,7 @@ const LOST_AND_FOUND: &str = "lost+found";
 
 /// Holds the lock until this value is dropped or the process ends.
 #[derive(Debug)]
-pub(crate) struct DirectoryLock {
+pub struct DirectoryLock {
     file: File,
     last_writer: LastWriter,
     /// The scrub ends when this sender is dropped.
@@ -48,7 +48,7 @@ impl DirectoryLock {
     /// # Errors
     /// Another process holds the lock, the file cannot be written, this build does not support the
     /// format, or a restore into the directory was interrupted.
-    pub(crate) fn acquire(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
+    pub fn acquire(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
         let lock = DirectoryLock::lock(data, purpose)?;
         if data.join(FOLLOWING).exists() {
             return Err(format!(
@@ -77,7 +77,7 @@ impl DirectoryLock {
     ///
     /// # Errors
     /// The directory is not empty or is in use, or a file cannot be written or removed.
-    pub(crate) fn begin_restore(data: &Path, purpose: Option<&str>) -> Result<Restoring, String> {
+    pub fn begin_restore(data: &Path, purpose: Option<&str>) -> Result<Restoring, String> {
         let shown = data.display();
         let lock = DirectoryLock::lock(data, "restoring")?;
         let is_content = |name: &OsStr| {
@@ -119,7 +119,7 @@ impl DirectoryLock {
     ///
     /// # Errors
     /// The directory has other content, or is in use.
-    pub(crate) fn acquire_second_site(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
+    pub fn acquire_second_site(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
         let (lock, shown) = (DirectoryLock::lock(data, purpose)?, data.display());
         if !is_marked_or_empty(data, FOLLOWING)? {
             return Err(format!(
@@ -134,7 +134,7 @@ impl DirectoryLock {
     ///
     /// # Errors
     /// The directory has other content, or is in use.
-    pub(crate) fn acquire_mirror(data: &Path) -> Result<DirectoryLock, String> {
+    pub fn acquire_mirror(data: &Path) -> Result<DirectoryLock, String> {
         let (lock, shown) = (DirectoryLock::lock(data, "mirroring")?, data.display());
         if !is_marked_or_empty(data, MIRROR)? {
             return Err(format!(
@@ -177,10 +177,7 @@ impl DirectoryLock {
     ///
     /// # Errors
     /// Another process holds the lock, or the file cannot be written.
-    pub(crate) fn acquire_in_any_format(
-        data: &Path,
-        purpose: &str,
-    ) -> Result<DirectoryLock, String> {
+    pub fn acquire_in_any_format(data: &Path, purpose: &str) -> Result<DirectoryLock, String> {
         let path = data.join(LOCK);
         let shown = path.display();
         let opened =
@@ -244,7 +241,7 @@ fn is_marked_or_empty(data: &Path, marker: &str) -> Result<bool, String> {
 
 /// A data directory that a restore writes. Everybody else rejects it until [`Restoring::finish`].
 #[derive(Debug)]
-pub(crate) struct Restoring {
+pub struct Restoring {
     data: PathBuf,
     _lock: DirectoryLock,
 }
@@ -256,7 +253,7 @@ fn restoring_text(purpose: Option<&str>) -> String {
 
 impl Restoring {
     /// Records which restore may continue with the files.
-    pub(crate) fn set_purpose(&self, purpose: Option<&str>) -> Result<(), String> {
+    pub fn set_purpose(&self, purpose: Option<&str>) -> Result<(), String> {
         write_durably(&self.data, RESTORING, &restoring_text(purpose))
             .map_err(|error| format!("cannot write to {}: {error}", self.data.display()))
     }
@@ -265,7 +262,7 @@ impl Restoring {
     ///
     /// # Errors
     /// The directory cannot be written.
-    pub(crate) fn finish(self) -> Result<(), String> {
+    pub fn finish(self) -> Result<(), String> {
         let synced = File::open(&self.data).and_then(|folder| folder.sync_all());
         synced
             .and_then(|()| small_files::remove(&self.data, RESTORING))

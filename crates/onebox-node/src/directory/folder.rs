@@ -69,13 +69,13 @@ impl Folder {
     }
 
     /// Like [`Folder::open`], but creates and syncs nothing.
-    pub(crate) fn existing(root: &Path) -> Folder {
+    pub fn existing(root: &Path) -> Folder {
         let (keyring, segments, usage) = Default::default();
         Folder { root: root.to_owned(), keyring, partition: 0, segments, usage }
     }
 
     /// Opens the directory of a partition, whose data the keyring encrypts.
-    pub(crate) fn of_partition(
+    pub fn of_partition(
         root: &Path,
         keyring: &Keyring,
         partition: u32,

@@ -22,7 +22,7 @@ const SCHEMA: &str = "schema";
 ///
 /// # Errors
 /// `/dev/urandom` cannot be read.
-pub(crate) fn entropy<const N: usize>() -> Result<[u8; N], String> {
+pub fn entropy<const N: usize>() -> Result<[u8; N], String> {
     let mut bytes = [0; N];
     let read = File::open("/dev/urandom").and_then(|mut source| source.read_exact(&mut bytes));
     read.map_err(|error| format!("cannot read /dev/urandom: {error}"))?;
@@ -33,7 +33,7 @@ pub(crate) fn entropy<const N: usize>() -> Result<[u8; N], String> {
 ///
 /// # Errors
 /// The file is unreadable or invalid, or it cannot be written.
-pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
+pub fn node_id(data: &Path) -> Result<NodeId, String> {
     let path = data.join("node");
     match read_text(&path)? {
         Some(text) => {
@@ -67,7 +67,7 @@ pub(crate) fn node_id(data: &Path) -> Result<NodeId, String> {
 ///
 /// # Errors
 /// The data cannot be read by this build, or the file cannot be read or written.
-pub(crate) fn check_schema(data: &Path, schema: &Schema) -> Result<(), String> {
+pub fn check_schema(data: &Path, schema: &Schema) -> Result<(), String> {
     let path = data.join(SCHEMA);
     let own = format!("{} draft {}", schema.service, schema.draft);
     match read_text(&path)? {
@@ -93,7 +93,7 @@ pub(crate) fn check_schema(data: &Path, schema: &Schema) -> Result<(), String> {
 ///
 /// # Errors
 /// The data directory cannot be read.
-pub(crate) fn is_initialized(data: &Path) -> Result<bool, String> {
+pub fn is_initialized(data: &Path) -> Result<bool, String> {
     let path = data.join(INITIALIZED);
     path.try_exists().map_err(|error| format!("cannot access {}: {error}", path.display()))
 }
@@ -102,7 +102,7 @@ pub(crate) fn is_initialized(data: &Path) -> Result<bool, String> {
 ///
 /// # Errors
 /// The file cannot be written.
-pub(crate) fn set_initialized(data: &Path) -> Result<(), String> {
+pub fn set_initialized(data: &Path) -> Result<(), String> {
     let text = "The logs of this node exist. The node does not start without them.\n";
     write_text(data, INITIALIZED, text)
 }
@@ -110,7 +110,7 @@ pub(crate) fn set_initialized(data: &Path) -> Result<(), String> {
 /// Replaces a small file of a data directory. The new content is durable when the function returns.
 /// After a power loss the file has either the old content or the new. List the name in
 /// [`small_files`], and remove the file with [`small_files::remove`].
-pub(crate) fn write_durably(data: &Path, name: &str, text: &str) -> io::Result<()> {
+pub fn write_durably(data: &Path, name: &str, text: &str) -> io::Result<()> {
     small_files::write(data, name, text.as_bytes(), ALL_USERS)
 }
 
@@ -134,6 +134,6 @@ pub(crate) fn write_secret_durably(data: &Path, name: &str, secret: &[u8]) -> io
 }
 
 /// Returns the identity of the node that created the cluster of this name.
-pub(crate) fn parse_cluster_name(name: &str) -> Option<NodeId> {
+pub fn parse_cluster_name(name: &str) -> Option<NodeId> {
     u128::from_str_radix(name, 16).ok().map(NodeId)
 }

@@ -111,7 +111,7 @@ impl Keyring {
         self.0.as_deref().map(|open| lock(&open.tree).clone())
     }
 
-    pub(crate) fn keys(&self, partition: u32) -> Keys {
+    pub fn keys(&self, partition: u32) -> Keys {
         let Some(open) = self.0.as_deref() else { return Keys::default() };
         Keys::new(&lock(&open.tree), partition).with_persons(open.persons.clone())
     }

@@ -20,7 +20,7 @@ const FILE: &str = "log/newest";
 ///
 /// # Errors
 /// The newest segment is missing or truncated, or the folder cannot be read.
-pub(crate) fn check(folder: &Path) -> Result<(), Fault> {
+pub fn check(folder: &Path) -> Result<(), Fault> {
     let Some((segment, bytes)) = read(folder) else { return Ok(()) };
     let is_later = |name: &String| is_segment(name) && format!("log/{name}") > segment;
     if Folder::existing(folder).list("log")?.iter().any(is_later) {

@@ -14,24 +14,24 @@ const FOUNDERS: &str = "founders";
 
 /// The number of partitions of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PartitionCount {
+pub struct PartitionCount {
     /// The partitions with which the cluster was created. The hash of a tenant selects one of them.
-    pub(crate) homes: u32,
+    pub homes: u32,
     /// The homes and the added partitions.
-    pub(crate) all: u32,
+    pub all: u32,
 }
 
 impl PartitionCount {
     /// Returns the count of a cluster without added partitions.
-    pub(crate) fn of_homes(homes: u32) -> PartitionCount {
+    pub fn of_homes(homes: u32) -> PartitionCount {
         PartitionCount { homes, all: homes }
     }
 
-    pub(crate) fn added(self) -> u32 {
+    pub fn added(self) -> u32 {
         self.all - self.homes
     }
 
-    pub(crate) fn store(self, data: &Path) -> Result<(), String> {
+    pub fn store(self, data: &Path) -> Result<(), String> {
         let added = if self.added() == 0 { String::new() } else { format!("+{}", self.added()) };
         write_text(data, "partitions", &format!("{}{added}\n", self.homes))
     }
@@ -75,7 +75,7 @@ pub(crate) fn check_count(
 ///
 /// # Errors
 /// The file is unreadable or invalid, or it contradicts the setting or the cluster.
-pub(crate) fn read_or_set_count(
+pub fn read_or_set_count(
     data: &Path,
     setting: u32,
     cluster: Option<u32>,
@@ -148,12 +148,12 @@ pub(crate) fn discard_partition_count(data: &Path) -> Result<(), String> {
 }
 
 /// The directory of a partition. The only home partition usually has no folder of its own.
-pub(crate) fn folder_of(data: &Path, partition: u32, homes: u32) -> PathBuf {
+pub fn folder_of(data: &Path, partition: u32, homes: u32) -> PathBuf {
     let own = own_folder(data, partition);
     if (partition, homes) == (0, 1) && !own.exists() { data.to_owned() } else { own }
 }
 
-pub(crate) fn own_folder(data: &Path, partition: u32) -> PathBuf {
+pub fn own_folder(data: &Path, partition: u32) -> PathBuf {
     data.join(format!("partition-{partition}"))
 }
 
@@ -171,7 +171,7 @@ pub(crate) fn bootstrap_of_added(folder: &Path) -> Result<Bootstrap, String> {
     nodes.collect::<Result<_, _>>().map(Bootstrap::Voters).map_err(damaged)
 }
 
-pub(crate) fn remove_folder(folder: &Path) -> Result<(), String> {
+pub fn remove_folder(folder: &Path) -> Result<(), String> {
     // The scrub would repair the files that are removed first.
     match small_files::lock(folder).and_then(|_lock| fs::remove_dir_all(folder)) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),

@@ -19,12 +19,12 @@ static AHEAD: AtomicU64 = AtomicU64::new(0);
 
 /// Reads the wall clock and the uptime of this process.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Clocks {
+pub struct Clocks {
     started: Duration,
 }
 
 impl Clocks {
-    pub(crate) fn start() -> Clocks {
+    pub fn start() -> Clocks {
         Clocks { started: since_boot() }
     }
 
@@ -32,7 +32,7 @@ impl Clocks {
         AHEAD.store(micros(Duration::from_secs(seconds)), Ordering::Relaxed);
     }
 
-    pub(crate) fn read(self) -> Clock {
+    pub fn read(self) -> Clock {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros);
         Clock { wall: Time(wall + AHEAD.load(Ordering::Relaxed)), uptime: self.uptime() }
     }
@@ -66,7 +66,7 @@ fn since_boot() -> Duration {
     clock_gettime(SINCE_BOOT).try_into().expect("the time since the boot is not negative")
 }
 
-pub(crate) fn micros(duration: Duration) -> u64 {
+pub fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 

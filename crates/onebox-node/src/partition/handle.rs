@@ -73,7 +73,7 @@ use crate::telemetry::traces::phases::{Measurements, Timing};
 
 /// The prefix of the request ids of reads, and of requests that were refused before they were sent.
 /// None of these requests took effect.
-pub(crate) const READ_ID_PREFIX: &str = "read-";
+pub const READ_ID_PREFIX: &str = "read-";
 
 /// A read-only request.
 #[derive(Debug, Clone)]

@@ -218,7 +218,7 @@ fn execute_query(
 }
 
 /// Runs a query on this thread, and returns its encoded response. `view` reads the query's view.
-pub(crate) fn run_query(
+pub fn run_query(
     query: &Query,
     view: &dyn Keyspace,
     service: &dyn Service,

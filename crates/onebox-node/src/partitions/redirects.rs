@@ -77,7 +77,7 @@ pub(crate) async fn follow<T, F: Future<Output = Outcome<T>>>(
 }
 
 /// Replaces a redirect that this process cannot follow, because it lacks an added partition.
-pub(crate) fn make_temporary<T>(outcome: &mut Outcome<T>) {
+pub fn make_temporary<T>(outcome: &mut Outcome<T>) {
     if outcome.as_ref().is_err_and(|refusal| refusal.tenant_partition().is_some()) {
         *outcome = Err(residences::lagging());
     }

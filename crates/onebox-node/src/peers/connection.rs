@@ -347,9 +347,9 @@ pub(crate) async fn fetch_hello(
 
 /// The response to an admin request, and the hello of the node that sent it.
 #[derive(Debug)]
-pub(crate) struct AdminResponse {
-    pub(crate) hello: Hello,
-    pub(crate) response: PeerResponse,
+pub struct AdminResponse {
+    pub hello: Hello,
+    pub response: PeerResponse,
 }
 
 /// Sends one request to the node at an address, as an admin client.

@@ -13,7 +13,7 @@ use crate::peers::wire::NodeAddress;
 
 /// The response is a [`LeaderStatus`]. By default, only a leader that is ready accepts it.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(crate) struct LeaderStatusRequest {
+pub struct LeaderStatusRequest {
     /// The version of the sender's API keys.
     #[prost(uint64, tag = "1")]
     pub(crate) api_keys_version: u64,
@@ -72,7 +72,7 @@ pub(crate) struct LeaderStatus {
 
 /// A read of a tenant's events. Any data node accepts this request.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct EventRequest {
+pub struct EventRequest {
     #[prost(string, tag = "1")]
     pub(crate) tenant: String,
     #[prost(enumeration = "EventRequestKind", tag = "2")]
@@ -105,7 +105,7 @@ pub(crate) enum EventRequestKind {
 /// An operation of the admin API. The response is its JSON. A data node forwards one, too, if the
 /// operation names another node.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct AdminOperation {
+pub struct AdminOperation {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
     #[prost(bool, tag = "2")]

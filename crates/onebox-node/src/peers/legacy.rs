@@ -46,26 +46,26 @@ impl RequestBody {
 
 /// An admin command. `Drain` goes to the node itself, the others go to the leader.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(crate) struct AdminCommand {
+pub struct AdminCommand {
     #[prost(enumeration = "AdminCommandKind", tag = "1")]
-    pub(crate) kind: i32,
+    pub kind: i32,
     /// The node to which the command applies, or 0.
     #[prost(uint64, tag = "2")]
-    pub(crate) node: u64,
+    pub node: u64,
     /// Allows `Promote` although another voter is on the same host.
     #[prost(bool, tag = "3")]
-    pub(crate) allow_same_host: bool,
+    pub allow_same_host: bool,
     /// The current timeline, for `Fence`.
     #[prost(uint32, tag = "4")]
-    pub(crate) timeline: u32,
+    pub timeline: u32,
     /// The format, for `ActivateFormat`.
     #[prost(uint32, tag = "5")]
-    pub(crate) format: u32,
+    pub format: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
-pub(crate) enum AdminCommandKind {
+pub enum AdminCommandKind {
     Unspecified = 0,
     AddLearner = 1,
     Promote = 2,

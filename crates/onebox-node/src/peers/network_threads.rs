@@ -4,7 +4,7 @@
 use crate::settings::Settings;
 
 /// Starts the network threads.
-pub(crate) fn network_runtime(settings: &Settings) -> Result<tokio::runtime::Runtime, String> {
+pub fn network_runtime(settings: &Settings) -> Result<tokio::runtime::Runtime, String> {
     runtime("network", network_threads(settings.network_threads))
 }
 

@@ -6,7 +6,7 @@ use onebox_replica::peer::EntriesRequest;
 
 /// A read of a partition that the sender does not hold. Admin clients send some of them, too.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct HolderRequest {
+pub struct HolderRequest {
     #[prost(oneof = "HolderRead", tags = "1, 2, 3, 4")]
     pub(crate) read: Option<HolderRead>,
 }
@@ -54,7 +54,7 @@ pub(crate) struct NamedResidence {
 
 /// Tells a node whether it gives its replicas away.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(crate) struct SetLeaving {
+pub struct SetLeaving {
     #[prost(uint64, tag = "1")]
     pub(crate) node: u64,
     #[prost(bool, tag = "2")]

@@ -32,7 +32,7 @@ pub(crate) const FILE: &str = "peers";
 
 /// The nodes and their addresses. See the module's documentation.
 #[derive(Debug)]
-pub(crate) struct PeerRegistry {
+pub struct PeerRegistry {
     /// `None` for a node that runs alone, and for a gateway node.
     path: Option<PathBuf>,
     nodes: BTreeMap<u64, Location>,
@@ -84,7 +84,7 @@ impl PeerRegistry {
     }
 
     /// Returns the addresses in the file of a node that does not run.
-    pub(crate) fn stored_addresses(data: &Path) -> Vec<String> {
+    pub fn stored_addresses(data: &Path) -> Vec<String> {
         let text = fs::read_to_string(data.join(FILE)).unwrap_or_default();
         text.lines().filter_map(parse_line).map(|(_, location)| location.address).collect()
     }

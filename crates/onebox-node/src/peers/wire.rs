@@ -62,7 +62,7 @@ pub(crate) enum Body {
 
 /// The handshake: the identity of the sender, and the addresses that it knows.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Hello {
+pub struct Hello {
     /// The newest protocol version that the sender supports.
     #[prost(uint32, tag = "1")]
     pub(crate) protocol: u32,
@@ -71,11 +71,11 @@ pub(crate) struct Hello {
     pub(crate) service: String,
     /// The name of the cluster. Empty for admin clients and for a node without a cluster.
     #[prost(string, tag = "3")]
-    pub(crate) cluster: String,
+    pub cluster: String,
     /// The identity of the sender. 0 for admin clients, for gateway nodes, and for a node that
     /// looks for a cluster.
     #[prost(uint64, tag = "4")]
-    pub(crate) node: u64,
+    pub node: u64,
     /// All nodes in the sender's registry, including the sender.
     #[prost(message, repeated, tag = "5")]
     pub(crate) known: Vec<NodeAddress>,
@@ -145,7 +145,7 @@ pub(crate) struct PeerRequest {
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub(crate) enum RequestBody {
+pub enum RequestBody {
     #[prost(message, tag = "3")]
     Attempt(AttemptMessage),
     #[prost(message, tag = "4")]
@@ -207,7 +207,7 @@ pub(crate) enum RequestBody {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(crate) struct CreateClusterMessage {
+pub struct CreateClusterMessage {
     /// The number of partitions. 0 selects the setting of the node.
     #[prost(uint32, tag = "1")]
     pub(crate) partitions: u32,
@@ -217,7 +217,7 @@ pub(crate) struct CreateClusterMessage {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct RequestIdMessage {
+pub struct RequestIdMessage {
     /// The tenant of the request, in a query of its status.
     #[prost(string, tag = "4")]
     pub(crate) tenant: String,
@@ -230,7 +230,7 @@ pub(crate) struct RequestIdMessage {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct AttemptMessage {
+pub struct AttemptMessage {
     #[prost(message, optional, tag = "1")]
     pub(crate) id: Option<RequestIdMessage>,
     #[prost(uint64, tag = "2")]
@@ -297,7 +297,7 @@ pub(crate) struct CallMessage {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ReadMessage {
+pub struct ReadMessage {
     #[prost(string, tag = "1")]
     pub(crate) tenant: String,
     /// The name of the method.
@@ -346,24 +346,24 @@ impl From<CallerMessage> for Caller {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct PeerResponse {
+pub struct PeerResponse {
     /// The number of the request.
     #[prost(uint64, tag = "1")]
     pub(crate) number: u64,
     /// The log index of the state that the response reflects. 0 if it does not depend on the state.
     #[prost(uint64, tag = "2")]
-    pub(crate) at: u64,
+    pub at: u64,
     /// The log time of the node that sent the response.
     #[prost(fixed64, tag = "3")]
     pub(crate) time: u64,
     #[prost(oneof = "ReplyMessage", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
-    pub(crate) reply: Option<ReplyMessage>,
+    pub reply: Option<ReplyMessage>,
     #[prost(message, optional, tag = "20")]
     pub(crate) phases: Option<Phases>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub(crate) enum ReplyMessage {
+pub enum ReplyMessage {
     #[prost(message, tag = "4")]
     Done(DoneMessage),
     /// The session.
@@ -395,14 +395,14 @@ pub(crate) enum ReplyMessage {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ApiKeysMessage {
+pub struct ApiKeysMessage {
     #[prost(message, repeated, tag = "1")]
     pub(crate) keys: Vec<ApiKey>,
 }
 
 /// The status of a partition, as one node reports it.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct StatusMessage {
+pub struct StatusMessage {
     /// The leader, or 0 if it is unknown.
     #[prost(uint64, tag = "1")]
     pub(crate) leader: u64,
@@ -515,9 +515,9 @@ pub struct KnownNode {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct DoneMessage {
+pub struct DoneMessage {
     #[prost(bytes = "vec", tag = "1")]
-    pub(crate) response: Vec<u8>,
+    pub response: Vec<u8>,
     #[prost(bool, tag = "2")]
     pub(crate) repeated: bool,
     /// True for `Reply::NoChange`.
@@ -526,7 +526,7 @@ pub(crate) struct DoneMessage {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct RequestStatusMessage {
+pub struct RequestStatusMessage {
     #[prost(enumeration = "RequestStatusKind", tag = "1")]
     pub(crate) kind: i32,
     /// The name of the method, if the request took effect.

@@ -23,7 +23,7 @@ use crate::settings::Settings;
 const FILES_OF_DATA: usize = 512;
 
 /// The port for the requests of clients.
-pub(crate) enum ClientPort {
+pub enum ClientPort {
     /// At a port of this node.
     Own(TcpListener),
     /// At a port of several services.
@@ -35,7 +35,7 @@ impl ClientPort {
     ///
     /// # Errors
     /// The listening socket cannot be duplicated.
-    pub(crate) fn serve_backend(
+    pub fn serve_backend(
         &self,
         backend: Arc<dyn Backend>,
         mut settings: GatewaySettings,
@@ -103,7 +103,7 @@ fn connections_that_fit() -> usize {
 }
 
 /// Opens the port for clients. Returns the listener and its address.
-pub(crate) async fn listen(at: SocketAddr) -> Result<(TcpListener, String), StartError> {
+pub async fn listen(at: SocketAddr) -> Result<(TcpListener, String), StartError> {
     let listener = TcpListener::bind(at)
         .await
         .map_err(|error| format!("cannot listen on {at}: {error}; use another --listen"))?;
@@ -139,7 +139,7 @@ pub async fn serve_shared_port(
 }
 
 /// Returns the effective settings of the gateway, and the check of tokens.
-pub(crate) fn client_access(
+pub fn client_access(
     settings: &Settings,
     service: &dyn Service,
 ) -> Result<(GatewaySettings, Authentication), String> {

@@ -7,8 +7,8 @@ use toml::{Table, Value};
 
 use super::{SETTINGS, Settings, SettingsError};
 
-pub(crate) const FILE: &str = "staging.toml";
-pub(crate) const NEW_FILE: &str = "\
+pub const FILE: &str = "staging.toml";
+pub const NEW_FILE: &str = "\
 # This file marks a staging copy. Keep it, even if it stays empty.
 # The node reads the settings for other systems, such as endpoints and peers, only here.
 # See docs/operate/staging.md.

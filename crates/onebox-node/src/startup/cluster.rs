@@ -32,9 +32,9 @@ const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The cluster to which a node belongs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     /// The identity of the node that created the cluster.
-    pub(crate) creator: NodeId,
+    pub creator: NodeId,
     /// True if this node joined the cluster, false if this node created it.
     pub(crate) joined: bool,
     /// A restore created the cluster, and no other node can have joined yet. The node may therefore
@@ -56,7 +56,7 @@ impl Cluster {
 ///
 /// # Errors
 /// The file `cluster` is unreadable or invalid, or a node with peers has lost it.
-pub(crate) fn read(data: &Path) -> Result<Option<Cluster>, String> {
+pub fn read(data: &Path) -> Result<Option<Cluster>, String> {
     let path = data.join("cluster");
     let Some(text) = read_text(&path)? else {
         if is_initialized(data)? && PeerRegistry::stored_addresses(data).len() > 1 {
@@ -99,7 +99,7 @@ fn parse(text: &str) -> Option<Cluster> {
 ///
 /// # Errors
 /// A file cannot be written.
-pub(crate) fn create_restored(data: &Path, node: NodeId) -> Result<(), String> {
+pub fn create_restored(data: &Path, node: NodeId) -> Result<(), String> {
     ClusterKey::read_or_create(data)?;
     store(data, &Cluster { may_run_alone: true, ..new_cluster(node) })
 }

@@ -7,9 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use onebox_gateway::erased;
-use onebox_replica::archive::{Archive, Descriptor};
+use onebox_replica::archive::{Archive, Descriptor, LogEnd};
 use onebox_replica::capabilities::timelines::Fence;
-use onebox_replica::copies::survivor::LogEnd;
 use onebox_replica::succession::{self, Testimony};
 use onebox_replica::{Generation, Replica, TimelineId};
 use onebox_store::NodeId;

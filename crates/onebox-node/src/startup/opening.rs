@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use onebox_replica::archive::{ArchiveConfig, Descriptor};
 use onebox_replica::capabilities::placement::vacancy;
-use onebox_replica::copies::{Progress, fetch_missing_state};
+use onebox_replica::rebuild::archived_state::{Progress, fetch_missing_state};
 use onebox_replica::replica::Opened;
 use onebox_replica::{
     Bootstrap, Input, Origin, PeerId, Replica, ReplicaConfig, Status, StopReason,
@@ -46,7 +46,7 @@ use crate::startup::evidence::Evidence;
 pub(crate) const ELECTION_TICKS: usize = 5;
 
 /// The interval between two log messages about the progress of a start.
-pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Opens the partitions of a node.
 pub(crate) struct PartitionOpener {
@@ -302,7 +302,7 @@ impl PartitionOpener {
 
 /// Returns the configuration of a partition's replica. All partitions of a node share its cache
 /// equally.
-pub(crate) fn replica_config(
+pub fn replica_config(
     settings: &Settings,
     node: NodeId,
     bootstrap: Bootstrap,

@@ -11,16 +11,16 @@ use super::objects::{self, decode_hash};
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Cut {
     #[prost(uint64, tag = "1")]
-    pub(crate) last: u64,
+    pub last: u64,
     /// The log hash as of that entry.
     #[prost(bytes = "vec", tag = "2")]
-    pub(crate) hash: Vec<u8>,
+    pub hash: Vec<u8>,
     /// The oldest checkpoint that stays.
     #[prost(uint64, tag = "3")]
-    pub(crate) checkpoint: u64,
+    pub checkpoint: u64,
     /// The oldest stream that stays.
     #[prost(uint64, tag = "4")]
-    pub(crate) stream: u64,
+    pub stream: u64,
 }
 
 impl Cut {
@@ -47,7 +47,7 @@ impl Archive {
     }
 
     /// Reads the newest cut. A timeline with a cut needs nothing from its parent.
-    pub(crate) fn read_cut(&mut self) -> Result<(), Fault> {
+    pub fn read_cut(&mut self) -> Result<(), Fault> {
         let folder = self.descriptor.path("cuts");
         let Some(name) = self.store.list(&folder, "", 1)?.pop() else { return Ok(()) };
         self.adopt(objects::require(&*self.store, &format!("{folder}/{name}"))?);

@@ -8,11 +8,11 @@ use super::objects::newest_first;
 use crate::limits::DELETED_OBJECTS_PER_LISTING;
 
 /// Returns a name that sorts after the object of an entry, and before the objects of older entries.
-pub(crate) fn older_than(kept: LogIndex) -> String {
+pub fn older_than(kept: LogIndex) -> String {
     format!("{}~", newest_first(kept))
 }
 
-pub(crate) struct Deletion<'d> {
+pub struct Deletion<'d> {
     archive: &'d Archive,
     count: u64,
     progress: &'d mut dyn FnMut(u64),
@@ -20,7 +20,7 @@ pub(crate) struct Deletion<'d> {
 
 impl<'d> Deletion<'d> {
     /// `progress` receives the number of deleted objects, after each one.
-    pub(crate) fn new(archive: &'d Archive, progress: &'d mut dyn FnMut(u64)) -> Deletion<'d> {
+    pub fn new(archive: &'d Archive, progress: &'d mut dyn FnMut(u64)) -> Deletion<'d> {
         Deletion { archive, count: 0, progress }
     }
 
@@ -29,7 +29,7 @@ impl<'d> Deletion<'d> {
     }
 
     /// Deletes the objects of a folder after a name, up to the first object that must stay.
-    pub(crate) fn delete(
+    pub fn delete(
         &mut self,
         folder: &str,
         after: &str,
@@ -53,7 +53,7 @@ impl<'d> Deletion<'d> {
     }
 
     /// Deletes all obsolete objects of a folder after a name.
-    pub(crate) fn delete_matching(
+    pub fn delete_matching(
         &mut self,
         folder: &str,
         after: &str,

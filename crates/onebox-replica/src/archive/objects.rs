@@ -54,7 +54,7 @@ impl Descriptor {
         Descriptor { first: index.next().0, hash_before: hash.0.to_le_bytes().to_vec(), ..self }
     }
 
-    pub(crate) fn start(&self) -> (LogIndex, LogHash) {
+    pub fn start(&self) -> (LogIndex, LogHash) {
         (LogIndex(self.first.saturating_sub(1)), decode_hash(&self.hash_before))
     }
 
@@ -71,15 +71,15 @@ impl Descriptor {
         self.path("fence")
     }
 
-    pub(crate) fn chunk_name(&self, first: LogIndex) -> String {
+    pub fn chunk_name(&self, first: LogIndex) -> String {
         self.path(&format!("entries/{}-{first}", newest_first(first)))
     }
 
-    pub(crate) fn manifest_name(&self, CheckpointName { index, time }: CheckpointName) -> String {
+    pub fn manifest_name(&self, CheckpointName { index, time }: CheckpointName) -> String {
         self.path(&format!("checkpoints/{}-{index}-{}", newest_first(index), time.0))
     }
 
-    pub(crate) fn part_name(&self, manifest: &Manifest, part: usize) -> String {
+    pub fn part_name(&self, manifest: &Manifest, part: usize) -> String {
         let (index, hash) = (manifest.head.snapshot_index, manifest.parts[part].hash);
         self.path(&format!("rows/{index}/{part}-{hash:016x}"))
     }
@@ -101,7 +101,7 @@ pub struct CheckpointName {
 }
 
 impl CheckpointName {
-    pub(crate) fn parse(name: &str) -> Option<CheckpointName> {
+    pub fn parse(name: &str) -> Option<CheckpointName> {
         let (index, time) = name.split_once('-')?.1.split_once('-')?;
         Some(CheckpointName {
             index: LogIndex(index.parse().ok()?),
@@ -112,12 +112,12 @@ impl CheckpointName {
 
 /// Lists the parts of a checkpoint. It is created last, and so marks the checkpoint as complete.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Manifest {
+pub struct Manifest {
     /// The first part without its rows.
     #[prost(message, required, tag = "1")]
-    pub(crate) head: SnapshotChunk,
+    pub head: SnapshotChunk,
     #[prost(message, repeated, tag = "2")]
-    pub(crate) parts: Vec<Part>,
+    pub parts: Vec<Part>,
     /// The uncompressed size of all parts.
     #[prost(uint64, tag = "3")]
     pub(crate) rows_bytes: u64,
@@ -127,7 +127,7 @@ pub(crate) struct Manifest {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Part {
+pub struct Part {
     /// The number of rows in all earlier parts.
     #[prost(uint64, tag = "1")]
     pub(crate) rows_before: u64,
@@ -144,10 +144,10 @@ impl Manifest {
 
 /// At least one committed entry, in order.
 #[derive(Debug)]
-pub(crate) struct Chunk {
-    pub(crate) before: ArchiveEnd,
-    pub(crate) entries: Vec<LogEntry>,
-    pub(crate) end: ArchiveEnd,
+pub struct Chunk {
+    pub before: ArchiveEnd,
+    pub entries: Vec<LogEntry>,
+    pub end: ArchiveEnd,
 }
 
 /// The content of a chunk: the end of the archive before the chunk, and the entries.
@@ -164,13 +164,13 @@ struct StoredChunk {
 }
 
 impl Chunk {
-    pub(crate) fn encode(before: ArchiveEnd, entries: Vec<LogEntry>) -> Vec<u8> {
+    pub fn encode(before: ArchiveEnd, entries: Vec<LogEntry>) -> Vec<u8> {
         let entries = entries.into_iter().map(RaftEntry::from).collect();
         let hash = before.hash.0.to_le_bytes().to_vec();
         StoredChunk { hash, time: before.time.0, bytes: before.bytes, entries }.encode_to_vec()
     }
 
-    pub(crate) fn read(
+    pub fn read(
         store: &dyn ObjectStore,
         name: &str,
         first: LogIndex,
@@ -196,7 +196,7 @@ impl Chunk {
         Err(corruption(name, "the chunk does not continue the previous one"))
     }
 
-    pub(crate) fn first(&self) -> LogIndex {
+    pub fn first(&self) -> LogIndex {
         self.entries[0].index
     }
 
@@ -216,12 +216,12 @@ pub(crate) fn end_after(end: ArchiveEnd, entries: &[LogEntry]) -> ArchiveEnd {
     }
 }
 
-pub(crate) fn hash_after(hash: LogHash, entry: &LogEntry) -> LogHash {
+pub fn hash_after(hash: LogHash, entry: &LogEntry) -> LogHash {
     hash.after(entry.index, entry.term, entry.kind, &entry.data)
 }
 
 /// Returns the log time of an entry with requests.
-pub(crate) fn time_of(entry: &LogEntry) -> Option<Time> {
+pub fn time_of(entry: &LogEntry) -> Option<Time> {
     let has_requests = entry.kind == KIND_DATA && !entry.data.is_empty();
     has_requests.then(|| entry_time(&entry.data))?
 }
@@ -248,7 +248,7 @@ pub(crate) fn create_for_rows(
 }
 
 /// Like [`create`], for a joined chunk or a mark. Both exist since format 4.
-pub(crate) fn create_for_pruning(
+pub fn create_for_pruning(
     store: &dyn ObjectStore,
     name: &str,
     content: &[u8],
@@ -267,9 +267,6 @@ pub(crate) fn read<M: Message + Default>(
 }
 
 /// Reads and verifies an object that must exist.
-pub(crate) fn require<M: Message + Default>(
-    store: &dyn ObjectStore,
-    name: &str,
-) -> Result<M, Fault> {
+pub fn require<M: Message + Default>(store: &dyn ObjectStore, name: &str) -> Result<M, Fault> {
     read(store, name)?.ok_or_else(|| corruption(name, "the object is missing"))
 }

@@ -1,4 +1,4 @@
-//! The marks that [pruning](crate::copies::pruning) leaves in an archive. They lead readers to the
+//! The marks that pruning leaves in an archive. They lead readers to the
 //! joined chunks, and hide the checkpoints that may be deleted.
 //!
 //! Invariant: marks are numbered without gaps, and are never deleted. One download therefore shows
@@ -16,30 +16,30 @@ use super::objects::{self, Chunk, newest_first};
 
 /// One step of pruning. The default value stands for an archive without a mark.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct PruneMark {
+pub struct PruneMark {
     #[prost(uint64, tag = "1")]
-    pub(crate) number: u64,
+    pub number: u64,
     /// The last entry that this step or an earlier one has joined.
     #[prost(uint64, tag = "2")]
-    pub(crate) joined: u64,
+    pub joined: u64,
     /// The joined chunks of this step, in order.
     #[prost(message, repeated, tag = "3")]
-    pub(crate) chunks: Vec<JoinedChunk>,
+    pub chunks: Vec<JoinedChunk>,
     /// All checkpoints from this entry on stay.
     #[prost(uint64, tag = "4")]
-    pub(crate) checkpoints_from: u64,
+    pub checkpoints_from: u64,
     /// The older checkpoints that stay.
     #[prost(uint64, repeated, tag = "5")]
-    pub(crate) older_checkpoints: Vec<u64>,
+    pub older_checkpoints: Vec<u64>,
 }
 
 impl PruneMark {
-    pub(crate) fn keeps_checkpoint(&self, LogIndex(index): LogIndex) -> bool {
+    pub fn keeps_checkpoint(&self, LogIndex(index): LogIndex) -> bool {
         index >= self.checkpoints_from || self.older_checkpoints.contains(&index)
     }
 
     /// Returns a next mark that changes nothing.
-    pub(crate) fn successor(&self) -> PruneMark {
+    pub fn successor(&self) -> PruneMark {
         PruneMark { number: self.number + 1, chunks: Vec::new(), ..self.clone() }
     }
 
@@ -50,16 +50,16 @@ impl PruneMark {
 
 /// The entries of a joined chunk.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct JoinedChunk {
+pub struct JoinedChunk {
     #[prost(uint64, tag = "1")]
-    pub(crate) first: u64,
+    pub first: u64,
     #[prost(uint64, tag = "2")]
-    pub(crate) last: u64,
+    pub last: u64,
 }
 
 impl JoinedChunk {
     /// The name determines the content, so competing commands can share an object.
-    pub(crate) fn name(self) -> String {
+    pub fn name(self) -> String {
         format!("joined/{:020}-{}", self.last, self.first)
     }
 }
@@ -70,12 +70,12 @@ impl Archive {
         LogIndex(self.mark.joined)
     }
 
-    pub(crate) fn mark_name(&self, number: u64) -> String {
+    pub fn mark_name(&self, number: u64) -> String {
         self.descriptor.path(&format!("pruned/{}-{number}", newest_first(LogIndex(number))))
     }
 
     /// Reads the newest mark. Returns false if it was known already.
-    pub(crate) fn read_mark(&mut self) -> Result<bool, Fault> {
+    pub fn read_mark(&mut self) -> Result<bool, Fault> {
         let known = self.mark.number;
         while let Some(mark) = objects::read(&*self.store, &self.mark_name(self.mark.number + 1))? {
             self.adopt_mark(mark);
@@ -89,7 +89,7 @@ impl Archive {
         Ok(self.mark.number > known)
     }
 
-    pub(crate) fn adopt_mark(&mut self, mark: PruneMark) {
+    pub fn adopt_mark(&mut self, mark: PruneMark) {
         (self.mark, self.cached) = (Arc::new(mark), None);
     }
 
@@ -126,7 +126,7 @@ impl Archive {
     }
 
     /// Reads an object of a checkpoint of this timeline. Distinguishes pruning from damage.
-    pub(crate) fn read_of_checkpoint<M: Message + Default>(
+    pub fn read_of_checkpoint<M: Message + Default>(
         &self,
         checkpoint: LogIndex,
         name: &str,

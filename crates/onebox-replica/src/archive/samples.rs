@@ -64,7 +64,7 @@ impl SampleBatch {
 }
 
 /// Reads the samples of all nodes. Downloads each object when the replay reaches its first entry.
-pub(crate) struct SampleReader {
+pub struct SampleReader {
     store: Arc<dyn ObjectStore>,
     keys: Keys,
     start: LogIndex,
@@ -83,11 +83,7 @@ struct Unread {
 
 impl SampleReader {
     /// Lists the samples whose requests saw at least the whole entry `start`.
-    pub(crate) fn open(
-        archive: &Archive,
-        keys: &Keys,
-        start: LogIndex,
-    ) -> Result<SampleReader, Fault> {
+    pub fn open(archive: &Archive, keys: &Keys, start: LogIndex) -> Result<SampleReader, Fault> {
         let (mut unread, mut end) = (Vec::new(), u64::MAX);
         for timeline in std::iter::successors(Some(archive), |child| child.parent.as_deref()) {
             let folder = timeline.descriptor.path("samples");
@@ -110,7 +106,7 @@ impl SampleReader {
     }
 
     /// Removes the next sample up to a position. Returns its hash and the sample.
-    pub(crate) fn next_until(
+    pub fn next_until(
         &mut self,
         LogIndex(index): LogIndex,
         offset: u32,

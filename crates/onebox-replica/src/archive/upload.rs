@@ -128,7 +128,7 @@ impl EntriesUpload {
 }
 
 /// Returns the fault for an archive whose entries differ from those of the node.
-pub(crate) fn other_log(archive: &Archive, at: LogIndex) -> Fault {
+pub fn other_log(archive: &Archive, at: LogIndex) -> Fault {
     let detail = format!(
         "the archive differs from the node's log at or before entry {at}; a copy of a data \
          directory has run as a second cluster (see docs/reference/disasters.md#a-damaged-archive)"
@@ -175,7 +175,7 @@ impl CheckpointUpload {
     }
 
     /// Returns the key after which the next rows begin, or `None` if all rows are uploaded.
-    pub(crate) fn next_key(&self) -> Option<Bytes> {
+    pub fn next_key(&self) -> Option<Bytes> {
         (!self.check.is_complete()).then(|| Bytes::copy_from_slice(self.check.last_key()))
     }
 

@@ -18,9 +18,8 @@ pub(crate) mod subscriptions;
 pub mod topic_reader;
 mod value_leases;
 
-use onebox_service::personal;
 use onebox_service::timer::{AnyRequest, TimerId};
-use onebox_service::{TenantId, Time};
+use onebox_service::{TenantId, Time, personal};
 
 use crate::limits::DELIVERY_ERROR_BYTES_MAX;
 
@@ -47,6 +46,6 @@ pub(crate) fn shortened(error: &str) -> String {
 }
 
 /// Returns the [`request_hash`](onebox_service::message::Receipt::request_hash) of a message.
-pub(crate) fn request_hash(request: &AnyRequest, sent_at: u64) -> u64 {
+pub fn request_hash(request: &AnyRequest, sent_at: u64) -> u64 {
     personal::identity(&request.value).unwrap_or_else(|| TimerId::of(request).0 as u64) ^ sent_at
 }

@@ -11,7 +11,7 @@
 
 pub(crate) mod lost_ids;
 pub mod peers;
-pub(crate) mod removal;
+pub mod removal;
 
 use std::collections::BTreeSet;
 
@@ -134,7 +134,7 @@ pub(crate) fn begin(space: &mut dyn KeyspaceMut, name: &str, now: Time) -> Resul
 }
 
 /// Returns the key of the row that marks the end of a removal after an erasure.
-pub(crate) fn erased_key(tenant: TenantId) -> Vec<u8> {
+pub fn erased_key(tenant: TenantId) -> Vec<u8> {
     rows::key(PLATFORM, row_numbers::ERASED, &tenant.0)
 }
 

@@ -14,6 +14,8 @@
 //! Invariant: at most one partition maps the name to an id. The others redirect requests. Every
 //! command may be lost, delayed or repeated, so a mover has no state, and several may run at once.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
+
 pub(crate) mod commands;
 pub(crate) mod destination;
 pub(crate) mod export;
@@ -173,9 +175,9 @@ pub struct Residence {
 
 /// Rows of a tenant. Their keys lack the tenant's id.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Batch {
+pub struct Batch {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) rows: Vec<RowChange>,
+    pub rows: Vec<RowChange>,
     /// The number of the tenant's last event.
     #[prost(uint64, tag = "2")]
     pub(crate) last_event: u64,
@@ -246,7 +248,7 @@ impl Location {
 }
 
 impl Residence {
-    pub(crate) fn of(space: &dyn Keyspace, tenant: TenantId) -> Result<Residence, Fault> {
+    pub fn of(space: &dyn Keyspace, tenant: TenantId) -> Result<Residence, Fault> {
         read(space, row_numbers::RESIDENCE, &tenant.0)
     }
 

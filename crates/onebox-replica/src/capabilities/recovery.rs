@@ -1,8 +1,10 @@
-//! The replica's side of a [recovery in place](crate::copies::in_place): one command without a leader,
+//! The replica's side of a recovery in place: one command without a leader,
 //! and the record with which the next leader begins.
 //!
 //! Invariant: the record precedes all requests of its generation. No session, tenant or version of
 //! the API keys then gets a number that a lost entry has used.
+
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
 
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, Fault, Format, Keyspace, TenantId, row_numbers};
@@ -31,21 +33,21 @@ const API_KEY_VERSIONS_SKIPPED: u64 = 1 << 32;
 pub struct RecoveryCommand {
     /// Unless 0, the response contains entries from this one on.
     #[prost(uint64, tag = "1")]
-    pub(crate) read_from: u64,
+    pub read_from: u64,
     /// Unless 0, the replica enters this generation.
     #[prost(uint32, tag = "2")]
-    pub(crate) generation: u32,
+    pub generation: u32,
     /// The term of the entry with which the log must still end for that.
     #[prost(uint64, tag = "3")]
-    pub(crate) last_term: u64,
+    pub last_term: u64,
     /// The index of that entry.
     #[prost(uint64, tag = "4")]
-    pub(crate) last: u64,
+    pub last: u64,
     /// Entries to append and to commit.
     #[prost(message, repeated, tag = "5")]
-    pub(crate) entries: Vec<RaftEntry>,
+    pub entries: Vec<RaftEntry>,
     #[prost(bool, tag = "6")]
-    pub(crate) accepts_misfits: bool,
+    pub accepts_misfits: bool,
 }
 
 impl RecoveryCommand {
@@ -60,39 +62,39 @@ impl RecoveryCommand {
 #[derive(Clone, PartialEq, Message)]
 pub struct Inspection {
     #[prost(uint64, tag = "1")]
-    pub(crate) term: u64,
+    pub term: u64,
     #[prost(uint64, tag = "2")]
-    pub(crate) last_term: u64,
+    pub last_term: u64,
     #[prost(uint64, tag = "3")]
-    pub(crate) last: u64,
+    pub last: u64,
     #[prost(uint64, tag = "4")]
-    pub(crate) applied: u64,
+    pub applied: u64,
     /// The log time as of `applied`.
     #[prost(fixed64, tag = "5")]
-    pub(crate) time: u64,
+    pub time: u64,
     /// The low half of the log hash as of `applied`.
     #[prost(fixed64, tag = "6")]
-    pub(crate) hash: u64,
+    pub hash: u64,
     #[prost(bytes = "vec", tag = "7")]
-    pub(crate) members: Vec<u8>,
+    pub members: Vec<u8>,
     /// All entries are synced, and all committed ones are applied.
     #[prost(bool, tag = "8")]
-    pub(crate) is_settled: bool,
+    pub is_settled: bool,
     /// The replica has a state, and may vote.
     #[prost(bool, tag = "9")]
-    pub(crate) can_lead: bool,
+    pub can_lead: bool,
     #[prost(bool, tag = "10")]
-    pub(crate) has_leader: bool,
+    pub has_leader: bool,
     /// The generation of the last committed recovery.
     #[prost(uint32, tag = "11")]
-    pub(crate) recovered: u32,
+    pub recovered: u32,
     #[prost(message, repeated, tag = "12")]
-    pub(crate) entries: Vec<RaftEntry>,
+    pub entries: Vec<RaftEntry>,
     #[prost(uint32, tag = "13")]
-    pub(crate) format: u32,
+    pub format: u32,
     /// See [`Growth::partitions`].
     #[prost(uint32, tag = "14")]
-    pub(crate) listed: u32,
+    pub listed: u32,
 }
 
 impl Command for RecoveryCommand {
@@ -162,7 +164,7 @@ impl Command for RecoveryCommand {
 }
 
 /// The name of the verb in a refusal.
-pub(crate) const NAME: &str = "`cluster recover-in-place`";
+pub const NAME: &str = "`cluster recover-in-place`";
 
 /// The last recovery in place, as a record and as a row. An empty record only accepts misfits.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]

@@ -15,6 +15,8 @@
 //! A new timeline begins with outgoing work paused, because the original cluster may still be
 //! running, or may have done the same work already. FORMAT.md has the layouts of the rows.
 
+#![allow(missing_docs, reason = "some items are public only for onebox-copies")]
+
 pub(crate) mod begun_archive;
 pub(crate) mod commands;
 pub(crate) mod restore_time;
@@ -195,7 +197,7 @@ pub fn fenced(space: &dyn Keyspace) -> Result<Option<Fence>, Fault> {
     Ok(space.get(&fence_key())?.and_then(|row| Fence::decode(&row)))
 }
 
-pub(crate) fn fence_key() -> Vec<u8> {
+pub fn fence_key() -> Vec<u8> {
     platform_key(row_numbers::FENCED, &())
 }
 

@@ -105,7 +105,7 @@ impl PlatformRecord for Version {
 }
 
 /// Returns the versions of `apply` with which this build can continue a state.
-pub(crate) fn supported(
+pub fn supported(
     service: &dyn Service,
     space: &dyn Keyspace,
 ) -> Result<RangeInclusive<u32>, Fault> {

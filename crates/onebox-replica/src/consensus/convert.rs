@@ -95,7 +95,7 @@ pub(super) fn conf_change(change: MembershipChange) -> ConfChangeV2 {
 }
 
 /// Returns the kinds and the data of the entries that complete the change in progress, and then these.
-pub(crate) fn membership_entries(
+pub fn membership_entries(
     members: &Membership,
     changes: &[MembershipChange],
 ) -> Vec<(u8, Vec<u8>)> {
@@ -135,7 +135,7 @@ struct StoredConfChangeSingle {
 
 /// Returns the membership after an entry with a membership change, for a log whose replica does not
 /// run.
-pub(crate) fn membership_after(old: &Membership, data: &[u8]) -> Result<Membership, String> {
+pub fn membership_after(old: &Membership, data: &[u8]) -> Result<Membership, String> {
     let change = decode_conf_change(data)?;
     let mut new = old.clone();
     if change.leave_joint() {

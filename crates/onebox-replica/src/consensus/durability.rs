@@ -23,7 +23,7 @@ pub enum Durability {
 
 /// The state of the file `unclean`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UncleanFile {
+pub enum UncleanFile {
     Absent,
     Durable,
     /// A job creates or removes the file.
@@ -37,7 +37,7 @@ pub(crate) enum UncleanFile {
 }
 
 impl UncleanFile {
-    pub(crate) fn find(disk: &dyn Disk) -> Result<UncleanFile, Fault> {
+    pub fn find(disk: &dyn Disk) -> Result<UncleanFile, Fault> {
         let exists = disk.list("")?.iter().any(|name| name == FILE);
         Ok(if exists { UncleanFile::Unknown { retry_at: 0 } } else { UncleanFile::Absent })
     }

@@ -25,23 +25,23 @@ impl Generation {
     }
 
     /// Returns the term that only the first entry of the generation has.
-    pub(crate) fn first_term(self) -> Term {
+    pub fn first_term(self) -> Term {
         Term(u64::from(self.0) << 32)
     }
 
     /// Returns the term of the further entries that the recovery appends.
-    pub(crate) fn middle_term(self) -> Term {
+    pub fn middle_term(self) -> Term {
         Term(self.first_term().0 + 1)
     }
 
     /// Returns the term of the survivors, and of the recovery's last entry. A cluster that is restored
     /// to the middle of a recovery must not reach it by elections.
-    pub(crate) fn recovery_term(self) -> Term {
+    pub fn recovery_term(self) -> Term {
         Term(self.first_term().0 + (1 << 24))
     }
 
     /// Returns true if a replica with this term and this last entry waits for the rest of a recovery.
-    pub(crate) fn is_unfinished(term: Term, last: impl FnOnce() -> Term) -> bool {
+    pub fn is_unfinished(term: Term, last: impl FnOnce() -> Term) -> bool {
         let generation = Generation::of(term);
         generation.0 > 0 && term == generation.recovery_term() && last() < term
     }

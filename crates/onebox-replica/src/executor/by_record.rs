@@ -10,7 +10,7 @@ use crate::protocol::stop_reason::StopReason;
 impl Executor {
     /// Seals an entry whose records `each` applies with [`Executor::apply_one`]. Returns the
     /// entry's time, and a difference outside of the records.
-    pub(crate) fn apply_by_record(
+    pub fn apply_by_record(
         &mut self,
         index: LogIndex,
         data: &[u8],
@@ -35,7 +35,7 @@ impl Executor {
     }
 
     /// Applies a record. Returns how the rows of its tenant differ from the leader's rows.
-    pub(crate) fn apply_one(
+    pub fn apply_one(
         &mut self,
         index: LogIndex,
         header: EntryHeader,

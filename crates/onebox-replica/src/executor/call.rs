@@ -486,7 +486,7 @@ fn failed_call(method: &'static str, failure: Failure) -> Result<ExecutionOutcom
 
 /// Hashes a request and the name of its caller, to recognize a different request with the same
 /// idempotency key. The response to one caller must not be repeated to another.
-pub(crate) fn fingerprint(caller: &Caller, method: &str, request: &[u8]) -> u128 {
+pub fn fingerprint(caller: &Caller, method: &str, request: &[u8]) -> u128 {
     let mut hash = xxhash_rust::xxh3::Xxh3::new();
     hash.update(&(caller.name.len() as u64).to_le_bytes());
     hash.update(caller.name.as_bytes());

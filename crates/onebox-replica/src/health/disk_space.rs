@@ -10,17 +10,17 @@ const RESUME_MARGIN_DIVISOR: u64 = 8;
 
 /// The result of the last check of the free disk space.
 #[derive(Debug, Default)]
-pub(crate) struct DiskSpace {
+pub struct DiskSpace {
     low: bool,
 }
 
 impl DiskSpace {
-    pub(crate) fn is_low(&self) -> bool {
+    pub fn is_low(&self) -> bool {
         self.low
     }
 
     /// Records the free bytes, given the minimum for writes. Returns a notice on a change.
-    pub(crate) fn update(&mut self, free: u64, min: u64) -> Option<Notice> {
+    pub fn update(&mut self, free: u64, min: u64) -> Option<Notice> {
         let margin = if self.low { min / RESUME_MARGIN_DIVISOR } else { 0 };
         let low = free < min.saturating_add(margin);
         (std::mem::replace(&mut self.low, low) != low).then_some(if low {

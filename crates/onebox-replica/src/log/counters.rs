@@ -6,7 +6,7 @@ use super::rows::{put, read_number};
 
 /// The rows under [`row_numbers::COUNTER`].
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Counter {
+pub enum Counter {
     LastTenant = 0,
     LastSession = 1,
     OpenSessions = 2,
@@ -17,7 +17,7 @@ pub(crate) fn read_counter(space: &dyn Keyspace, counter: Counter) -> Result<u64
     Ok(read_number(space, row_numbers::COUNTER, &(counter as u64))?.unwrap_or(0))
 }
 
-pub(crate) fn write_counter(
+pub fn write_counter(
     space: &mut dyn KeyspaceMut,
     counter: Counter,
     number: u64,

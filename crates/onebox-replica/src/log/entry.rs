@@ -7,7 +7,7 @@
 //!
 //! ```
 //! # fn read(data: &[u8]) -> Result<(), String> {
-//! # use onebox_replica::entry::Entry;
+//! # use crate::entry::Entry;
 //! for record in Entry::decode(data)?.records() {
 //!     let record = record?;
 //!     for event in record.private()?.events() {
@@ -201,12 +201,12 @@ impl<'e> Private<'e> {
     }
 
     /// Returns a copy without the events.
-    pub(crate) fn without_events(&self) -> Private<'e> {
+    pub fn without_events(&self) -> Private<'e> {
         Private { events: &[], rows: None, ..*self }
     }
 
     /// Returns a copy whose events must be applied.
-    pub(crate) fn without_rows(&self) -> Private<'e> {
+    pub fn without_rows(&self) -> Private<'e> {
         Private { rows: None, ..*self }
     }
 

@@ -23,7 +23,7 @@ impl HashKey {
         HashKey(onebox_service::untyped::derive_hash_key(secret, tenant))
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<HashKey, String> {
+    pub fn decode(bytes: &[u8]) -> Result<HashKey, String> {
         let length = bytes.len();
         let bytes = bytes
             .try_into()

@@ -10,16 +10,16 @@ use onebox_service::{Fault, Key, Keyspace, KeyspaceMut, TenantId, Time};
 use crate::log::row_hashes::HashKey;
 
 /// Returns the key of a row.
-pub(crate) fn key(tenant: TenantId, index: u32, fields: &impl Key) -> Vec<u8> {
+pub fn key(tenant: TenantId, index: u32, fields: &impl Key) -> Vec<u8> {
     keyspace::key(tenant, PLATFORM_TABLE, index, fields)
 }
 
 /// Decodes the fields of a key.
-pub(crate) fn unpack<'k, T: foundationdb_tuple::TupleUnpack<'k>>(packed: &'k [u8]) -> T {
+pub fn unpack<'k, T: foundationdb_tuple::TupleUnpack<'k>>(packed: &'k [u8]) -> T {
     foundationdb_tuple::unpack(packed).expect("keys of the request table are valid")
 }
 
-pub(crate) fn put(
+pub fn put(
     space: &mut dyn KeyspaceMut,
     tenant: TenantId,
     index: u32,
@@ -49,7 +49,7 @@ pub(crate) fn read_number(
 }
 
 /// Returns the fields and the value of all rows in an index of the platform's tenant.
-pub(crate) fn all<T>(space: &dyn Keyspace, index: u32) -> Result<Vec<(T, Vec<u8>)>, Fault>
+pub fn all<T>(space: &dyn Keyspace, index: u32) -> Result<Vec<(T, Vec<u8>)>, Fault>
 where
     T: for<'k> foundationdb_tuple::TupleUnpack<'k>,
 {
@@ -63,28 +63,28 @@ where
 
 /// The row of a tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct TenantRow {
+pub struct TenantRow {
     /// The key of the tenant's row hashes.
-    pub(crate) hash_key: HashKey,
+    pub hash_key: HashKey,
     /// The number of the tenant's last event.
-    pub(crate) last_event: u64,
+    pub last_event: u64,
     /// The number of stored idempotency keys.
-    pub(crate) idempotency_keys: u64,
+    pub idempotency_keys: u64,
     /// No idempotency key expires before this time. [`TenantRow::NEVER`] if there are no keys.
-    pub(crate) next_key_expiry: Time,
+    pub next_key_expiry: Time,
     /// The size of the rows that count towards the quota.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
 }
 
 impl TenantRow {
     pub(crate) const NEVER: Time = Time(u64::MAX);
 
-    pub(crate) fn new(hash_key: HashKey) -> TenantRow {
+    pub fn new(hash_key: HashKey) -> TenantRow {
         let next_key_expiry = TenantRow::NEVER;
         TenantRow { hash_key, last_event: 0, idempotency_keys: 0, next_key_expiry, bytes: 0 }
     }
 
-    pub(crate) fn encode(&self) -> [u8; HashKey::BYTES + 32] {
+    pub fn encode(&self) -> [u8; HashKey::BYTES + 32] {
         let mut out = [0; HashKey::BYTES + 32];
         let (hash_key, numbers) = out.split_at_mut(HashKey::BYTES);
         hash_key.copy_from_slice(self.hash_key.as_bytes());
@@ -95,7 +95,7 @@ impl TenantRow {
         out
     }
 
-    pub(crate) fn decode(value: &[u8]) -> TenantRow {
+    pub fn decode(value: &[u8]) -> TenantRow {
         let mut rest = value;
         let hash_key = take(&mut rest, HashKey::BYTES);
         TenantRow {

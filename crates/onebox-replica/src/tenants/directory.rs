@@ -86,17 +86,13 @@ pub(crate) fn has_room_for_placement(space: &dyn Keyspace, max: u64) -> Result<b
 }
 
 /// Returns the name of a tenant that exists.
-pub(crate) fn tenant_name(space: &dyn Keyspace, tenant: TenantId) -> Result<String, Fault> {
+pub fn tenant_name(space: &dyn Keyspace, tenant: TenantId) -> Result<String, Fault> {
     let name = space.get(&key(TenantId::PLATFORM, row_numbers::TENANT_NAME, &tenant.0))?;
     Ok(String::from_utf8_lossy(name.as_deref().unwrap_or(b"default")).into_owned())
 }
 
 /// Returns up to `count` names of tenants that follow `after`, except `default`.
-pub(crate) fn tenant_names(
-    space: &dyn Keyspace,
-    after: &str,
-    count: usize,
-) -> Result<Vec<String>, Fault> {
+pub fn tenant_names(space: &dyn Keyspace, after: &str, count: usize) -> Result<Vec<String>, Fault> {
     let head = key(TenantId::PLATFORM, row_numbers::TENANT, &());
     let from = keyspace::end_of_prefix(key(TenantId::PLATFORM, row_numbers::TENANT, &after));
     let mut names = Vec::new();
@@ -118,7 +114,7 @@ pub(crate) fn count(space: &dyn Keyspace) -> Result<u64, Fault> {
 }
 
 /// Writes the rows of a new tenant.
-pub(crate) fn apply_tenant(
+pub fn apply_tenant(
     space: &mut dyn KeyspaceMut,
     name: &str,
     tenant: TenantId,
@@ -135,7 +131,7 @@ pub(crate) fn placement(space: &dyn Keyspace, name: &str) -> Result<Option<u32>,
 }
 
 /// Writes the rows of a tenant that is assigned to another partition.
-pub(crate) fn apply_placement(
+pub fn apply_placement(
     space: &mut dyn KeyspaceMut,
     name: &str,
     partition: u32,

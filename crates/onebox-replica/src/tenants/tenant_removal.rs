@@ -24,7 +24,7 @@ const PLATFORM: TenantId = TenantId::PLATFORM;
 
 /// The reason for a removal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reason {
+pub enum Reason {
     Moved = 0,
     Erased = 1,
 }
@@ -70,7 +70,7 @@ pub(crate) fn next_tenant(space: &dyn Keyspace) -> Result<Option<TenantId>, Faul
     Ok(first)
 }
 
-pub(crate) fn reason(space: &dyn Keyspace, tenant: TenantId) -> Result<Reason, Fault> {
+pub fn reason(space: &dyn Keyspace, tenant: TenantId) -> Result<Reason, Fault> {
     let row = space.get(&rows::key(PLATFORM, row_numbers::REMOVING, &tenant.0))?;
     Ok(if row.as_deref() == Some(&[Reason::Erased as u8]) { Reason::Erased } else { Reason::Moved })
 }

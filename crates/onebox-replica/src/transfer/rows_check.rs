@@ -53,7 +53,7 @@ impl RowsCheck {
 }
 
 /// Checks that a chunk begins with the row after `last`.
-pub(crate) fn check_continues(last: Option<&[u8]>, chunk: &SnapshotChunk) -> Result<(), Fault> {
+pub fn check_continues(last: Option<&[u8]>, chunk: &SnapshotChunk) -> Result<(), Fault> {
     if last.unwrap_or_default() == &chunk.after_key[..] {
         Ok(())
     } else {
@@ -61,6 +61,6 @@ pub(crate) fn check_continues(last: Option<&[u8]>, chunk: &SnapshotChunk) -> Res
     }
 }
 
-pub(crate) fn invalid(what: &str) -> Fault {
+pub fn invalid(what: &str) -> Fault {
     Fault::new(FaultKind::Corruption, "restore", "partition", what)
 }

@@ -393,7 +393,7 @@ pub struct ImportJob {
 
 impl ImportJob {
     /// Creates the job that writes a chunk after those of `import`.
-    pub(crate) fn new(
+    pub fn new(
         import: Option<Box<SnapshotImport>>,
         chunk: SnapshotChunk,
         node: NodeId,
@@ -442,7 +442,7 @@ impl RowsJob {
 }
 
 /// Reads the rows after a key, at most about `bytes`.
-pub(crate) fn read_chunk(
+pub fn read_chunk(
     source: &SnapshotSource,
     after_key: Bytes,
     bytes: usize,
@@ -483,7 +483,7 @@ pub(crate) fn read_chunk(
 }
 
 /// Returns the description of the snapshot that a chunk belongs to.
-pub(crate) fn metadata_of(chunk: &SnapshotChunk) -> Result<CheckpointMetadata, Fault> {
+pub fn metadata_of(chunk: &SnapshotChunk) -> Result<CheckpointMetadata, Fault> {
     let number = |bytes: &Bytes| {
         let bytes = bytes[..].try_into();
         bytes.map(u128::from_le_bytes).map_err(|_| {

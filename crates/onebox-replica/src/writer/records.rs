@@ -39,7 +39,7 @@ impl StateWriter {
 
     /// Adds a record to the open entry, writes the rows of its idempotency key, and retains its
     /// response. Returns the number of its first event.
-    pub(crate) fn add_record(
+    pub fn add_record(
         &mut self,
         mut record: NewRecord<'_>,
         recorded: &RecordedEvents,
@@ -94,7 +94,7 @@ impl StateWriter {
     }
 
     /// Adds a record to the open entry, with the hash of all rows since the previous record.
-    pub(crate) fn push_record(
+    pub fn push_record(
         &mut self,
         mut record: NewRecord<'_>,
         key: Option<&HashKey>,
@@ -156,7 +156,7 @@ impl StateWriter {
 }
 
 /// Returns a record of the platform's own tenant, with an empty method, request and response.
-pub(crate) fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r> {
+pub fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r> {
     NewRecord {
         kind,
         tenant: TenantId::PLATFORM,

@@ -1,5 +1,5 @@
 //! Collects samples of the requests that are not in the log: refusals, writes without events, and
-//! reads. The archiver uploads the samples, and [`replay`](crate::copies::replay) executes them
+//! reads. The archiver uploads the samples, and `replay` executes them
 //! again.
 //!
 //! Invariant: a sample reaches the buffer only after the commit of all writes that its request saw.
@@ -19,35 +19,35 @@ use crate::limits::{SAMPLE_BYTES_MAX, SAMPLES_BYTES_MAX};
 use crate::log::refusal_message::RefusalMessage;
 
 /// The offset of a request that saw a whole entry.
-pub(crate) const AFTER_ENTRY: u32 = u32::MAX;
+pub const AFTER_ENTRY: u32 = u32::MAX;
 
 /// A request with its result. FORMAT.md describes the fields.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Sample {
+pub struct Sample {
     #[prost(uint64, tag = "1")]
     pub(crate) index: u64,
     #[prost(uint32, tag = "2")]
     pub(crate) offset: u32,
     #[prost(uint64, tag = "3")]
-    pub(crate) tenant: u64,
+    pub tenant: u64,
     #[prost(fixed64, tag = "4")]
-    pub(crate) time: u64,
+    pub time: u64,
     #[prost(fixed64, tag = "5")]
-    pub(crate) seed: u64,
+    pub seed: u64,
     #[prost(string, tag = "6")]
-    pub(crate) caller: String,
+    pub caller: String,
     #[prost(string, repeated, tag = "7")]
-    pub(crate) roles: Vec<String>,
+    pub roles: Vec<String>,
     #[prost(bool, tag = "8")]
-    pub(crate) has_all_roles: bool,
+    pub has_all_roles: bool,
     #[prost(string, tag = "9")]
-    pub(crate) method: String,
+    pub method: String,
     #[prost(bytes = "vec", tag = "10")]
-    pub(crate) request: Vec<u8>,
+    pub request: Vec<u8>,
     #[prost(bytes = "vec", tag = "11")]
-    pub(crate) response: Vec<u8>,
+    pub response: Vec<u8>,
     #[prost(message, optional, tag = "12")]
-    pub(crate) refusal: Option<RefusalMessage>,
+    pub refusal: Option<RefusalMessage>,
 }
 
 /// A request that has recorded no events.
@@ -182,7 +182,7 @@ impl SampleBuffer {
 }
 
 /// Returns true if the type of a request has secret fields.
-pub(crate) fn has_secrets(service: &dyn Service, method: MethodId, body: &[u8]) -> bool {
+pub fn has_secrets(service: &dyn Service, method: MethodId, body: &[u8]) -> bool {
     matches!(service.redact_request(method, body), Cow::Owned(_))
 }
 

@@ -13,14 +13,14 @@ pub(crate) fn entry_seed(secret: u64) -> u64 {
 
 /// Derives the seed of a request's `random()` from its entry's seed and its id. Both are in the
 /// log.
-pub(crate) fn request_seed(entry_seed: u64, id: RequestId) -> u64 {
+pub fn request_seed(entry_seed: u64, id: RequestId) -> u64 {
     let id = [id.session.0.to_le_bytes(), id.sequence.0.to_le_bytes()];
     xxhash_rust::xxh3::xxh3_64_with_seed(id.as_flattened(), entry_seed)
 }
 
 /// Derives the seed of a timer. A timer can fire several times in an entry, so the seed depends on
 /// the offset of its record.
-pub(crate) fn timer_seed(entry_seed: u64, timer: TimerId, offset: usize) -> u64 {
+pub fn timer_seed(entry_seed: u64, timer: TimerId, offset: usize) -> u64 {
     let (session, sequence) = (SessionId(0), Sequence(timer.0 as u64));
     let id = RequestId { session, sequence, not_after: Time(0) };
     request_seed(entry_seed, id).wrapping_add(offset as u64)

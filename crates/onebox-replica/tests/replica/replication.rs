@@ -16,7 +16,7 @@ mod snapshot_window;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use onebox_replica::copies::restore::{EntriesCheck, RestoredPartition};
+use onebox_copies::restore::{EntriesCheck, RestoredPartition};
 use onebox_replica::peer::{EntriesRequest, PeerBody, RaftEntry, RaftMessageKind, SnapshotRequest};
 use onebox_replica::{
     AckPolicy, Bootstrap, Durability, Input, Limits, MembershipChange, Notice, PeerId, PeerMessage,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use onebox_client::home_partition;
 use onebox_replica::capabilities::deliveries::dispatcher::Dispatcher;
 use onebox_replica::capabilities::placement::vacancy;
-use onebox_replica::copies::fetch_missing_state;
+use onebox_replica::rebuild::archived_state::fetch_missing_state;
 use onebox_replica::replica::{self, Opened};
 use onebox_replica::turn::take_turn;
 use onebox_replica::{

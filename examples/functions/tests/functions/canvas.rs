@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use depot::*;
 use onebox::prelude::*;
-use onebox_replica::copies::event_replay::{EventReplay, TableDigest, compare_tables};
+use onebox_copies::event_replay::{EventReplay, TableDigest, compare_tables};
 use onebox_service::canvas::{PAGE_BYTES, REGIONS_MAX};
 use onebox_service::compaction::StreamEvent;
 use onebox_service::{Event, MethodId, Service, TenantId};

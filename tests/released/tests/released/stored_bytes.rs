@@ -5,8 +5,8 @@
 
 use std::fs;
 
+use onebox_copies::{StreamBatch, StreamManifest};
 use onebox_replica::archive::Descriptor;
-use onebox_replica::copies::{StreamBatch, StreamManifest};
 use onebox_replica::entry::{Entry, EntryWriter, NewRecord};
 use onebox_replica::peer::{EntriesChunk, SnapshotChunk};
 use onebox_service::execute::RecordedEvents;

@@ -86,7 +86,7 @@ pub(crate) fn skip(
 /// Refuses the first waiting messages up to a number in the name of their destination.
 ///
 /// Removes the empty outbox of a missing tenant. Any other destination may have an inbox, and a
-/// [consistent cut](crate::copies::consistent_cut) needs the outbox as the cause of its messages.
+/// consistent cut needs the outbox as the cause of its messages.
 pub(crate) fn give_back(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,

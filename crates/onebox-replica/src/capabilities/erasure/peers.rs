@@ -1,7 +1,7 @@
 //! Removes the empty outboxes and the inboxes that other tenants have for an erased one.
 //!
 //! These rows prove that each message executes once, also in a
-//! [consistent cut](crate::copies::consistent_cut). Invariant: they go only after all partitions have
+//! consistent cut. Invariant: they go only after all partitions have
 //! erased the name, and after this partition has logged that fact. All refuse late messages of
 //! the erased tenant, and a cut with that entry contains the whole erasure.
 

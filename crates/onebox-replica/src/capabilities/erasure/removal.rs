@@ -21,10 +21,10 @@ pub(crate) struct Removals {
 
 /// The request of a record of the kind [`RecordKind::Removal`]. Absent fields have no effect.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct RemovalChange {
+pub struct RemovalChange {
     /// Erases the tenant with this name.
     #[prost(string, optional, tag = "1")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// Erases this id, even if it has no name yet.
     #[prost(uint64, optional, tag = "2")]
     erased: Option<u64>,

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use onebox_replica::archive::{Archive, ArchiveConfig, ArchiveStatus, Descriptor, EntriesUpload};
-use onebox_replica::copies::{
+use onebox_copies::{
     Compacted, CompactedStream, Compaction, CompactionOptions, Moment, RebuildOptions,
 };
+use onebox_replica::archive::{Archive, ArchiveConfig, ArchiveStatus, Descriptor, EntriesUpload};
 use onebox_replica::limits::{
     ARCHIVE_DELAY_TICKS_MAX, ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX,
     COMPACTION_BATCH_BYTES, DELETED_OBJECTS_PER_LISTING, LOST_CHECKPOINT_TICKS_MAX,
@@ -274,7 +274,7 @@ fn a_stream_has_the_events_without_rules_in_bounded_batches() {
     let mut originals = Vec::new();
     for index in 1..=stream.index().0 {
         let entry = archive.entries(LogIndex(index), 0).unwrap().remove(0);
-        let records = onebox_replica::copies::event_replay::events_of(&entry.data);
+        let records = onebox_copies::event_replay::events_of(&entry.data);
         originals.extend(records.into_iter().flatten().flat_map(|record| record.events));
     }
     assert!(batches.iter().flat_map(|batch| &batch.events).eq(&originals));

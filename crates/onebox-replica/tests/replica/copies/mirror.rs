@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use onebox_replica::copies::RebuildOptions;
-use onebox_replica::copies::mirror::{
+use onebox_copies::RebuildOptions;
+use onebox_copies::mirror::{
     Cluster, Commit, Database, Header, Mirror, Row, Source, Target, Tenants,
 };
 use onebox_replica::limits::MIRROR_REPLAY_BYTES_MAX;

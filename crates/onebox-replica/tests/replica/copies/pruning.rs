@@ -5,9 +5,9 @@ use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 
+use onebox_copies::Moment;
+use onebox_copies::pruning::{PruneOptions, Pruned, Pruning};
 use onebox_replica::archive::{Archive, Descriptor, EntriesUpload};
-use onebox_replica::copies::pruning::{PruneOptions, Pruned, Pruning};
-use onebox_replica::copies::{self, Moment};
 use onebox_replica::{Limits, TimelineId};
 use onebox_service::{Fault, FaultKind, Format, Service, Time};
 use onebox_store::log::LogEntry;
@@ -118,7 +118,7 @@ fn verify(archive: Archive) -> Result<usize, Fault> {
     let scratch: Arc<dyn Disk> = Arc::new(MemoryDisk::new());
     let service: Arc<dyn Service> = Arc::new(Cells(Replay::Correct));
     let verified =
-        copies::verify(archive, &scratch, &service, rebuild_options(), None, &mut |_| {});
+        onebox_copies::verify(archive, &scratch, &service, rebuild_options(), None, &mut |_| {});
     Ok(verified?.checkpoints)
 }
 

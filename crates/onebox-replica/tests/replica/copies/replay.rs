@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use onebox_copies::replay::{self, Change, Report, Scope, Skip};
+use onebox_copies::{ArchivedState, Moment, RebuildOptions};
 use onebox_replica::archive::{ArchiveConfig, Descriptor};
-use onebox_replica::copies::replay::{self, Change, Report, Scope, Skip};
-use onebox_replica::copies::{ArchivedState, Moment, RebuildOptions};
 use onebox_replica::limits::{REPLAY_EXAMPLES_MAX, SAMPLE_BYTES_MAX, SAMPLES_BYTES_MAX};
 use onebox_replica::{Limits, TimelineId};
 use onebox_service::attempt::{Attempt, Command};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use fastrand::Rng;
+use onebox_copies::second_site::promotion::{DataLoss, PAUSES_MAX, Takeover, take_over};
+use onebox_copies::second_site::{Follower, Primary, convert_to_replica};
+use onebox_copies::verify;
 use onebox_replica::archive::{ArchiveConfig, Descriptor};
 use onebox_replica::capabilities::timelines::{self, Fence, ResumeOutgoing};
-use onebox_replica::copies::second_site::promotion::{DataLoss, PAUSES_MAX, Takeover, take_over};
-use onebox_replica::copies::second_site::{Follower, Primary, convert_to_replica};
-use onebox_replica::copies::verify;
 use onebox_replica::{
     AckPolicy, Bootstrap, Durability, EndedTimeline, Input, Limits, Origin, PartitionCommand,
     PeerId, ReplicaConfig, TimelineId,

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use onebox_copies::in_place::{Recovery, Replicas};
+use onebox_copies::pipeline::{Candidates, Damage, Error};
+use onebox_copies::survivor::Survivor;
 use onebox_replica::capabilities::recovery::{Inspection, RecoveryCommand};
-use onebox_replica::copies::in_place::{Recovery, Replicas};
-use onebox_replica::copies::pipeline::{Candidates, Damage, Error};
-use onebox_replica::copies::survivor::Survivor;
 use onebox_replica::{AckPolicy, Durability, Input, Limits, PartitionCommand, PeerId};
 use onebox_service::Code;
 use onebox_service::attempt::Reply;

@@ -2,10 +2,10 @@
 //!
 //! Invariant: the consistent cut of a backup has every write that was acknowledged before it began.
 
-use onebox_replica::copies::backup::{self, BackupFetch, OldEntries, Part};
-use onebox_replica::copies::consistent_cut;
-use onebox_replica::copies::restore::RestoredPartition;
-use onebox_replica::copies::survivor::Survivor;
+use onebox_copies::backup::{self, BackupFetch, OldEntries, Part};
+use onebox_copies::consistent_cut;
+use onebox_copies::restore::RestoredPartition;
+use onebox_copies::survivor::Survivor;
 use onebox_replica::peer::{EntriesChunk, PeerBody};
 use onebox_replica::{Bootstrap, Input, PartitionCommand, PeerMessage};
 use onebox_service::attempt::Reply;

@@ -5,12 +5,12 @@ mod moved;
 
 use std::collections::BTreeMap;
 
-use onebox_replica::Bootstrap;
-use onebox_replica::archive::CheckpointName;
-use onebox_replica::copies::{
+use onebox_copies::{
     Compacted, CompactedStream, Compaction, CompactionError, CompactionOptions, CompactionProgress,
     Moment,
 };
+use onebox_replica::Bootstrap;
+use onebox_replica::archive::CheckpointName;
 use onebox_service::{Fault, TenantId};
 use onebox_store::LogIndex;
 

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use onebox_copies::Progress;
+use onebox_copies::consistent_cut::{self, Cluster, ConsistentCut, PartitionCopy, Ties};
 use onebox_replica::capabilities::moves::{MoveCommand, Phase};
-use onebox_replica::copies::Progress;
-use onebox_replica::copies::consistent_cut::{self, Cluster, ConsistentCut, PartitionCopy, Ties};
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, RecordKind};
 use onebox_service::delivery::Inbox;

@@ -7,8 +7,8 @@ mod copies;
 mod rewind;
 mod target;
 
-use onebox_replica::copies::consistent_cut::{Cluster, ConsistentCut};
-use onebox_replica::copies::pipeline::{Error, Inconsistency, Plan, Purpose, Target};
+use onebox_copies::consistent_cut::{Cluster, ConsistentCut};
+use onebox_copies::pipeline::{Error, Inconsistency, Plan, Purpose, Target};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{Bootstrap, Membership, TimelineId};
 use onebox_service::buggify;
@@ -23,11 +23,10 @@ use crate::plan::capabilities::Capability;
 use crate::report::tally::WRONG_HASHES;
 use crate::report::trace::Location;
 use crate::report::verdict::Violation;
-use crate::simulation::Additions;
-use crate::simulation::Simulation;
 use crate::simulation::copies::cuts::IS_CONSISTENT;
 use crate::simulation::copies::second_site::SecondSite;
 use crate::simulation::event::Event;
+use crate::simulation::{Additions, Simulation};
 use crate::world::keyring::Keyring;
 use crate::world::machine::Machine;
 

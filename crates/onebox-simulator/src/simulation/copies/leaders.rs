@@ -1,8 +1,8 @@
 //! The leaders of the cluster, as a mirror and a second site see them. They serve the recorded log,
 //! as far as the present leader has it.
 
+use onebox_copies::second_site::Primary;
 use onebox_replica::PeerId;
-use onebox_replica::copies::second_site::Primary;
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
 

@@ -3,7 +3,7 @@
 //! The cluster may stay unavailable in one case: without its rejoining replicas, a partition has no
 //! majority. The run then continues after `cluster recover`.
 
-use onebox_replica::copies::survivor::have_quorum;
+use onebox_copies::survivor::have_quorum;
 use onebox_replica::peer::PeerBody;
 use onebox_replica::{Durability, PeerId};
 use onebox_store::log::LogEntry;

@@ -4,7 +4,7 @@
 mod database;
 mod source;
 
-use onebox_replica::copies::mirror::{self, Mirror, Stop};
+use onebox_copies::mirror::{self, Mirror, Stop};
 use onebox_replica::{Bootstrap, Limits, ReplicaConfig};
 use onebox_service::{Fault, FaultKind, Time, buggify};
 use onebox_store::state::SnapshotSource;

@@ -6,8 +6,8 @@
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
+use onebox_copies::pruning::{PruneOptions, Pruned, Pruning};
 use onebox_replica::archive::ArchiveConfig;
-use onebox_replica::copies::pruning::{PruneOptions, Pruned, Pruning};
 use onebox_service::{Fault, FaultKind};
 use onebox_store::LogIndex;
 

@@ -9,9 +9,10 @@ mod in_place;
 
 use std::sync::Arc;
 
+use onebox_copies::restore::RestoredPartition;
+use onebox_copies::survivor::{Survivor, most_complete};
+use onebox_replica::archive::LogEnd;
 use onebox_replica::capabilities::timelines::{self, ResetTime};
-use onebox_replica::copies::restore::RestoredPartition;
-use onebox_replica::copies::survivor::{LogEnd, Survivor, most_complete};
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
 use onebox_replica::{
     Bootstrap, EndedTimeline, EndedTimelines, Input, PartitionCommand, TimelineId,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use onebox_replica::copies::RebuildOptions;
+use onebox_copies::RebuildOptions;
 use onebox_replica::entry::KIND_DATA;
 use onebox_replica::{Bootstrap, Executor};
 use onebox_store::LogIndex;

@@ -1,8 +1,8 @@
 //! Verifies the archive at the end of a run, and restores random moments from a copy of the store,
 //! as `archive verify` and `restore --at` do. Store faults and power losses interrupt the restores.
 
+use onebox_copies::{ArchivedState, Moment, RebuildOptions, Verified};
 use onebox_replica::archive::Archive;
-use onebox_replica::copies::{ArchivedState, Moment, RebuildOptions, Verified};
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Membership, PartitionCommand};
 use onebox_service::Fault;
 use onebox_store::LogIndex;
@@ -82,7 +82,7 @@ impl Simulation {
         let config = machine.replica_config(&self.plan);
         let verified = open(archive, partition).and_then(|opened| {
             let scratch = machine.disk_of(partition, &self.plan)?;
-            onebox_replica::copies::verify(
+            onebox_copies::verify(
                 opened,
                 &scratch,
                 &self.service,

@@ -1,11 +1,11 @@
 //! A second site that follows the leaders, or else the archive. Its machine loses power, too. A
 //! follower compares the rows of each entry with the hashes in the log.
 
+use onebox_copies::second_site::Follower;
+use onebox_copies::second_site::promotion::{DataLoss, take_over};
+use onebox_copies::survivor::Survivor;
 use onebox_replica::Bootstrap;
 use onebox_replica::capabilities::erasure::DECRYPT_ROWS;
-use onebox_replica::copies::second_site::Follower;
-use onebox_replica::copies::second_site::promotion::{DataLoss, take_over};
-use onebox_replica::copies::survivor::Survivor;
 use onebox_service::{Fault, Time, buggify};
 use onebox_store::NodeId;
 

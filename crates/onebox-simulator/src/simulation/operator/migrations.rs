@@ -1,9 +1,9 @@
 //! The operator's part in a migration: starts it, replays earlier events, switches tenants in both
 //! directions, cancels it, and finishes it after the last fault at the latest.
 
+use onebox_copies::{Added, Feeder};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Verb};
-use onebox_replica::copies::{Added, Feeder};
 use onebox_replica::entry::KIND_DATA;
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;

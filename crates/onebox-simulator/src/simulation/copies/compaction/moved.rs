@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use onebox_replica::capabilities::migrations::ListedTenant;
-use onebox_replica::copies::{
+use onebox_copies::{
     Added, CompactedEvents, CompactedStream, CompactionError, CompactionOptions, Feeder, Moment,
     StreamTenant,
 };
+use onebox_replica::capabilities::migrations::ListedTenant;
 use onebox_service::Fault;
 use onebox_service::migration::progress::TenantProgress;
 

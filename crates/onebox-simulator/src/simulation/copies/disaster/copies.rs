@@ -1,7 +1,7 @@
 //! The copies from which a lost cluster continues.
 
-use onebox_replica::copies::pipeline::{Candidates, Damage, Error, Source};
-use onebox_replica::copies::{ArchivedCopy, Moment};
+use onebox_copies::pipeline::{Candidates, Damage, Error, Source};
+use onebox_copies::{ArchivedCopy, Moment};
 use onebox_service::Fault;
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;

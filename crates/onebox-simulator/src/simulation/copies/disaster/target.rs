@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use onebox_replica::copies::pipeline::{Error, Purpose, Target};
+use onebox_copies::pipeline::{Error, Purpose, Target};
 use onebox_replica::{AckPolicy, AppliedEntry, Clock, Durability, ReplicaConfig};
 use onebox_service::{Fault, Service, Time};
 use onebox_store::Disk;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use onebox_replica::copies::mirror::{self, Commit, Header, Position, Row, Target, Tenants};
+use onebox_copies::mirror::{self, Commit, Header, Position, Row, Target, Tenants};
 
 use super::source::{Expected, TenantRows};
 use crate::random::Random;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use onebox_replica::copies::mirror::Source;
-use onebox_replica::copies::second_site::Primary;
+use onebox_copies::mirror::Source;
+use onebox_copies::second_site::Primary;
 use onebox_replica::peer::{SnapshotChunk, SnapshotRequest, SnapshotRow};
 use onebox_service::{Keyspace, TenantId, keyspace};
 use onebox_store::LogIndex;

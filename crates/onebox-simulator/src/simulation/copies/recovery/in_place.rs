@@ -1,9 +1,9 @@
 //! Rehearses `cluster recover-in-place` for one partition, on a copy of one survivor and of the store.
 //! The survivor can lose power at any step, and the operator then repeats the command.
 
+use onebox_copies::in_place::{Recovery, Replicas};
+use onebox_copies::pipeline::Error;
 use onebox_replica::capabilities::recovery::{Inspection, RecoveryCommand};
-use onebox_replica::copies::in_place::{Recovery, Replicas};
-use onebox_replica::copies::pipeline::Error;
 use onebox_replica::{Bootstrap, Generation, Input, PartitionCommand, PeerId};
 use onebox_service::attempt::Reply;
 use onebox_store::NodeId;

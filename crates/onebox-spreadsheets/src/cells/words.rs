@@ -1,0 +1,67 @@
+//! Reads the values that are one of a few words: switches, enums, and numbers that are not finite.
+
+use super::forms::Form;
+use super::{Conventions, write_string};
+use crate::fields::folded;
+use crate::numbers;
+
+/// Adds the words of databases, and of spreadsheets in other languages.
+pub(super) fn switch(text: &str, conventions: &Conventions) -> Result<bool, &'static str> {
+    let is_current = !conventions.as_format_4;
+    match &text.to_lowercase()[..] {
+        "t" | "y" | "wahr" | "vrai" | "verdadero" | "vero" | "waar" => Ok(true),
+        "f" | "n" | "falsch" | "faux" | "falso" | "onwaar" => Ok(false),
+        "1.0" | "\u{1}" | "ja" | "oui" | "sí" | "sì" | "sim" | "verdadeiro" if is_current => {
+            Ok(true)
+        }
+        "0.0" | "\0" | "nein" | "nee" | "nej" | "non" | "não" if is_current => Ok(false),
+        other => onebox_input::switch(other).map_err(|_| "is neither true nor false"),
+    }
+}
+
+pub(super) fn float(text: &str, conventions: &Conventions) -> Option<&'static str> {
+    let word = match text.bytes().any(|byte| byte.is_ascii_digit()) {
+        true => return None,
+        false => match text.parse().ok()? {
+            f64::INFINITY => "Infinity",
+            f64::NEG_INFINITY => "-Infinity",
+            _ => "NaN",
+        },
+    };
+    (word == text || !conventions.as_format_4).then_some(word)
+}
+
+pub(super) fn write_enum(
+    text: &str,
+    names: &[String],
+    form: Option<Form>,
+    conventions: &Conventions,
+    json: &mut String,
+) {
+    let is_current = !conventions.as_format_4;
+    // pandas writes the integers of a column with gaps as floats.
+    let number = text.strip_suffix(".0").filter(|_| is_current).unwrap_or(text);
+    match numbers::is_plain(number) {
+        true if form == Some(Form::Names) => write_string(enum_value(names, number), json),
+        true => json.push_str(number),
+        false if is_current && names.iter().any(|name| name == text) => write_string(text, json),
+        false => write_string(enum_value(names, text), json),
+    }
+}
+
+/// Finds a value, also without the prefix that all values share. Returns an unknown text as it is,
+/// for the error of the request's parser.
+pub(crate) fn enum_value<'v>(names: &'v [String], text: &'v str) -> &'v str {
+    let Some(first) = names.first() else { return text };
+    let mut prefixes = first.rmatch_indices('_').map(|(end, _)| &first[..=end]);
+    let prefix = prefixes.find(|it| names.iter().all(|name| name.starts_with(it))).unwrap_or("");
+    let plain = |name: &str| name.to_uppercase().replace([' ', '-'], "_");
+    let find = |skipped: usize| {
+        let fits = |name: &&String| {
+            plain(&name[skipped..]) == plain(text)
+                || folded(&name[skipped..]) == text.to_lowercase()
+        };
+        names.iter().find(fits)
+    };
+    find(0).or_else(|| find(prefix.len())).map_or(text, String::as_str)
+}

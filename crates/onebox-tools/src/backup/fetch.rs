@@ -1,0 +1,301 @@
+//! Fetches the rows and the log entries of all partitions from a node, and writes them to a backup
+//! file or an archive. [`onebox_copies::backup`] decides what to read.
+
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use onebox_copies::backup::{BackupFetch, OldEntries, Part};
+use onebox_node::access::client_ids::timeline_of;
+use onebox_node::admin::{ClusterStatus, Operator};
+use onebox_node::archive_store;
+use onebox_node::directory::identity;
+use onebox_node::directory::keyring::Keyring;
+use onebox_node::directory::partition_count::PartitionCount;
+use onebox_node::machine::clocks::micros;
+use onebox_replica::archive::{CheckpointUpload, Descriptor, EntriesUpload};
+use onebox_replica::encryption::encrypt_rows;
+use onebox_service::{Fault, Format};
+use onebox_store::LogIndex;
+use onebox_store::log::LogEntry;
+use prost::Message;
+
+use super::file::{BackupWriter, Header, LaterEntries, RecordBody};
+use super::restore::{BackupSummary, PartitionSummary};
+use super::session::Session;
+use crate::archive;
+
+/// The time after which a backup no longer waits for missing old events, if the node fetches none.
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval between two checks whether the node has all events.
+const EVENTS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Decides what happens if the node lacks old events and cannot get them from its peers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MissingEvents {
+    /// The backup fails.
+    Refused,
+    /// The backup contains the events that the node has.
+    Allowed,
+}
+
+/// The progress of a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackupProgress {
+    /// The backup has not begun: the node is fetching old events from its peers.
+    Waiting {
+        /// The number of events that the node lacks.
+        missing: u64,
+    },
+    /// A partition is being read.
+    Partition(PartitionProgress),
+}
+
+/// The progress of the partition that is being read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PartitionProgress {
+    /// The partition that is being read, from 0.
+    pub partition: u32,
+    /// Rows of this partition so far.
+    pub rows: u64,
+    /// Rows of this partition.
+    pub rows_total: u64,
+    /// The last log entry so far.
+    pub entry: u64,
+    /// The last log entry of this partition.
+    pub entry_last: u64,
+    /// Bytes of the file so far.
+    pub bytes: u64,
+}
+
+impl PartitionProgress {
+    pub(super) fn of(fetch: &BackupFetch, partition: u32, bytes: u64) -> PartitionProgress {
+        let it = &fetch.partitions()[partition as usize];
+        let (rows, rows_total, entry_last) = (it.rows.rows(), it.rows_total, it.snapshot.0);
+        let entry = it.old.as_ref().map_or(0, |old| old.next().0 - 1);
+        PartitionProgress { partition, rows, rows_total, entry, entry_last, bytes }
+    }
+}
+
+/// A backup that has the rows of all partitions. They contain everything that was acknowledged
+/// before it began. Dropping it removes an incomplete file. Uploaded objects stay.
+pub struct Backup<'a> {
+    session: Session<'a>,
+    keyring: Keyring,
+    summary: BackupSummary,
+    target: Target,
+}
+
+enum Target {
+    File(Box<BackupWriter>, BackupFetch, Format),
+    Archive(Vec<EntriesUpload>),
+}
+
+impl<'a> Backup<'a> {
+    /// Writes the rows and the log to a new file, or adds them to the archive at a URL. The node
+    /// needs no setting `archive`.
+    ///
+    /// # Errors
+    /// The node cannot be reached or has no state, or the target cannot be written.
+    pub fn begin(
+        operator: &Operator<'a>,
+        to: &str,
+        missing_events: MissingEvents,
+        progress: &mut dyn FnMut(BackupProgress),
+    ) -> Result<Backup<'a>, String> {
+        let Operator { schema, settings, .. } = *operator;
+        let store = archive::is_url(to).then(|| archive_store::open_store(to)).transpose()?;
+        let keyring = Keyring::open(schema, settings)?;
+        // The node that has all events must also be the one that sends them.
+        let at = operator.at.pinned_to(operator.status(0)?.node);
+        let mut session = Session::open(operator.through(at), "backup")?;
+        let before = await_events(&session, missing_events, progress)?;
+        let (cluster, PartitionCount { homes, all: partitions }) =
+            (before[0].cluster.clone(), session.count);
+        let added = session.count.added();
+        let created_at = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros);
+        let confirmed = session.confirm()?;
+        let (target, firsts) = if let Some(store) = store {
+            let timeline = identity::parse_cluster_name(&cluster).map(timeline_of);
+            let timeline = timeline.ok_or("the node sent an invalid name of its cluster")?;
+            let begin = |partition| {
+                let missing = session.entries(partition, LogIndex(1), LogIndex(1))?.missing;
+                let missing =
+                    missing.map(|missing| missing.position()).transpose().map_err(text)?;
+                let (missing, hash) = missing.unwrap_or_default();
+                let mut descriptor = Descriptor::new(schema.service, timeline, partition, homes);
+                descriptor.added = added;
+                let upload =
+                    EntriesUpload::begin(&store, descriptor.starting_after(missing, hash), missing);
+                Ok((upload.map_err(text)?, missing.0 + 1))
+            };
+            let (uploads, firsts): (_, Vec<_>) =
+                (0..partitions).map(begin).collect::<Result<_, String>>()?;
+            (Target::Archive(uploads), firsts)
+        } else {
+            let (service, version) = (schema.service.into(), env!("CARGO_PKG_VERSION").into());
+            let header = Header {
+                service,
+                version,
+                cluster: cluster.clone(),
+                partitions,
+                created_at,
+                added,
+            };
+            let format = before.iter().map(|status| status.format).max().unwrap_or_default();
+            let writer = Box::new(BackupWriter::create(Path::new(to), header, format)?);
+            let fetch = BackupFetch::new(&confirmed, OldEntries::Included);
+            (Target::File(writer, fetch, format), vec![1; confirmed.len()])
+        };
+        let empty = |events_from| PartitionSummary { entry: 0, rows: 0, events_from };
+        let partitions = firsts.into_iter().map(empty).collect();
+        let summary = BackupSummary { cluster, created_at, partitions, homes, bytes: 0 };
+        let mut backup = Backup { session, keyring, summary, target };
+        let progress = &mut |partition| progress(BackupProgress::Partition(partition));
+        backup.write_file(progress)?;
+        backup.upload_checkpoints(&confirmed, progress)?;
+        Ok(backup)
+    }
+
+    /// Completes the backup. With several partitions, or with other services, it first adds the
+    /// entries up to now. A restore would otherwise have to rebuild the later rows from events.
+    ///
+    /// # Errors
+    /// As for [`Backup::begin`].
+    pub fn finish(mut self, has_other_services: bool) -> Result<BackupSummary, String> {
+        let may_add = !matches!(self.target, Target::File(_, _, format) if format < Format::V4);
+        if may_add && (has_other_services || self.summary.partitions.len() > 1) {
+            let confirmed = self.session.confirm()?;
+            match &mut self.target {
+                Target::File(_, fetch, _) => fetch.continue_until(&confirmed),
+                Target::Archive(uploads) => {
+                    for (partition, (upload, last)) in (0..).zip(uploads.iter_mut().zip(confirmed))
+                    {
+                        let count = &mut |_, bytes| self.summary.bytes += bytes;
+                        upload_entries(&mut self.session, (partition, upload), last, count)?;
+                    }
+                }
+            }
+            self.write_file(&mut |_| {})?;
+        }
+        if let Target::File(writer, ..) = self.target {
+            self.summary.bytes = writer.finish()?;
+        }
+        Ok(self.summary)
+    }
+
+    /// Writes the missing parts, if the target is a file.
+    fn write_file(&mut self, progress: &mut dyn FnMut(PartitionProgress)) -> Result<(), String> {
+        let Target::File(writer, fetch, _) = &mut self.target else { return Ok(()) };
+        while let Some((partition, part)) = self.session.next(fetch)? {
+            writer.add(match part {
+                Part::Rows(chunk) => RecordBody::Rows(
+                    encrypt_rows(&self.keyring.keys(partition), *chunk).map_err(text)?,
+                ),
+                Part::OldEntries(chunk) => RecordBody::Entries(chunk),
+                Part::LaterEntries(chunk) => {
+                    RecordBody::LaterEntries(LaterEntries { partition, chunk })
+                }
+            })?;
+            progress(PartitionProgress::of(fetch, partition, writer.bytes()));
+        }
+        for (summary, it) in self.summary.partitions.iter_mut().zip(fetch.partitions()) {
+            let events_from = it.old.as_ref().map_or(1, |old| old.first().0);
+            *summary = PartitionSummary { entry: it.snapshot.0, rows: it.rows.rows(), events_from };
+        }
+        Ok(())
+    }
+
+    /// Uploads the rows of each partition and the entries up to them, if the target is an archive.
+    fn upload_checkpoints(
+        &mut self,
+        confirmed: &[LogIndex],
+        progress: &mut dyn FnMut(PartitionProgress),
+    ) -> Result<(), String> {
+        let Backup { session, keyring, summary, target: Target::Archive(uploads) } = self else {
+            return Ok(());
+        };
+        let mut fetch = BackupFetch::new(confirmed, OldEntries::Omitted);
+        let mut checkpoint = CheckpointUpload::default();
+        while let Some((partition, Part::Rows(chunk))) = session.next(&mut fetch)? {
+            let upload = &mut uploads[partition as usize];
+            checkpoint.add(upload, &keyring.keys(partition), &chunk).map_err(text)?;
+            summary.bytes += chunk.encoded_len() as u64;
+            let done = PartitionProgress::of(&fetch, partition, summary.bytes);
+            progress(done);
+            if chunk.is_last {
+                let report = &mut |entry, bytes| {
+                    summary.bytes += bytes;
+                    progress(PartitionProgress { entry, bytes: summary.bytes, ..done });
+                };
+                upload_entries(session, (partition, upload), LogIndex(done.entry_last), report)?;
+                checkpoint.finish(upload).map_err(text)?;
+                let summary = &mut summary.partitions[partition as usize];
+                (summary.entry, summary.rows) = (done.entry_last, done.rows);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Uploads the entries up to `last`. `progress` receives the end and the bytes of each chunk.
+fn upload_entries(
+    session: &mut Session<'_>,
+    (partition, upload): (u32, &mut EntriesUpload),
+    last: LogIndex,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<(), String> {
+    while upload.end().index < last {
+        let chunk = session.entries(partition, upload.next(), last)?;
+        if chunk.missing.as_ref().is_some_and(|missing| missing.is_given_up) {
+            return Err(format!(
+                "the archive at this URL needs entry {}, which the cluster has given up; copy the \
+                 objects of the cluster's archive to an empty place instead (see \
+                 docs/operate/compaction.md#give-up-the-originals)",
+                chunk.from
+            ));
+        }
+        if chunk.entries.is_empty() {
+            return Err(format!("the node does not have entry {}; use another node", chunk.from));
+        }
+        let bytes = chunk.encoded_len() as u64;
+        let entries: Result<_, _> = chunk.entries.into_iter().map(LogEntry::try_from).collect();
+        entries.and_then(|entries| upload.append(entries)).map_err(text)?;
+        progress(upload.end().index.0, bytes);
+    }
+    Ok(())
+}
+
+pub(super) fn text(fault: Fault) -> String {
+    fault.to_string()
+}
+
+/// Waits until the node has all old events. Returns its status.
+fn await_events(
+    session: &Session<'_>,
+    missing_events: MissingEvents,
+    progress: &mut dyn FnMut(BackupProgress),
+) -> Result<Vec<ClusterStatus>, String> {
+    let (mut fewest, mut changed) = (u64::MAX, Instant::now());
+    loop {
+        let statuses = session.statuses()?;
+        let Some(lacking) = statuses.iter().find(|status| status.events_from > 1) else {
+            return Ok(statuses);
+        };
+        let missing = statuses.iter().map(|status| status.events_missing).sum();
+        if missing < fewest {
+            (fewest, changed) = (missing, Instant::now());
+        } else if changed.elapsed() > EVENTS_TIMEOUT {
+            if missing_events == MissingEvents::Allowed {
+                return Ok(statuses);
+            }
+            return Err(format!(
+                "the node at {} has only the events from entry {} on, and gets no older ones from \
+                 its peers; use another node, or --allow-missing-events if no node has them",
+                session.operator.at, lacking.events_from
+            ));
+        }
+        progress(BackupProgress::Waiting { missing });
+        thread::sleep(EVENTS_INTERVAL);
+    }
+}

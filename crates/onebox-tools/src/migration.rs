@@ -1,0 +1,296 @@
+//! The admin client of [migrations](onebox_replica::capabilities::migrations): sends commands to
+//! the leaders, and reads the logs for the [`Feeder`] of a rebuild.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use onebox_copies::second_site::Primary;
+use onebox_copies::{Added, CompactedEvents, CompactedStream, Feeder};
+use onebox_node::access::client_ids::timeline_of;
+use onebox_node::admin::client::{AdminClient, block_on};
+use onebox_node::admin::{Address, Operator};
+use onebox_node::directory::identity;
+use onebox_node::peers::wire::{ReplyMessage, RequestBody};
+use onebox_node::{Keyring, Settings, archive_store};
+use onebox_replica::TimelineId;
+use onebox_replica::archive::Archive;
+use onebox_replica::capabilities::migrations::Replayed;
+pub use onebox_replica::capabilities::migrations::{ListedTenant, Listing, MigrationCommand, Verb};
+use onebox_replica::entry::KIND_DATA;
+use onebox_replica::limits::REPLAY_EVENTS_MAX;
+use onebox_service::{Fault, Schema};
+use onebox_store::LogIndex;
+use onebox_store::keys::Keys;
+use onebox_store::log::LogEntry;
+use onebox_store::objects::ObjectStore;
+use prost::Message;
+
+use crate::leaders::Leaders;
+
+/// The longest wait for a leader that executes a request.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A client of all partitions. It follows changes of the leaders.
+pub struct MigrationClient {
+    schema: &'static Schema,
+    settings: Settings,
+    leaders: Leaders,
+    at: Address,
+    partitions: u32,
+    timeline: TimelineId,
+    /// The archive with the compacted streams, if a replay should use them.
+    compacted: Option<Arc<dyn ObjectStore>>,
+    replay: Option<Replay>,
+}
+
+/// A replay between two calls.
+struct Replay {
+    feeder: Feeder,
+    sources: Vec<Source>,
+    is_at_end: bool,
+}
+
+/// The unread events of a partition: the rest of a compacted stream, and then the log.
+struct Source {
+    keys: Keys,
+    compacted: Option<CompactedEvents>,
+    next: LogIndex,
+}
+
+impl MigrationClient {
+    /// `at` is the address of any node.
+    ///
+    /// # Errors
+    /// The node does not respond.
+    pub fn connect(
+        schema: &'static Schema,
+        settings: &Settings,
+        at: &Address,
+    ) -> Result<MigrationClient, String> {
+        let status = Operator::new(schema, settings, at.clone()).status(0)?;
+        let timeline = identity::parse_cluster_name(&status.cluster).map(timeline_of);
+        let timeline = timeline.ok_or_else(|| format!("the node at {at} has no cluster"))?;
+        let leaders = Leaders::new(schema, "migration", settings, timeline, vec![at.clone()])?;
+        let (settings, partitions) = (settings.clone(), status.partitions);
+        Ok(MigrationClient {
+            schema,
+            settings,
+            leaders,
+            at: at.clone(),
+            partitions,
+            timeline,
+            compacted: None,
+            replay: None,
+        })
+    }
+
+    /// Returns the progress of each partition, with all its tenants.
+    ///
+    /// # Errors
+    /// A partition has no leader.
+    pub fn list(&mut self) -> Result<Vec<Listing>, String> {
+        (0..self.partitions).map(|partition| self.list_partition(partition)).collect()
+    }
+
+    fn list_partition(&mut self, partition: u32) -> Result<Listing, String> {
+        let (mut tenants, mut tenant) = (Vec::new(), 0);
+        loop {
+            let response =
+                self.send(partition, MigrationCommand { tenant, ..Verb::List.into() })?;
+            let mut page = Listing::decode(&response[..]).map_err(|error| error.to_string())?;
+            tenants.append(&mut page.tenants);
+            tenant = page.next;
+            if tenant == 0 {
+                return Ok(Listing { tenants, ..page });
+            }
+        }
+    }
+
+    /// Sends a command to all partitions.
+    ///
+    /// # Errors
+    /// A partition has no leader, or has refused the command.
+    pub fn send_to_all(&mut self, command: &MigrationCommand) -> Result<(), String> {
+        if command.verb() == Verb::Finish {
+            let client =
+                AdminClient { settings: &self.settings, schema: self.schema, partition: 0 };
+            block_on(client.confirm_partitions(&self.at, self.partitions))?;
+        }
+        (0..self.partitions).try_for_each(|number| self.send(number, command.clone()).map(drop))
+    }
+
+    /// Sends a command to one partition, and returns the response.
+    ///
+    /// # Errors
+    /// The partition has no leader, or has refused the command.
+    pub fn send(&mut self, partition: u32, command: MigrationCommand) -> Result<Vec<u8>, String> {
+        let body = RequestBody::Migrate(command);
+        let result =
+            self.retry(partition, |leaders| match leaders.ask(partition, body.clone())? {
+                ReplyMessage::Done(done) => Ok(Ok(done.response.to_vec())),
+                ReplyMessage::Refused(refusal) => Ok(Err(refusal.message)),
+                other => Err(format!("the node has replied {other:?}")),
+            });
+        result?.map_err(|refusal| format!("partition {partition}: {refusal}"))
+    }
+
+    fn retry<T>(
+        &mut self,
+        partition: u32,
+        mut request: impl FnMut(&mut Leaders) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let until = Instant::now() + LEADER_TIMEOUT;
+        loop {
+            match request(&mut self.leaders) {
+                Err(_) if Instant::now() < until => self.leaders.pause(),
+                Err(error) => {
+                    return Err(format!(
+                        "partition {partition}: {error}; check `cluster status`, and repeat the \
+                         command"
+                    ));
+                }
+                Ok(value) => return Ok(value),
+            }
+            // This searches for a new leader. The next attempt reports a lasting failure.
+            let _ = self.leaders.committed(partition);
+        }
+    }
+
+    /// Lets [`replay`](Self::replay) begin with the compacted streams in an archive.
+    ///
+    /// # Errors
+    /// The URL is invalid, or the archive has no stream of this cluster.
+    pub fn use_compacted(&mut self, archive: &str) -> Result<(), String> {
+        self.compacted = Some(archive_store::open_store(archive)?);
+        self.sources().map(drop)
+    }
+
+    /// Sends earlier events to the tenants that await them, until about `until`. `listings` must be
+    /// newer than the previous call.
+    ///
+    /// # Errors
+    /// A partition has no leader, or events are missing.
+    pub fn replay(&mut self, listings: &[Listing], until: Instant) -> Result<(), String> {
+        let tenants: Vec<_> = listings.iter().map(|listing| listing.tenants.clone()).collect();
+        let earlier = self.replay.take().filter(|it| it.feeder.matches(&tenants, it.is_at_end));
+        let Some(mut replay) = earlier.map_or_else(|| self.begin(&tenants), |it| Ok(Some(it)))?
+        else {
+            return Ok(());
+        };
+        let mut ends = Vec::new();
+        for partition in 0..self.partitions {
+            ends.push(self.retry(partition, |leaders| leaders.committed(partition))?);
+        }
+        let Replay { feeder, sources, is_at_end } = &mut replay;
+        *is_at_end = false;
+        while !*is_at_end && Instant::now() < until {
+            let mut results = Vec::new();
+            for (partition, (source, end)) in (0..).zip(sources.iter_mut().zip(&ends)) {
+                if source.compacted.is_some() || source.next <= *end {
+                    results.push(self.read(feeder, partition, source)?);
+                    self.send_replays(feeder, listings)?;
+                }
+            }
+            *is_at_end = results.is_empty();
+            if let Some(Added::Blocked(name)) = results.first()
+                && !results.contains(&Added::All)
+            {
+                return Err(format!(
+                    "cannot rebuild tenant {name:?}: the logs lack some of its earlier events; if \
+                     the replay began with --compacted, repeat that command"
+                ));
+            }
+        }
+        feeder.flush();
+        self.send_replays(feeder, listings)?;
+        self.replay = Some(replay);
+        Ok(())
+    }
+
+    /// Returns a replay from the beginning, or `None` if no tenant awaits events.
+    fn begin(&self, tenants: &[Vec<ListedTenant>]) -> Result<Option<Replay>, String> {
+        let mut feeder = Feeder::new(tenants, REPLAY_EVENTS_MAX);
+        if feeder.is_empty() {
+            return Ok(None);
+        }
+        let sources = self.sources()?;
+        for (partition, source) in (0..).zip(&sources) {
+            source.compacted.iter().for_each(|events| feeder.expect_compacted(partition, events));
+        }
+        Ok(Some(Replay { feeder, sources, is_at_end: false }))
+    }
+
+    /// Returns the beginning of the events of each partition.
+    fn sources(&self) -> Result<Vec<Source>, String> {
+        let keyring = Keyring::open(self.schema, &self.settings)?;
+        let source = |partition| {
+            let (keys, mut stream) = (keyring.keys(partition), None);
+            if let Some(store) = &self.compacted
+                && let Some(archive) = Archive::open(store, self.timeline, partition)?
+            {
+                stream = CompactedStream::open(&archive, &keys)?;
+            }
+            let next = stream.as_ref().map_or(LogIndex(0), CompactedStream::index).next();
+            Ok(Source { keys, compacted: stream.map(CompactedEvents::new), next })
+        };
+        let sources: Result<Vec<_>, Fault> = (0..self.partitions).map(source).collect();
+        let sources = sources.map_err(|fault| fault.to_string())?;
+        if self.compacted.is_some() && sources.iter().all(|source| source.compacted.is_none()) {
+            return Err("the archive has no compacted stream of this cluster; check the URL, or \
+                        run `archive compact`"
+                .to_owned());
+        }
+        Ok(sources)
+    }
+
+    /// Adds the next events of a partition to the feeder. Reports a block only if the source has not
+    /// advanced.
+    fn read(
+        &mut self,
+        feeder: &mut Feeder,
+        partition: u32,
+        source: &mut Source,
+    ) -> Result<Added, String> {
+        if let Some(events) = &mut source.compacted {
+            let added = feeder.add_compacted(partition, events).map_err(|it| it.to_string());
+            source.compacted.take_if(|events| events.is_complete());
+            return added;
+        }
+        let first = source.next;
+        let entries = self.retry(partition, |leaders| leaders.entries(partition, first))?;
+        if entries.is_empty() {
+            return Err(format!(
+                "the leader of partition {partition} lacks entry {first}; `cluster status` shows \
+                 which nodes have all events; after `archive drop-originals`, use --compacted"
+            ));
+        }
+        for LogEntry { index, kind, data, .. } in entries {
+            if kind == KIND_DATA && !data.is_empty() {
+                let added = feeder.add_entry(partition, &source.keys, &data);
+                let added = added.map_err(|what| format!("cannot read entry {index}: {what}"))?;
+                if added != Added::All {
+                    return Ok(if index == first { added } else { Added::All });
+                }
+            }
+            source.next = index.next();
+        }
+        Ok(Added::All)
+    }
+
+    /// Sends the complete commands, no faster than the rate of their partitions.
+    fn send_replays(&mut self, feeder: &mut Feeder, listings: &[Listing]) -> Result<(), String> {
+        while let Some((partition, command)) = feeder.next_command() {
+            let events: usize = command.replays.iter().map(|it| it.replay.events.len()).sum();
+            let rate = listings[partition as usize].partition.rows_per_second.max(1);
+            let end = Instant::now() + Duration::from_secs(events as u64) / rate;
+            loop {
+                let response = self.send(partition, command.clone())?;
+                if !Replayed::decode(&response[..]).map_err(|it| it.to_string())?.is_partial {
+                    break;
+                }
+            }
+            std::thread::sleep(end.saturating_duration_since(Instant::now()));
+        }
+        Ok(())
+    }
+}

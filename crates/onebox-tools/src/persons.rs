@@ -1,0 +1,202 @@
+//! Erases a person, collects the confirmations of all nodes, and signs the receipt. Also activates a
+//! keyring in a cluster without encryption.
+//!
+//! Invariant: a receipt exists only if each member of each partition has confirmed that its keyring
+//! lacks the key. Each step can be repeated.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use onebox_node::Keyring;
+use onebox_node::admin::client::block_on;
+use onebox_node::admin::{Address, Operator, decode_response};
+use onebox_node::machine::clocks::Clocks;
+use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::persons::{KeyStatus, PersonAction, PersonCommand, PersonStatus};
+use onebox_service::{Time, Timestamp};
+
+use super::erasure::{await_confirmation, list_unconfirmed, sign};
+
+/// A person in the tenant of an operator.
+#[derive(Clone, Copy)]
+pub struct Person<'p> {
+    /// The cluster and the tenant.
+    pub operator: &'p Operator<'p>,
+    /// The id, as text.
+    pub id: &'p str,
+}
+
+/// The key of a person on one node.
+#[derive(Debug, Clone)]
+pub struct NodeKey {
+    /// The id of the node.
+    pub node: u64,
+    /// Its peer address.
+    pub address: String,
+    /// `None` if the node does not respond.
+    pub status: Option<KeyStatus>,
+}
+
+impl Person<'_> {
+    /// Returns the status in the rows of the tenant, and in the keyring of each node.
+    ///
+    /// # Errors
+    /// The tenant does not exist, or a partition has no leader.
+    pub fn status(self) -> Result<(PersonStatus, Vec<NodeKey>), String> {
+        Ok((self.operator.command(self.command(PersonAction::Read, 0))?, block_on(self.keys())?))
+    }
+
+    /// Hides the values of the person, in a cluster without a keyring.
+    ///
+    /// # Errors
+    /// The tenant does not exist, or the cluster has a keyring.
+    pub fn erase_rows(self) -> Result<PersonStatus, String> {
+        Ok(self.operator.command(self.command(PersonAction::Erase, 0))?)
+    }
+
+    /// Erases the person, and returns the receipt. `progress` receives the reason of each wait.
+    ///
+    /// # Errors
+    /// The tenant does not exist, the keyring differs, or a node has not confirmed in time.
+    pub fn erase(
+        self,
+        timeout: Duration,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<String, String> {
+        let Operator { schema, settings, ref at, tenant } = *self.operator;
+        let tree = Keyring::open(schema, settings)?.tree().ok_or(
+            "the receipt needs the cluster's keyring; set keyring and master_key. A cluster without \
+             a keyring keeps the data in its files; add --rows-only to hide it nevertheless (see \
+             docs/operate/persons.md)",
+        )?;
+        let status: PersonStatus =
+            self.operator.command(self.command(PersonAction::Erase, tree.id()))?;
+        let until = Instant::now() + timeout;
+        let confirmed =
+            block_on(await_confirmation(until, progress, async || self.confirm(tree.id()).await))?;
+        let mut text = format!(
+            "receipt of erasure\nperson: {:?}\ntenant: {tenant}\nservice: {}\ncluster: {}\n\
+             erased at {}, key destroyed\n{confirmed}",
+            self.id,
+            schema.service,
+            block_on(self.operator.client().status(at))?.cluster,
+            Timestamp::from(Time(status.erased_at.unwrap_or_default())),
+        );
+        text += "not covered: the id, and values from fields that were not marked as personal\n";
+        if !status.has_personal_fields {
+            text +=
+                "NOT COVERED: all present fields, because the schema marks no field as personal\n";
+        }
+        if status.activated_at > 0 {
+            let time = Timestamp::from(Time(status.activated_at));
+            text +=
+                &format!("not covered: values from before the keyring's activation at {time}\n");
+        }
+        text += &format!("complete: {}\n", Timestamp::from(Clocks::start().read().wall));
+        Ok(sign(&tree, text))
+    }
+
+    /// Returns the lines of the receipt, if all nodes have destroyed the key.
+    async fn confirm(self, keyring: u64) -> Result<String, String> {
+        let mut lines = String::new();
+        let mut confirmed = BTreeSet::new();
+        for key in self.keys().await? {
+            if !key.status_in(keyring)?.is_destroyed {
+                return Err(format!("{} still has the key", key.name()));
+            }
+            lines += &format!("  confirmed by {}\n", key.name());
+            confirmed.insert(key.node);
+        }
+        if holders(self.operator).await?.keys().any(|node| !confirmed.contains(node)) {
+            return Err("a node has joined meanwhile".to_owned());
+        }
+        let client = self.operator.client();
+        if client.status(&self.operator.at).await?.is_placed {
+            lines += &list_unconfirmed(client, &self.operator.at, &confirmed).await?;
+        }
+        Ok(lines)
+    }
+
+    async fn keys(self) -> Result<Vec<NodeKey>, String> {
+        let mut keys = Vec::new();
+        for (node, (address, route)) in holders(self.operator).await? {
+            let request = self.command(PersonAction::InspectKey, 0).into();
+            let reply = self.operator.client().request(&route, request).await;
+            let reply = reply.ok().filter(|reply| reply.hello.node == node);
+            let status = reply.and_then(|reply| decode_response(reply.response.reply).ok());
+            keys.push(NodeKey { node, address, status });
+        }
+        Ok(keys)
+    }
+
+    fn command(self, action: PersonAction, keyring: u64) -> PartitionCommand {
+        PartitionCommand::Person(PersonCommand {
+            action: action as i32,
+            tenant: self.operator.tenant.to_owned(),
+            person: self.id.to_owned(),
+            keyring,
+            after: 0,
+        })
+    }
+}
+
+impl NodeKey {
+    fn name(&self) -> String {
+        format!("node {:x} at {}", self.node, self.address)
+    }
+
+    fn status_in(&self, keyring: u64) -> Result<&KeyStatus, String> {
+        match &self.status {
+            Some(status) if status.keyring == keyring => Ok(status),
+            Some(_) => Err(format!("{} runs without the keyring {keyring:016x}", self.name())),
+            None => Err(format!("{} does not respond", self.name())),
+        }
+    }
+}
+
+/// Lets the keyring of the settings seal all new personal values.
+///
+/// # Errors
+/// A node is stopped, or runs without this keyring.
+pub fn activate_keyring(operator: &Operator<'_>) -> Result<(), String> {
+    let tree = Keyring::open(operator.schema, operator.settings)?.tree();
+    let keyring = tree.ok_or("there is no keyring; set keyring and master_key")?.id();
+    let nobody = Person { operator, id: "" };
+    block_on(async {
+        for key in nobody.keys().await? {
+            key.status_in(keyring).map_err(|reason| {
+                format!("{reason}; restart it with a copy of the keyring, and repeat the command")
+            })?;
+        }
+        let partitions = operator.client().status(&operator.at).await?.partitions;
+        let request = nobody.command(PersonAction::ActivateKeyring, keyring).into();
+        for partition in 0..partitions {
+            let reply = operator.client_of(partition).ask_leader(&operator.at, &request).await?;
+            decode_response::<()>(Some(reply))?;
+        }
+        operator.client().confirm_partitions(&operator.at, partitions).await
+    })
+}
+
+/// Returns the members of all partitions and the running nodes without a replica, each with its peer
+/// address and the route to it.
+async fn holders(operator: &Operator<'_>) -> Result<BTreeMap<u64, (String, Address)>, String> {
+    let at = &operator.at;
+    let mut holders = BTreeMap::new();
+    let partitions = operator.client().status(at).await?.partitions;
+    for partition in 0..partitions {
+        // A follower may lack the newest member.
+        let client = operator.client_of(partition);
+        let leader = client.leader(at).await?;
+        let leader = leader.ok_or_else(|| format!("partition {partition} has no leader"))?;
+        let (leader, status) = client.holder(&leader.address).await?;
+        let spare = status.known.iter().filter(|it| status.is_placed && it.is_connected);
+        for &node in status.voters.iter().chain(&status.learners).chain(spare.map(|it| &it.node)) {
+            let known = status.known_node(node);
+            let known = known.ok_or_else(|| format!("node {node:x} has no address"))?;
+            let route = if node == status.node { leader.clone() } else { at.of_member(known) };
+            holders.entry(node).or_insert((known.address.clone(), route));
+        }
+    }
+    operator.client().confirm_partitions(at, partitions).await.map(|()| holders)
+}

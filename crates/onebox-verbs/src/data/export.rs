@@ -1,0 +1,170 @@
+//! `export`: writes the rows of a running cluster, or of an archived moment, to a SQLite database
+//! or to Parquet files.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use onebox_node::Settings;
+use onebox_service::Service;
+use onebox_service::personal::Opener;
+use onebox_spec::Catalogue;
+use onebox_spec::sandbox::tenant_rows;
+use onebox_tools::archive::{RestoreOptions, Target};
+use onebox_tools::backup::{self, Inconsistency, RestoredService};
+use onebox_tools::mirror::LogIndex;
+
+use super::archive;
+use super::backup::describe_progress;
+use crate::context::Context;
+use crate::exports::sqlite;
+use crate::terminal::{ProgressBar, grouped, print};
+use crate::{target, values};
+
+/// Writes current or former rows to SQLite or Parquet
+#[derive(clap::Args)]
+#[command(mut_arg("at", |at| at.conflicts_with_all(["until", "from", "timeline"])))]
+pub(crate) struct Args {
+    /// The database, or a new directory for --parquet; FILE.data is temporary
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    out: PathBuf,
+    /// Tenant whose rows are written
+    #[arg(long, value_name = "NAME", default_value = "default")]
+    tenant: String,
+    /// Writes one Parquet file for each table
+    #[arg(long)]
+    parquet: bool,
+    /// Writes the rows of all tenants
+    #[arg(long, requires = "parquet", conflicts_with = "tenant")]
+    all_tenants: bool,
+    #[command(flatten)]
+    target: target::Target,
+    /// Reads this moment from the archive, see `restore --until`
+    #[arg(long, value_name = "TIME|ID", value_parser = Target::parse)]
+    until: Option<Target>,
+    #[command(flatten)]
+    source: archive::Source,
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (service, settings) = (&context.service, context.settings()?);
+    let Args { out, tenant, .. } = arguments;
+    // Without its last slash, a directory is not the parent of the temporary one.
+    let out = &out.components().collect::<PathBuf>();
+    let data = &PathBuf::from(format!("{}.data", out.display()));
+    let is_parquet = arguments.parquet;
+    if is_parquet && !cfg!(feature = "parquet") {
+        return Err(
+            "--parquet needs the feature `parquet` of onebox; in Rust, add it to Cargo.toml; for \
+             TypeScript, see docs/start/install.md"
+                .to_owned(),
+        );
+    }
+    if is_parquet && out.exists() {
+        return Err(format!("{} exists already; choose another --out", out.display()));
+    }
+    if data.exists() {
+        return Err(format!(
+            "{} exists already, perhaps from an interrupted export; remove it, or choose another \
+             --out",
+            data.display()
+        ));
+    }
+    let copied = if arguments.until.is_some() || arguments.source.is_given() {
+        let target = arguments.until.unwrap_or(Target::End);
+        let options = RestoreOptions {
+            target,
+            events_only: false,
+            is_for_reading: true,
+            fences: false,
+            inconsistency: Inconsistency::Reduced,
+        };
+        let from = arguments.source.open(context, target.timeline())?;
+        let (settings, data) = (settings.clone(), data.clone());
+        archive::restore_all(&[RestoredService { service, settings, from, data }], options)
+            .map(|()| Vec::new())
+    } else {
+        let (at, mut bar) = (arguments.target.admin_address(context)?, ProgressBar::begin());
+        backup::copy_rows(service, settings, &at, data, &mut |progress| {
+            bar.show(|| describe_progress(progress));
+        })
+    };
+    let written = copied.and_then(|ends| {
+        let service = &active_code(service, settings, data)?;
+        #[cfg(feature = "parquet")]
+        if is_parquet {
+            let tenant = (!arguments.all_tenants).then_some(&tenant[..]);
+            return write_parquet(service, settings, tenant, (data, out));
+        }
+        write(service, settings, tenant, (data, out), &ends)
+    });
+    let removed = if data.exists() { std::fs::remove_dir_all(data) } else { Ok(()) };
+    print(&format!("wrote {}: {}\n", out.display(), written?))?;
+    removed.map_err(|error| format!("cannot remove {}: {error}", data.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the version of a pushed service that has the tables of the copy.
+fn active_code(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    data: &Path,
+) -> Result<Arc<dyn Service>, String> {
+    let Some(pushed) = service.pushed() else { return Ok(Arc::clone(service)) };
+    let read = onebox_tools::read_offline(service, data, settings, "default", |view, _| {
+        pushed.active(view)
+    });
+    read.map(|(_, active)| active).map_err(|error| error.to_string())
+}
+
+/// Writes the rows of the tenant to the database. Returns a summary. `ends` has the last entry of
+/// each partition, if the directory has further ones of its own.
+fn write(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    tenant: &str,
+    (data, out): (&Path, &Path),
+    ends: &[LogIndex],
+) -> Result<String, String> {
+    let read = onebox_tools::read_offline(service, data, settings, tenant, |view, tenant| {
+        Ok((view.position().index, tenant_rows(&Opener::new(&**service, view, tenant)?, tenant)?))
+    });
+    let (partition, (entry, rows)) = read.map_err(|error| error.to_string())?;
+    let entry = ends.get(partition as usize).unwrap_or(&entry);
+    sqlite::write(out, &sqlite::tables(&Catalogue::new(service.schema()), &rows)?)?;
+    Ok(format!("{} rows as of entry {entry}, of the tenant {tenant}", grouped(rows.len() as u64)))
+}
+
+/// Writes the rows of a tenant, or of all tenants, to Parquet files. Returns a summary.
+#[cfg(feature = "parquet")]
+fn write_parquet(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    tenant: Option<&str>,
+    (data, out): (&Path, &Path),
+) -> Result<String, String> {
+    let mut files =
+        crate::exports::parquet::ParquetFiles::create(&Catalogue::new(service.schema()), out)?;
+    let (mut tenants, mut bar) = (0, ProgressBar::begin());
+    let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
+        tenants += 1;
+        let rows = Opener::new(&**service, space, id).map_err(|fault| fault.to_string())?;
+        files.add(&rows, (name, id), &mut |rows| {
+            bar.show(|| {
+                crate::terminal::Step::without_total(format!("{} rows written", grouped(rows)))
+            });
+        })
+    };
+    let read = match tenant {
+        Some(name) => onebox_tools::read_offline(service, data, settings, name, |view, id| {
+            Ok(add(view, name, id))
+        })
+        .and_then(|(_, added)| Ok(added?)),
+        None => onebox_tools::read_all_offline(service, data, settings, |view, name, id| {
+            add(view, name, id)
+        }),
+    };
+    read.map_err(|error| error.to_string())?;
+    let of = tenant.map_or_else(|| format!("{tenants} tenants"), |it| format!("the tenant {it}"));
+    Ok(format!("{} rows of {of}", grouped(files.finish(out)?)))
+}

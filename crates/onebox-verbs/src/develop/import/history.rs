@@ -1,0 +1,167 @@
+//! Relates a file to the earlier runs of its import, before the first row is sent.
+//!
+//! The identity of a row depends on how the file is read. The cluster therefore keeps each reading,
+//! and a run also looks its rows up in the former ones. If each mark belongs to a row of the file,
+//! no row can take effect twice. Other marks indicate another file, or unknown options.
+
+mod comparison;
+mod doubt;
+mod evidence;
+mod legacy;
+mod notes;
+mod remote;
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use onebox_admin::ImportState;
+
+pub(super) use self::comparison::Lines;
+use self::doubt::Doubt;
+pub(super) use self::doubt::IfSeen;
+use self::evidence::Evidence;
+use self::notes::{FileNote, Notes};
+pub(super) use self::remote::RemoteImport;
+use super::conversion::Conversion;
+use super::reading::Reading;
+use super::source::Source;
+use crate::process::logging::print_error;
+
+/// The rows with which a renamed copy is recognized.
+const SAMPLE_ROWS: usize = 40;
+/// The same, for each other reading that the original may have had.
+const OTHER_SAMPLE_ROWS: usize = 8;
+/// The comparisons of one run, while other runs change the import.
+const ATTEMPTS_MAX: usize = 8;
+
+/// The conditions under which a run sends its rows.
+#[derive(Default)]
+pub(super) struct Plan {
+    /// The rows that took effect in another reading.
+    pub(super) reread: Lines,
+    /// `None` in a cluster without notes.
+    pub(super) epoch: Option<u32>,
+}
+
+struct Run<'r, 's> {
+    import: RemoteImport<'r>,
+    source: &'r Source<'s>,
+    current: &'r mut Conversion<'s>,
+    if_seen: Option<IfSeen>,
+    sample: Vec<String>,
+}
+
+/// Returns an error if the run must send nothing. Otherwise the cluster has noted the run.
+pub(super) fn plan<'s>(
+    import: RemoteImport<'_>,
+    source: &Source<'s>,
+    current: &mut Conversion<'s>,
+    if_seen: Option<IfSeen>,
+) -> Result<Plan, String> {
+    let sample = current.sample(SAMPLE_ROWS)?;
+    if sample.is_empty() {
+        // No row is valid.
+        return Ok(Plan::default());
+    }
+    let mut run = Run { import, source, current, if_seen, sample };
+    for _ in 0..ATTEMPTS_MAX {
+        let state = match import.inspect(&run.sample[..1]) {
+            // These are the responses of older nodes.
+            Err(error) if matches!(error.status, Some(403 | 404 | 501)) => {
+                if if_seen == Some(IfSeen::Stop) {
+                    return Err(format!(
+                        "--if-seen stop needs the earlier runs, which the cluster does not report \
+                         ({}); if nodes run release 0.2.0, upgrade them first",
+                        error.message
+                    ));
+                }
+                legacy::check_without_lookup(source, run.current, &error.message)?;
+                print_error(&format!(
+                    "warning: the file is not compared with earlier runs ({}); without --key, \
+                     rows take effect again if changed options give them other values",
+                    error.message
+                ));
+                return Ok(Plan::default());
+            }
+            state => state?,
+        };
+        if let Some(plan) = run.attempt(&state)? {
+            return Ok(plan);
+        }
+    }
+    Err(format!("another run is changing the import {:?}; wait until it has ended", import.name))
+}
+
+impl Run<'_, '_> {
+    /// Returns `None` if the import has changed meanwhile.
+    fn attempt(&mut self, state: &ImportState) -> Result<Option<Plan>, String> {
+        if state.refuses_rows {
+            // The refusal of the first row states the reason.
+            return Ok(Some(Plan { epoch: state.keeps_notes.then_some(0), ..Plan::default() }));
+        }
+        let mut notes = Notes::of(state)?;
+        let reading = self.current.reading.clone();
+        let table = &self.current.table;
+        let file = table
+            .import
+            .is_none()
+            .then(|| FileNote::of(self.source, table.row_count, &self.sample));
+        let is_same_file = file == notes.file && file.is_some_and(|it| it.digest.is_some());
+        if is_same_file && notes.readings == std::slice::from_ref(&reading) {
+            return Ok(Some(Plan { epoch: Some(state.epoch), ..Plan::default() }));
+        }
+        let import = self.import;
+        let evidence = match state.marks {
+            0 => Evidence::default(),
+            marks => Evidence::collect(self.source, self.current, &notes, marks, &|rows| {
+                import.look_up(rows)
+            })?,
+        };
+        if let Some(doubt) = evidence.doubt(&reading, file, notes.file) {
+            doubt.settle(self.if_seen)?;
+            if let Doubt::Incomparable { contrast, .. } = &doubt {
+                notes.accepted = Some(hash(contrast));
+            }
+        }
+        if evidence.comparison.explained == 0
+            && file.is_some()
+            && let Some(original) = self.find_original(&reading)?
+        {
+            Doubt::Copy { original }.settle(self.if_seen)?;
+        }
+        let reread = evidence.comparison.reread;
+        if !state.keeps_notes {
+            return Ok(Some(Plan { reread, epoch: None }));
+        }
+        // A counter would repeat its values after `imports forget` or a restore.
+        let is_new_epoch = state.epoch == 0 || notes.excludes(&reading);
+        let epoch = if is_new_epoch { fastrand::u32(1..) } else { state.epoch };
+        notes.add(evidence.former, &reading)?;
+        notes.original_marks = match file {
+            None => notes.original_marks.or(Some(state.marks)),
+            Some(_) => notes.original_marks.filter(|_| file == notes.file),
+        };
+        notes.file = file.or(notes.file);
+        Ok(import.store(state, &notes, epoch)?.then_some(Plan { reread, epoch: Some(epoch) }))
+    }
+
+    fn find_original(&self, reading: &Reading) -> Result<Option<String>, String> {
+        let head = self.source.head()?;
+        let unscaled = reading
+            .value("--scale")
+            .and_then(|_| head.replay(&reading.without("--scale"), reading));
+        let mut rows = self.sample.clone();
+        for mut other in legacy::open(&head, reading).into_iter().chain(unscaled) {
+            rows.extend(other.sample(OTHER_SAMPLE_ROWS)?);
+        }
+        rows.sort();
+        rows.dedup();
+        self.import.find_original(&reading.method, &rows)
+    }
+}
+
+/// If a build has another function, it only compares a known file again.
+fn hash(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}

@@ -1,0 +1,115 @@
+//! The notes that a cluster keeps about the runs of an import. The replica's FORMAT.md has their
+//! members.
+//!
+//! Invariant: the notes contain no cell, and no hash with which a secret or a personal value could
+//! be guessed.
+
+use onebox_admin::ImportState;
+use serde::{Deserialize, Serialize};
+
+use super::hash;
+use crate::develop::import::reading::Reading;
+use crate::develop::import::source::Source;
+
+/// The readings of one import. A run can have to read its file in each of them.
+const READINGS_MAX: usize = 32;
+/// A shorter file is compared quickly, and its hash could reveal an ignored cell.
+const HASHED_ROWS_MIN: u64 = 10_000;
+
+#[derive(Default, Clone, Serialize, Deserialize)]
+pub(super) struct Notes {
+    /// In the order of their first use.
+    pub(super) readings: Vec<Reading>,
+    /// The position of the reading of the last run.
+    latest: usize,
+    /// The last file that was not one of rejected rows.
+    pub(super) file: Option<FileNote>,
+    /// A hash of the last change of options that the user has accepted without a comparison.
+    pub(super) accepted: Option<u64>,
+    /// The number of marks before the first run of rejected rows since `file` has changed.
+    pub(super) original_marks: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FileNote {
+    pub(super) rows: u64,
+    pub(super) digest: Option<u64>,
+    /// A hash of the values of `--set`.
+    pub(super) constants: Option<u64>,
+    /// For a workbook, a hash of the name of the sheet.
+    pub(super) sheet: Option<u64>,
+}
+
+impl Notes {
+    pub(super) fn of(state: &ImportState) -> Result<Notes, String> {
+        if state.notes.is_empty() {
+            return Ok(Notes::default());
+        }
+        serde_json::from_str(&state.notes).map_err(|error| {
+            format!(
+                "the notes of the import {:?} are unreadable: {error}; use the build that began it",
+                state.name
+            )
+        })
+    }
+
+    pub(super) fn readings_of(&self, method: &str) -> Vec<Reading> {
+        self.readings.iter().filter(|reading| reading.method == method).cloned().collect()
+    }
+
+    /// Returns true if a run that is still active could give a row another identity.
+    pub(super) fn excludes(&self, current: &Reading) -> bool {
+        self.readings.get(self.latest) != Some(current)
+            && !self.readings_of(&current.method).iter().all(|it| it.agrees_with(current))
+    }
+
+    /// Records a run. `former` replaces the other readings of its method.
+    pub(super) fn add(&mut self, former: Vec<Reading>, current: &Reading) -> Result<(), String> {
+        self.readings.retain(|reading| reading.method != current.method);
+        self.readings.extend(former);
+        self.latest =
+            self.readings.iter().position(|it| it == current).unwrap_or(self.readings.len());
+        if self.latest == self.readings.len() {
+            self.readings.push(current.clone());
+        }
+        if self.readings.len() > READINGS_MAX {
+            return Err(format!(
+                "the import has been read in {READINGS_MAX} different ways; use the options of an \
+                 earlier run, or give new data another --name"
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl FileNote {
+    /// `sample` has identities of rows, which change with the schema.
+    pub(super) fn of(source: &Source<'_>, rows: u64, sample: &[String]) -> FileNote {
+        let is_public = !source.has_secrets() && !source.has_personal_fields();
+        let mut constants = source.options.set.clone();
+        constants.sort();
+        FileNote {
+            rows,
+            digest: (is_public && rows >= HASHED_ROWS_MIN).then(|| hash(&(source.digest, sample))),
+            constants: is_public.then(|| hash(&constants)),
+            sheet: source.options.sheet.as_ref().map(hash),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_further_reading_exceeds_the_limit() {
+        let reading = |number: usize| Reading {
+            method: "Put".into(),
+            as_format_4: false,
+            flags: vec![("--ignore".into(), number.to_string())],
+        };
+        let all = Vec::from_iter((0..READINGS_MAX).map(reading));
+        assert_eq!(Notes::default().add(all.clone(), &reading(0)), Ok(()));
+        assert!(Notes::default().add(all, &reading(READINGS_MAX)).is_err());
+    }
+}

@@ -1,0 +1,95 @@
+//! `keyring`: creates, activates, shows and rotates the keyring, and verifies receipts.
+
+use std::process::ExitCode;
+
+use onebox_node::Keyring;
+use onebox_tools::{erasure, persons};
+use serde_json::{Value, json};
+
+use crate::context::Context;
+use crate::target::Target;
+use crate::terminal::{Form, print};
+
+/// Manages the keys that encrypt the data of tenants and persons
+#[derive(clap::Args)]
+#[command(after_help = "The settings keyring and master_key select the keyring.")]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Creates the keyring of a new cluster
+    Create {
+        /// Seals only personal fields; also for a cluster that began without a keyring
+        #[arg(long)]
+        persons_only: bool,
+    },
+    /// Lets a keyring from `create --persons-only` seal new values, once all nodes have it
+    Activate(Target),
+    /// Prints the id, the public key and the destroyed keys
+    Show(Form),
+    /// Encrypts the keyring under the first master key
+    Rotate,
+    /// Verifies the signature of a receipt; needs no keyring
+    Verify {
+        /// Output of `tenant erase` or `person erase`
+        #[arg(value_name = "FILE")]
+        receipt: String,
+        /// Key, as `keyring show` prints it
+        #[arg(long, value_name = "KEY")]
+        public_key: String,
+    },
+}
+
+pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (schema, settings) = (context.schema(), context.settings()?);
+    let text = match &arguments.action {
+        Action::Create { persons_only: true } => format!(
+            "created {}\nCopy it to all nodes, and keep a copy. Without it, all personal fields \
+             are lost.\nRestart each node with it, and then run `keyring activate`.\n",
+            Keyring::create_for_persons(schema, settings)?.display()
+        ),
+        Action::Activate(target) => {
+            persons::activate_keyring(&target.operator(context, "default")?)?;
+            "the keyring seals all new values of personal fields\n".to_owned()
+        }
+        Action::Create { persons_only: false } => format!(
+            "created {}\nCopy it to all nodes, and keep a copy. Without it, all data is lost.\n",
+            Keyring::create(schema, settings)?.display()
+        ),
+        Action::Rotate => Keyring::rotate(schema, settings)
+            .map(|()| "this keyring now needs only the first master key\n".to_owned())?,
+        Action::Show(form) => {
+            let tree = Keyring::open(schema, settings)?.tree();
+            let tree = tree.ok_or("there is no keyring; set keyring and master_key")?;
+            let (id, key, count) =
+                (tree.id(), erasure::public_key(&tree), tree.destroyed().count());
+            let mut text = format!("id: {id:016x}\npublic key: {key}\ndestroyed keys: {count}\n");
+            text.extend(
+                tree.destroyed().map(|(at, tenant)| format!("  partition {at}, {tenant}\n")),
+            );
+            let persons = tree.persons().count_destroyed();
+            text += &format!("erased persons: {persons}\n");
+            let destroyed =
+                tree.destroyed().map(|(at, tenant)| json!({ "partition": at, "tenant": tenant.0 }));
+            let (id, destroyed) = (format!("{id:016x}"), Value::from_iter(destroyed));
+            let json = json!({
+                "id": id, "publicKey": key, "destroyedKeys": destroyed, "erasedPersons": persons,
+            });
+            return form.print(&json, || text).map(|()| ExitCode::SUCCESS);
+        }
+        Action::Verify { receipt, public_key } => verify(receipt, public_key)?,
+    };
+    print(&text).map(|()| ExitCode::SUCCESS)
+}
+
+fn verify(path: &str, key: &str) -> Result<String, String> {
+    let text =
+        onebox_input::text::read(path).map_err(|error| format!("cannot read {path}: {error}"))?;
+    match erasure::is_authentic(&text, key) {
+        true => Ok("the signature is valid\n".to_owned()),
+        false => Err(format!("{path} was changed, or was not signed with this key")),
+    }
+}

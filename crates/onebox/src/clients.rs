@@ -1,9 +1,0 @@
-//! Generates the typed clients and the OpenAPI document of a service from its schema.
-
-mod identifiers;
-mod model;
-mod names;
-pub(crate) mod openapi;
-pub(crate) mod python;
-mod routes;
-pub(crate) mod typescript;
