@@ -1,5 +1,6 @@
 //! Sets up logging to standard error: text on a terminal, JSON otherwise.
 
+mod legacy;
 mod output;
 
 use std::io::{IsTerminal, Write};
@@ -57,7 +58,7 @@ fn levels(setting: &str) -> Result<Targets, String> {
     let has_level = onebox_input::list(setting).any(|item| level(item).is_some());
     let is_module = |item: &str| has_level || item.starts_with("onebox") || item.contains("::");
     let default = Targets::new().with_default(LevelFilter::ERROR);
-    onebox_input::list(setting).try_fold(default, |levels, item| {
+    let named = onebox_input::list(setting).try_fold(default, |levels, item| {
         let with_level = match item.split_once('=') {
             Some((module, word)) => level(word).map(|it| levels.with_target(module.trim(), it)),
             None if level(item).is_none() && is_module(item) => {
@@ -66,7 +67,8 @@ fn levels(setting: &str) -> Result<Targets, String> {
             None => level(item).map(|level| levels.with_default(level)),
         };
         with_level.ok_or_else(|| format!("{item:?} has no level; use error, warn, info or debug"))
-    })
+    })?;
+    Ok(legacy::with_moved_modules(&named))
 }
 
 /// Gives the log a moment to reach standard error. Call it before the process ends.
@@ -101,6 +103,19 @@ mod tests {
     use tracing::Level;
 
     use super::levels;
+
+    #[test]
+    fn a_moved_module_has_the_level_of_its_former_path() {
+        let logs = |setting| {
+            levels(setting)
+                .unwrap()
+                .would_enable("onebox_tools::second_site::backend", &Level::INFO)
+        };
+        assert!(logs("info") && logs("onebox_node=info") && logs("onebox_tools=info"));
+        assert!(logs("onebox_node::roles::second_site::backend=info"));
+        assert!(!logs("onebox_node=info,onebox_node::roles=warn"));
+        assert!(!logs("onebox_node=info,onebox_tools=warn") && !logs("onebox_node::tools=info"));
+    }
 
     #[test]
     fn no_spelling_of_a_level_hides_errors() {
