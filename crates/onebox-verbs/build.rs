@@ -1,7 +1,8 @@
 //! Finds the commit that `--version` prints, and passes it as `ONEBOX_COMMIT`. The packages
 //! `onebox-verbs` and `onebox-cli` share this file.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
@@ -26,17 +27,35 @@ fn checked_out_commit() -> Option<String> {
     Some(describe(&git(&["rev-parse", "HEAD"])?, !changes.is_empty()))
 }
 
-/// A debug build of a service names the commit at the time when the sources last changed, because
-/// each commit would otherwise compile all services again.
+/// A debug build of a service names the commit at the time when the verbs or their dependencies last
+/// changed, because each commit, and each edit of another crate, would otherwise compile them again.
 fn watch_sources() {
-    let crates = fs::read_dir("..").into_iter().flatten().flatten().map(|it| it.path().join("src"));
-    let mut paths: Vec<PathBuf> = crates.chain(["../../Cargo.toml".into()]).collect();
+    let mut crates = BTreeSet::new();
+    let mut paths = vec![PathBuf::from("../../Cargo.toml")];
     if env!("CARGO_PKG_NAME") == "onebox-cli" || env::var("PROFILE").as_deref() == Ok("release") {
+        crates.extend(fs::read_dir("..").into_iter().flatten().flatten().map(|it| it.path()));
         let histories = ["logs/HEAD", "reftable"].map(|it| git(&["rev-parse", "--git-path", it]));
         paths.extend(histories.into_iter().flatten().map(PathBuf::from));
+    } else {
+        add_with_dependencies(env!("CARGO_PKG_NAME"), &mut crates);
     }
+    paths.extend(crates.iter().map(|folder| folder.join("src")));
     for path in paths.iter().filter(|path| path.exists()) {
         println!("cargo::rerun-if-changed={}", path.display());
+    }
+}
+
+/// Adds the folder of a crate, and the folders of the crates of onebox below it.
+fn add_with_dependencies(name: &str, folders: &mut BTreeSet<PathBuf>) {
+    let folder = Path::new("..").join(name);
+    let Ok(manifest) = fs::read_to_string(folder.join("Cargo.toml")) else { return };
+    if folders.insert(folder) {
+        let section = manifest.lines().skip_while(|line| *line != "[dependencies]").skip(1);
+        let lines = section.take_while(|line| !line.starts_with('['));
+        let names = lines.filter_map(|line| line.split(['.', ' ']).next());
+        for name in names.filter(|name| name.starts_with("onebox")) {
+            add_with_dependencies(name, folders);
+        }
     }
 }
 
