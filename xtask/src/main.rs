@@ -25,7 +25,8 @@ Checks
               --no-clippy omits clippy. The complete check, tests included, is .ci/run.
   features    Check that all cargo features, and the fuzz targets, compile. --each checks each
               feature of the crate onebox alone.
-  tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work.
+  tidy        Check module headers, links, DEPENDENCIES.md and markers of unfinished work, and that
+              no new code has a String as its error.
 
 Releases
   dist [--profile NAME | --binaries FOLDER] [--out FOLDER]

@@ -1,6 +1,8 @@
 //! Text rules that neither the compiler, clippy, cargo-deny nor cargo-machete can check, and the
 //! checksums of the files that releases have left behind.
 
+mod string_errors;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -32,8 +34,9 @@ const CONFINED_LIBRARIES: [(&str, &[&str]); 2] = [
 /// Prints each finding as `file:line: problem`.
 pub(crate) fn run(root: &Path) -> ExitCode {
     let mut findings = Vec::new();
-    if let Err(error) = check_folder(root, "", &mut findings) {
-        findings.push(format!("cannot read the workspace: {error}"));
+    match check_folder(root, "", &mut findings) {
+        Ok(count) => findings.extend(string_errors::check(count)),
+        Err(error) => findings.push(format!("cannot read the workspace: {error}")),
     }
     for finding in &findings {
         println!("{finding}");
@@ -41,7 +44,9 @@ pub(crate) fn run(root: &Path) -> ExitCode {
     if findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Result<()> {
+/// Returns the sum of [`string_errors::count`].
+fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Result<usize> {
+    let mut count = 0;
     for entry in fs::read_dir(root.join(folder))? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -57,11 +62,14 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
                 findings.extend(found.map(|finding| format!("{path}/{finding}")));
             }
             if !SKIPPED_FOLDERS.contains(&path.as_str()) {
-                check_folder(root, &path, findings)?;
+                count += check_folder(root, &path, findings)?;
             }
         } else if path == file!() {
             // This file itself contains the markers and paths that it searches for.
         } else if let Ok(text) = fs::read_to_string(entry.path()) {
+            if path.ends_with(".rs") && !entry.file_type()?.is_symlink() {
+                count += string_errors::count(&text);
+            }
             let exists = |link: &str| root.join(folder).join(link).exists();
             let found = check_file(&path, &text, exists).into_iter();
             findings.extend(found.map(|(line, problem)| format!("{path}:{line}: {problem}")));
@@ -77,7 +85,7 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
             }
         }
     }
-    Ok(())
+    Ok(count)
 }
 
 fn is_commit(name: &str) -> bool {
@@ -166,9 +174,13 @@ fn check_file(path: &str, text: &str, exists: impl Fn(&str) -> bool) -> Vec<(usi
     findings
 }
 
-/// Returns true if a source file has tests, although its library has no test target.
+/// Returns true if a source file has tests or examples, although its library does not run them.
 fn has_disabled_tests(manifest: &str, text: &str) -> bool {
-    manifest.contains("[lib]\ntest = false") && text.contains("#[test]")
+    let lines = text.lines().map(str::trim_start);
+    let fences = lines.filter_map(|it| it.strip_prefix("/// ```").or(it.strip_prefix("//! ```")));
+    let has_example = fences.step_by(2).any(|language| ["", "rust", "no_run"].contains(&language));
+    (manifest.contains("[lib]\ntest = false") && text.contains("#[test]"))
+        || (manifest.contains("doctest = false") && has_example)
 }
 
 /// Returns true if the line is code, and contains a path that starts with `library`.
