@@ -13,7 +13,7 @@ const OF_SERVER: [&str; 2] = ["libsqlite3-sys", "icu_provider"];
 
 /// Returns the problems.
 pub(crate) fn check() -> Result<Vec<String>, String> {
-    let first = libraries(&["--package=inventory", "--no-default-features", "--edges=no-dev"])?;
+    let first = libraries(&["--edges=no-dev"])?;
     let quick = libraries(&[])?;
     let installed = libraries(&["--package=onebox-cli", "--edges=no-dev"])?;
     let tests = libraries(&["--workspace"])?;

@@ -665,7 +665,9 @@ impl Consensus {
             panic!("the membership change in entry {index} cannot be applied: {error}")
         });
         let before = std::mem::replace(&mut self.membership, convert::membership(&state));
-        debug_assert_eq!(membership_after(&before, data).as_ref(), Ok(&self.membership));
+        if onebox_service::buggify::IS_COMPILED {
+            assert_eq!(membership_after(&before, data).as_ref(), Ok(&self.membership));
+        }
         self.peer_activity.retain(|peer| self.membership.contains(PeerId(peer)));
         self.rejoins.retain(|peer| self.membership.contains(PeerId(peer)));
         if !self.membership.is_joint() {

@@ -38,7 +38,9 @@ pub(crate) fn build() -> PathBuf {
         .current_dir(&made)
         .env("GIT_CEILING_DIRECTORIES", env!("CARGO_TARGET_TMPDIR")));
     let target = made.with_file_name("next-target");
-    let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
+    let is_debug =
+        Path::new(crate::setup::server::INVENTORY).parent().is_some_and(|it| it.ends_with("debug"));
+    let profile = if is_debug { "dev" } else { "release" };
     eprintln!("building the next version of the service ({profile})");
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     run(cargo
@@ -54,7 +56,7 @@ pub(crate) fn build() -> PathBuf {
         ])
         .current_dir(&made)
         .env("CARGO_TARGET_DIR", &target));
-    target.join(if cfg!(debug_assertions) { "debug" } else { "release" }).join("inventory")
+    target.join(if is_debug { "debug" } else { "release" }).join("inventory")
 }
 
 fn run(command: &mut Command) {
