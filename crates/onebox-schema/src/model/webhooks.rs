@@ -25,6 +25,8 @@ pub struct Webhook {
     pub fields: BTreeMap<String, String>,
     /// The name of the field in JSON, or empty.
     pub response_field: String,
+    /// The public name of the field, or empty.
+    pub event_field: String,
 }
 
 impl Method {
@@ -52,8 +54,9 @@ fn read(method: &Method, given: &WebhookOptions) -> Result<Webhook, String> {
     check_method(method)?;
     let mut options = schemes::options_of(given.scheme());
     options.merge(&given.encode_to_vec()[..]).expect("the message decodes its own encoding");
+    let field = method.descriptor.input().get_field_by_name(&given.event_field);
+    let event_field = field.as_ref().map(|it| it.public_name()).unwrap_or_default();
     if !given.event_field.is_empty() {
-        let field = method.descriptor.input().get_field_by_name(&given.event_field);
         require(
             given.scheme() == Scheme::Github
                 && field.is_some_and(|it| matches!(it.kind(), Kind::String | Kind::Enum(_))),
@@ -66,7 +69,7 @@ fn read(method: &Method, given: &WebhookOptions) -> Result<Webhook, String> {
     templates::check(&options, &signature)?;
     let fields = read_fields(method, &options)?;
     let response_field = read_response(method, &options)?;
-    Ok(Webhook { options, signature, fields, response_field })
+    Ok(Webhook { options, signature, fields, response_field, event_field })
 }
 
 fn check_method(method: &Method) -> Result<(), &'static str> {

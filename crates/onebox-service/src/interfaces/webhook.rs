@@ -13,8 +13,15 @@ pub const WEBHOOK_ID_RETENTION_MICROS: u64 = 31 * 24 * HOUR;
 
 /// The option `webhook` of a method, with the defaults of its scheme. The build has checked the
 /// templates. An empty text means an absent option.
+///
+/// Services can read each field through [`Service::webhook`](crate::Service::webhook), so none may
+/// be removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WebhookInfo {
+    /// The scheme that has supplied the defaults.
+    pub scheme: Scheme,
+    /// The field of the request that receives GitHub's type of event. `fields` also lists it.
+    pub event_field: &'static str,
     /// The form of the signature.
     pub signature: Signature,
     /// The template of an event's id.
@@ -31,6 +38,29 @@ pub struct WebhookInfo {
     pub response_body: &'static str,
     /// The member of the method's response that replaces this body.
     pub response_field: &'static str,
+}
+
+/// The sender of a webhook.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scheme {
+    /// A sender that follows Standard Webhooks.
+    StandardWebhooks,
+    /// Stripe.
+    Stripe,
+    /// GitHub.
+    GitHub,
+    /// Adyen.
+    Adyen,
+    /// PayPal.
+    PayPal,
+    /// Shopify.
+    Shopify,
+    /// Twilio.
+    Twilio,
+    /// SendGrid.
+    SendGrid,
+    /// A sender whose signature the schema describes.
+    Custom,
 }
 
 /// The way in which a sender signs its webhooks.

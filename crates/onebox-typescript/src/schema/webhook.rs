@@ -1,15 +1,18 @@
 //! Describes a webhook of a loaded schema to the gateway, as the generated code does in Rust.
 
 use onebox_schema::model::webhooks::Webhook;
+use onebox_schema::options::webhook_options::Scheme as DeclaredScheme;
 use onebox_schema::options::webhook_signature as declared;
-use onebox_service::webhook::{Algorithm, Encoding, Signature, WebhookInfo};
+use onebox_service::webhook::{Algorithm, Encoding, Scheme, Signature, WebhookInfo};
 
 use super::leak;
 
 pub(super) fn info(webhook: &Webhook) -> &'static WebhookInfo {
-    let Webhook { options, signature, fields, response_field } = webhook;
+    let Webhook { options, signature, fields, response_field, event_field } = webhook;
     let fields = Vec::from_iter(fields.iter().map(|(name, value)| (leak(name), leak(value))));
     Box::leak(Box::new(WebhookInfo {
+        scheme: scheme(options.scheme()),
+        event_field: leak(event_field),
         signature: Signature {
             algorithm: algorithm(signature.algorithm()),
             value: leak(&signature.value),
@@ -30,6 +33,20 @@ pub(super) fn info(webhook: &Webhook) -> &'static WebhookInfo {
         response_body: leak(&options.response_body),
         response_field: leak(response_field),
     }))
+}
+
+fn scheme(declared: DeclaredScheme) -> Scheme {
+    match declared {
+        DeclaredScheme::StandardWebhooks => Scheme::StandardWebhooks,
+        DeclaredScheme::Stripe => Scheme::Stripe,
+        DeclaredScheme::Github => Scheme::GitHub,
+        DeclaredScheme::Adyen => Scheme::Adyen,
+        DeclaredScheme::Paypal => Scheme::PayPal,
+        DeclaredScheme::Shopify => Scheme::Shopify,
+        DeclaredScheme::Twilio => Scheme::Twilio,
+        DeclaredScheme::Sendgrid => Scheme::SendGrid,
+        DeclaredScheme::Unspecified | DeclaredScheme::Custom => Scheme::Custom,
+    }
 }
 
 fn algorithm(declared: declared::Algorithm) -> Algorithm {

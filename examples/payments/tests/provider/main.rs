@@ -3,3 +3,4 @@
 mod journals;
 mod simulation;
 mod specs;
+mod webhooks;
