@@ -11,6 +11,7 @@ mod comparison;
 mod compound;
 mod event_filter;
 mod expression;
+mod nested_join;
 mod scope;
 mod select;
 mod shared_columns;

@@ -34,6 +34,8 @@ pub(super) struct Expression {
     pub(super) column: Option<String>,
     /// The query names the table of that column.
     pub(super) is_qualified: bool,
+    /// [`Scope::expanded`] has replaced the name of that column.
+    pub(super) is_expanded: bool,
     /// The content, if the expression is a text or a number.
     pub(super) literal: Option<String>,
     /// A computed text or number, with [`ANY_TEXT`] and [`ANY_NUMBER`] for its unknown parts.
@@ -284,8 +286,10 @@ fn operand(input: &mut Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {
         None => Shape::Unknown.into(),
     };
     let is_qualified = table.is_some();
-    let sql = scope.merged(&name).filter(|_| !is_qualified).unwrap_or(input.since(start));
-    Ok(Expression { column: Some(name), is_qualified, ..Expression::new(sql.to_owned(), shapes) })
+    let expanded = scope.expanded(table.as_deref(), &name).filter(|_| !node.is("null"));
+    let is_expanded = expanded.is_some();
+    let sql = expanded.unwrap_or_else(|| input.since(start).to_owned());
+    Ok(Expression { column: Some(name), is_qualified, is_expanded, ..Expression::new(sql, shapes) })
 }
 
 fn prefix(operator: &Node<'_>, input: &mut Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {

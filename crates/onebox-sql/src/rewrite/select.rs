@@ -1,7 +1,5 @@
 //! Rewrites the clauses of one `SELECT` or `VALUES`.
 
-use std::collections::BTreeMap;
-
 use onebox_service::Outcome;
 
 use super::calls;
@@ -9,7 +7,7 @@ use super::comparison::{Test, position, terms};
 use super::compound::Statement;
 use super::expression::{self, Expression, joined};
 use super::scope::{Column, Scope};
-use super::sources::{self, Piece};
+use super::sources;
 use super::syntax::Input;
 use crate::columns::quoted;
 use crate::shapes::Shapes;
@@ -76,13 +74,7 @@ impl<'s> Select<'s> {
             false => expression::condition(input, scope).map(|it| format!("{keyword} {it}")),
         };
         parts.extend((!from.is_empty()).then(|| "FROM".to_owned()));
-        for piece in pieces {
-            parts.push(match piece {
-                Piece::Shared { expanded, .. } if scope.expands_joins => expanded,
-                Piece::Sql(sql) | Piece::Shared { written: sql, .. } => sql,
-                Piece::On(input) => condition("ON", input)?,
-            });
-        }
+        parts.push(sources::write(pieces, scope)?);
         parts.push(condition("WHERE", filter)?);
         if groups.eat("by") {
             let selected = |it: &Expression| self.results.get(position(it)?);
@@ -121,7 +113,8 @@ impl<'s> Select<'s> {
             self.labels.push((alias.name(), self.results.len()));
             (alias.name(), format!("{} AS {}", result.sql, alias.text()))
         } else if let Some(name) = &result.column {
-            match !result.is_qualified && self.scope.merged(name).is_some() {
+            // An alias that the query lacks could capture a term of `ORDER BY`.
+            match result.is_expanded && !result.sql.ends_with(&quoted(name)) {
                 true => (name.clone(), format!("{} AS {}", result.sql, quoted(name))),
                 false => (name.clone(), result.sql.clone()),
             }
@@ -135,21 +128,14 @@ impl<'s> Select<'s> {
 
     fn add_star(&mut self, table: Option<String>) -> Outcome<()> {
         let mut found = Vec::new();
-        for source in &self.scope.sources {
-            let is_selected = |it: &&Column| match &table {
-                Some(table) => source.name == *table,
-                None => !source.joined.contains(&it.name),
-            };
-            let mut repeats = BTreeMap::<&str, usize>::new();
-            for Column { name, shapes } in source.columns.iter().filter(is_selected) {
-                // SQLite names the second column `x` of a subquery `x:1`.
-                let earlier = *repeats.entry(name.as_str()).and_modify(|it| *it += 1).or_default();
-                let name = &if earlier == 0 { name.clone() } else { format!("{name}:{earlier}") };
-                let is_joined = self.scope.sources.iter().any(|it| it.joined.contains(name));
-                let sql = match source.name.is_empty() || is_joined && table.is_none() {
-                    _ if self.scope.expands_joins => source.reference(name),
-                    true => quoted(name),
-                    false => format!("{}.{}", quoted(&source.name), quoted(name)),
+        for source in self.scope.sources_named(table.as_deref()) {
+            for Column { name, shapes } in &source.columns {
+                let sql = match table {
+                    Some(_) if source.is_nested_join() => continue,
+                    Some(_) => source.qualified(name),
+                    None if source.joined.contains(name) => continue,
+                    None if source.nested.hidden.contains(name) => continue,
+                    None => source.reference(name),
                 };
                 self.scope.work.count(&sql, shapes)?;
                 found.push((name.clone(), Expression::new(sql, shapes.clone())));

@@ -1,13 +1,14 @@
 //! Reads a `FROM` clause, and adds its tables to a scope.
 
+use std::mem::{replace, take};
+
 use onebox_service::Outcome;
 
 use super::expression::{self, joined};
-use super::scope::{Column, Scope, Source};
+use super::scope::{Column, ColumnNames, Scope, Source};
 use super::syntax::{Input, Node};
-use super::{compound, event_filter, shared_columns};
+use super::{compound, event_filter, nested_join, shared_columns};
 use crate::shapes::{Shape, Shapes};
-use crate::sqlite::invalid;
 
 const JOIN_KINDS: &str = "natural left right full outer inner cross";
 const JSON_COLUMNS: [&str; 8] = ["key", "value", "type", "atom", "id", "parent", "fullkey", "path"];
@@ -31,21 +32,16 @@ pub(super) fn from<'t>(
     scope: &mut Scope<'_>,
 ) -> Outcome<Vec<Piece<'t>>> {
     let mut pieces = Vec::new();
-    let first = scope.sources.len();
     while !input.is_empty() {
         let length = join_length(input).unwrap_or(0);
         let join = Input(&input.0[..length]);
         let join_has = |words| join.0.iter().any(|it| it.is(words));
         input.0 = &input.0[length..];
-        let mut is_after_dot = false;
-        let mut constraint = input.until(|it| {
-            !std::mem::replace(&mut is_after_dot, it.has(0, ".")) && join_length(it).is_some()
-        });
+        let mut constraint = until_join(&mut input);
         let table = constraint.until(|it| it.has(0, "on using"));
         let has_condition = constraint.eat("on");
         let is_filtered = has_condition && !join_has("right full");
         let filters = [filter, if is_filtered { constraint } else { Input(&[]) }];
-        let added = scope.sources.len();
         let words = join.0.iter().filter(|it| !it.is("natural")).map(Node::text);
         let expanded = Vec::from_iter(words).join(" ");
         pieces.push(Piece::Shared { written: join.text().to_owned(), expanded });
@@ -54,16 +50,29 @@ pub(super) fn from<'t>(
             pieces.push(Piece::On(constraint));
             continue;
         }
-        let expanded = shared_columns::merge(join, constraint, first..added, scope)?;
+        let expanded = shared_columns::merge(join, constraint, scope)?;
         pieces.push(Piece::Shared { written: constraint.text().to_owned(), expanded });
     }
-    if scope.expands_joins && scope.has_nested_join {
-        return Err(invalid(
-            "two joined columns can spell a value differently, which USING and NATURAL do not \
-             recognize beside tables in parentheses; write ON a.x = b.x",
-        ));
-    }
     Ok(pieces)
+}
+
+/// Returns the SQL of a clause, after its scope has received all names.
+pub(super) fn write(pieces: Vec<Piece<'_>>, scope: &Scope<'_>) -> Outcome<String> {
+    let mut parts = Vec::new();
+    for piece in pieces {
+        parts.push(match piece {
+            Piece::Shared { expanded, .. } if scope.expands_joins => expanded,
+            Piece::Sql(sql) | Piece::Shared { written: sql, .. } => sql,
+            Piece::On(input) => format!("ON {}", expression::condition(input, scope)?),
+        });
+    }
+    Ok(parts.join(" "))
+}
+
+/// Takes the nodes before the next join operator.
+fn until_join<'t>(input: &mut Input<'t>) -> Input<'t> {
+    let mut is_after_dot = false;
+    input.until(|it| !replace(&mut is_after_dot, it.has(0, ".")) && join_length(it).is_some())
 }
 
 /// Returns the nodes of the join operator with which the input begins.
@@ -78,39 +87,41 @@ fn add<'t>(
     filters: [Input<'_>; 2],
     scope: &mut Scope<'_>,
 ) -> Outcome<Vec<Piece<'t>>> {
-    let mut pieces = Vec::new();
-    let mut is_events = false;
-    let (sql, mut source) = match input.group() {
-        Some(inner) if inner.is_select() => {
-            let rows = compound::statement(inner, scope.outer.unwrap_or(scope))?;
-            (format!("({})", rows.sql), Source { columns: rows.columns, ..Source::default() })
+    let mut table = take_table(&mut input);
+    // SQLite ignores the parentheses around the first tables, unless they have an alias.
+    if let Some(inner) = in_parentheses(table)
+        && scope.sources.is_empty()
+        && input.is_empty()
+    {
+        return from(inner, filters[0], scope);
+    }
+    // It also ignores those around a single table, together with the alias inside.
+    while let Some(mut inner) = in_parentheses(table) {
+        let mut first = until_join(&mut inner);
+        if !inner.is_empty() {
+            break;
         }
-        Some(inner) => {
-            scope.has_nested_join = true;
-            let first = scope.sources.len();
-            pieces.push(Piece::Sql("(".to_owned()));
-            pieces.extend(from(inner, filters[0], scope)?);
-            let columns = scope.sources[first..].iter().flat_map(|it| it.columns.clone());
-            let columns = Vec::from_iter(columns);
-            let joined = columns.iter().map(|it| it.name.clone()).collect();
-            (")".to_owned(), Source { columns, joined, ..Source::default() })
-        }
-        None => {
-            let (sql, source) = named(&mut input, scope)?;
-            is_events = scope.common_table(&source.name).is_none()
-                && scope.work.tables.iter().any(|it| it.has_events && it.name == source.name);
-            (sql, source)
-        }
-    };
-    pieces.push(Piece::Sql(format!("{sql} {}", input.text())));
+        table = take_table(&mut first);
+    }
+    let (sql, mut source) = read_table(table, filters[0], scope)?;
+    let is_events = scope.common_table(&source.name).is_none()
+        && scope.work.tables.iter().any(|it| it.has_events && it.name == source.name);
+    let mut alias = input.text().to_owned();
     if input.eat("as") || !input.is_empty() && !input.has(0, "indexed not") {
         source.name = input.take()?.name();
-    } else if source.name.is_empty() && !scope.has_nested_join {
-        // Another source can have a column with the same name.
-        source.name = format!("onebox_source_{}", scope.sources.len());
-        pieces.push(Piece::Sql(format!("AS {}", source.name)));
     }
+    // Another source can have a column with the same name, so each table needs its own name.
+    let is_repeated = !source.name.is_empty() && !scope.table_names.insert(source.name.clone());
+    if is_repeated || source.name.is_empty() && !source.is_nested_join() {
+        let name = format!("onebox_source_{}", scope.table_names.len());
+        alias = format!("AS {name}");
+        scope.expands_joins |= is_repeated;
+        scope.table_names.insert(name.clone());
+        source.new_name = Some(name);
+    }
+    let mut names = ColumnNames::default();
     for column in &mut source.columns {
+        column.name = names.add(&column.name);
         if is_events && column.name == "data" {
             let admits = |event: &str| {
                 filters.iter().all(|it| event_filter::admits(*it, &source.name, event))
@@ -123,7 +134,50 @@ fn add<'t>(
         scope.work.count(&column.name, &column.shapes)?;
     }
     scope.sources.push(source);
-    Ok(pieces)
+    Ok(vec![Piece::Sql(format!("{sql} {alias}"))])
+}
+
+/// Takes the nodes before the alias of a table.
+fn take_table<'t>(input: &mut Input<'t>) -> Input<'t> {
+    let mut awaits_name = true;
+    input.until(|it| {
+        let is_dot = it.has(0, ".");
+        !(replace(&mut awaits_name, is_dot) || is_dot || it.0[0].is_group())
+    })
+}
+
+/// Returns the content of parentheses that contain tables.
+fn in_parentheses(mut table: Input<'_>) -> Option<Input<'_>> {
+    table.group().filter(|it| !it.is_select())
+}
+
+fn read_table(
+    mut table: Input<'_>,
+    filter: Input<'_>,
+    scope: &mut Scope<'_>,
+) -> Outcome<(String, Source)> {
+    match table.group() {
+        Some(inner) if inner.is_select() => {
+            let rows = compound::statement(inner, scope.outer.unwrap_or(scope))?;
+            Ok((format!("({})", rows.sql), Source { columns: rows.columns, ..Source::default() }))
+        }
+        Some(inner) => {
+            let mut nested = Scope { outer: scope.outer, ..Scope::new(scope.work) };
+            nested.table_names = take(&mut scope.table_names);
+            let pieces = from(inner, filter, &mut nested)?;
+            let sql = format!("({})", write(pieces, &nested)?);
+            scope.table_names = take(&mut nested.table_names);
+            scope.expands_joins |= nested.expands_joins;
+            Ok((sql, nested_join::source(nested)?))
+        }
+        None => {
+            // The arguments of a function must stay valid if a later join needs a conversion.
+            let before = replace(&mut scope.expands_joins, true);
+            let result = named(&mut table, scope);
+            scope.expands_joins = before;
+            result
+        }
+    }
 }
 
 /// Reads the name of a table, or a call of `json_each` or `json_tree`.

@@ -101,7 +101,7 @@ fn random_queries_over_json_return_the_rows_of_an_ordinary_table() {
     }
 }
 
-fn three_sales() -> Sales {
+pub(crate) fn three_sales() -> Sales {
     let euros = |units, nanos| json!({ "currencyCode": "EUR", "units": units, "nanos": nanos });
     Sales::new([
         json!({

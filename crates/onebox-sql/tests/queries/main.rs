@@ -2,6 +2,7 @@
 
 mod by_value;
 mod indexes;
+mod joins;
 mod sales;
 mod structs;
 mod things;
