@@ -9,6 +9,7 @@
 mod calls;
 mod comparison;
 mod compound;
+mod compound_order;
 mod event_filter;
 mod expression;
 mod nested_join;

@@ -2,7 +2,8 @@
 
 use onebox_service::Outcome;
 
-use super::comparison::{Test, make_sortable, split_term, terms};
+use super::comparison::{Test, terms};
+use super::compound_order::Order;
 use super::expression::{self, Expression, joined};
 use super::scope::{Column, CommonTable, Scope};
 use super::select::Select;
@@ -42,7 +43,7 @@ impl Statement {
 
 pub(super) fn statement(mut input: Input<'_>, outer: &Scope<'_>) -> Outcome<Statement> {
     let mut scope = outer.inner();
-    let with = common_tables(input.until(|it| it.has(0, "select values")), &mut scope)?;
+    let mut with = common_tables(input.until(|it| it.has(0, "select values")), &mut scope)?;
     let mut body = input.until(|it| it.has(0, "order limit"));
     let mut order = input.until(|it| it.has(0, "limit"));
     let is_ordered = order.eat("order") && order.eat("by");
@@ -59,7 +60,8 @@ pub(super) fn statement(mut input: Input<'_>, outer: &Scope<'_>) -> Outcome<Stat
         selects.push(Select::read(body.until(|it| it.has(0, OPERATORS)), &scope)?);
     }
     // SQLite permits no subquery around the recursive part of a table.
-    let is_recursive = selects.iter().flat_map(|it| &it.scope.sources).any(|it| it.is_recursive);
+    let is_recursive = selects.iter().any(Select::is_recursive);
+    let table = outer.common_tables.iter().find(|it| is_recursive && it.is_being_defined);
     if !is_recursive && compared > 0 {
         align(&mut selects[..compared])?;
     }
@@ -73,15 +75,21 @@ pub(super) fn statement(mut input: Input<'_>, outer: &Scope<'_>) -> Outcome<Stat
             let terms = terms(order, Test::Order, &only.scope, selected)?;
             rows.sql += &format!(" ORDER BY {terms}{limit}");
         }
-        _ => match compound_order(order, &selects, &rows)? {
-            Order::Plain(terms) => rows.sql += &format!(" ORDER BY {terms}{limit}"),
-            Order::Converted(_) if is_recursive => {
-                return Err(invalid(
-                    "a recursive table cannot be sorted by a number or a time from JSON; select \
-                     cast(x as integer) or unixepoch(x), or sort in the outer query",
-                ));
+        _ => match (Order::read(order, &selects, &rows.columns)?, table) {
+            (None, _) => rows.sql += &format!(" ORDER BY {}{limit}", order.text()),
+            (Some(order), _) if order.is_plain() => {
+                rows.sql += &format!(" ORDER BY {}{limit}", order.by_position());
             }
-            Order::Converted(terms) => {
+            (Some(order), Some(table)) => {
+                let mut body = std::mem::take(&mut with);
+                for (operator, select) in operators.iter().zip(&selects) {
+                    body += &format!(" {operator} {}", order.select_with_keys(select)?);
+                }
+                body += &format!(" ORDER BY {}{limit}", order.by_position());
+                rows.sql = order.without_keys(table, &body);
+            }
+            (Some(order), None) => {
+                let terms = order.by_key(&rows.references());
                 rows.sql = format!("{} ORDER BY {terms}{limit}", rows.project(&rows.references()));
                 if !with.is_empty() {
                     rows.sql = rows.sql.replacen("WITH", ",", 1);
@@ -216,44 +224,4 @@ fn untyped_spelling(selects: &[Select<'_>], at: usize) -> Option<Conversion> {
     } else {
         sides.iter().any(has_numbers).then_some(Conversion::Integer)
     }
-}
-
-enum Order {
-    Plain(String),
-    /// The terms use [`Statement::references`]. A compound itself can sort only by its columns.
-    Converted(String),
-}
-
-fn compound_order(order: Input<'_>, selects: &[Select<'_>], rows: &Statement) -> Outcome<Order> {
-    let references = rows.references();
-    let mut positions = Vec::new();
-    let mut keys = Vec::new();
-    let mut is_plain = true;
-    for item in order.items() {
-        let (term, suffix) = split_term(item);
-        let position = selects.iter().find_map(|select| {
-            let term = expression::whole(term, &select.scope).ok()?;
-            let mut results = select.results.iter();
-            let same = results.clone().position(|it| it.sql.eq_ignore_ascii_case(&term.sql));
-            let named = results.position(|it| it.column.is_some() && it.column == term.column);
-            select.labelled(&term).or(same).or(named).filter(|it| *it < references.len())
-        });
-        let Some(position) = position else {
-            if references.iter().all(|it| it.shapes.is_sortable()) {
-                return Ok(Order::Plain(order.text().to_owned()));
-            }
-            let term = term.text();
-            return Err(invalid(format!("cannot sort by {term}; write the number of its column")));
-        };
-        let mut key = references[position].clone();
-        is_plain &= key.shapes.is_sortable();
-        make_sortable(&mut key, Test::Order);
-        positions.push(format!("{} {suffix}", position + 1));
-        keys.push(format!("{} {suffix}", key.sql));
-    }
-    Ok(if is_plain {
-        Order::Plain(positions.join(", "))
-    } else {
-        Order::Converted(keys.join(", "))
-    })
 }

@@ -1,5 +1,7 @@
 //! Rewrites the clauses of one `SELECT` or `VALUES`.
 
+use std::ops::Range;
+
 use onebox_service::Outcome;
 
 use super::calls;
@@ -19,6 +21,8 @@ pub(super) struct Select<'s> {
     pub(super) scope: Scope<'s>,
     /// The names that a term of `ORDER BY` prefers to the columns of tables, with their positions.
     labels: Vec<(String, usize)>,
+    /// The place of the results in the SQL of a `SELECT`.
+    results_range: Range<usize>,
 }
 
 impl<'s> Select<'s> {
@@ -27,8 +31,13 @@ impl<'s> Select<'s> {
         let is_values = input.take()?.is("values");
         input.eat("distinct all");
         let rows = Statement { sql: input.since(start).to_owned(), columns: Vec::new() };
-        let mut select =
-            Select { rows, results: Vec::new(), scope: outer.inner(), labels: Vec::new() };
+        let mut select = Select {
+            rows,
+            results: Vec::new(),
+            scope: outer.inner(),
+            labels: Vec::new(),
+            results_range: 0..0,
+        };
         if is_values { select.add_values(input) } else { select.add_clauses(input) }?;
         Ok(select)
     }
@@ -38,6 +47,24 @@ impl<'s> Select<'s> {
         let name = term.column.as_ref().filter(|_| !term.is_qualified);
         let label = self.labels.iter().find(|it| Some(&it.0) == name);
         label.map(|it| it.1).or_else(|| position(term))
+    }
+
+    pub(super) fn is_recursive(&self) -> bool {
+        self.scope.sources.iter().any(|it| it.is_recursive)
+    }
+
+    /// Returns the SQL of a `SELECT` with further results, and with the columns in place of `*`.
+    pub(super) fn with_results(&self, further: &[Expression]) -> String {
+        let results = format!("{}, {}", self.named_results(0), joined(further));
+        let mut sql = self.rows.sql.clone();
+        sql.replace_range(self.results_range.clone(), &results);
+        sql
+    }
+
+    fn named_results(&self, first: usize) -> String {
+        let results = self.results.iter().zip(&self.rows.columns).skip(first);
+        let results = results.map(|(it, column)| format!("{} AS {}", it.sql, quoted(&column.name)));
+        Vec::from_iter(results).join(", ")
     }
 
     fn add_values(&mut self, input: Input<'_>) -> Outcome<()> {
@@ -66,6 +93,8 @@ impl<'s> Select<'s> {
         let pieces = sources::from(from, filter, &mut self.scope)?;
         let results = results.items().map(|it| self.add_result(it));
         let mut parts = vec![results.collect::<Outcome<Vec<_>>>()?.join(", ")];
+        let start = self.rows.sql.len() + 1;
+        self.results_range = start..start + parts[0].len();
         let aliases = self.labels.iter().map(|it| self.rows.columns[it.1].clone());
         self.scope.aliases = aliases.collect();
         let scope = &self.scope;
@@ -98,10 +127,7 @@ impl<'s> Select<'s> {
             let first = self.results.len();
             self.add_star(item.0.iter().nth_back(2).map(|it| it.name()))?;
             if self.scope.expands_joins {
-                let added = self.results.iter().zip(&self.rows.columns).skip(first);
-                let added =
-                    added.map(|(it, column)| format!("{} AS {}", it.sql, quoted(&column.name)));
-                return Ok(Vec::from_iter(added).join(", "));
+                return Ok(self.named_results(first));
             }
             return Ok(item.text().to_owned());
         }
