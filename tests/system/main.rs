@@ -23,6 +23,8 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use test_harness::number_from;
+
 /// Returns the lock of a test that loads the machine. Such tests run beside each other.
 fn turn() -> File {
     lock_machine(File::lock_shared)
@@ -48,14 +50,4 @@ fn lock_machine(lock: fn(&File) -> io::Result<()>) -> File {
 /// Returns the number of responses that a test under load awaits before a failure, and after it.
 fn responses_per_phase() -> u64 {
     number_from("ONEBOX_TEST_RESPONSES", 150)
-}
-
-/// Returns a number from an environment variable, for example to make a test run longer.
-fn number_from(variable: &str, default: u64) -> u64 {
-    match std::env::var(variable) {
-        Ok(text) => {
-            text.parse().unwrap_or_else(|_| panic!("{variable} is {text:?}; it must be a number"))
-        }
-        Err(_) => default,
-    }
 }

@@ -6,11 +6,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::invalid_requests::refused;
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::{Server, await_condition, command, command_after};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command, command_after};
 use crate::turn;
 
 /// The longest response to an invalid request, in bytes.
@@ -63,7 +63,7 @@ fn silent_connections_to_the_peer_port_are_closed() {
             other => panic!("the node does not close the connection: {other:?}"),
         }
     }
-    server.create_cluster(&[]);
+    server.create_cluster(command(&[]));
     await_condition("the node is ready", || server.is_ready());
     server.stop();
 }
@@ -111,7 +111,7 @@ fn a_command_without_a_certificate_is_rejected() {
         tls.iter().map(|(name, file)| (*name, &file[..])).collect();
     settings.push(("ONEBOX_PEER_LISTEN", "127.0.0.1:0"));
     let server = Server::spawn(&folder.join("data"), "127.0.0.1:0", &settings);
-    server.create_cluster(&settings[..3]);
+    server.create_cluster(command(&settings[..3]));
     await_condition("the node is ready", || server.is_ready());
     let at = server.peer_address().to_string();
     let backup = folder.join("stolen").display().to_string();

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::{outcome_of, request_id};
 use crate::setup::client::{Connection, Request, text};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 fn keys(data: &Path, arguments: &[&str]) -> String {

@@ -12,11 +12,11 @@ use onebox_service::Address;
 use onebox_service::delivery::{BatchedMessage, MessageBatch};
 use onebox_service::timer::AnyRequest;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of, file_names};
 
 use crate::access::authentication::output_of;
 use crate::setup::client::{Request, text};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::INVENTORY;
 use crate::turn;
 
 const PASSWORD: &str = "planted-password";

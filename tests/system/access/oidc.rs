@@ -8,12 +8,12 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use serde_json::Value;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::access::authentication::output_of;
 use crate::setup::client::{Request, text};
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 #[test]
 #[ignore = "needs node and oidc-provider; run tests/all"]

@@ -6,12 +6,12 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::{add_product_and_location, put};
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, number};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 /// A stream whose request body stays open.

@@ -5,11 +5,11 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::invalid_requests::refused;
 use crate::setup::client::{Connection, Reply, Request, number, text};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 #[test]
 fn headers_have_their_documented_effects() {

@@ -5,10 +5,10 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder};
 
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 /// Sends a request that must fail with this status. The JSON of the error must have at least these
 /// members.

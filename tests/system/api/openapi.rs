@@ -3,10 +3,10 @@
 
 use std::process::Command;
 
-use crate::number_from;
+use test_harness::{Server, TestFolder, number_from};
+
 use crate::setup::programs;
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 const CHECKS: &str = "not_a_server_error,status_code_conformance,content_type_conformance,\
                       response_headers_conformance,response_schema_conformance,\

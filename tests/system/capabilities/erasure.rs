@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::copies::backup::shown;
 use crate::setup::client::{Reply, Request};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::command;
 use crate::turn;
 
 const OLD_KEY: &str = "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=";
@@ -137,7 +137,7 @@ fn an_erased_tenant_is_unreadable_in_all_nodes_backups_and_the_archive() {
     let a = Server::run(
         site.command("a", "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0"),
     );
-    a.create_cluster(&[]);
+    a.create_cluster(command(&[]));
     let [b, c] = ["b", "c"].map(|machine| site.join(machine, &a));
     [&b, &c].iter().for_each(|node| node.await_voter());
     ["acme", "globex"].iter().for_each(|tenant| plant(&a, tenant));

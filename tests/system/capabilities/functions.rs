@@ -8,13 +8,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, number_from};
 
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::setup::client::{Connection, Request, number};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
-use crate::{number_from, turn};
+use crate::setup::server::{InventoryServer, command};
+use crate::turn;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/functions/modules");
 const TENANTS: [&str; 2] = ["a", "b"];

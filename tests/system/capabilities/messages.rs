@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::cluster::shop;
 use crate::copies::backup::{run, shown};
 use crate::setup::client::{Request, number};
-use crate::setup::server::{Server, await_condition, command, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 

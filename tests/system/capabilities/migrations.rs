@@ -11,14 +11,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition, await_condition_within, command_of, number_from};
 
 use crate::api::call_streams;
 use crate::capabilities::tenants::tenant_command;
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::setup::client::{Connection, Request, number, text};
-use crate::setup::server::{Server, await_condition, await_condition_within, command, command_of};
-use crate::{number_from, turn};
+use crate::setup::server::command;
+use crate::turn;
 
 const TENANTS: [&str; 2] = ["acme", "globex"];
 const STOCK: &str = "/v1/locations/2/stock";

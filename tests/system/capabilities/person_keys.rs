@@ -3,10 +3,11 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use super::erasure::{Site, check_receipt};
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
+use crate::setup::server::command;
 use crate::turn;
 
 fn has_erased(site: &Site, machine: &str, count: usize) -> bool {
@@ -41,7 +42,7 @@ fn a_node_with_another_keyring_is_not_ready_and_does_not_lead() {
     site.copy_keyring("own", "b");
     let line = "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0";
     let a = Server::run(site.command("own", line));
-    a.create_cluster(&[]);
+    a.create_cluster(command(&[]));
     await_condition("the node is ready", || a.is_ready());
     site.run("own", "keyring activate --at a").unwrap();
     a.stop();
@@ -65,7 +66,7 @@ fn returning_nodes_new_nodes_and_a_second_site_destroy_the_key() {
     let a = Server::run(
         site.command("a", "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0"),
     );
-    a.create_cluster(&[]);
+    a.create_cluster(command(&[]));
     let [b, c] = ["b", "c"].map(|machine| site.join(machine, &a));
     [&b, &c].iter().for_each(|node| node.await_voter());
     create_acme(&a, 0);

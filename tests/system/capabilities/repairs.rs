@@ -3,10 +3,10 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use super::erasure::Site;
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition};
 
 fn renamed(sku: &str) -> String {
     json!({ "type": "ProductAdded", "data": { "product": 1, "sku": sku } }).to_string()

@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 use http::{HeaderMap, HeaderName};
 use serde_json::{Value, json};
 use standardwebhooks::Webhook;
+use test_harness::{Server, TestFolder, await_condition, number_from};
 
 use crate::cluster::membership::{Cluster, SetOnDrop, WEBHOOK_TIMEOUT};
 use crate::setup::client::{Connection, Request, number, text};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::tools::console::{await_gauge, await_problem};
-use crate::{number_from, turn};
+use crate::turn;
 
 /// Runs `inventory subscription` with these words. Returns its output.
 pub(crate) fn subscription(server: &Server, words: &str) -> String {

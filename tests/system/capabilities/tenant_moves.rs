@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, number_from};
 
 use crate::api::headers::{outcome_of, request_id};
 use crate::api::{call_streams, events};
@@ -16,9 +17,8 @@ use crate::capabilities::tenants::tenant_command;
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::setup::client::{Connection, Request, number, text};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
-use crate::{number_from, turn};
+use crate::setup::server::{InventoryServer, command};
+use crate::turn;
 
 const STOCK: &str = "/v1/locations/2/stock";
 const HEADER: &str = "Onebox-Tenant: acme\r\n";

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 
 use onebox_harness::percentiles;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, number_from};
 
 use crate::api::call_streams::Stream;
 use crate::api::headers::add_product_and_location;
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
-use crate::{exclusive_turn, number_from, turn};
+use crate::setup::server::{InventoryServer, command};
+use crate::{exclusive_turn, turn};
 
 pub(crate) fn tenant_command(server: &Server, words: &str) -> String {
     let at = server.address().to_string();
@@ -68,7 +68,7 @@ fn further_runs_of_live_queries_need_no_quota() {
     let folder = TestFolder::new("live-quota");
     let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0")];
     let node = Server::spawn(&folder.join("data"), "127.0.0.1:0", &settings);
-    node.create_cluster(&[]);
+    node.create_cluster(command(&[]));
     let gateway = start_gateway(&node, &[]);
     await_condition("the gateway is ready", || gateway.is_ready());
     let mut connection = node.connect();

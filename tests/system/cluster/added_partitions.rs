@@ -3,19 +3,19 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::capabilities::erasure::Site;
 use crate::capabilities::functions::{on, quote, write_module};
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::command;
 use crate::turn;
 
 fn start(site: &Site) -> Server {
     let line = "serve --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 --data a";
     let node = Server::run(site.command("a", line));
-    node.create_cluster(&[]);
+    node.create_cluster(command(&[]));
     await_condition("the node is ready", || node.is_ready());
     node
 }

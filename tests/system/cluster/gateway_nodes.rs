@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::events::Stream;
 use crate::api::headers::{add_product_and_location, outcome_of, put, request_id};
 use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::setup::worker::{Step, Worker};
 use crate::turn;
 
@@ -99,7 +99,7 @@ fn a_gateway_waits_for_its_cluster_and_serves_the_routes_of_the_platform() {
     let node = start_node(&folder.join("first"), "127.0.0.1:0");
     let gateway = start_gateway(&node, &[]);
     await_reason(&gateway, "belongs to no cluster yet");
-    node.create_cluster(&[]);
+    node.create_cluster(command(&[]));
     await_condition("the gateway is ready", || gateway.is_ready());
     check_api_keys(&gateway, &node);
     // Some of these tenants are outside their home partition.
@@ -115,7 +115,7 @@ fn a_gateway_waits_for_its_cluster_and_serves_the_routes_of_the_platform() {
     let node = start_node(&folder.join("second"), &address);
     await_reason(&gateway, "no leader; not connected");
     assert!(!gateway.is_ready());
-    node.create_cluster(&[]);
+    node.create_cluster(command(&[]));
     await_condition("the gateway serves the new cluster", || gateway.is_ready());
     check_tenant(&gateway, &node, "default");
 }

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::cluster::gateway_nodes::{await_reason, start_gateway};
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::{Server, await_condition, command, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::setup::worker::{Step, Worker};
 use crate::{responses_per_phase, turn};
 
@@ -109,7 +109,7 @@ impl Cluster {
         let is_first = running.is_empty() && !data.exists();
         self.nodes[number] = Some(if is_first {
             let server = Server::spawn(&data, "127.0.0.1:0", &settings);
-            server.create_cluster(&[]);
+            server.create_cluster(command(&[]));
             server
         } else if let Some(binary) = &self.binary {
             Server::serve(command_of(&[], &binary.to_string_lossy(), &settings), &data)
@@ -537,7 +537,7 @@ fn nodes_with_tls_connect_only_to_nodes_with_a_valid_certificate() {
     };
     let first = start("first", &settings(&ours[0], ""));
     let tls: Vec<(&str, &str)> = ours[0].iter().map(|(name, file)| (*name, &file[..])).collect();
-    first.create_cluster(&tls);
+    first.create_cluster(command(&tls));
     let at = first.peer_address().to_string();
     let second = start("second", &settings(&ours[1], &at));
     second.await_voter();

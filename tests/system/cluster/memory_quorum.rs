@@ -1,9 +1,10 @@
 //! Four nodes with `durability = "memory"`.
 
+use test_harness::{Server, TestFolder, await_condition};
+
 use crate::api::headers::{add_product_and_location, put};
 use crate::copies::backup::{run, stock};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 fn settings(peer: &str) -> [(&str, &str); 3] {
@@ -29,7 +30,7 @@ fn a_killed_node_rejoins_and_a_killed_majority_needs_a_recovery() {
         node = start(number, peer);
     };
     let first = Server::spawn(&data(0), "127.0.0.1:0", &settings(""));
-    first.create_cluster(&[]);
+    first.create_cluster(command(&[]));
     let [second, third, fourth] = [1, 2, 3].map(|number| start(number, &first));
     await_condition("all nodes are voters", || (0..4).all(is_unclean));
     let (product, location) = add_product_and_location(&mut first.connect(), "thing");

@@ -1,18 +1,18 @@
 //! The first start of nodes, and the start of a node whose data directory is lost. Every node
 //! always starts with the same command line, and only `cluster init` creates a cluster.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, delayed, reserve_port};
 use tokio::net::TcpSocket;
 
 use crate::exclusive_turn;
 use crate::setup::client::{Connection, Reply, Request, number};
-use crate::setup::server::{Server, await_condition, command, delayed, serve_command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{command, serve_command};
 
 /// Three nodes with fixed addresses, and thus with fixed command lines.
 struct Nodes {
@@ -22,17 +22,6 @@ struct Nodes {
     /// The addresses for other nodes.
     peers: Vec<String>,
     _reservations: Vec<TcpSocket>,
-}
-
-/// Reserves a free port. A node can listen on the port, but Linux assigns it to no other socket.
-///
-/// The socket must not listen. A process that another test starts has a copy of every socket until
-/// its `exec`. A listening copy would accept a connection that is meant for a node, and reset it.
-pub(crate) fn reserve_port() -> TcpSocket {
-    let socket = TcpSocket::new_v4().expect("a socket can be created");
-    socket.set_reuseaddr(true).expect("the option exists");
-    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a port is free");
-    socket
 }
 
 impl Nodes {

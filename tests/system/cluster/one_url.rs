@@ -9,11 +9,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_service::Format;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::cluster::gateway_nodes::{await_reason, start_gateway};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 const REQUIRED: (&str, &str) = ("ONEBOX_GATEWAY_AUTHENTICATION", "required");
@@ -94,7 +94,7 @@ impl<'a> Operator<'a> {
 fn start_cluster(folder: &TestFolder) -> Vec<Server> {
     let settings = [REQUIRED, PEER_LISTEN];
     let mut nodes = vec![Server::spawn(&folder.join("node-0"), "127.0.0.1:0", &settings)];
-    nodes[0].create_cluster(&[]);
+    nodes[0].create_cluster(command(&[]));
     let first = nodes[0].peer_address().to_string();
     for data in ["node-1", "node-2"] {
         let settings = [settings[0], settings[1], ("ONEBOX_PEERS", &first)];
@@ -317,7 +317,7 @@ fn a_node_that_ignores_tokens_refuses_the_verbs() {
 fn usual_mistakes_fail_with_advice() {
     let folder = TestFolder::new("one-url-mistakes");
     let node = Server::spawn(&folder.join("node-0"), "127.0.0.1:0", &[PEER_LISTEN]);
-    node.create_cluster(&[]);
+    node.create_cluster(command(&[]));
     let at = |url| Operator { folder: &folder, url, token: String::new() };
     let advice = "check http or https, and use the port for clients";
     at(format!("http://{}", node.peer_address())).check_refused("tenant list", advice);

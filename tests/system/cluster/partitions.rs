@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 
 use serde_json::json;
+use test_harness::{Server, await_condition};
 
 use crate::api::headers::{outcome_of, request_id};
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Connection, Request, number};
-use crate::setup::server::{Server, await_condition};
+use crate::setup::server::InventoryServer;
 use crate::{exclusive_turn, turn};
 
 const TENANTS: usize = 12;

@@ -8,13 +8,14 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition, await_condition_within};
 
 use crate::api::call_streams::Stream;
 use crate::capabilities::erasure::Site;
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Connection, Request, number, text};
-use crate::setup::server::{Server, await_condition, await_condition_within};
+use crate::setup::server::command;
 use crate::turn;
 
 const PARTITIONS: usize = 3;
@@ -32,7 +33,7 @@ impl Placed {
             Placed { nodes: BTreeMap::new(), site: Site::new(name), settings: settings.to_vec() };
         ["b", "c", "d"].iter().for_each(|to| placed.site.copy_keyring("a", to));
         placed.start("a");
-        placed.nodes["a"].create_cluster(&[]);
+        placed.nodes["a"].create_cluster(command(&[]));
         placed
     }
 

@@ -8,12 +8,12 @@ use std::{fs, thread};
 
 use onebox_harness::WAIT_MAX;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of, number_from};
 
 use crate::cluster::membership::SetOnDrop;
+use crate::exclusive_turn;
 use crate::setup::client::{Connection, Request, RetryingClient, number, text};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
-use crate::{exclusive_turn, number_from};
+use crate::setup::server::INVENTORY;
 
 const NODES: usize = 3;
 const SERVICES: [&str; 4] = ["ledger", "capacity", "inventory", "orders"];

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
+use test_harness::{Server, TestFolder, await_condition, file_names};
 
 use crate::api::headers::{add_product_and_location, put};
 use crate::copies::backup::{run, shown, stock};
 use crate::setup::client::{Reply, Request, text};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 fn url_in(folder: &TestFolder) -> String {
@@ -178,7 +178,7 @@ fn writes_continue_while_the_store_fails_and_a_new_node_starts_from_the_archive(
     fs::write(folder.join("archive"), "a file in the place of the folder").unwrap();
     let common = [&settings(url)[..], &[("ONEBOX_PEER_LISTEN", "127.0.0.1:0")]].concat();
     let first = Server::spawn(Path::new(&data), "127.0.0.1:0", &common);
-    first.create_cluster(&[]);
+    first.create_cluster(command(&[]));
     first.await_line("the archive fails");
     let (product, location) = add_product_and_location(&mut first.connect(), "thing");
     put(&mut first.connect(), location, product, 7);

@@ -13,15 +13,14 @@ use std::{fs, thread};
 
 use fastrand::Rng;
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, number_from, reserve_port};
 
 use crate::api::headers::{add_product_and_location, put};
-use crate::cluster::new_cluster::reserve_port;
 use crate::copies::backup::{shown, stock};
 use crate::setup::client::Request;
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
-use crate::{number_from, turn};
+use crate::setup::server::{InventoryServer, command};
+use crate::turn;
 
 const URL: &str = "s3://tests/a/prefix";
 /// The proxy fails one of this number of requests, and loses one of this number of responses.

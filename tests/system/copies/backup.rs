@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, file_names};
 
 use crate::api::headers::{add_product_and_location, outcome_of, put, request_id};
 use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::setup::area::AreaState;
 use crate::setup::client::{Connection, Request, number};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::{InventoryServer, command};
 use crate::setup::worker::{Step, Worker};
 use crate::turn;
 

@@ -12,6 +12,7 @@ use fastrand::Rng;
 use inventory::*;
 use onebox::Event;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of, file_names, number_from};
 
 use crate::api::headers::{add_product_and_location, put};
 use crate::capabilities::erasure::{Site, all_files};
@@ -20,9 +21,8 @@ use crate::capabilities::tenants::tenant_command;
 use crate::copies::backup::{run, shown, stock};
 use crate::node::endless_requests::{ENDLESS_SERVICE, add_product};
 use crate::setup::client::{Request, number, text};
-use crate::setup::server::{Server, await_condition, command, command_of};
-use crate::setup::test_folder::{TestFolder, file_names};
-use crate::{number_from, turn};
+use crate::setup::server::{InventoryServer, command};
+use crate::turn;
 
 /// One in so many steps of a warehouse reserves stock. The other steps update stock.
 const RESERVES_ONE_IN: u64 = 50;
@@ -167,7 +167,7 @@ fn a_cluster_works_without_its_original_events() {
     let a = Server::run(
         site.command("a", "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0"),
     );
-    a.create_cluster(&[]);
+    a.create_cluster(command(&[]));
     await_condition("the node is ready", || a.is_ready());
     let (product, location) = add_product_and_location(&mut a.connect(), "thing");
     let add = |change| put(&mut a.connect(), location, product, change);

@@ -7,13 +7,13 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of, file_names, number_from};
 
 use crate::cluster::membership::SetOnDrop;
 use crate::copies::backup::shown;
 use crate::setup::client::{Connection, Request, number};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::{TestFolder, file_names};
-use crate::{number_from, turn};
+use crate::setup::server::INVENTORY;
+use crate::turn;
 
 const TENANTS: [&str; 4] = ["t0", "t1", "t2", "t3"];
 const FUNDS: i64 = 1_000_000;

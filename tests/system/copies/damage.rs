@@ -10,13 +10,12 @@ use std::time::{Duration, Instant};
 
 use onebox_harness::{WAIT_MAX, retry};
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition, file_names, number_from};
 
 use crate::api::headers::{add_product_and_location, put};
 use crate::capabilities::erasure::Site;
 use crate::setup::client::{Connection, Request, text};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::file_names;
-use crate::{number_from, turn};
+use crate::turn;
 
 const NODE: &str = "--data node --peer-listen 127.0.0.1:0";
 const SITE: &str = "--data site --follow @archive";

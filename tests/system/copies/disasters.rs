@@ -4,10 +4,11 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, await_condition};
 
 use crate::capabilities::erasure::Site;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
+use crate::setup::server::command;
 use crate::turn;
 
 /// Nodes without encryption. Those with a peer port have an archive.
@@ -25,7 +26,7 @@ impl Machines {
     fn found(name: &str) -> (Machines, Server) {
         let machines = Machines(Site::new(name));
         let first = Server::run(machines.node("--data a"));
-        first.create_cluster(&[]);
+        first.create_cluster(command(&[]));
         await_condition("the node is ready", || first.is_ready());
         assert_eq!(add(&first, "first-product"), 200);
         machines.run_at(&first, "backup --to @archive");

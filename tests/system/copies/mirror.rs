@@ -14,6 +14,7 @@ use std::{fs, thread};
 use onebox_harness::{free_addresses, percentiles};
 use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, file_names, number_from};
 
 use self::test_server::TestServer;
 use crate::api::call_streams::Stream;
@@ -22,9 +23,8 @@ use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::copies::backup::shown;
 use crate::setup::client::{Connection, Request, number};
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::{TestFolder, file_names};
-use crate::{number_from, turn};
+use crate::setup::server::{InventoryServer, command};
+use crate::turn;
 
 const TABLES: [&str; 8] = [
     "balances",

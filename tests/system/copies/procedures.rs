@@ -5,10 +5,11 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::Server;
 
 use crate::capabilities::erasure::Site;
 use crate::setup::client::Request;
-use crate::setup::server::Server;
+use crate::setup::server::command;
 use crate::turn;
 
 const PAGE: &str = include_str!("../../../docs/operate/recovery.md");
@@ -112,7 +113,7 @@ fn products(node: &Server) -> String {
 fn follow_the_table(mut drill: Drill) {
     let _turn = turn();
     let a = drill.node("a", None);
-    a.create_cluster(&[]);
+    a.create_cluster(command(&[]));
     a.await_line("serving ");
     let [b, c] = ["b", "c"].map(|data| drill.node(data, Some(&a)));
 

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::access::authentication::output_of;
 use crate::node::endless_requests::{ENDLESS_SERVICE, add_product, create_tenant};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{INVENTORY, InventoryServer};
 
 /// The archive of a node that has served some requests.
 struct Recording {

@@ -3,13 +3,13 @@
 use std::fs;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::{add_product_and_location, put};
 use crate::capabilities::functions::{on, quote, write_module};
 use crate::copies::backup::{run, stock};
 use crate::setup::client::{Connection, Reply, Request, number};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::command;
 use crate::turn;
 
 /// The second site reaches the archive through a link, which a test can remove.
@@ -95,7 +95,7 @@ fn a_promotion_without_the_store_fences_the_primary_and_loses_nothing() {
     let (sites, peer) = (Sites::new("site-live"), ["--peer-listen", "127.0.0.1:0"]);
     // The long interval keeps the writes out of the old timeline's archive.
     let primary = sites.spawn("first", &peer, "600000");
-    primary.create_cluster(&[]);
+    primary.create_cluster(command(&[]));
     sites.await_archive();
     let (mut writer, at) = (primary.connect(), primary.peer_address().to_string());
     let (product, location) = add_product_and_location(&mut writer, "thing");
@@ -202,7 +202,7 @@ fn a_site_follows_and_fences_three_nodes_whose_leader_is_killed() {
     let _turn = turn();
     let (sites, peer) = (Sites::new("site-election"), ["--peer-listen", "127.0.0.1:0"]);
     let leader = sites.spawn("first", &peer, "100");
-    leader.create_cluster(&[]);
+    leader.create_cluster(command(&[]));
     let at = leader.peer_address().to_string();
     let others = ["b", "c"].map(|name| sites.start(name, &[peer, ["--peers", &at]].concat()));
     others.iter().for_each(Server::await_voter);

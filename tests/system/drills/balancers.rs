@@ -6,11 +6,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use onebox_harness::{Process, Signal};
+use test_harness::{TestFolder, await_condition};
 
 use crate::drills::network;
 use crate::setup::programs;
-use crate::setup::server::await_condition;
-use crate::setup::test_folder::TestFolder;
 
 /// The address in both configurations.
 const LISTEN: &str = "127.0.0.1:8080";

@@ -15,6 +15,10 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 use onebox_harness::Signal;
 use serde_json::json;
+use test_harness::{
+    Server, TestFolder, await_condition, await_condition_within, command_of, file_names,
+    number_from,
+};
 
 use crate::drills::balancers::{BALANCERS, Balancer};
 use crate::drills::history::{DEADLINE, Load, Summary};
@@ -22,12 +26,8 @@ use crate::drills::network::{Network, address};
 use crate::node::endless_requests::{
     ENDLESS_SERVICE, REFUSED, add_product, await_restart, create_tenant,
 };
-use crate::number_from;
 use crate::setup::client::{Connection, Request, text};
-use crate::setup::server::{
-    INVENTORY, Server, await_condition, await_condition_within, command, command_of,
-};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::{INVENTORY, command};
 use crate::upgrades::{next_version, released};
 
 /// The number of machines: three nodes, and one for a node that joins and is removed.

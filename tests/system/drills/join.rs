@@ -8,11 +8,13 @@ use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use test_harness::number_from;
+
 use crate::cluster::membership::{Cluster, SetOnDrop};
 use crate::drills::failures::{print_head, print_result};
 use crate::drills::history::Load;
+use crate::exclusive_turn;
 use crate::setup::fill;
-use crate::{exclusive_turn, number_from};
 
 /// The duration of the load before the node joins, and after it is a voter.
 const AROUND: Duration = Duration::from_secs(3);

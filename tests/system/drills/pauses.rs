@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use onebox_harness::percentiles;
 use serde_json::json;
+use test_harness::{Server, number_from};
 
 use crate::cluster::membership::Cluster;
+use crate::exclusive_turn;
 use crate::setup::client::{Connection, Request, text};
-use crate::setup::server::Server;
-use crate::{exclusive_turn, number_from};
 
 /// The duration of the writes before and after the leader stops.
 const BEFORE: Duration = Duration::from_millis(300);

@@ -6,11 +6,11 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, file_names};
 
 use crate::api::headers::{add_product_and_location, put};
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::InventoryServer;
 
 /// The size of a sector. Each log frame starts on a sector boundary.
 const SECTOR: usize = 4096;
@@ -97,7 +97,7 @@ fn corruption_of_the_checkpoint_is_reported_at_the_start_or_by_a_read() {
     places.iter().for_each(|&at| flip(&checkpoint, at, 2));
 
     let server = Server::spawn(&data, "127.0.0.1:0", &[]);
-    let words = match server.serving() {
+    let words = match serving(&server) {
         None => {
             let (code, words) = server.exit();
             assert_eq!(code, Some(1), "{words}");
@@ -218,24 +218,21 @@ fn write(file: &Path, at: usize, bytes: &[u8]) {
     file.write_all_at(bytes, at as u64).expect("the file can be written");
 }
 
-impl Server {
-    /// Returns a connection once the server is ready, or `None` if it exits before.
-    fn serving(&self) -> Option<Connection> {
-        let address = self.await_address()?;
-        let mut connection = None;
-        await_condition("the server is ready or has exited", || {
-            connection = Connection::open(address).ok();
-            let ready = connection
-                .as_mut()
-                .map(|connection| connection.send(&Request::get("/health/ready")));
-            match ready {
-                Some(Ok(reply)) => reply.status == 200,
-                Some(Err(_)) | None => {
-                    connection = None;
-                    true
-                }
+/// Returns a connection once the server is ready, or `None` if it exits before.
+fn serving(server: &Server) -> Option<Connection> {
+    let address = server.await_address()?;
+    let mut connection = None;
+    await_condition("the server is ready or has exited", || {
+        connection = Connection::open(address).ok();
+        let ready =
+            connection.as_mut().map(|connection| connection.send(&Request::get("/health/ready")));
+        match ready {
+            Some(Ok(reply)) => reply.status == 200,
+            Some(Err(_)) | None => {
+                connection = None;
+                true
             }
-        });
-        connection
-    }
+        }
+    });
+    connection
 }

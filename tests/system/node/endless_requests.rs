@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::capabilities::messages::operate;
 use crate::copies::backup::run;
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{INVENTORY, command};
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 
@@ -79,7 +79,7 @@ fn a_single_node_restarts_once_because_of_an_endless_request() {
 fn start_cluster(folder: &TestFolder) -> (Server, [Server; 2]) {
     let settings = |peers| [("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", peers)];
     let leader = start(&folder.join("leader"), &settings(""));
-    leader.create_cluster(&[]);
+    leader.create_cluster(command(&[]));
     let peers = leader.peer_address().to_string();
     let followers = ["second", "third"].map(|name| start(&folder.join(name), &settings(&peers)));
     for follower in &followers {

@@ -10,11 +10,11 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::setup::client::{Connection, Request};
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 use crate::setup::worker::{Step, Worker};
 use crate::turn;
 

@@ -8,12 +8,12 @@ use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fastrand::Rng;
+use test_harness::{Server, TestFolder, number_from};
 
 use crate::setup::load::Load;
-use crate::setup::server::{Server, serve_command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, serve_command};
 use crate::setup::worker::Comparison;
-use crate::{number_from, turn};
+use crate::turn;
 
 const WORKERS: usize = 24;
 /// The maximum number of responses before the kill.

@@ -9,10 +9,10 @@ use std::process::Stdio;
 
 use onebox_harness::{Process, Signal};
 use serde_json::json;
+use test_harness::{TestFolder, await_condition};
 
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::{await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::command;
 
 fn check(number: u8, output: impl Into<Stdio>) {
     let folder = TestFolder::new(&format!("log-output-{number}"));

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use onebox_harness::WAIT_MAX;
 use serde_json::json;
+use test_harness::{Server, TestFolder, number_from};
 
 use crate::api::headers::{add_product_and_location, put};
+use crate::exclusive_turn;
 use crate::setup::client::{Connection, Request, number};
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
-use crate::{exclusive_turn, number_from};
+use crate::setup::server::InventoryServer;
 
 const MIB: u64 = 1024 * 1024;
 const RESIDENT_MAX: u64 = (32 + 64 + 256) * MIB;

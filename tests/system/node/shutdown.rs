@@ -1,9 +1,10 @@
 //! SIGTERM under load: accepted requests are completed, rejected ones change nothing, and the next
 //! start has nothing to replay.
 
+use test_harness::{Server, TestFolder};
+
 use crate::setup::load::Load;
-use crate::setup::server::{Server, serve_command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, serve_command};
 use crate::turn;
 
 const WORKERS: usize = 12;

@@ -5,9 +5,10 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::Output;
 
+use test_harness::{Server, TestFolder, file_names};
+
 use crate::setup::client::Request;
-use crate::setup::server::{Server, command};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::{InventoryServer, command};
 
 #[test]
 fn a_command_sends_the_token_of_its_variable() {

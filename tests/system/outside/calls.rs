@@ -17,12 +17,12 @@ use std::{fs, thread};
 use onebox_harness::output;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of};
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use crate::setup::client::{Request, number, text};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::INVENTORY;
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 

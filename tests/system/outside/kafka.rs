@@ -8,12 +8,12 @@ use std::process::Command;
 
 use rdkafka::mocking::MockCluster;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use self::topic::Topic;
 use crate::setup::client::{Request, number, text};
 use crate::setup::kafka::Broker;
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::INVENTORY;
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::capabilities::subscriptions::{Receiver, subscription};
 use crate::capabilities::tenants::tenant_command;
 use crate::cluster::membership::Cluster;
 use crate::copies::backup::{run, shown};
 use crate::setup::client::{Reply, Request, number, text};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 use crate::tools::console::await_gauge;
 use crate::turn;
 

@@ -3,11 +3,10 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder};
 
 use super::webhooks::{assert_rejected, notice, signed, start, verb};
 use crate::setup::client::Request;
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
 
 fn with_dispute(folder: &TestFolder) -> Server {
     let server = start(folder, &[]);

@@ -10,10 +10,10 @@ use onebox_service::Address;
 use onebox_service::delivery::{BatchedMessage, MessageBatch};
 use ring::hmac;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::setup::client::{Reply, Request, RetryingClient, number, text};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::INVENTORY;
 use crate::turn;
 
 const DISPUTES: &str = "/webhooks/disputes";

@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition, command_of};
 
 use crate::setup::client::{Request, number, text};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
+use crate::setup::server::INVENTORY;
 use crate::world::assert_contains;
 
 fn binary() -> PathBuf {

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::access::authentication::output_of;
 use crate::api::events::Stream;
 use crate::setup::client::{Reply, Request, text};
 use crate::setup::programs;
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::INVENTORY;
 use crate::turn;
 use crate::world::{assert_contains, url};
 

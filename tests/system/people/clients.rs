@@ -7,11 +7,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::setup::client::Request;
 use crate::setup::programs::{self, in_chromium, installed};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 use crate::world::{assert_contains, run, url};
 

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Connection, Reply, Request, text};
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{INVENTORY, InventoryServer};
 use crate::turn;
 
 fn get(path: &str) -> Request {

@@ -8,13 +8,13 @@ use std::process::{Command, Stdio};
 
 use onebox_harness::{Process, Signal};
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::api::headers::add_product_and_location;
 use crate::cluster::membership::Cluster;
 use crate::copies::backup::stock;
 use crate::setup::client::Request;
-use crate::setup::server::{INVENTORY, Server, await_condition, command, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{INVENTORY, InventoryServer, command};
 use crate::turn;
 
 /// A user in a folder, with the URL of a node.

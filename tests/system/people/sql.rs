@@ -7,6 +7,7 @@ use std::process::Command;
 
 use expect_test::expect;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::access::authentication::output_of;
 use crate::capabilities::erasure::Site;
@@ -14,8 +15,7 @@ use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
 use crate::setup::programs;
-use crate::setup::server::{INVENTORY, Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{INVENTORY, InventoryServer, command};
 use crate::turn;
 
 const PATH: &str = "/onebox/v1/admin/sql";

@@ -1,10 +1,10 @@
 //! Work above the budget of a real node runs in steps, and survives a crash.
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::setup::client::{Request, number};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 /// A move of all products down all levels writes 52,000 rows.
 const PRODUCTS: u64 = 260;

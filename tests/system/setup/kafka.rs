@@ -6,11 +6,9 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 use onebox_harness::output;
+use test_harness::{Server, TestFolder, await_condition, reserve_port};
 
-use crate::cluster::new_cluster::reserve_port;
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
 
 pub(crate) struct Broker {
     process: Server,

@@ -5,8 +5,9 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use test_harness::Server;
+
 use crate::setup::client::Connection;
-use crate::setup::server::Server;
 use crate::setup::worker::{Comparison, Worker};
 
 /// The time limit for the responses of a load.

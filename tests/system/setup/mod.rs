@@ -1,4 +1,4 @@
-//! The parts that tests share: servers, folders, and loads on the inventory.
+//! The parts that tests share: nodes of the inventory, loads on them, and outside programs.
 
 pub(crate) mod area;
 pub(crate) mod fill;
@@ -6,7 +6,6 @@ pub(crate) mod kafka;
 pub(crate) mod load;
 pub(crate) mod programs;
 pub(crate) mod server;
-pub(crate) mod test_folder;
 pub(crate) mod worker;
 
 pub(crate) use onebox_harness::http as client;

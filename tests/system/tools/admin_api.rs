@@ -2,11 +2,11 @@
 
 use onebox_admin::{Declaration, OPERATIONS, RunsOn};
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::copies::backup::run;
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 
 fn start(settings: &[(&str, &str)], words: &[&str]) -> Server {
     let mut command = command(settings);
@@ -16,7 +16,7 @@ fn start(settings: &[(&str, &str)], words: &[&str]) -> Server {
 
 fn cluster(data: &str, settings: &[(&str, &str)]) -> Server {
     let node = start(settings, &["serve", "--data", data, "--peer-listen", "127.0.0.1:0"]);
-    node.create_cluster(&[]);
+    node.create_cluster(command(&[]));
     ready(node)
 }
 

@@ -5,10 +5,10 @@ use std::process::Stdio;
 use onebox_harness::http::{Connection, Request, text};
 use onebox_harness::{Log, Process, Signal, free_addresses};
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::copies::backup::run;
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 #[test]

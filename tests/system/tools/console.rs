@@ -1,13 +1,13 @@
 //! The console in Chromium, and its admin API. `CONSOLE_SCREENSHOTS=FOLDER` saves each page.
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::add_product_and_location;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
 use crate::setup::programs;
-use crate::setup::server::{INVENTORY, Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{INVENTORY, InventoryServer};
 use crate::turn;
 
 fn get(path: &str) -> Request {

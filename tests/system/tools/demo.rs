@@ -8,9 +8,9 @@ use std::process::{Command, Stdio};
 
 use onebox_harness::http::{Connection, Request, text};
 use onebox_harness::{Process, Signal};
+use test_harness::{TestFolder, await_condition, file_names};
 
-use crate::setup::server::{await_condition, command};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::command;
 use crate::{exclusive_turn, turn};
 
 #[test]

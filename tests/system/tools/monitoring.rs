@@ -9,11 +9,11 @@ use std::process::{Command, Stdio};
 use onebox_harness::{Log, Process, Signal};
 use regex_lite::Regex;
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::call_streams::Stream;
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 const RULE_TESTS: [&str; 2] =

@@ -9,8 +9,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use test_harness::{Server, TestFolder, await_condition, command_of};
+
+use crate::setup::server::INVENTORY;
 
 /// The server address in the README.
 const ADDRESS_IN_README: &str = "127.0.0.1:8080";

@@ -4,11 +4,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, command_of};
 
 use crate::node::endless_requests::ENDLESS_SERVICE;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, command, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 
 #[test]
 fn stress_uses_its_own_tenants_and_reports_a_violated_invariant() {

@@ -5,13 +5,13 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::request_id;
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 const NEVER_SLOW: (&str, &str) = ("ONEBOX_TRACE_SLOW_MS", "3600000");

@@ -10,6 +10,7 @@ use std::sync::mpsc::{self, Receiver};
 
 use onebox_harness::WAIT_MAX;
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use self::club::{ANN, BOB, Club, PLAN, VISITS, call, get, join, send, serve};
 use self::outputs::Outputs;
@@ -17,7 +18,6 @@ use crate::api::events::Stream;
 use crate::capabilities::erasure::all_files;
 use crate::setup::client::{Request, text};
 use crate::setup::kafka::Broker;
-use crate::setup::server::{Server, await_condition};
 use crate::turn;
 use crate::world::assert_contains;
 

@@ -7,11 +7,11 @@ use expect_test::expect_file;
 use onebox_service::workflow::untyped::Lookups;
 use onebox_typescript::Bundle;
 use serde_json::json;
+use test_harness::Server;
 
 use super::shop::{SOURCE, Shop};
 use super::{Project, run};
 use crate::setup::client::{Request, text};
-use crate::setup::server::Server;
 use crate::turn;
 
 const GROUPS: &str = "zones digits methods en-US en-GB de-DE fr-FR es-ES it-IT nl-NL pt-BR ja-JP";

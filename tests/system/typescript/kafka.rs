@@ -1,10 +1,11 @@
 //! The generic server with Apache Kafka. `ONEBOX_TEST_SERVER` names another build of the server,
 //! such as that of the npm package.
 
+use test_harness::await_condition;
+
 use super::Project;
 use crate::setup::client::{Request, number};
 use crate::setup::kafka::Broker;
-use crate::setup::server::await_condition;
 use crate::turn;
 use crate::world::assert_contains;
 

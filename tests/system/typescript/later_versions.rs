@@ -3,12 +3,12 @@
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, await_condition};
 
 use super::nodes::{Addresses, Nodes};
 use super::pushes::{PROTO, add_method, count};
 use super::{Project, check_error, run};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition};
 use crate::turn;
 
 #[test]

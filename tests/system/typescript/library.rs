@@ -1,11 +1,11 @@
 //! The routes of `google.api.http` and the rules of the option `validate`, on a real node.
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use super::{Project, check_error, run};
 use crate::setup::client::Request;
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition};
 use crate::turn;
 use crate::world::{assert_contains, url};
 

@@ -8,12 +8,12 @@ use std::sync::mpsc::{self, TryRecvError};
 
 use onebox_service::token_map::INLINE_TOKENS_MAX;
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use super::nodes::{Addresses, Nodes};
 use super::{Project, check_error};
 use crate::api::events::Stream;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
 use crate::turn;
 
 const FILES: [&str; 2] = ["lookups.proto", "src/lookups.ts"];

@@ -4,11 +4,11 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, await_condition};
 
 use super::migrations::empty_project;
 use super::{Project, bundle, check_error, run};
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
 use crate::turn;
 
 /// The options of the tables, which all have the same fields.

@@ -7,13 +7,12 @@ use std::{fs, thread};
 use onebox::generic_server::check_project;
 use onebox_typescript::Version;
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use super::tallies::{FIRST, NONE, OTHER_KEY, RULE, SPLIT, Source};
 use super::{Project, check_error, run};
 use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
 use crate::turn;
 
 pub(super) fn empty_project(name: &str) -> Project {

@@ -35,10 +35,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use onebox_typescript::{Bundle, SchemaSource};
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
 
 const SERVER: &str = env!("CARGO_BIN_EXE_onebox-server-under-test");
 

@@ -5,10 +5,10 @@ use std::process::Command;
 use std::sync::Mutex;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use super::Project;
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::{Server, await_condition};
 
 /// One tenant of each partition.
 pub(super) const TENANTS: [&str; 2] = ["default", "other"];

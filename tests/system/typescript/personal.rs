@@ -9,11 +9,11 @@ use std::process::Command;
 
 use onebox_service::person::is_sealed;
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition, command_of};
 
 use self::mailer::Mailer;
 use super::{Project, SERVER, check_error, run};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition, command_of};
 
 const FOLDER: &str = "tests/system/typescript/personal";
 const RUST: &str = env!("CARGO_BIN_EXE_members");

@@ -4,13 +4,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
 use serde_json::json;
+use test_harness::{await_condition, number_from};
 
 use super::nodes::{Addresses, Nodes, TENANTS};
 use super::{Project, check_error, run};
 use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Request, number, text};
-use crate::setup::server::{await_condition, command};
-use crate::{number_from, turn};
+use crate::setup::server::command;
+use crate::turn;
 
 const CORE: &str = "AddLocations MoveLocation ContinueMove GetMove ListLocations AddProducts \
     GetProduct ListProducts UpdateStock GetStock Reserve SetReserveScript Fulfill Cancel \

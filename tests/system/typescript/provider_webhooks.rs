@@ -4,12 +4,11 @@
 use std::fs;
 use std::process::Command;
 
+use test_harness::{Server, TestFolder, await_condition, command_of, reserve_port};
+
 use super::{Project, check_error, run};
-use crate::cluster::new_cluster::reserve_port;
 use crate::setup::client::Request;
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
 use crate::turn;
 
 const IN_RUST: &str = env!("CARGO_BIN_EXE_provider-webhooks");

@@ -5,13 +5,13 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition, number_from};
 
 use super::nodes::{Addresses, Nodes, TENANTS};
 use super::{Project, check_error};
 use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Request, number};
-use crate::setup::server::{Server, await_condition};
-use crate::{number_from, turn};
+use crate::turn;
 
 pub(super) const PROTO: &str = "starter.proto";
 

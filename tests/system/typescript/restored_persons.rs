@@ -1,10 +1,10 @@
 //! An encrypted backup from before an erasure lacks its row. Only the keyring has the erasure.
 
 use serde_json::json;
+use test_harness::{Server, await_condition};
 
 use super::{Project, run};
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]

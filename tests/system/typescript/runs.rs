@@ -1,9 +1,9 @@
 //! The inputs of a run have the order of the log, and broken code keeps its work.
 
 use serde_json::json;
+use test_harness::await_condition;
 
 use super::shop::{SOURCE, Shop};
-use crate::setup::server::await_condition;
 use crate::tools::console::await_problem;
 use crate::turn;
 

@@ -8,12 +8,12 @@ use onebox_service::keyspace::EachRow;
 use onebox_service::{Bytes, Fault, Format, Keyspace, format};
 use onebox_typescript::{Bundle, PushedService, Version};
 use serde_json::json;
+use test_harness::Server;
 
 use super::shop::Shop;
 use super::{Project, check_error, run};
 use crate::setup::client::{Request, text};
 use crate::setup::programs;
-use crate::setup::server::Server;
 use crate::turn;
 
 const SOURCE: &str = "src/add_item.ts";

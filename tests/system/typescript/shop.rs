@@ -1,11 +1,11 @@
 //! A shop on one node, with a provider. Each test supplies the body of its workflow.
 
 use serde_json::{Value, json};
+use test_harness::Server;
 
 use super::Project;
 use crate::outside::calls::Site;
 use crate::setup::client::{Request, text};
-use crate::setup::server::Server;
 
 pub(super) const SOURCE: &str = "src/add_item.ts";
 

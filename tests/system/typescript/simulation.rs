@@ -9,10 +9,11 @@ use onebox_simulator::Capability::{
 };
 use onebox_simulator::{Options, Report, Verdict};
 use onebox_typescript::{PushedService, Version};
+use test_harness::number_from;
 
 use super::tallies::{FIRST, NONE, OTHER_KEY, SPLIT, Source};
 use super::{Project, bundle, check_error};
-use crate::{number_from, turn};
+use crate::turn;
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]

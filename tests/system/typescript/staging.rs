@@ -7,11 +7,11 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use super::pushes::PROTO;
 use super::{Project, check_error, run};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition};
 
 const DECLARATIONS: &str = r#"
 message Ping { option (onebox.call) = { endpoint: "bank" post: "/ping" returns: "Done" }; }

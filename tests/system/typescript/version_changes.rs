@@ -3,13 +3,13 @@
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, await_condition};
 
 use super::pushes::PROTO;
 use super::shop::{SOURCE, Shop};
 use super::{check_error, run};
 use crate::api::events::Stream;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
 use crate::turn;
 
 #[test]

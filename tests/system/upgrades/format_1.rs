@@ -11,14 +11,14 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};
+use test_harness::{Server, TestFolder, await_condition, file_names, number_from};
 
 use self::comparison::check_everything;
 use self::writer::{Writer, run};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition, command, serve_command};
-use crate::setup::test_folder::{TestFolder, file_names};
+use crate::setup::server::{InventoryServer, command, serve_command};
+use crate::turn;
 use crate::upgrades::released;
-use crate::{number_from, turn};
 
 const TENANTS: [&str; 3] = ["default", "acme", "placed"];
 /// The idempotency keys of the fixtures must not expire.

@@ -5,13 +5,13 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::Stdio;
 
 use onebox_harness::{Process, Signal};
+use test_harness::{Server, TestFolder};
 
 use super::values::as_editors_save;
 use super::{assert_contains, run_at, succeed, url};
 use crate::api::headers::add_product_and_location;
 use crate::copies::backup::stock;
-use crate::setup::server::{Server, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 fn change(location: impl ToString, product: impl ToString, by: &str) -> String {

@@ -2,10 +2,11 @@
 
 use std::fs;
 
+use test_harness::{Server, TestFolder};
+
 use super::{run, script, succeed, url};
 use crate::setup::programs;
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 fn misuse(language: &str, interpreter: &str, name: &str) {
     let folder = TestFolder::new(&format!("world-{language}"));

@@ -14,7 +14,9 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::setup::server::{Server, command};
+use test_harness::Server;
+
+use crate::setup::server::command;
 
 /// Runs the inventory. Returns its output, or its standard error if it fails.
 pub(crate) fn run(

@@ -4,12 +4,11 @@ use std::fs;
 
 use onebox_harness::Signal;
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, reserve_port};
 
 use super::{assert_contains, run};
-use crate::cluster::new_cluster::reserve_port;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
 #[test]
@@ -45,7 +44,7 @@ fn a_cluster_serves_after_all_nodes_have_moved() {
             Server::spawn(&folder.join(&node.to_string()), "127.0.0.1:0", &settings)
         });
         if round == 0 {
-            nodes[0].create_cluster(&[]);
+            nodes[0].create_cluster(command(&[]));
             nodes[1..].iter().for_each(Server::await_voter);
         }
         assert!(nodes.iter().all(|node| node.await_address().is_some()));

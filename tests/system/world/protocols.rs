@@ -6,12 +6,12 @@ use std::process::Command;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
+use test_harness::{Server, TestFolder};
 
 use super::{assert_contains, run_at, script, succeed, url};
 use crate::setup::client::Request;
 use crate::setup::programs::installed;
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());

@@ -8,14 +8,13 @@ use std::{fs, thread};
 
 use onebox_harness::{Process, Signal, WAIT_MAX};
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, reserve_port};
 
 use super::{assert_contains, script, succeed};
-use crate::cluster::new_cluster::reserve_port;
 use crate::drills::balancers;
 use crate::setup::client::{Connection, Request, is_ready};
 use crate::setup::programs::{in_chromium, installed};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 use crate::turn;
 
 const PLAIN: &str = "events {}

@@ -11,12 +11,12 @@ use http::{HeaderMap, HeaderName};
 use onebox_harness::WAIT_MAX;
 use serde_json::json;
 use standardwebhooks::Webhook;
+use test_harness::{Server, TestFolder, await_condition};
 
 use super::{assert_contains, run};
 use crate::capabilities::subscriptions::subscription;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 struct Received {
     /// The method and the target.

@@ -3,11 +3,11 @@
 use std::fs;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use super::{assert_contains, run, run_at, url};
 use crate::setup::client::Request;
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::InventoryServer;
 
 /// Returns a text as Notepad, PowerShell 5 and old Macs save it.
 pub(super) fn as_editors_save(text: &str) -> [Vec<u8>; 3] {
@@ -92,7 +92,7 @@ fn a_token_is_trimmed_or_refused_at_once() {
     };
     for verb in [&["call", "ListLocations"][..], &["keys", "list"]] {
         let is_accepted = || with(format!("{}\r", key.trim()), verb).is_ok();
-        crate::setup::server::await_condition("the key is valid", is_accepted);
+        await_condition("the key is valid", is_accepted);
         let error = with(format!("“{}”", key.trim()), verb).unwrap_err();
         assert!(error.contains("character 1 of the token") && !error.contains("ob_"), "{error}");
     }

@@ -1,5 +1,7 @@
 //! Calls that are sent at most once.
 
+use test_harness::await_condition;
+
 use super::*;
 
 const SENT: &str = r#"{"id": "sent"}"#;

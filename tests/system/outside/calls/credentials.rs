@@ -3,6 +3,8 @@
 use std::io;
 use std::net::TcpStream;
 
+use test_harness::await_condition;
+
 use super::*;
 
 #[test]

@@ -10,13 +10,12 @@ use onebox_harness::{Signal, WAIT_MAX};
 use rdkafka::Message;
 use rdkafka::producer::Producer;
 use serde_json::json;
+use test_harness::{Server, TestFolder};
 
 use super::topic::{Client, Topic};
 use super::{BROKERS, await_costly, await_output, count, counter, run, start};
 use crate::setup::client::{Request, text};
 use crate::setup::kafka::Broker;
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 

@@ -4,13 +4,12 @@ use std::thread;
 
 use onebox_harness::output;
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition};
 
 use super::{Tenant, exits_with, payments, verb};
 use crate::api::events::Stream;
 use crate::outside::webhooks::{notice, signed};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{Server, await_condition};
-use crate::setup::test_folder::TestFolder;
 
 #[test]
 fn a_gateway_node_shows_a_run_only_to_its_caller_and_verifies_webhooks() {

@@ -4,12 +4,11 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use super::{Tenant, binary, exits_with, payments, serve, url, verb};
 use crate::setup::client::Request;
 use crate::setup::programs;
-use crate::setup::server::{Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
 use crate::turn;
 use crate::world::assert_contains;
 

@@ -3,11 +3,10 @@
 use std::thread;
 
 use serde_json::json;
+use test_harness::{Server, TestFolder};
 
 use super::{Tenant, exits_with, payments, serve, verb};
 use crate::setup::client::{Request, text};
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
 use crate::turn;
 use crate::world::assert_contains;
 

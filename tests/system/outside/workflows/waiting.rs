@@ -9,12 +9,11 @@ use onebox_service::message::Outbox;
 use onebox_service::workflow::{Wake, WakeAction};
 use onebox_service::{Address, Time};
 use serde_json::json;
+use test_harness::{Server, TestFolder};
 
 use super::{Tenant, payments, serve, url};
 use crate::api::events::Stream;
 use crate::setup::client::Request;
-use crate::setup::server::Server;
-use crate::setup::test_folder::TestFolder;
 use crate::world::assert_contains;
 
 /// Posts bytes over HTTP/2, and returns the response with its headers.

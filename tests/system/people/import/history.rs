@@ -5,12 +5,12 @@ use std::process::Stdio;
 
 use onebox_harness::{Process, Signal};
 use serde_json::json;
+use test_harness::{Server, TestFolder, await_condition, command_of};
 
 use super::{User, stock_import};
 use crate::copies::backup::stock;
 use crate::setup::client::Request;
-use crate::setup::server::{INVENTORY, Server, await_condition, command_of};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::{INVENTORY, InventoryServer};
 
 /// A node in which each row changes one stock.
 struct Store {

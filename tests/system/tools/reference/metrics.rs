@@ -5,11 +5,11 @@ use std::io::Write;
 use std::net::TcpStream;
 
 use onebox_harness::http::Request;
+use test_harness::{Server, TestFolder, await_condition};
 
 use super::{check, header, row, wrapped};
 use crate::copies::backup::run;
-use crate::setup::server::{Server, await_condition, command};
-use crate::setup::test_folder::TestFolder;
+use crate::setup::server::command;
 use crate::turn;
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ fn the_page_of_metrics_is_current() {
     };
     let words = ["serve", "--data", &path("node"), "--peer-listen", "127.0.0.1:0"];
     let node = start(&[("ONEBOX_ARCHIVE", &archive)], &words);
-    node.create_cluster(&[]);
+    node.create_cluster(command(&[]));
     let peer = node.peer_address().to_string();
     run(&["backup", "--to", &archive, "--at", &peer]).unwrap();
     let gateway = start(&[], &["gateway", "--peers", &peer]);

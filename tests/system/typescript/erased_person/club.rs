@@ -5,9 +5,9 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition};
 
 use crate::setup::client::{Reply, Request};
-use crate::setup::server::{Server, await_condition};
 use crate::typescript::{Project, run};
 
 /// The names have no repetitions, which a compression would hide from a search.

@@ -4,6 +4,7 @@ use std::io::Read;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
+use test_harness::{Server, await_condition};
 
 use super::club::{ANN, BOB, Club, PLAN, call, get, send, serve};
 use super::outputs::Outputs;
@@ -11,7 +12,6 @@ use super::record_meeting;
 use crate::capabilities::erasure::all_files;
 use crate::copies::mirror::test_server::TestServer;
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition};
 use crate::turn;
 use crate::typescript::{check_error, run};
 use crate::world::assert_contains;

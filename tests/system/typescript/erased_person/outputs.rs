@@ -5,12 +5,12 @@ use std::fs;
 
 use onebox_service::person::MARK;
 use serde_json::json;
+use test_harness::Server;
 
 use super::club::{ANN, BOB, Club, call, get, join, send};
 use crate::api::events::Stream;
 use crate::capabilities::erasure::all_files;
 use crate::setup::client::{Reply, Request};
-use crate::setup::server::Server;
 use crate::typescript::run;
 
 /// Each output has the data of both Ann and Bob.

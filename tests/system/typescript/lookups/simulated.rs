@@ -13,8 +13,9 @@ use onebox_service::older_build::OlderBuild;
 use onebox_service::table::inspection::find_duplicates;
 use onebox_simulator::Capability::{Backups, Confirmation, Moves, Upgrade};
 use onebox_simulator::{Capability, Options, Verdict};
+use test_harness::number_from;
 
-use crate::{number_from, turn};
+use crate::turn;
 
 #[allow(unreachable_pub)]
 mod generated {

@@ -5,10 +5,10 @@ use std::process::Command;
 use std::sync::Arc;
 
 use serde_json::json;
+use test_harness::{Server, await_condition, command_of};
 
 use super::{FOLDER, Mailer, Project, RUST, run};
 use crate::setup::client::Request;
-use crate::setup::server::{Server, await_condition, command_of};
 
 /// A club with the members 1 and 2, and with the run 3, which mails the name in each signal.
 struct Site {

@@ -7,11 +7,12 @@ use std::thread;
 
 use rusqlite::Connection as Database;
 use serde_json::{Value, json};
+use test_harness::Server;
 
 use super::writer::{create_tenants, run};
 use super::{TENANTS, request_of};
 use crate::setup::client::{Connection, Request, text};
-use crate::setup::server::{Server, command};
+use crate::setup::server::{InventoryServer, command};
 
 /// Checks the rows, the idempotency keys and the events of all tenants, and then writes. `folder`
 /// has the files of the writer.

@@ -11,10 +11,10 @@ use std::process::Command;
 use std::thread;
 
 use serde_json::{Value, json};
+use test_harness::{Server, await_condition, command_of};
 
 use super::{RETENTION, TENANTS, request_of};
 use crate::setup::client::{Connection, Request, text};
-use crate::setup::server::{Server, await_condition, command_of};
 
 /// A node that joins gets the last checkpoint, and no older entries.
 const FLUSH: (&str, &str) = ("ONEBOX_FLUSH_BYTES", "1024");

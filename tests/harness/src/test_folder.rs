@@ -3,12 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-pub(crate) struct TestFolder(PathBuf);
+/// A directory in `target/tmp`.
+pub struct TestFolder(PathBuf);
 
 impl TestFolder {
     /// Creates an empty directory for the test `name`.
-    pub(crate) fn new(name: &str) -> TestFolder {
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("system").join(name);
+    pub fn new(name: &str) -> TestFolder {
+        let path = folder_of_executable().join(name);
         if path.exists() {
             fs::remove_dir_all(&path).expect("the directory of an earlier run can be removed");
         }
@@ -16,7 +17,8 @@ impl TestFolder {
         TestFolder(path)
     }
 
-    pub(crate) fn join(&self, name: &str) -> PathBuf {
+    /// Returns a path in the directory.
+    pub fn join(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
 }
@@ -31,8 +33,17 @@ impl Drop for TestFolder {
     }
 }
 
+/// Returns `target/tmp/system` for the executable `target/debug/deps/system-HASH`. Cargo sets no
+/// `CARGO_TARGET_TMPDIR` for a library.
+fn folder_of_executable() -> PathBuf {
+    let executable = std::env::current_exe().expect("the test has an executable");
+    let target = executable.ancestors().nth(3).expect("the executable is in cargo's directory");
+    let file = executable.file_name().unwrap_or_default().to_string_lossy();
+    target.join("tmp").join(file.split('-').next().unwrap_or_default())
+}
+
 /// Returns the sorted names in a directory, or an empty list if it does not exist.
-pub(crate) fn file_names(folder: &Path) -> Vec<String> {
+pub fn file_names(folder: &Path) -> Vec<String> {
     let Ok(entries) = fs::read_dir(folder) else { return Vec::new() };
     let mut names: Vec<String> = entries
         .map(|entry| {
