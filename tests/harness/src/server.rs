@@ -17,7 +17,7 @@ use onebox_harness::http::{self, Connection};
 use onebox_harness::{Log, Process, Signal, WAIT_MAX, memory_bytes, retry};
 use serde_json::Value;
 
-use crate::{await_condition, delayed, number_from};
+use crate::{await_condition, delayed, number_from, succeed};
 
 /// A server process.
 pub struct Server {
@@ -91,11 +91,7 @@ impl Server {
     /// Creates a cluster on this new node, and waits until the node serves. `admin` is the binary
     /// with the settings of the admin client.
     pub fn create_cluster(&self, mut admin: Command) {
-        let ran = admin
-            .args(["cluster", "init", "--at", &self.peer_address().to_string()])
-            .output()
-            .expect("the binary can be started");
-        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+        succeed(admin.args(["cluster", "init", "--at", &self.peer_address().to_string()]));
         self.await_line("serving ");
     }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder, await_condition, succeed};
 
 use crate::api::headers::{outcome_of, request_id};
 use crate::setup::client::{Connection, Request, text};
@@ -16,9 +16,7 @@ fn keys(data: &Path, arguments: &[&str]) -> String {
 }
 
 pub(crate) fn output_of(command: &mut Command) -> String {
-    let output = command.output().expect("the command can be started");
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).expect("the output is text").trim().to_owned()
+    succeed(command).trim().to_owned()
 }
 
 #[test]

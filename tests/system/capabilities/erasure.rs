@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder, await_condition, try_run};
 
 use crate::copies::backup::shown;
 use crate::setup::client::{Reply, Request};
@@ -55,9 +55,7 @@ impl Site {
     }
 
     pub(crate) fn run(&self, machine: &str, line: &str) -> Result<String, String> {
-        let ran = self.command(machine, line).output().unwrap();
-        let [out, error] = [ran.stdout, ran.stderr].map(|text| String::from_utf8(text).unwrap());
-        if ran.status.success() { Ok(out) } else { Err(error) }
+        try_run(&mut self.command(machine, line)).map_err(|it| it.stderr)
     }
 
     #[track_caller]

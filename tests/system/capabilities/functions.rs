@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, number_from};
+use test_harness::{Server, TestFolder, await_condition, number_from, try_run};
 
 use crate::cluster::gateway_nodes::start_gateway;
 use crate::cluster::membership::{Cluster, SetOnDrop};
@@ -23,11 +23,8 @@ const STOCK: i64 = 1 << 40;
 /// Runs the command `function` in the folder of the examples. Returns its output or its error.
 fn function(words: &str, at: &str) -> Result<String, String> {
     let mut run = command(&[]);
-    let output =
-        run.current_dir(EXAMPLES).arg("function").args(words.split(' ')).args(["--at", at]);
-    let output = output.output().expect("the command can be started");
-    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+    run.current_dir(EXAMPLES).arg("function").args(words.split(' '));
+    try_run(run.args(["--at", at])).map_err(|it| it.stderr)
 }
 
 pub(crate) fn on(server: &Server, words: &str) -> Result<String, String> {

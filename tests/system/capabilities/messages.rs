@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition, command_of, transcript};
 
 use crate::cluster::shop;
 use crate::copies::backup::{run, shown};
@@ -62,8 +62,7 @@ fn messages_wait_until_the_other_service_accepts_them() {
         await_condition(expected, || {
             let mut run = command(&[]);
             run.arg("messages").args(words).args(["--at", &orders.address().to_string()]);
-            let output = run.output().expect("the command can be started");
-            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains(expected)
+            transcript(&mut run).1.contains(expected)
         });
     };
     let orders = start_orders("");

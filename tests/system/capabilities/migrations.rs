@@ -11,7 +11,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition, await_condition_within, command_of, number_from};
+use test_harness::{
+    Server, await_condition, await_condition_within, command_of, number_from, succeed, try_run,
+};
 
 use crate::api::call_streams;
 use crate::capabilities::tenants::tenant_command;
@@ -150,9 +152,8 @@ impl Drill<'_> {
     fn migrate(&self, words: &str) -> Result<String, String> {
         let mut migrate = command_of(&[], &self.new.to_string_lossy(), &[]);
         let at = self.cluster.server(0).peer_address().to_string();
-        let ran = migrate.arg("migrate").args(words.split(' ')).args(["--at", &at]).output();
-        let (ran, text) = (ran.expect("it starts"), |bytes| String::from_utf8(bytes).unwrap());
-        if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
+        try_run(migrate.arg("migrate").args(words.split(' ')).args(["--at", &at]))
+            .map_err(|it| it.stderr)
     }
 
     #[track_caller]
@@ -270,9 +271,7 @@ impl Drill<'_> {
         let reason = if is_rebuild { "no compacted stream" } else { "omit --compacted" };
         self.check(&from_compacted, Err(reason));
         self.check("status", Ok("is not started"));
-        let mut compact = command(&[]);
-        let compacted = compact.args(["archive", "compact", "--from", &archive]).output().unwrap();
-        assert!(compacted.status.success(), "{compacted:?}");
+        succeed(command(&[]).args(["archive", "compact", "--from", &archive]));
         self.check(if is_rebuild { &from_compacted } else { "start" }, Ok(started));
         self.check("switch", Ok(if is_rebuild { "compared, 0 differ" } else { "rows converted" }));
         self.check("finish --wipe-after 1d", Ok("version 3 is active; the old rows are sealed"));

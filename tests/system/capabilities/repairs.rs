@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition};
+use test_harness::{Server, await_condition, succeed};
 
 use super::erasure::Site;
 use crate::setup::client::{Request, text};
@@ -67,8 +67,7 @@ fn a_repair_takes_effect_once_and_as_previewed_and_reaches_the_readers() {
     );
     site.run("a", "backup --to @archive --at data").unwrap();
     for verb in ["archive verify", "replay", "archive compact"] {
-        let ran = site.command("a", verb).env("ONEBOX_ARCHIVE", &archive).output().unwrap();
-        assert!(ran.status.success(), "{verb}: {ran:?}");
+        succeed(site.command("a", verb).env("ONEBOX_ARCHIVE", &archive));
     }
 }
 

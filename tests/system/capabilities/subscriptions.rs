@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use http::{HeaderMap, HeaderName};
 use serde_json::{Value, json};
 use standardwebhooks::Webhook;
-use test_harness::{Server, TestFolder, await_condition, number_from};
+use test_harness::{Server, TestFolder, await_condition, number_from, succeed};
 
 use crate::cluster::membership::{Cluster, SetOnDrop, WEBHOOK_TIMEOUT};
 use crate::setup::client::{Connection, Request, number, text};
@@ -23,9 +23,7 @@ use crate::turn;
 pub(crate) fn subscription(server: &Server, words: &str) -> String {
     let mut run = command(&[]);
     run.arg("subscription").args(words.split(' ')).args(["--at", &server.address().to_string()]);
-    let output = run.output().expect("the command can be started");
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).expect("the output is text")
+    succeed(&mut run)
 }
 
 /// A request that records one event.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use onebox_harness::percentiles;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, number_from};
+use test_harness::{Server, TestFolder, await_condition, number_from, transcript};
 
 use crate::api::call_streams::Stream;
 use crate::api::headers::add_product_and_location;
@@ -18,9 +18,7 @@ use crate::{exclusive_turn, turn};
 
 pub(crate) fn tenant_command(server: &Server, words: &str) -> String {
     let at = server.address().to_string();
-    let output = command(&[]).arg("tenant").args(words.split(' ')).args(["--at", &at]).output();
-    let output = output.expect("the command can be started");
-    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    transcript(command(&[]).arg("tenant").args(words.split(' ')).args(["--at", &at])).1
 }
 
 #[test]

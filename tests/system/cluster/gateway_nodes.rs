@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder, await_condition, succeed};
 
 use crate::api::events::Stream;
 use crate::api::headers::{add_product_and_location, outcome_of, put, request_id};
@@ -123,10 +123,7 @@ fn a_gateway_waits_for_its_cluster_and_serves_the_routes_of_the_platform() {
 fn check_api_keys(gateway: &Server, node: &Server) {
     let keys = |words: &[&str]| {
         let at = node.peer_address().to_string();
-        let output = command(&[]).arg("keys").args(words).args(["--at", &at]).output();
-        let output = output.expect("the command can be started");
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+        succeed(command(&[]).arg("keys").args(words).args(["--at", &at])).trim().to_owned()
     };
     let token = keys(&["create", "shop"]);
     let status = |path| {

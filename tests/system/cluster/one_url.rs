@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_service::Format;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder, await_condition, try_run};
 
 use crate::cluster::gateway_nodes::{await_reason, start_gateway};
 use crate::setup::client::{Request, text};
@@ -55,9 +55,8 @@ impl<'a> Operator<'a> {
     }
 
     fn run(&self, line: &str) -> Result<String, String> {
-        let ran = self.command(line).output().expect("the command can be started");
-        let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
-        if ran.status.success() { Ok(text(&ran.stdout)) } else { Err(text(&ran.stderr)) }
+        let trim = |text: String| text.trim().to_owned();
+        try_run(&mut self.command(line)).map(trim).map_err(|it| trim(it.stderr))
     }
 
     #[track_caller]

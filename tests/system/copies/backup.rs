@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, file_names};
+use test_harness::{Server, TestFolder, await_condition, file_names, try_run};
 
 use crate::api::headers::{add_product_and_location, outcome_of, put, request_id};
 use crate::cluster::membership::{Cluster, SetOnDrop};
@@ -25,9 +25,7 @@ const RESPONSES: u64 = 400;
 
 /// Runs a command of the binary. Returns standard output, or standard error if it failed.
 pub(crate) fn run(words: &[&str]) -> Result<String, String> {
-    let ran = operator_command(words).output().expect("the binary can be started");
-    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
+    try_run(&mut operator_command(words)).map_err(|it| it.stderr)
 }
 
 fn operator_command(words: &[&str]) -> Command {

@@ -7,7 +7,9 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of, file_names, number_from};
+use test_harness::{
+    Server, TestFolder, await_condition, command_of, exits_with, file_names, number_from,
+};
 
 use crate::cluster::membership::SetOnDrop;
 use crate::copies::backup::shown;
@@ -81,10 +83,7 @@ impl Ledger {
 
     #[track_caller]
     fn run(&self, line: &str) -> String {
-        let ran = self.command(line).output().expect("the binary can be started");
-        let output = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
-        assert!(ran.status.success(), "{line}: {output}");
-        output
+        exits_with(0, &mut self.command(line))
     }
 
     /// Sends money in a circle, and moves tenants, while `work` runs.

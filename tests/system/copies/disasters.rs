@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
-use test_harness::{Server, await_condition};
+use test_harness::{Server, await_condition, succeed};
 
 use crate::capabilities::erasure::Site;
 use crate::setup::client::Request;
@@ -55,14 +55,7 @@ impl Machines {
     }
 
     fn shell(&self, script: &str) {
-        assert!(
-            Command::new("sh")
-                .args(["-ec", script])
-                .current_dir(self.0.path(""))
-                .status()
-                .unwrap()
-                .success()
-        );
+        succeed(Command::new("sh").args(["-ec", script]).current_dir(self.0.path("")));
     }
 }
 

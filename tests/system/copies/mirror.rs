@@ -14,7 +14,7 @@ use std::{fs, thread};
 use onebox_harness::{free_addresses, percentiles};
 use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, file_names, number_from};
+use test_harness::{Server, TestFolder, await_condition, file_names, number_from, succeed};
 
 use self::test_server::TestServer;
 use crate::api::call_streams::Stream;
@@ -325,11 +325,7 @@ fn a_mirror_in_sqlite_follows_an_erasure_and_a_restore_of_an_encrypted_node() {
         command.args(line.split(' '));
         command
     };
-    let run = |keyring: &str, line: &str| {
-        let ran = command(keyring, line).output().unwrap();
-        assert!(ran.status.success(), "{line}: {}", String::from_utf8_lossy(&ran.stderr));
-        String::from_utf8(ran.stdout).unwrap()
-    };
+    let run = |keyring: &str, line: &str| succeed(&mut command(keyring, line));
     let serve = || {
         let node = Server::run_until_it_listens(command("keys", "serve --listen 127.0.0.1:0"));
         await_condition("the node is ready", || node.is_ready());
@@ -389,10 +385,7 @@ fn a_mirror_does_not_return_to_the_timeline_before_a_restore() {
         command.current_dir(folder.join("")).args(line.split(' '));
         command
     };
-    let run = |line: &str| {
-        let ran = command(line).output().unwrap();
-        assert!(ran.status.success(), "{line}: {}", String::from_utf8_lossy(&ran.stderr));
-    };
+    let run = |line: &str| succeed(&mut command(line));
     let start = |name: &str| Server::start(&folder.join(name), &[]);
     let has_rows = || sqlite_rows(&folder.join("bi.sqlite"), None).is_ok_and(|it| !it.is_empty());
     let old = start("old");

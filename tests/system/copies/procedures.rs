@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
-use test_harness::Server;
+use test_harness::{Server, exits_with, succeed};
 
 use crate::capabilities::erasure::Site;
 use crate::setup::client::Request;
@@ -53,10 +53,7 @@ impl Drill {
 
     #[track_caller]
     fn run(&self, line: &str) -> String {
-        let ran = self.command(line).output().unwrap();
-        let output = String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap();
-        assert!(ran.status.success(), "{line}: {output}");
-        output
+        exits_with(0, &mut self.command(line))
     }
 
     #[track_caller]
@@ -86,14 +83,7 @@ impl Drill {
         let products = products(&self.site.serve(self.machine, &format!("--data {data}")));
         assert!(products.contains("early") && products.contains("late") == has_late, "{products}");
         let script = format!("rm -rf {data} archive/*/*/fence");
-        assert!(
-            Command::new("sh")
-                .args(["-c", &script])
-                .current_dir(self.site.path(""))
-                .status()
-                .unwrap()
-                .success()
-        );
+        succeed(Command::new("sh").args(["-c", &script]).current_dir(self.site.path("")));
     }
 }
 

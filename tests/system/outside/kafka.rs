@@ -8,7 +8,7 @@ use std::process::Command;
 
 use rdkafka::mocking::MockCluster;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition, command_of, transcript};
 
 use self::topic::Topic;
 use crate::setup::client::{Request, number, text};
@@ -37,9 +37,8 @@ fn start_error(folder: &TestFolder, settings: &[(&str, &str)]) -> String {
 
 fn run(server: &Server, words: &str) -> Result<String, String> {
     let at = server.address().to_string();
-    let output = payments(&[]).args(words.split(' ')).args(["--at", &at]).output().unwrap();
-    let shown = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if output.status.success() { Ok(shown) } else { Err(shown) }
+    let (code, shown) = transcript(payments(&[]).args(words.split(' ')).args(["--at", &at]));
+    if code == Some(0) { Ok(shown) } else { Err(shown) }
 }
 
 /// Like [`await_condition`], for a condition that starts a process or a client.

@@ -10,7 +10,7 @@ use onebox_service::Address;
 use onebox_service::delivery::{BatchedMessage, MessageBatch};
 use ring::hmac;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition, command_of, transcript};
 
 use crate::setup::client::{Reply, Request, RetryingClient, number, text};
 use crate::setup::server::INVENTORY;
@@ -40,9 +40,8 @@ pub(super) fn start(folder: &TestFolder, settings: &[(&str, &str)]) -> Server {
 /// Runs a verb, and returns both of its outputs.
 pub(super) fn verb(server: &Server, words: &[&str]) -> Result<String, String> {
     let url = format!("http://{}", server.address());
-    let ran = payments(&[("ONEBOX_URL", &url)]).args(words).output().unwrap();
-    let output = String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap();
-    if ran.status.success() { Ok(output) } else { Err(output) }
+    let (code, output) = transcript(payments(&[("ONEBOX_URL", &url)]).args(words));
+    if code == Some(0) { Ok(output) } else { Err(output) }
 }
 
 fn now() -> u64 {

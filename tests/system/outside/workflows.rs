@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition, command_of};
+use test_harness::{Server, await_condition, command_of, exits_with};
 
 use crate::setup::client::{Request, number, text};
 use crate::setup::server::INVENTORY;
@@ -33,15 +33,6 @@ fn serve(command: Command, data: &Path) -> Server {
 
 fn url(node: &Server) -> String {
     format!("http://{}", node.address())
-}
-
-/// Runs a command, checks its exit code, and returns both of its outputs.
-#[track_caller]
-fn exits_with(code: i32, command: &mut Command) -> String {
-    let ran = command.output().unwrap();
-    let output = String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap();
-    assert_eq!(ran.status.code(), Some(code), "{command:?}: {output}");
-    output
 }
 
 fn verb(node: &Server, line: &str) -> Command {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder, await_condition, succeed};
 
 use crate::setup::client::Request;
 use crate::setup::programs::{self, in_chromium, installed};
@@ -32,10 +32,7 @@ impl Application {
 
     #[track_caller]
     fn run(&self, command: &mut Command, words: &str) -> String {
-        let output = command.args(words.split(' ')).current_dir(self.0.join("")).output().unwrap();
-        let [out, error] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
-        assert!(output.status.success(), "{command:?}:\n{out}{error}");
-        out.trim().to_owned()
+        succeed(command.args(words.split(' ')).current_dir(self.0.join(""))).trim().to_owned()
     }
 
     /// Runs a program with the URL of a node and the keys of two tenants. Kills and restarts the node

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use onebox_harness::{Log, Process, Signal};
 use regex_lite::Regex;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder, await_condition, succeed};
 
 use crate::api::call_streams::Stream;
 use crate::setup::programs;
@@ -65,12 +65,7 @@ fn each_alert_has_a_test_a_remedy_and_metrics_that_exist() {
 fn promtool_passes_the_tests_of_the_alerts() {
     let mut promtool = program("promtool");
     let _turn = turn();
-    let ran = promtool.args(["test", "rules"]).args(RULE_TESTS.map(project)).output().unwrap();
-    assert!(
-        ran.status.success(),
-        "{}",
-        String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat())
-    );
+    succeed(promtool.args(["test", "rules"]).args(RULE_TESTS.map(project)));
 }
 
 fn start_prometheus(

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, command_of};
+use test_harness::{Server, TestFolder, command_of, transcript};
 
 use crate::node::endless_requests::ENDLESS_SERVICE;
 use crate::setup::client::Request;
@@ -18,10 +18,7 @@ fn stress_uses_its_own_tenants_and_reports_a_violated_invariant() {
     let server = Server::start(&data, &[]);
     let stress = |mut command: Command, options: &str| {
         command.args(["stress", "--seconds", "600", "--at", &server.address().to_string()]);
-        let output = command.arg("--check-at").arg(&data).args(options.split(' ')).output();
-        let output = output.expect("the binary can be started");
-        let text = String::from_utf8([output.stdout, output.stderr].concat());
-        (output.status.code(), text.expect("the output is text"))
+        transcript(command.arg("--check-at").arg(&data).args(options.split(' ')))
     };
 
     let started = Instant::now();

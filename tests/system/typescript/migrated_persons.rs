@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
-use test_harness::{Server, await_condition};
+use test_harness::{Server, await_condition, transcript};
 
 use super::migrations::empty_project;
 use super::{Project, bundle, check_error, run};
@@ -102,9 +102,8 @@ impl Node {
     /// Returns all that a verb has printed, including its warnings.
     fn run(&self, words: &str) -> Result<String, String> {
         let words = format!("{words} --at http://{}", self.server.address());
-        let ran = command(&self.project, &words).output().unwrap();
-        let text = String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap();
-        if ran.status.success() { Ok(text) } else { Err(text) }
+        let (code, text) = transcript(&mut command(&self.project, &words));
+        if code == Some(0) { Ok(text) } else { Err(text) }
     }
 
     fn push(&self, code: &[u8], flags: &str) -> Result<String, String> {

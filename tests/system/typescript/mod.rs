@@ -35,7 +35,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use onebox_typescript::{Bundle, SchemaSource};
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition, command_of, try_run};
 
 use crate::setup::programs;
 
@@ -100,9 +100,7 @@ impl Project {
 
 /// Returns the output of a success, or all that a failure has printed.
 fn run(command: &mut Command) -> Result<String, String> {
-    let ran = command.output().unwrap();
-    let [output, errors] = [ran.stdout, ran.stderr].map(|it| String::from_utf8(it).unwrap());
-    if ran.status.success() { Ok(output) } else { Err(output + &errors) }
+    try_run(command).map_err(|it| it.stdout + &it.stderr)
 }
 
 #[track_caller]

@@ -11,10 +11,10 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, file_names, number_from};
+use test_harness::{Server, TestFolder, await_condition, file_names, number_from, succeed};
 
 use self::comparison::check_everything;
-use self::writer::{Writer, run};
+use self::writer::Writer;
 use crate::setup::client::{Request, text};
 use crate::setup::server::{InventoryServer, command, serve_command};
 use crate::turn;
@@ -121,9 +121,9 @@ fn the_former_verbs_flags_and_settings_run_a_cluster() {
         ("ONEBOX_CONFIRM", "executed"),
         ("ONEBOX_GATEWAY_ANSWERS_IN_FLIGHT_BYTES_MAX", "100000000"),
     ];
-    run(command(&[])
-        .args(["cluster", "init", "--partitions", "2", "--data"])
-        .arg(folder.join("1")));
+    succeed(
+        command(&[]).args(["cluster", "init", "--partitions", "2", "--data"]).arg(folder.join("1")),
+    );
     let first = Server::start_node(&folder.join("1"), &settings);
     let at = first.peer_address().to_string();
     let mut second = command(&settings);
@@ -134,13 +134,13 @@ fn the_former_verbs_flags_and_settings_run_a_cluster() {
     second.await_voter();
     first.connect().succeed(&Request::post("/v1/products", &json!({"skus": ["GPU"]})));
     let rows = folder.join("rows.sqlite");
-    run(command(&[]).args(["cluster", "export", "--at", &at, "--out"]).arg(&rows));
+    succeed(command(&[]).args(["cluster", "export", "--at", &at, "--out"]).arg(&rows));
     let rows = rusqlite::Connection::open(rows).unwrap();
     let sku = rows.query_row("SELECT sku FROM products", [], |row| row.get::<_, String>(0));
     assert_eq!(sku.unwrap(), "GPU");
 
     let help =
-        ["serve", "cluster", "simulate"].map(|verb| run(command(&[]).args([verb, "--help"])));
+        ["serve", "cluster", "simulate"].map(|verb| succeed(command(&[]).args([verb, "--help"])));
     for former in ["--join", "  export", "--toy", "  confirm ", "answers_in_flight"] {
         assert!(!help.concat().contains(former), "{former}");
     }
@@ -197,11 +197,11 @@ fn write_the_fixtures() {
             writer.write_single_node(1)
         }
         let dig = ["-type", "f", "-exec", "fallocate", "--dig-holes", "{}", ";"];
-        run(Command::new("find").arg(folder.join("")).args(dig));
+        succeed(Command::new("find").arg(folder.join("")).args(dig));
         let mut tar = Command::new("tar");
         tar.args(["--sparse", "--owner=0", "--group=0", "--numeric-owner", "-czf"])
             .arg(fixture(name));
-        run(tar.arg("-C").arg(folder.join("")).arg("."));
+        succeed(tar.arg("-C").arg(folder.join("")).arg("."));
     }
 }
 
@@ -209,7 +209,7 @@ fn write_the_fixtures() {
 fn check_cluster(folder: &TestFolder) {
     let nodes = ["node-4", "node-3", "node-2"];
     let originals = nodes.map(|node| files(&folder.join(node)));
-    run(&mut convert(folder, &nodes));
+    succeed(&mut convert(folder, &nodes));
     assert!(nodes.map(|node| files(&folder.join(node))) == originals, "old files have changed");
     let settings = [RETENTION, ("ONEBOX_PEER_LISTEN", "127.0.0.1:0")];
     let first = Server::start(&folder.join("new"), &settings);
@@ -240,7 +240,9 @@ fn fixture(name: &str) -> PathBuf {
 fn unpack(name: &str, test: &str) -> TestFolder {
     let folder = TestFolder::new(test);
     let mut tar = Command::new("tar");
-    run(tar.args(["--no-same-owner", "-xzf"]).arg(fixture(name)).arg("-C").arg(folder.join("")));
+    succeed(
+        tar.args(["--no-same-owner", "-xzf"]).arg(fixture(name)).arg("-C").arg(folder.join("")),
+    );
     folder
 }
 

@@ -5,10 +5,10 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::Stdio;
 
 use onebox_harness::{Process, Signal};
-use test_harness::{Server, TestFolder};
+use test_harness::{Server, TestFolder, succeed};
 
 use super::values::as_editors_save;
-use super::{assert_contains, run_at, succeed, url};
+use super::{assert_contains, run_at, url};
 use crate::api::headers::add_product_and_location;
 use crate::copies::backup::stock;
 use crate::setup::server::{InventoryServer, command};

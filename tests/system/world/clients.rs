@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use test_harness::{Server, TestFolder};
+use test_harness::{Server, TestFolder, succeed};
 
-use super::{run, script, succeed, url};
+use super::{run, script, url};
 use crate::setup::programs;
 use crate::setup::server::InventoryServer;
 

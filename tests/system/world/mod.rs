@@ -12,9 +12,8 @@ mod values;
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use test_harness::Server;
+use test_harness::{Server, try_run};
 
 use crate::setup::server::command;
 
@@ -23,9 +22,7 @@ pub(crate) fn run(
     settings: &[(&str, &str)],
     words: &[impl AsRef<OsStr>],
 ) -> Result<String, String> {
-    let output = command(settings).args(words).output().expect("the command can be started");
-    let text = |bytes| String::from_utf8(bytes).expect("the output is text");
-    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    try_run(command(settings).args(words)).map_err(|it| it.stderr)
 }
 
 /// Runs a verb at a server.
@@ -45,10 +42,4 @@ pub(crate) fn assert_contains(text: impl ToString, words: &str) {
 /// Returns the path of a file in this folder.
 fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("world").join(name)
-}
-
-#[track_caller]
-fn succeed(command: &mut Command) {
-    let output = command.output().expect("the command can be started");
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }

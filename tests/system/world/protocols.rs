@@ -6,9 +6,9 @@ use std::process::Command;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
-use test_harness::{Server, TestFolder};
+use test_harness::{Server, TestFolder, succeed};
 
-use super::{assert_contains, run_at, script, succeed, url};
+use super::{assert_contains, run_at, script, url};
 use crate::setup::client::Request;
 use crate::setup::programs::installed;
 use crate::setup::server::InventoryServer;

@@ -1,7 +1,9 @@
 //! Logs the console in at `oidc-provider`, which issues the shape of token of each common provider.
 //! The settings are the recipes of the manual.
 
-use super::{script, succeed};
+use test_harness::succeed;
+
+use super::script;
 use crate::setup::programs::{in_chromium, installed};
 use crate::setup::server::INVENTORY;
 use crate::turn;

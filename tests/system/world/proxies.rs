@@ -8,9 +8,9 @@ use std::{fs, thread};
 
 use onebox_harness::{Process, Signal, WAIT_MAX};
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, reserve_port};
+use test_harness::{Server, TestFolder, await_condition, reserve_port, succeed};
 
-use super::{assert_contains, script, succeed};
+use super::{assert_contains, script};
 use crate::drills::balancers;
 use crate::setup::client::{Connection, Request, is_ready};
 use crate::setup::programs::{in_chromium, installed};

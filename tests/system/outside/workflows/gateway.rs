@@ -4,9 +4,9 @@ use std::thread;
 
 use onebox_harness::output;
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder, await_condition, exits_with};
 
-use super::{Tenant, exits_with, payments, verb};
+use super::{Tenant, payments, verb};
 use crate::api::events::Stream;
 use crate::outside::webhooks::{notice, signed};
 use crate::setup::client::{Request, text};

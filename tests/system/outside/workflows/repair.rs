@@ -4,9 +4,9 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition, command_of, exits_with};
 
-use super::{Tenant, binary, exits_with, payments, serve, url, verb};
+use super::{Tenant, binary, payments, serve, url, verb};
 use crate::setup::client::Request;
 use crate::setup::programs;
 use crate::turn;

@@ -3,9 +3,9 @@
 use std::thread;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder};
+use test_harness::{Server, TestFolder, exits_with};
 
-use super::{Tenant, exits_with, payments, serve, verb};
+use super::{Tenant, payments, serve, verb};
 use crate::setup::client::{Request, text};
 use crate::turn;
 use crate::world::assert_contains;

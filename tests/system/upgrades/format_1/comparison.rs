@@ -7,9 +7,9 @@ use std::thread;
 
 use rusqlite::Connection as Database;
 use serde_json::{Value, json};
-use test_harness::Server;
+use test_harness::{Server, succeed};
 
-use super::writer::{create_tenants, run};
+use super::writer::create_tenants;
 use super::{TENANTS, request_of};
 use crate::setup::client::{Connection, Request, text};
 use crate::setup::server::{InventoryServer, command};
@@ -43,7 +43,9 @@ pub(super) fn check_everything(node: &Server, data: &Path, folder: &Path) {
 /// Compares the export of the old binary with that of this build. Returns the number of rows.
 fn compare_rows(data: &Path, folder: &Path, tenant: &str) -> i64 {
     let new = folder.join(format!("{tenant}-new.sqlite"));
-    run(command(&[]).args(["export", "--tenant", tenant, "--at"]).arg(data).arg("--out").arg(&new));
+    succeed(
+        command(&[]).args(["export", "--tenant", tenant, "--at"]).arg(data).arg("--out").arg(&new),
+    );
     let old = Database::open(folder.join(format!("{tenant}.sqlite"))).unwrap();
     old.execute("ATTACH ? AS new", [new.to_str()]).unwrap();
     let number = |query: String| old.query_row(&query, [], |row| row.get::<_, i64>(0)).unwrap();

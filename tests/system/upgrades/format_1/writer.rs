@@ -11,7 +11,7 @@ use std::process::Command;
 use std::thread;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition, command_of};
+use test_harness::{Server, await_condition, command_of, succeed};
 
 use super::{RETENTION, TENANTS, request_of};
 use crate::setup::client::{Connection, Request, text};
@@ -41,7 +41,7 @@ impl Writer<'_> {
         self.send_rounds(&node, batches.next().unwrap());
         node.kill();
         let copy = self.folder.join("copy");
-        run(Command::new("cp").arg("-R").arg(self.folder.join("data")).arg(&copy));
+        succeed(Command::new("cp").arg("-R").arg(self.folder.join("data")).arg(&copy));
         self.export(&self.start("copy", &["--peer-listen", "127.0.0.1:0"], &[]));
         fs::remove_dir_all(copy).unwrap();
     }
@@ -97,7 +97,7 @@ impl Writer<'_> {
     fn cluster(&self, node: &Server, words: &[&str]) -> String {
         let mut command = command_of(&[], self.binary, &[]);
         command.arg("cluster").args(words).args(["--at", &peer_address(node)]);
-        run(command.current_dir(self.folder))
+        succeed(command.current_dir(self.folder))
     }
 
     fn export(&self, node: &Server) {
@@ -207,11 +207,4 @@ fn logged(node: &Server, field: &str) -> String {
     let log = node.log();
     let line = log.lines().rfind(|line| line.contains("other nodes reach this one here")).unwrap();
     text(&serde_json::from_str::<Value>(line).unwrap()[field]).to_owned()
-}
-
-/// Runs a command that must succeed, and returns its output.
-pub(super) fn run(command: &mut Command) -> String {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
 }
