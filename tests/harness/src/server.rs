@@ -41,20 +41,27 @@ impl Server {
     }
 
     /// Starts a binary as a server on a free port, and waits until it listens.
-    pub fn serve(mut binary: Command, data: impl AsRef<Path>) -> Server {
+    pub fn serve(binary: Command, data: impl AsRef<Path>) -> Server {
+        Server::try_serve(binary, data).until_it_listens()
+    }
+
+    /// Like [`serve`](Self::serve), but waits only like [`run`](Self::run): the node may exit, or
+    /// may have no cluster yet.
+    pub fn try_serve(mut binary: Command, data: impl AsRef<Path>) -> Server {
         binary.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data.as_ref());
+        Server::run(binary)
+    }
+
+    /// Starts a binary as a gateway node for the cluster of `peer`, and waits until it listens.
+    pub fn gateway(mut binary: Command, peer: &Server) -> Server {
+        binary.args(["gateway", "--listen", "127.0.0.1:0", "--peers"]);
+        binary.arg(peer.peer_address().to_string());
         Server::run_until_it_listens(binary)
     }
 
     /// Starts a server with this command line, and waits until it serves clients.
     pub fn run_until_it_listens(command: Command) -> Server {
-        let server = Server::run(command);
-        assert!(
-            server.await_address().is_some(),
-            "the node did not log its address:\n{}",
-            server.log()
-        );
-        server
+        Server::run(command).until_it_listens()
     }
 
     /// Starts a node with this command line. Waits until its ports are open, or until it exits. A
@@ -83,6 +90,22 @@ impl Server {
         Server { child, log, address: None, ready_after: Duration::ZERO }
     }
 
+    fn until_it_listens(self) -> Server {
+        assert!(self.await_address().is_some(), "the node did not log its address");
+        self
+    }
+
+    /// Returns the node once it is ready.
+    pub fn until_ready(self) -> Server {
+        self.await_ready();
+        self
+    }
+
+    /// Waits until `/health/ready` returns 200.
+    pub fn await_ready(&self) {
+        await_condition("the node is ready", || self.is_ready());
+    }
+
     /// Waits for the log line with the address. Returns `None` if the process exits before.
     pub fn await_address(&self) -> Option<SocketAddr> {
         self.log.await_address()
@@ -106,6 +129,11 @@ impl Server {
             .or_else(|| self.log.last_address("serving "))
             .or_else(|| self.await_address())
             .expect("the server logs its address")
+    }
+
+    /// Returns the URL for clients, without TLS.
+    pub fn url(&self) -> String {
+        format!("http://{}", self.address())
     }
 
     /// Returns the address for other nodes.

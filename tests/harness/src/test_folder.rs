@@ -17,6 +17,11 @@ impl TestFolder {
         TestFolder(path)
     }
 
+    /// Returns the URL of a path in the directory, as the setting `archive` needs it.
+    pub fn url(&self, name: &str) -> String {
+        format!("file://{}", self.join(name).display())
+    }
+
     /// Returns a path in the directory.
     pub fn join(&self, name: &str) -> PathBuf {
         self.0.join(name)

@@ -64,7 +64,7 @@ fn silent_connections_to_the_peer_port_are_closed() {
         }
     }
     server.create_cluster(command(&[]));
-    await_condition("the node is ready", || server.is_ready());
+    server.await_ready();
     server.stop();
 }
 
@@ -73,8 +73,7 @@ fn many_clients_cannot_use_up_the_open_files() {
     let _turn = turn();
     let folder = TestFolder::new("attack-files");
     let limited = ["sh", "-c", "ulimit -n 612; exec \"$0\" \"$@\""].map(str::to_owned);
-    let server = Server::serve(command_after(&limited, &[]), folder.join("data"));
-    await_condition("the node is ready", || server.is_ready());
+    let server = Server::serve(command_after(&limited, &[]), folder.join("data")).until_ready();
     let mut first = server.connect();
     add_product(&mut first, "before");
     let mut others: Vec<Connection> =
@@ -112,7 +111,7 @@ fn a_command_without_a_certificate_is_rejected() {
     settings.push(("ONEBOX_PEER_LISTEN", "127.0.0.1:0"));
     let server = Server::spawn(&folder.join("data"), "127.0.0.1:0", &settings);
     server.create_cluster(command(&settings[..3]));
-    await_condition("the node is ready", || server.is_ready());
+    server.await_ready();
     let at = server.peer_address().to_string();
     let backup = folder.join("stolen").display().to_string();
     let commands: [&[&str]; 8] = [

@@ -145,8 +145,7 @@ fn every_route_denies_callers_without_permission() {
     let data = folder.join("data");
     let mut serve = command(&[("ONEBOX_GATEWAY_AUTHENTICATION", "required")]);
     serve.args(["serve", "--specs", "--listen", "127.0.0.1:0", "--data"]).arg(&data);
-    let server = Server::run_until_it_listens(serve);
-    await_condition("the node is ready", || server.is_ready());
+    let server = Server::run(serve).until_ready();
     let key = |tenant: &[&str], lacking: &str| {
         let roles = ["admin", "events", "service:a"].into_iter().filter(|role| *role != lacking);
         let roles: Vec<&str> = roles.flat_map(|role| ["--role", role]).collect();

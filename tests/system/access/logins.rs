@@ -29,7 +29,7 @@ const STREAMS: usize = 12;
 fn no_file_has_a_password_or_a_token() {
     let (_turn, folder) = (turn(), TestFolder::new("logins-files"));
     let users = env::var("AUTH_USERS").map_or(120, |users| users.parse().expect("it is a number"));
-    let archive = format!("file://{}", folder.join("archive").display());
+    let archive = folder.url("archive");
     let start = |name, peer| start_node(&folder.join(name), peer, ("ONEBOX_ARCHIVE", &archive));
     let first = start("0", None);
     let (second, third) = (start("1", Some(&first)), start("2", Some(&first)));
@@ -88,16 +88,7 @@ fn no_file_has_a_password_or_a_token() {
 fn attacks_through_a_gateway_node_get_no_token() {
     let (_turn, folder) = (turn(), TestFolder::new("logins-attacks"));
     let node = start_node(&folder.join("data"), None, ("ONEBOX_PARTITIONS", "2"));
-    let mut command = auth(&[]);
-    command.args([
-        "gateway",
-        "--listen",
-        "127.0.0.1:0",
-        "--peers",
-        &node.peer_address().to_string(),
-    ]);
-    let gateway = Server::run_until_it_listens(command);
-    await_condition("the gateway is ready", || gateway.is_ready());
+    let gateway = Server::gateway(auth(&[]), &node).until_ready();
     let send = |request: Request| gateway.connect().request(&request);
     let succeed = |request: Request| gateway.connect().succeed(&request);
     succeed(set_policy(86_400));
@@ -176,20 +167,13 @@ fn auth(settings: &[(&str, &str)]) -> Command {
 
 fn start_node(data: &Path, peer: Option<&Server>, setting: (&str, &str)) -> Server {
     let peers = peer.map(|peer| peer.peer_address().to_string()).unwrap_or_default();
-    let mut command =
-        auth(&[("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", &peers), setting]);
-    command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data);
-    let node = Server::run(command);
+    let command = auth(&[("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", &peers), setting]);
+    let node = Server::try_serve(command, data);
     match peer {
         Some(_) => node.await_voter(),
-        None => {
-            let at = node.peer_address().to_string();
-            output_of(auth(&[]).args(["cluster", "init", "--at", &at]));
-        }
-    };
-    node.await_line("serving ");
-    await_condition("the node is ready", || node.is_ready());
-    node
+        None => node.create_cluster(auth(&[])),
+    }
+    node.until_ready()
 }
 
 fn set_policy(access_seconds: u32) -> Request {

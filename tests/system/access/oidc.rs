@@ -69,7 +69,7 @@ fn tokens_of_a_provider_are_accepted_through_outages_and_rotations() {
     let other = if signature.starts_with('A') { 'B' } else { 'A' };
     assert_eq!(status_with(&format!("{signed}.{other}{}", &signature[1..])), 401);
 
-    let origin = format!("http://{}", server.address());
+    let origin = server.url();
     let login = root.join("access/oidc_login.mjs");
     assert_eq!(status_with(&output_of(programs::command("node").arg(login).arg(origin))), 200);
 

@@ -37,7 +37,7 @@ fn count_while_the_leader_is_killed(language: &str, interpreter: &str, script: &
     fs::copy(source.join(script), folder.join(script)).expect("the script can be copied");
 
     let (product, location) = add_product_and_location(&mut cluster.server(0).connect(), "counted");
-    let urls = [0, 1, 2].map(|node| format!("http://{}", cluster.server(node).address()));
+    let urls = [0, 1, 2].map(|node| cluster.server(node).url());
     let mut child = programs::command(interpreter)
         .arg(folder.join(script))
         .args([urls.join(","), location.to_string(), product.to_string(), WRITES.to_string()])

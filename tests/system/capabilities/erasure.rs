@@ -66,9 +66,7 @@ impl Site {
 
     pub(crate) fn serve(&self, machine: &str, flags: &str) -> Server {
         let line = format!("serve --listen 127.0.0.1:0 {flags}");
-        let server = Server::run_until_it_listens(self.command(machine, &line));
-        await_condition("the node is ready", || server.is_ready());
-        server
+        Server::run(self.command(machine, &line)).until_ready()
     }
 
     pub(crate) fn join(&self, machine: &str, peer: &Server) -> Server {

@@ -105,8 +105,7 @@ fn functions_are_pushed_and_rolled_back_under_load_and_kills() {
     let _turn = turn();
     let (folder, mut cluster) =
         (TestFolder::new("modules"), Cluster::start_partitioned("push", "2"));
-    let gateway = start_gateway(cluster.server(0), &[]);
-    await_condition("the gateway is ready", || gateway.is_ready());
+    let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let mut connection = gateway.connect();
     for (partition, name) in TENANTS.into_iter().enumerate() {
         let tenant = json!({ "name": name, "partition": partition });

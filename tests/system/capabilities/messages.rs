@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, command_of, transcript};
+use test_harness::{Server, TestFolder, await_condition, transcript};
 
 use crate::cluster::shop;
 use crate::copies::backup::{run, shown};
 use crate::setup::client::{Request, number};
-use crate::setup::server::{InventoryServer, command};
+use crate::setup::server::{InventoryServer, command, example};
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 
@@ -21,11 +21,9 @@ pub(crate) fn operate(server: &Server, words: &str) -> String {
 
 /// Starts one service of the shop.
 fn start(service: &str, folder: &Path, settings: &[(&str, &str)]) -> Server {
-    let mut serve = command_of(&[], &shop::binary(), settings);
+    let mut serve = example("shop", settings);
     serve.args([service, "serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder);
-    let server = Server::run_until_it_listens(serve);
-    await_condition("the node is ready", || server.is_ready());
-    server
+    Server::run(serve).until_ready()
 }
 
 #[test]
@@ -52,7 +50,7 @@ fn messages_wait_until_the_other_service_accepts_them() {
     let urls = format!("inventory=http://127.0.0.1:1,inventory=http://{}", inventory.address());
     let start_orders = |tokens: &str| {
         let settings = [("ONEBOX_SERVICES", &urls[..]), ("ONEBOX_SERVICE_TOKENS", tokens)];
-        let mut serve = command_of(&[], &shop::binary(), &settings);
+        let mut serve = example("shop", &settings);
         serve
             .args(["orders", "serve", "--listen", "127.0.0.1:0", "--data"])
             .arg(folder.join("shop"));
@@ -110,7 +108,7 @@ fn money_for_missing_tenants_counts_towards_a_quota_and_is_returned() {
     await_gauge(&ledger, "paused", 1);
     assert!(!operate(&ledger, "messages").contains("error"), "no delivery has begun");
 
-    let mut resume = command_of(&[], &shop::binary(), &[]);
+    let mut resume = example("shop", &[]);
     resume.args(["ledger", "resume", "--at", &shown(&folder.join("data/ledger"))]);
     assert!(resume.output().is_ok_and(|output| output.status.success()));
     await_gauge(&ledger, "outboxes_stuck", 2);

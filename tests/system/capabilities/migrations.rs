@@ -204,9 +204,8 @@ impl Drill<'_> {
         let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PARTITIONS", "2")];
         let data = self.cluster.data(0);
         let refuse = |reason: &str| {
-            let mut serve = command_of(&[], &binary(name).to_string_lossy(), &settings);
-            serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(&data);
-            let (code, log) = Server::run(serve).exit();
+            let serve = command_of(&[], &binary(name).to_string_lossy(), &settings);
+            let (code, log) = Server::try_serve(serve, &data).exit();
             assert!(code != Some(0) && log.contains(reason), "{log}");
         };
         refuse("was written with an unreleased schema");
@@ -293,8 +292,7 @@ fn rows_of(server: &Server, table: &str) -> usize {
 fn migrate_under_load(name: &str, (old_table, new_table): (&str, &str)) {
     let (_turn, load) = (turn(), Load::default());
     let cluster = Cluster::start_partitioned(name, "2");
-    let gateway = start_gateway(cluster.server(0), &[]);
-    await_condition("the gateway is ready", || gateway.is_ready());
+    let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let mut customers = TENANTS.map(|tenant| Customer::create(&gateway, tenant, 0));
     let half = number_from("MIGRATED_RESERVATIONS", 600) / 2;
     customers.iter_mut().for_each(|customer| customer.reserve_many(&gateway, half));

@@ -43,7 +43,7 @@ fn a_node_with_another_keyring_is_not_ready_and_does_not_lead() {
     let line = "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0";
     let a = Server::run(site.command("own", line));
     a.create_cluster(command(&[]));
-    await_condition("the node is ready", || a.is_ready());
+    a.await_ready();
     site.run("own", "keyring activate --at a").unwrap();
     a.stop();
 

@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition, succeed};
+use test_harness::{Server, succeed};
 
 use super::erasure::Site;
 use crate::setup::client::{Request, text};
@@ -18,8 +18,7 @@ fn a_repair_takes_effect_once_and_as_previewed_and_reaches_the_readers() {
     let archive = format!("file://{}", site.path("archive"));
     let mut command = site.command("a", "serve --listen 127.0.0.1:0");
     command.env("ONEBOX_ARCHIVE", &archive).env("ONEBOX_PARTITIONS", "2");
-    let node = Server::run_until_it_listens(command);
-    await_condition("the node is ready", || node.is_ready());
+    let node = Server::run(command).until_ready();
     let mut client = node.connect();
     client
         .succeed(&Request::post("/onebox/v1/tenants", &json!({ "name": "acme", "partition": 0 })));

@@ -88,8 +88,7 @@ impl Load {
 fn a_tenant_moves_under_load_and_kills() {
     let _turn = turn();
     let mut cluster = Cluster::start_partitioned("moves", "3");
-    let gateway = start_gateway(cluster.server(0), &[]);
-    await_condition("the gateway is ready", || gateway.is_ready());
+    let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let mut connection = gateway.connect();
     create_tenant(&mut connection);
     tenant_command(&gateway, "quota acme --keys 9999999");

@@ -67,8 +67,7 @@ fn further_runs_of_live_queries_need_no_quota() {
     let settings = [("ONEBOX_PEER_LISTEN", "127.0.0.1:0")];
     let node = Server::spawn(&folder.join("data"), "127.0.0.1:0", &settings);
     node.create_cluster(command(&[]));
-    let gateway = start_gateway(&node, &[]);
-    await_condition("the gateway is ready", || gateway.is_ready());
+    let gateway = start_gateway(&node, &[]).until_ready();
     let mut connection = node.connect();
     let (product, location) = add_product_and_location(&mut connection, "GPU");
     let path = format!("/v1/locations/{location}/stock");

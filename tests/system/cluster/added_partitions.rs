@@ -16,8 +16,7 @@ fn start(site: &Site) -> Server {
     let line = "serve --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 --data a";
     let node = Server::run(site.command("a", line));
     node.create_cluster(command(&[]));
-    await_condition("the node is ready", || node.is_ready());
-    node
+    node.until_ready()
 }
 
 #[track_caller]

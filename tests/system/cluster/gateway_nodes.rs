@@ -15,10 +15,7 @@ use crate::setup::worker::{Step, Worker};
 use crate::turn;
 
 pub(crate) fn start_gateway(peer: &Server, settings: &[(&str, &str)]) -> Server {
-    let mut command = command(settings);
-    command.args(["gateway", "--listen", "127.0.0.1:0", "--peers"]);
-    command.arg(peer.peer_address().to_string());
-    Server::run_until_it_listens(command)
+    Server::gateway(command(settings), peer)
 }
 
 pub(crate) fn await_reason(gateway: &Server, words: &str) {
@@ -39,8 +36,7 @@ fn requests_and_streams_survive_a_killed_leader_and_a_new_member() {
     let _turn = turn();
     let mut cluster = Cluster::start_with("gateway-failover", "50");
     let leader = cluster.leading();
-    let gateway = start_gateway(cluster.server(leader), &[]);
-    await_condition("the gateway is ready", || gateway.is_ready());
+    let gateway = start_gateway(cluster.server(leader), &[]).until_ready();
     let mut connection = gateway.connect();
     let (product, location) = add_product_and_location(&mut connection, "GPU");
     let mut live = Stream::open(gateway.address(), &format!("/v1/locations/{location}/stock"), "");
@@ -100,7 +96,7 @@ fn a_gateway_waits_for_its_cluster_and_serves_the_routes_of_the_platform() {
     let gateway = start_gateway(&node, &[]);
     await_reason(&gateway, "belongs to no cluster yet");
     node.create_cluster(command(&[]));
-    await_condition("the gateway is ready", || gateway.is_ready());
+    gateway.await_ready();
     check_api_keys(&gateway, &node);
     // Some of these tenants are outside their home partition.
     for (tenant, partition) in [("a", 0), ("b", 0), ("c", 1), ("d", 1)] {

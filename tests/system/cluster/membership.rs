@@ -147,7 +147,7 @@ impl Cluster {
 
     pub(crate) fn await_all_ready(&self) {
         for server in self.nodes.iter().flatten() {
-            await_condition("the node is ready", || server.is_ready());
+            server.await_ready();
         }
     }
 
@@ -235,7 +235,7 @@ impl Cluster {
             });
         });
         for server in self.nodes.iter().flatten() {
-            await_condition("the node is ready", || server.is_ready());
+            server.await_ready();
             let mut connection = server.connect();
             for worker in &mut workers {
                 worker.compare(&mut connection);

@@ -51,7 +51,6 @@ fn a_killed_node_rejoins_and_a_killed_majority_needs_a_recovery() {
     let mut words = vec!["cluster", "recover", "--yes", "--to", &paths[4]];
     words.extend(paths[..4].iter().flat_map(|path| ["--data", path.as_str()]));
     run(&words).expect("two of four nodes cannot elect a leader");
-    let recovered = Server::start_node(&data(4), &settings(""));
-    await_condition("the node is ready", || recovered.is_ready());
+    let recovered = Server::start_node(&data(4), &settings("")).until_ready();
     assert_eq!(stock(&mut recovered.connect(), location), 7);
 }

@@ -99,7 +99,7 @@ fn start_cluster(folder: &TestFolder) -> Vec<Server> {
         let settings = [settings[0], settings[1], ("ONEBOX_PEERS", &first)];
         let node = Server::start_node(&folder.join(data), &settings);
         node.await_voter();
-        await_condition("the node is ready", || node.is_ready());
+        node.await_ready();
         nodes.push(node);
     }
     nodes
@@ -278,7 +278,7 @@ fn check_route(admin: &Operator<'_>, entrance: &Server) {
 #[test]
 fn a_second_site_follows_and_fences_a_single_node_through_its_url() {
     let (_turn, folder) = (turn(), TestFolder::new("one-url-site"));
-    let archive = format!("file://{}", folder.join("archive").display());
+    let archive = folder.url("archive");
     let settings = [REQUIRED, ("ONEBOX_ARCHIVE", &archive), ("ONEBOX_ARCHIVE_INTERVAL_MS", "100")];
     let primary = Server::start(&folder.join("node-0"), &settings);
     let operator = Operator::of(&folder, &primary);
@@ -306,7 +306,7 @@ fn a_second_site_follows_and_fences_a_single_node_through_its_url() {
 fn a_node_that_ignores_tokens_refuses_the_verbs() {
     let folder = TestFolder::new("one-url-without-tokens");
     let node = Server::start(&folder.join("node"), &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")]);
-    let url = format!("http://{}", node.address());
+    let url = node.url();
     let anybody = Operator { folder: &folder, url, token: String::new() };
     anybody.check_refused("keys create mallory --role admin", "the node ignores tokens");
     anybody.succeed("keys create alice --role admin --at node");
@@ -322,7 +322,7 @@ fn usual_mistakes_fail_with_advice() {
     at(format!("http://{}", node.peer_address())).check_refused("tenant list", advice);
     at(format!("https://{}", node.address())).check_refused("tenant list", advice);
 
-    let operator = at(format!("http://{}", node.address()));
+    let operator = at(node.url());
     operator.check_refused("cluster stauts", "a similar subcommand exists: 'status'");
     operator.check_refused("backup --to node-0", "is a directory; name a new file in it");
     operator.check_refused("restore --from node-0 --data new", "name an archive with a URL");

@@ -120,7 +120,7 @@ impl Placed {
 
     /// Creates the tenant `tN` in each partition N.
     fn create_tenants(&self) -> Connection {
-        await_condition("the node is ready", || self.nodes["a"].is_ready());
+        self.nodes["a"].await_ready();
         let mut connection = self.nodes["a"].connect();
         for partition in 0..PARTITIONS {
             let tenant = json!({"name": format!("t{partition}"), "partition": partition});
@@ -221,8 +221,7 @@ fn copies_events_and_erasures_work_when_no_node_has_everything() {
     // The old and the new events of this tenant are on different nodes.
     cluster.run("tenant move t0 --to-partition 1");
     write(&mut connection, 2);
-    let gateway = start_gateway(&cluster.nodes["a"], &[]);
-    await_condition("the gateway node is ready", || gateway.is_ready());
+    let gateway = start_gateway(&cluster.nodes["a"], &[]).until_ready();
     write(&mut gateway.connect(), 3);
     for node in cluster.nodes.values().chain([&gateway]) {
         check_events(&mut node.connect(), 3);
@@ -346,7 +345,7 @@ fn nodes_start_and_serve_a_tenant_while_its_home_partition_0_is_down() {
     let gateway = start_gateway(&cluster.nodes[holder], &[]);
     let read = read.with("Onebox-At-Least", at_home.header("onebox-position").unwrap());
     for (count, node) in [(1, &cluster.nodes[restarted]), (2, &gateway)] {
-        await_condition("the node is ready", || node.is_ready());
+        node.await_ready();
         let mut stream = Stream::open(node, &format!("Onebox-Tenant: {tenant}\r\n"));
         let add = json!({"method": "AddProducts", "request": {"skus": [format!("sku-{count}")]}});
         stream.send(&format!("{add}\n"));

@@ -1,19 +1,18 @@
 //! Several services in one process, on three nodes: killed at random, and restored as one moment.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use onebox_harness::WAIT_MAX;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of, number_from};
+use test_harness::{Server, TestFolder, await_condition, number_from};
 
 use crate::cluster::membership::SetOnDrop;
 use crate::exclusive_turn;
 use crate::setup::client::{Connection, Request, RetryingClient, number, text};
-use crate::setup::server::INVENTORY;
+use crate::setup::server::example;
 
 const NODES: usize = 3;
 const SERVICES: [&str; 4] = ["ledger", "capacity", "inventory", "orders"];
@@ -45,7 +44,7 @@ impl Shop {
         for (port, service) in (7400..).zip(SERVICES) {
             let at = SocketAddr::new(shop.addresses[0], port).to_string();
             await_condition("the cluster is created", || {
-                let mut init = command_of(&[], &binary(), &[]);
+                let mut init = example("shop", &[]);
                 init.args([service, "cluster", "init", "--at", &at]);
                 init.output().expect("the binary can be started").status.success()
             });
@@ -57,23 +56,19 @@ impl Shop {
     fn start_node(&mut self, node: usize) {
         let peers = self.addresses.map(|address| format!("{address}:7400")).join(",");
         let own = self.addresses[node];
-        let mut serve = command_of(&[], &binary(), &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")]);
+        let mut serve = example("shop", &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")]);
         serve.arg("serve").arg("--data").arg(self.folder.join(&format!("node-{node}")));
         serve.args(["--listen", &format!("{own}:8080"), "--peer-listen", &format!("{own}:7400")]);
         serve.args(["--peers", &peers]);
-        serve.envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.archive())));
+        serve.envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.folder.url("archive"))));
         // The archives of services with different leaders end far apart.
         serve.env("ONEBOX_ARCHIVE_INTERVAL_MS", ["300", "700", "1100"][node]);
         self.nodes[node] = Some(Server::run(serve));
     }
 
-    fn archive(&self) -> String {
-        format!("file://{}", self.folder.join("archive").display())
-    }
-
     #[track_caller]
     fn run(&self, line: &str) -> String {
-        let mut command = command_of(&[], &binary(), &[]);
+        let mut command = example("shop", &[]);
         command.current_dir(self.folder.join("")).args(line.split(' '));
         let ran = command.output().expect("the binary can be started");
         let output = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
@@ -84,7 +79,7 @@ impl Shop {
     /// Starts a restored node. It must have so many orders, and finish all orders and a new one.
     fn check_books(&self, data: &str, acknowledged: i64, settings: &[(&str, &str)]) {
         let own = address(NODES as u8);
-        let mut serve = command_of(&[], &binary(), settings);
+        let mut serve = example("shop", settings);
         serve.env("ONEBOX_GATEWAY_AUTHENTICATION", "none");
         serve.args(["serve", "--listen", &format!("{own}:8080"), "--data"]);
         serve.arg(self.folder.join(data));
@@ -140,12 +135,6 @@ pub(crate) fn place_order() -> Request {
         "customer": "ann", "amount": 1, "sku": "GPU", "quantity": 1, "area": "Berlin", "slot": SLOT,
     });
     Request::post("/v1/orders", &json!({ "purchase": purchase }))
-}
-
-pub(crate) fn binary() -> String {
-    let shop = Path::new(INVENTORY).with_file_name("shop");
-    assert!(shop.exists(), "build the service first: cargo build -p shop");
-    shop.to_string_lossy().into_owned()
 }
 
 /// A client that retries on the next node.
@@ -258,7 +247,8 @@ fn backups_and_restores_of_all_services_have_balanced_books() {
         let events = Request::get(format!("http://{service}.localhost/onebox/v1/events"));
         text(&client.succeed(&events)["next"])[..8].to_owned()
     });
-    let (archive, timelines, placed) = (shop.archive(), timelines.join(","), AtomicI64::new(0));
+    let (archive, timelines, placed) =
+        (shop.folder.url("archive"), timelines.join(","), AtomicI64::new(0));
     let await_orders = || {
         let goal = placed.load(Ordering::Relaxed) + 20;
         await_condition("orders continue", || placed.load(Ordering::Relaxed) >= goal);

@@ -12,10 +12,6 @@ use crate::setup::client::{Reply, Request, text};
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
-fn url_in(folder: &TestFolder) -> String {
-    format!("file://{}", folder.join("archive").display())
-}
-
 fn settings(url: &str) -> [(&str, &str); 2] {
     [("ONEBOX_ARCHIVE", url), ("ONEBOX_ARCHIVE_INTERVAL_MS", "50")]
 }
@@ -46,7 +42,7 @@ fn check_failure(words: &[&str], expected: &str) {
 #[test]
 fn a_restore_ends_between_two_writes() {
     let (_turn, folder) = (turn(), TestFolder::new("archive-moment"));
-    let url = &url_in(&folder);
+    let url = &folder.url("archive");
     // Only the upload at the stop can archive the writes.
     let rarely = [("ONEBOX_ARCHIVE", &url[..]), ("ONEBOX_ARCHIVE_INTERVAL_MS", "3600000")];
     let server = Server::start(&folder.join("data"), &rarely);
@@ -100,7 +96,7 @@ fn a_restore_ends_between_two_writes() {
 #[test]
 fn a_pruned_archive_restores_old_moments_and_receives_further_entries() {
     let (_turn, folder) = (turn(), TestFolder::new("archive-prune"));
-    let (url, data) = (&url_in(&folder), shown(&folder.join("data")));
+    let (url, data) = (&folder.url("archive"), shown(&folder.join("data")));
     let server = Server::start(Path::new(&data), &settings(url));
     let (product, location) = add_product_and_location(&mut server.connect(), "thing");
     let writes = [(); 5].map(|()| {
@@ -143,7 +139,7 @@ fn a_pruned_archive_restores_old_moments_and_receives_further_entries() {
 #[test]
 fn verification_finds_each_damaged_or_missing_object() {
     let (_turn, folder) = (turn(), TestFolder::new("archive-damage"));
-    let (url, data) = (&url_in(&folder), shown(&folder.join("data")));
+    let (url, data) = (&folder.url("archive"), shown(&folder.join("data")));
     let server = Server::start(Path::new(&data), &[]);
     let (product, location) = add_product_and_location(&mut server.connect(), "thing");
     let mut partition = String::new();
@@ -174,7 +170,7 @@ fn verification_finds_each_damaged_or_missing_object() {
 #[test]
 fn writes_continue_while_the_store_fails_and_a_new_node_starts_from_the_archive() {
     let (_turn, folder) = (turn(), TestFolder::new("archive-join"));
-    let (url, data) = (&url_in(&folder), shown(&folder.join("first")));
+    let (url, data) = (&folder.url("archive"), shown(&folder.join("first")));
     fs::write(folder.join("archive"), "a file in the place of the folder").unwrap();
     let common = [&settings(url)[..], &[("ONEBOX_PEER_LISTEN", "127.0.0.1:0")]].concat();
     let first = Server::spawn(Path::new(&data), "127.0.0.1:0", &common);
@@ -185,7 +181,7 @@ fn writes_continue_while_the_store_fails_and_a_new_node_starts_from_the_archive(
     let status = || run(&["cluster", "status", "--at", &data]).unwrap();
     await_condition("the status has the alarm", || status().contains("archive: FAILING"));
     let probe = || first.connect().request(&Request::get("/onebox/v1/admin/health")).status;
-    await_condition("the node is ready", || first.is_ready());
+    first.await_ready();
     assert!(status().contains("NOT HEALTHY") && probe() == 503);
     check_failure(&["cluster", "wait", "--timeout", "1s", "--at", &data], "timed out");
     crate::tools::console::await_gauge(&first, "healthy", 0);

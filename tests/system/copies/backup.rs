@@ -197,7 +197,7 @@ fn a_backup_under_load_is_one_moment_of_the_cluster() {
         nodes.push(node);
     }
     for node in &nodes {
-        await_condition("the node is ready", || node.is_ready());
+        node.await_ready();
     }
     let digests = || {
         let status = run(&["cluster", "status", "--at", &peer]).expect("the node runs");
@@ -221,7 +221,7 @@ fn a_backup_under_load_is_one_moment_of_the_cluster() {
     nodes.insert(0, Server::start_node(&first, &settings));
     let opened = nodes[0].await_line("\"to_apply\"");
     assert!(opened.contains("\"checkpoint\":0"), "{opened}");
-    await_condition("the node is ready", || nodes[0].is_ready());
+    nodes[0].await_ready();
     await_same_state();
 
     for node in &nodes {
@@ -349,7 +349,7 @@ fn a_cluster_that_lost_a_majority_is_recovered_from_the_last_node() {
     let joined = Server::start_node(&cluster.data(10), &settings);
     joined.await_voter();
     for server in [&node, &joined] {
-        await_condition("the node is ready", || server.is_ready());
+        server.await_ready();
         assert_eq!(stock(&mut server.connect(), location), 7);
     }
 }

@@ -12,7 +12,7 @@ use fastrand::Rng;
 use inventory::*;
 use onebox::Event;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of, file_names, number_from};
+use test_harness::{Server, TestFolder, command_of, file_names, number_from};
 
 use crate::api::headers::{add_product_and_location, put};
 use crate::capabilities::erasure::{Site, all_files};
@@ -168,7 +168,7 @@ fn a_cluster_works_without_its_original_events() {
         site.command("a", "serve --listen 127.0.0.1:0 --data a --peer-listen 127.0.0.1:0"),
     );
     a.create_cluster(command(&[]));
-    await_condition("the node is ready", || a.is_ready());
+    a.await_ready();
     let (product, location) = add_product_and_location(&mut a.connect(), "thing");
     let add = |change| put(&mut a.connect(), location, product, change);
     let early = add(1).header("onebox-position").expect("it has a position").to_owned();
@@ -236,8 +236,7 @@ fn a_cluster_works_without_its_original_events() {
     let known = file_names(Path::new(&archive));
     let mut serve = site.command("a", line);
     serve.env("ONEBOX_ARCHIVE", format!("file://{archive}"));
-    let restored = Server::run_until_it_listens(serve);
-    await_condition("the node is ready", || restored.is_ready());
+    let restored = Server::run(serve).until_ready();
     put(&mut restored.connect(), location, product, 32);
     run("backup --at from-file --to @archive");
     let new = file_names(Path::new(&archive)).into_iter().find(|it| !known.contains(it)).unwrap();
@@ -271,7 +270,7 @@ fn a_destroyed_key_needs_an_erasure_in_the_archive() {
 #[test]
 fn a_subscription_before_a_move_keeps_the_originals_of_the_new_partition() {
     let (_turn, folder) = (turn(), TestFolder::new("compaction-subscription"));
-    let (url, data) = (format!("file://{}", shown(&folder.join("archive"))), folder.join("data"));
+    let (url, data) = (folder.url("archive"), folder.join("data"));
     let server = Server::start(&data, &[("ONEBOX_PARTITIONS", "2")]);
     let create = Request::post("/onebox/v1/tenants", &json!({ "name": "acme", "partition": 0 }));
     server.connect().succeed(&create);

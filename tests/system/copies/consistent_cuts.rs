@@ -1,20 +1,16 @@
 //! A ledger of four partitions on three nodes sends money between tenants that move. Each backup,
 //! each restore from the archive, a recovery and a forced promotion must have balanced books.
 
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use std::{fs, thread};
 
 use serde_json::{Value, json};
-use test_harness::{
-    Server, TestFolder, await_condition, command_of, exits_with, file_names, number_from,
-};
+use test_harness::{Server, TestFolder, await_condition, exits_with, file_names, number_from};
 
 use crate::cluster::membership::SetOnDrop;
-use crate::copies::backup::shown;
 use crate::setup::client::{Connection, Request, number};
-use crate::setup::server::INVENTORY;
+use crate::setup::server::example;
 use crate::turn;
 
 const TENANTS: [&str; 4] = ["t0", "t1", "t2", "t3"];
@@ -58,24 +54,19 @@ impl Ledger {
     }
 
     fn command(&self, line: &str) -> std::process::Command {
-        let binary = Path::new(INVENTORY).with_file_name("ledger");
-        assert!(binary.exists(), "build the service first: cargo build -p ledger");
         let settings = [("ONEBOX_SEGMENT_BYTES", "67108864"), ("ONEBOX_HEARTBEAT_MS", "100")];
-        let mut command = command_of(&[], &shown(&binary), &settings);
-        let words = line.split(' ').map(|word| word.replace("@archive", &self.archive()));
+        let mut command = example("ledger", &settings);
+        let words =
+            line.split(' ').map(|word| word.replace("@archive", &self.folder.url("archive")));
         command.current_dir(self.folder.join("")).args(words);
         command
-    }
-
-    fn archive(&self) -> String {
-        format!("file://{}", shown(&self.folder.join("archive")))
     }
 
     /// Each node uploads at another interval, so the archives of the partitions end far apart.
     fn serve_node(&self, node: usize) -> std::process::Command {
         let line = format!("serve --data n{node} --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0");
         let mut serve = self.command(&line);
-        serve.envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.archive())));
+        serve.envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.folder.url("archive"))));
         serve.env("ONEBOX_ARCHIVE_INTERVAL_MS", ["300", "700", "1100"][node]);
         serve.envs(self.nodes.first().map(|it| ("ONEBOX_PEERS", it.peer_address().to_string())));
         serve
@@ -121,8 +112,7 @@ impl Ledger {
     /// Starts a restored node. It must have these transfers, and finish all transfers and a new one.
     fn check_books(&self, data: &str, acknowledged: [u64; 4]) {
         let serve = self.command(&format!("serve --data {data} --listen 127.0.0.1:0"));
-        let server = Server::run_until_it_listens(serve);
-        await_condition("the node is ready", || server.is_ready());
+        let server = Server::run(serve).until_ready();
         let mut connection = server.connect();
         for (from, count) in acknowledged.into_iter().enumerate().filter(|(_, count)| *count > 0) {
             let again = connection.request(&send(from, &(count - 1).to_string()));
@@ -263,8 +253,7 @@ fn a_forced_promotion_gives_up_the_effects_of_lost_entries() {
     lost.try_for_each(fs::remove_file).expect("the disk works");
 
     let follow = ledger.command("serve --data site --listen 127.0.0.1:0 --follow @archive");
-    let site = Server::run_until_it_listens(follow);
-    await_condition("the site is ready", || site.is_ready());
+    let site = Server::run(follow).until_ready();
     site.stop();
     let report = ledger.run("promote --data site --allow-data-loss");
     assert!(

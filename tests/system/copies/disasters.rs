@@ -27,7 +27,7 @@ impl Machines {
         let machines = Machines(Site::new(name));
         let first = Server::run(machines.node("--data a"));
         first.create_cluster(command(&[]));
-        await_condition("the node is ready", || first.is_ready());
+        first.await_ready();
         assert_eq!(add(&first, "first-product"), 200);
         machines.run_at(&first, "backup --to @archive");
         (machines, first)

@@ -326,11 +326,7 @@ fn a_mirror_in_sqlite_follows_an_erasure_and_a_restore_of_an_encrypted_node() {
         command
     };
     let run = |keyring: &str, line: &str| succeed(&mut command(keyring, line));
-    let serve = || {
-        let node = Server::run_until_it_listens(command("keys", "serve --listen 127.0.0.1:0"));
-        await_condition("the node is ready", || node.is_ready());
-        node
-    };
+    let serve = || Server::run(command("keys", "serve --listen 127.0.0.1:0")).until_ready();
     let file = folder.join("bi.sqlite");
     let await_equal = |tenants: &[&str]| {
         let service = exported_rows(&folder, tenants, |words| drop(run("keys", &words.join(" "))));

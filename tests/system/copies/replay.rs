@@ -1,7 +1,6 @@
 //! `replay` reports the changes that `endless_service.rs` plants, and exports requests as specs.
 
 use std::fs;
-use std::path::Path;
 
 use serde_json::json;
 use test_harness::{Server, TestFolder, await_condition, command_of};
@@ -9,7 +8,7 @@ use test_harness::{Server, TestFolder, await_condition, command_of};
 use crate::access::authentication::output_of;
 use crate::node::endless_requests::{ENDLESS_SERVICE, add_product, create_tenant};
 use crate::setup::client::{Request, text};
-use crate::setup::server::{INVENTORY, InventoryServer};
+use crate::setup::server::{InventoryServer, example};
 
 /// The archive of a node that has served some requests.
 struct Recording {
@@ -21,7 +20,7 @@ struct Recording {
 
 fn record(name: &str, samples: &str) -> Recording {
     let folder = TestFolder::new(name);
-    let url = format!("file://{}", folder.join("archive").display());
+    let url = folder.url("archive");
     let settings = [("ONEBOX_ARCHIVE", &url[..]), ("ONEBOX_ARCHIVE_SAMPLES", samples)];
     let server = Server::start(&folder.join("data"), &settings);
     let mut connection = server.connect();
@@ -117,12 +116,11 @@ fn flags_select_requests_and_a_setting_turns_samples_off() {
 #[test]
 fn an_exported_spec_has_the_recorded_caller_and_random_numbers() {
     let folder = TestFolder::new("replay-random");
-    let (data, url) = (folder.join("data"), format!("file://{}", folder.join("archive").display()));
+    let (data, url) = (folder.join("data"), folder.url("archive"));
     let mut serve = command_of(&[], ENDLESS_SERVICE, &[("ONEBOX_ARCHIVE", &url)]);
     serve.env("PLANTED_CHANGE", "random").env("ONEBOX_GATEWAY_AUTHENTICATION", "required");
     serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(&data);
-    let server = Server::run_until_it_listens(serve);
-    await_condition("the node is ready", || server.is_ready());
+    let server = Server::run(serve).until_ready();
     let file = folder.join("exported.spec").display().to_string();
     let recording = Recording { folder, url, last_event: Default::default() };
     let create = ["keys", "create", "ann", "--role", "clerk", "--at", &data.display().to_string()];
@@ -142,12 +140,10 @@ fn an_exported_spec_has_the_recorded_caller_and_random_numbers() {
 #[test]
 fn a_sampled_query_runs_again_with_its_caller() {
     let folder = TestFolder::new("replay-caller");
-    let url = format!("file://{}", folder.join("archive").display());
+    let url = folder.url("archive");
     let settings = [("ONEBOX_ARCHIVE", &url[..]), ("ONEBOX_GATEWAY_AUTHENTICATION", "required")];
-    let binary = Path::new(INVENTORY).with_file_name("lockers");
-    let lockers = || command_of(&[], &binary.to_string_lossy(), &settings);
-    let server = Server::serve(lockers(), folder.join("data"));
-    await_condition("the node is ready", || server.is_ready());
+    let lockers = || example("lockers", &settings);
+    let server = Server::serve(lockers(), folder.join("data")).until_ready();
     let run =
         |words: &str| output_of(lockers().args(words.split(' ')).current_dir(folder.join("")));
     let bearer = format!("Bearer {}", run("keys create ann --tenant default"));

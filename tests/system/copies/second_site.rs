@@ -27,13 +27,9 @@ impl Sites {
         self.0.join(name).display().to_string()
     }
 
-    fn url(&self, name: &str) -> String {
-        format!("file://{}", self.path(name))
-    }
-
     fn spawn(&self, data: &str, flags: &[&str], upload_ms: &str) -> Server {
         let mut command = command(&[
-            ("ONEBOX_ARCHIVE", &self.url("archive")),
+            ("ONEBOX_ARCHIVE", &self.0.url("archive")),
             ("ONEBOX_ARCHIVE_INTERVAL_MS", upload_ms),
             ("ONEBOX_PARTITIONS", "2"),
         ]);
@@ -42,14 +38,11 @@ impl Sites {
     }
 
     fn start(&self, data: &str, flags: &[&str]) -> Server {
-        let server = self.spawn(data, flags, "100");
-        server.await_line("serving ");
-        await_condition("the node is ready", || server.is_ready());
-        server
+        self.spawn(data, flags, "100").until_ready()
     }
 
     fn follow(&self, flags: &[&str]) -> Server {
-        self.start("second", &[&["--follow", &self.url("link")], flags].concat())
+        self.start("second", &[&["--follow", &self.0.url("link")], flags].concat())
     }
 
     fn await_archive(&self) {
@@ -131,7 +124,8 @@ fn a_promotion_without_the_store_fences_the_primary_and_loses_nothing() {
     let at = new.peer_address().to_string();
     let third = sites.start("third", &[peer, ["--peers", &at]].concat());
     assert_eq!(stock_after(&third, location, &written), 15);
-    let (url, timeline) = (sites.url("archive"), &written.header("onebox-position").unwrap()[..8]);
+    let (url, timeline) =
+        (sites.0.url("archive"), &written.header("onebox-position").unwrap()[..8]);
     run(&["backup", "--to", &url, "--at", &at]).unwrap();
     let verified = run(&["archive", "verify", "--from", &url, "--timeline", timeline]).unwrap();
     assert_eq!(verified.matches("entries 1 to").count(), 2, "{verified}");

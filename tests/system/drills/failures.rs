@@ -214,7 +214,7 @@ impl Machines {
     /// Waits until all nodes are ready voters with the same state.
     fn await_calm(&self) {
         for server in self.nodes.iter().flatten() {
-            await_condition("the node is ready", || server.is_ready());
+            server.await_ready();
         }
         let running = self.nodes.iter().flatten().count();
         await_condition("all nodes vote and show the same state", || {
@@ -628,7 +628,7 @@ impl Machines {
     }
 
     fn await_ready(&self, machine: usize) {
-        await_condition("the node is ready", || self.node(machine).is_ready());
+        self.node(machine).await_ready();
     }
 }
 
@@ -654,7 +654,7 @@ fn run_drill(
             thread::sleep(BEFORE);
             failure(machines);
             for server in machines.nodes.iter().flatten() {
-                await_condition("the node is ready", || server.is_ready());
+                server.await_ready();
             }
             thread::sleep(AFTER);
         }));

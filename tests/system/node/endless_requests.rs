@@ -37,8 +37,7 @@ fn start_binary(binary: &str, data: &Path, settings: &[(&str, &str)]) -> Server 
     let mut command = command_of(&[], binary, settings);
     // An abort may leave a core file.
     command.current_dir(data.parent().expect("the data is in the folder of a test"));
-    command.arg("serve").arg("--data").arg(data).args(["--listen", "127.0.0.1:0"]);
-    Server::run(command)
+    Server::try_serve(command, data)
 }
 
 /// Waits until the node has restarted because of the endless request, and is ready.
@@ -61,8 +60,7 @@ fn a_single_node_restarts_once_because_of_an_endless_request() {
     // A copy by this process could leave a writable descriptor in the child of another test.
     let copied = Command::new("cp").arg(ENDLESS_SERVICE).arg(&binary).status();
     assert!(copied.is_ok_and(|status| status.success()));
-    let server = start_binary(&binary.to_string_lossy(), &folder.join("data"), &[]);
-    await_condition("the node is ready", || server.await_address().is_some() && server.is_ready());
+    let server = start_binary(&binary.to_string_lossy(), &folder.join("data"), &[]).until_ready();
     // A deployment replaces the file while the node runs.
     fs::remove_file(&binary).and_then(|()| fs::write(&binary, "")).expect("the disk works");
     create_tenant(&mut server.connect());
@@ -84,7 +82,7 @@ fn start_cluster(folder: &TestFolder) -> (Server, [Server; 2]) {
     let followers = ["second", "third"].map(|name| start(&folder.join(name), &settings(&peers)));
     for follower in &followers {
         follower.await_voter();
-        await_condition("the follower is ready", || follower.is_ready());
+        follower.await_ready();
     }
     create_tenant(&mut leader.connect());
     (leader, followers)
@@ -130,11 +128,7 @@ fn a_timer_that_overflows_the_stack_ends_one_node_and_is_parked() {
 #[test]
 fn a_message_that_overflows_the_stack_of_a_single_node_is_parked_after_the_restart() {
     let (_turn, folder) = (turn(), TestFolder::new("endless-message"));
-    let start = |binary| {
-        let server = start_binary(binary, &folder.join("data"), &[]);
-        await_condition("it is ready", || server.await_address().is_some() && server.is_ready());
-        server
-    };
+    let start = |binary| start_binary(binary, &folder.join("data"), &[]).until_ready();
     let server = start(ENDLESS_SERVICE);
     create_tenant(&mut server.connect());
     let _ = server.connect().send(&add_product("message:recursive"));

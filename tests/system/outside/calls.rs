@@ -7,7 +7,6 @@ mod responses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
-use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,12 +16,12 @@ use std::{fs, thread};
 use onebox_harness::output;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition};
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use crate::setup::client::{Request, number, text};
-use crate::setup::server::INVENTORY;
+use crate::setup::server::example;
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 
@@ -159,11 +158,9 @@ impl Site {
     }
 
     fn command(&self, settings: &[(&str, &str)]) -> Command {
-        let (binary, token) =
-            (Path::new(INVENTORY).with_file_name("payments"), format!("provider={TOKEN}"));
+        let token = format!("provider={TOKEN}");
         let own = [("ONEBOX_ENDPOINTS", &self.endpoints[..]), ("ONEBOX_ENDPOINT_TOKENS", &token)];
-        let mut command =
-            command_of(&[], &binary.to_string_lossy(), &[&own[..], settings].concat());
+        let mut command = example("payments", &[&own[..], settings].concat());
         command.current_dir(self.folder.join(""));
         command
     }
@@ -174,9 +171,7 @@ impl Site {
     }
 
     fn start(&self, data: &str, settings: &[(&str, &str)]) -> Server {
-        let server = Server::serve(self.command(settings), data);
-        await_condition("the node is ready", || server.is_ready());
-        server
+        Server::serve(self.command(settings), data).until_ready()
     }
 }
 
@@ -379,7 +374,7 @@ fn a_call_keeps_its_key_in_a_move_and_a_restore_and_ends_with_an_erasure() {
 #[test]
 fn calls_and_runs_that_are_under_way_outlive_their_original_events() {
     let site = Site::new("calls-compaction");
-    let archive = format!("file://{}", site.folder.join("archive").display());
+    let archive = site.folder.url("archive");
     let settings = [("ONEBOX_ARCHIVE", &archive[..])];
     let run = |line: &str| output(site.command(&settings).args(line.split(' '))).unwrap();
     let server = site.start("old", &settings);

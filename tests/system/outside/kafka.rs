@@ -8,31 +8,28 @@ use std::process::Command;
 
 use rdkafka::mocking::MockCluster;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of, transcript};
+use test_harness::{Server, TestFolder, await_condition, transcript};
 
 use self::topic::Topic;
 use crate::setup::client::{Request, number, text};
 use crate::setup::kafka::Broker;
-use crate::setup::server::INVENTORY;
+use crate::setup::server::example;
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 
 const BROKERS: &str = "ONEBOX_KAFKA_BROKERS";
 
 fn payments(settings: &[(&str, &str)]) -> Command {
-    command_of(&[], &Path::new(INVENTORY).with_file_name("payments").to_string_lossy(), settings)
+    example("payments", settings)
 }
 
 fn start(data: &Path, settings: &[(&str, &str)]) -> Server {
-    let server = Server::serve(payments(settings), data);
-    await_condition("the node is ready", || server.is_ready());
-    server
+    Server::serve(payments(settings), data).until_ready()
 }
 
 fn start_error(folder: &TestFolder, settings: &[(&str, &str)]) -> String {
-    let mut serve = payments(&[&[(BROKERS, "127.0.0.1:1")], settings].concat());
-    serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("refused"));
-    Server::run(serve).exit().1
+    let serve = payments(&[&[(BROKERS, "127.0.0.1:1")], settings].concat());
+    Server::try_serve(serve, folder.join("refused")).exit().1
 }
 
 fn run(server: &Server, words: &str) -> Result<String, String> {

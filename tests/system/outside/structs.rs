@@ -51,7 +51,7 @@ fn a_struct_is_plain_json_for_all_readers() {
                    client, sent = payments.PaymentsClient(sys.argv[1]), json.loads(sys.argv[2])\n\
                    assert client.annotate_dispute(id='dp_1', metadata=sent).metadata == sent\n\
                    assert not hasattr(client, 'receive_dispute')";
-    let words = ["-c", program, &format!("http://{}", server.address()), &metadata.to_string()];
+    let words = ["-c", program, &server.url(), &metadata.to_string()];
     let ran = Command::new("python3").args(words).current_dir(path("")).output().unwrap();
     assert!(ran.status.success(), "{ran:?}");
 

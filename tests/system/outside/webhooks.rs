@@ -1,6 +1,5 @@
 //! Incoming webhooks of the service `payments`: signatures, duplicates, tenants and settings.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::SystemTime;
 
@@ -10,10 +9,10 @@ use onebox_service::Address;
 use onebox_service::delivery::{BatchedMessage, MessageBatch};
 use ring::hmac;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of, transcript};
+use test_harness::{Server, TestFolder, await_condition, transcript};
 
 use crate::setup::client::{Reply, Request, RetryingClient, number, text};
-use crate::setup::server::INVENTORY;
+use crate::setup::server::example;
 use crate::turn;
 
 const DISPUTES: &str = "/webhooks/disputes";
@@ -26,20 +25,17 @@ const SENDERS: &str = r#"[
 ]"#;
 
 fn payments(settings: &[(&str, &str)]) -> Command {
-    let binary = Path::new(INVENTORY).with_file_name("payments");
     let own = [("ONEBOX_GATEWAY_WEBHOOKS", SENDERS), ("BANK_SECRET", BANK_SECRET)];
-    command_of(&[], &binary.to_string_lossy(), &[&own[..], settings].concat())
+    example("payments", &[&own[..], settings].concat())
 }
 
 pub(super) fn start(folder: &TestFolder, settings: &[(&str, &str)]) -> Server {
-    let server = Server::serve(payments(settings), folder.join("data"));
-    await_condition("the node is ready", || server.is_ready());
-    server
+    Server::serve(payments(settings), folder.join("data")).until_ready()
 }
 
 /// Runs a verb, and returns both of its outputs.
 pub(super) fn verb(server: &Server, words: &[&str]) -> Result<String, String> {
-    let url = format!("http://{}", server.address());
+    let url = server.url();
     let (code, output) = transcript(payments(&[("ONEBOX_URL", &url)]).args(words));
     if code == Some(0) { Ok(output) } else { Err(output) }
 }
@@ -271,9 +267,8 @@ fn a_node_does_not_start_with_unsafe_settings() {
             "[{{ method = 'ReceiveDispute', secrets = ['hidden'] }}, \
              {{ method = '{method}', secrets = ['{secret}'], tenant = '{tenant}' }}]"
         );
-        let mut command = payments(&[("ONEBOX_GATEWAY_WEBHOOKS", &senders)]);
-        command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-        let (code, log) = Server::run(command).exit();
+        let command = payments(&[("ONEBOX_GATEWAY_WEBHOOKS", &senders)]);
+        let (code, log) = Server::try_serve(command, folder.join("data")).exit();
         assert!(code != Some(0) && log.contains(words) && !log.contains("hidden"), "{log}");
     }
 }
@@ -282,14 +277,13 @@ fn a_node_does_not_start_with_unsafe_settings() {
 fn an_id_outlives_idempotency_keys_a_failover_and_a_move() {
     let (_turn, folder) = (turn(), TestFolder::new("webhook-cluster"));
     let node = |name: &str, peers: &str| {
-        let mut command = payments(&[
+        let command = payments(&[
             ("ONEBOX_PEER_LISTEN", "127.0.0.1:0"),
             ("ONEBOX_PEERS", peers),
             ("ONEBOX_PARTITIONS", "2"),
             ("ONEBOX_IDEMPOTENCY_RETENTION_SECONDS", "1"),
         ]);
-        command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join(name));
-        Server::run(command)
+        Server::try_serve(command, folder.join(name))
     };
     let first = node("first", "");
     let peer = first.peer_address().to_string();

@@ -5,39 +5,27 @@ mod repair;
 mod survival;
 mod waiting;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition, command_of, exits_with};
+use test_harness::{Server, exits_with};
 
 use crate::setup::client::{Request, number, text};
-use crate::setup::server::INVENTORY;
+use crate::setup::server::example;
 use crate::world::assert_contains;
 
-fn binary() -> PathBuf {
-    let binary = Path::new(INVENTORY).with_file_name("payments");
-    assert!(binary.exists(), "build the service first: cargo build -p payments");
-    binary
-}
-
 fn payments(settings: &[(&str, &str)]) -> Command {
-    command_of(&[], &binary().to_string_lossy(), settings)
+    example("payments", settings)
 }
 
 fn serve(command: Command, data: &Path) -> Server {
-    let node = Server::serve(command, data);
-    await_condition("the node is ready", || node.is_ready());
-    node
-}
-
-fn url(node: &Server) -> String {
-    format!("http://{}", node.address())
+    Server::serve(command, data).until_ready()
 }
 
 fn verb(node: &Server, line: &str) -> Command {
     let mut command = payments(&[]);
-    command.args(line.split(' ')).args(["--at", &url(node)]);
+    command.args(line.split(' ')).args(["--at", &node.url()]);
     command
 }
 

@@ -1,18 +1,17 @@
 //! Users of the service `lockers` see only their own parcels, and its public method needs no token.
 
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::access::authentication::output_of;
 use crate::api::events::Stream;
 use crate::setup::client::{Reply, Request, text};
 use crate::setup::programs;
-use crate::setup::server::INVENTORY;
+use crate::setup::server::example;
 use crate::turn;
-use crate::world::{assert_contains, url};
+use crate::world::assert_contains;
 
 const REQUIRED: (&str, &str) = ("ONEBOX_GATEWAY_AUTHENTICATION", "required");
 const MINE: &str = "/v1/me/parcels";
@@ -21,27 +20,21 @@ const PUBLIC: &str = "/v1/availability";
 const FRAME: &[u8] = &[0; 5];
 
 fn lockers(settings: &[(&str, &str)]) -> Command {
-    let binary = Path::new(INVENTORY).with_file_name("lockers");
-    assert!(binary.exists(), "build the service first: cargo build -p lockers");
-    command_of(&[], &binary.to_string_lossy(), settings)
+    example("lockers", settings)
 }
 
 /// Returns the leader, a follower, and a follower that accepts one public call per second.
 fn start_cluster(folder: &TestFolder) -> [Server; 3] {
     let node = || lockers(&[REQUIRED, ("ONEBOX_PEER_LISTEN", "127.0.0.1:0")]);
-    let mut first = node();
-    first.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-    let leader = Server::run(first);
+    let leader = Server::try_serve(node(), folder.join("data"));
     let peer = leader.peer_address().to_string();
-    output_of(lockers(&[]).args(["cluster", "init", "--at", &peer]));
-    leader.await_line("serving ");
+    leader.create_cluster(lockers(&[]));
     let join = |name, rate| {
         let mut command = node();
         command.env("ONEBOX_PEERS", &peer).env("ONEBOX_GATEWAY_PUBLIC_REQUESTS_PER_SECOND", rate);
         let follower = Server::serve(command, folder.join(name));
         follower.await_voter();
-        await_condition("the node is ready", || follower.is_ready());
-        follower
+        follower.until_ready()
     };
     [leader, join("follower", "100"), join("limited", "1")]
 }
@@ -100,7 +93,7 @@ impl<'a> User<'a> {
             curl.args(["--data-binary", "@frame"]);
         }
         curl.args(self.bearer().map(|bearer| format!("-HAuthorization: {bearer}")));
-        curl.arg(format!("{}/lockers.v1.Lockers/{method}", url(self.node)));
+        curl.arg(format!("{}/lockers.v1.Lockers/{method}", self.node.url()));
         String::from_utf8_lossy(&curl.output().unwrap().stdout).into_owned()
     }
 }
@@ -223,10 +216,9 @@ fn the_page_of_the_tutorial_shows_my_parcels_live() {
     let mut chromium = programs::in_chromium("people/tutorial_page.mjs");
     let _turn = turn();
     let folder = TestFolder::new("callers-page");
-    let node = Server::serve(lockers(&[REQUIRED]), folder.join("data"));
-    await_condition("the node is ready", || node.is_ready());
+    let node = Server::serve(lockers(&[REQUIRED]), folder.join("data")).until_ready();
     let keys = ["ann", "bob"].map(|name| User::create(&folder, &node, name).token);
-    output_of(chromium.arg(url(&node)).args(keys));
+    output_of(chromium.arg(node.url()).args(keys));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::setup::client::Request;
 use crate::setup::programs::{self, in_chromium, installed};
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
-use crate::world::{assert_contains, run, url};
+use crate::world::{assert_contains, run};
 
 const SETTINGS: &[(&str, &str)] = &[("ONEBOX_GATEWAY_AUTHENTICATION", "required")];
 
@@ -48,7 +48,7 @@ impl Application {
         await_condition("the keys are valid", || server.connect().request(&tenant).status == 201);
 
         let address = server.address().to_string();
-        program.arg(url(&server)).args(keys).current_dir(self.0.join(""));
+        program.arg(server.url()).args(keys).current_dir(self.0.join(""));
         let mut child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
         let mut line = lines.next();

@@ -1,13 +1,11 @@
 //! The operations of the admin API behind the console's charts, tables, events and requests.
 
-use std::path::Path;
-
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::cluster::membership::Cluster;
 use crate::setup::client::{Connection, Reply, Request, text};
-use crate::setup::server::{INVENTORY, InventoryServer};
+use crate::setup::server::{InventoryServer, example};
 use crate::turn;
 
 fn get(path: &str) -> Request {
@@ -149,8 +147,7 @@ fn the_history_of_events_leads_back_through_moves() {
 #[test]
 fn a_call_shows_its_messages_without_secret_fields() {
     let folder = TestFolder::new("console-secrets");
-    let auth = Path::new(INVENTORY).with_file_name("auth");
-    let auth = command_of(&[], &auth.to_string_lossy(), &[("ONEBOX_TRACE_SLOW_MS", "0")]);
+    let auth = example("auth", &[("ONEBOX_TRACE_SLOW_MS", "0")]);
     let server = Server::serve(auth, folder.join("data"));
     let mut client = server.connect();
     let post = |path: &str, body: &Value| Request::post(path, body).with("Onebox-Timeout", "60s");

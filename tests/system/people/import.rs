@@ -3,18 +3,18 @@
 mod history;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use onebox_harness::{Process, Signal};
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::add_product_and_location;
 use crate::cluster::membership::Cluster;
 use crate::copies::backup::stock;
 use crate::setup::client::Request;
-use crate::setup::server::{INVENTORY, InventoryServer, command};
+use crate::setup::server::{InventoryServer, command, example};
 use crate::turn;
 
 /// A user in a folder, with the URL of a node.
@@ -25,7 +25,7 @@ struct User {
 
 impl User {
     fn at(server: &Server, folder: &TestFolder) -> User {
-        User { folder: folder.join(""), url: format!("http://{}", server.address()) }
+        User { folder: folder.join(""), url: server.url() }
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -128,7 +128,7 @@ fn an_import_moves_and_is_restored_with_its_tenant_and_ends_with_an_erasure() {
     let import = "import AddProducts a.csv --tenant acme";
     user.write("a.csv", "sku\nA\nB\n");
     user.check(import, 0, "2 imported,");
-    let archive = format!("file://{}", folder.join("archive").display());
+    let archive = folder.url("archive");
     user.check(&format!("backup --to {archive}"), 0, "");
     user.check(&format!("replay --from {archive}"), 0, "requests: 2;");
     user.check("tenant move acme --to-partition 1", 0, "");
@@ -195,9 +195,8 @@ fn a_row_that_is_mended_to_equal_an_imported_row_stays_rejected() {
 
 #[test]
 fn a_changed_secret_is_not_skipped_silently() {
-    let (folder, binary) =
-        (TestFolder::new("import-secrets"), Path::new(INVENTORY).with_file_name("auth"));
-    let auth = || command_of(&[], &binary.to_string_lossy(), &[]);
+    let folder = TestFolder::new("import-secrets");
+    let auth = || example("auth", &[]);
     let server = Server::serve(auth(), folder.join("data"));
     let user = User::at(&server, &folder);
     let warns = |words: &str, text: &str| {
@@ -219,7 +218,6 @@ fn a_changed_secret_is_not_skipped_silently() {
 #[test]
 fn a_dry_run_prints_no_secret() {
     let folder = TestFolder::new("import-dry-secrets");
-    let binary = Path::new(INVENTORY).with_file_name("auth");
     let wrong_types = "{\"name\":\"bo\",\"password\":987654321}\n\
                        {\"name\":\"cy\",\"password\":[\"987654321\"]}\n";
     let lines = format!("{}\n{wrong_types}", json!({"name": "ann", "password": "x987654321"}));
@@ -229,7 +227,7 @@ fn a_dry_run_prints_no_secret() {
         ("c.jsonl", &lines, &[]),
     ] {
         fs::write(folder.join(name), text).unwrap();
-        let mut command = command_of(&[], &binary.to_string_lossy(), &[]);
+        let mut command = example("auth", &[]);
         command.args(["import", "CreateUser", "--dry-run"]).arg(folder.join(name)).args(options);
         let output = command.output().unwrap();
         let shown = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

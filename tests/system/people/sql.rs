@@ -49,7 +49,7 @@ fn create_tenant(server: &Server, name: &str) {
 }
 
 fn verb(server: &Server, words: &[&str]) -> String {
-    output_of(command(&[]).args(words).args(["--at", &format!("http://{}", server.address())]))
+    output_of(command(&[]).args(words).args(["--at", &server.url()]))
 }
 
 fn metric(server: &Server, name: &str) -> u64 {
@@ -106,7 +106,7 @@ fn the_verb_prints_tables_json_and_csv_and_has_a_prompt() {
     assert!(verb(&server, &["sql", "select char(27)"]).contains("\\u001b"));
     assert!(verb(&server, &["sql", "--csv", "select 'ü'"]).starts_with('\u{feff}'));
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/people/sql_prompt.py");
-    let url = format!("http://{}", server.address());
+    let url = server.url();
     output_of(Command::new("python3").args([script, INVENTORY, &url, ENDLESS]));
 }
 
@@ -141,8 +141,7 @@ fn queries_end_at_their_limits_and_with_their_connections() {
 fn each_node_has_current_rows_and_all_events_of_a_moved_tenant() {
     let _turn = turn();
     let mut cluster = Cluster::start_partitioned("sql-cluster", "2");
-    let gateway = start_gateway(cluster.server(0), &[]);
-    await_condition("the gateway is ready", || gateway.is_ready());
+    let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let nodes = [cluster.server(0), cluster.server(1), cluster.server(2), &gateway];
     create_tenant(&gateway, "acme");
     let counts = "select count(*), (select count(*) from events) from products";
@@ -221,5 +220,5 @@ fn the_console_runs_and_cancels_queries_in_chromium() {
     let (_turn, folder) = (turn(), TestFolder::new("sql-console"));
     let server = Server::start(&folder.join("data"), &[]);
     add(&server, "default", &["GPU", "<img src=x>"]);
-    output_of(script.args([&format!("http://{}", server.address()), ENDLESS]));
+    output_of(script.args([&server.url(), ENDLESS]));
 }

@@ -1,6 +1,6 @@
 //! The binaries of the system tests, and nodes of the inventory.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use test_harness::{Server, command_of};
@@ -46,4 +46,16 @@ pub(crate) fn command(settings: &[(&str, &str)]) -> Command {
 pub(crate) fn command_after(before: &[String], settings: &[(&str, &str)]) -> Command {
     let binary = std::env::var("DRILL_BINARY").unwrap_or(INVENTORY.into());
     command_of(before, &binary, settings)
+}
+
+/// Returns the path of the binary of another example service.
+pub(crate) fn example_binary(name: &str) -> PathBuf {
+    let binary = Path::new(INVENTORY).with_file_name(name);
+    assert!(binary.exists(), "build the service first: cargo build -p {name}");
+    binary
+}
+
+/// Like [`command`], for another example service.
+pub(crate) fn example(name: &str, settings: &[(&str, &str)]) -> Command {
+    command_of(&[], &example_binary(name).to_string_lossy(), settings)
 }

@@ -2,28 +2,20 @@
 
 use onebox_admin::{Declaration, OPERATIONS, RunsOn};
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Server, TestFolder};
 
 use crate::copies::backup::run;
 use crate::setup::client::{Request, text};
 use crate::setup::server::{InventoryServer, command};
 
-fn start(settings: &[(&str, &str)], words: &[&str]) -> Server {
-    let mut command = command(settings);
-    command.args(words).args(["--listen", "127.0.0.1:0"]);
-    Server::run(command)
-}
-
 fn cluster(data: &str, settings: &[(&str, &str)]) -> Server {
-    let node = start(settings, &["serve", "--data", data, "--peer-listen", "127.0.0.1:0"]);
+    let node = Server::spawn(
+        data.as_ref(),
+        "127.0.0.1:0",
+        &[settings, &[("ONEBOX_PEER_LISTEN", "127.0.0.1:0")]].concat(),
+    );
     node.create_cluster(command(&[]));
-    ready(node)
-}
-
-fn ready(server: Server) -> Server {
-    server.await_line("serving ");
-    await_condition("the process is ready", || server.is_ready());
-    server
+    node.until_ready()
 }
 
 /// Returns the code of a request that has only the field that selects the operation.
@@ -43,7 +35,7 @@ fn code_of(server: &Server, operation: &Declaration) -> String {
 fn each_operation_has_a_handler_and_passes_a_gateway_node() {
     let folder = TestFolder::new("operations");
     let node = cluster(folder.join("data").to_str().unwrap(), &[]);
-    let gateway = ready(start(&[], &["gateway", "--peers", &node.peer_address().to_string()]));
+    let gateway = Server::gateway(command(&[]), &node).until_ready();
     for operation in OPERATIONS.iter().filter(|it| it.admin_name().is_some()) {
         let (name, code) = (operation.name, &code_of(&node, operation)[..]);
         let is_common = ["OK", "INVALID_ARGUMENT", "UNAVAILABLE"].contains(&code);
@@ -80,7 +72,7 @@ fn a_node_that_ignores_tokens_takes_keys_and_pauses_only_from_a_gateway_node() {
         folder.join("data").to_str().unwrap(),
         &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")],
     );
-    let gateway = ready(start(&[], &["gateway", "--peers", &node.peer_address().to_string()]));
+    let gateway = Server::gateway(command(&[]), &node).until_ready();
     for (name, body) in [("keys", json!({ "name": "shop" })), ("pause", json!({}))] {
         let request = Request::post(format!("/onebox/v1/admin/{name}"), &body);
         assert_eq!(node.connect().request(&request).status, 403, "{name}");

@@ -63,8 +63,7 @@ fn a_healthy_local_cluster_prints_only_its_nodes_and_ready() {
 #[test]
 fn each_listing_has_json() {
     let folder = TestFolder::new("listings");
-    let (data, archive) =
-        (folder.join("data"), format!("file://{}", folder.join("archive").display()));
+    let (data, archive) = (folder.join("data"), folder.url("archive"));
     let server = Server::start(&data, &[]);
     let (node, api) = (format!("--at {}", data.display()), format!("--at {}", server.address()));
     let run = |line: String| run(&Vec::from_iter(line.split(' '))).unwrap();

@@ -105,7 +105,7 @@ fn get(prometheus: SocketAddr, path: &str) -> Value {
 fn each_query_of_the_dashboard_returns_data_and_a_healthy_cluster_has_no_alert() {
     let prometheus = program("prometheus");
     let (_turn, folder) = (turn(), TestFolder::new("monitoring"));
-    let archive = format!("file://{}", folder.join("archive").display());
+    let archive = folder.url("archive");
     fs::create_dir(folder.join("archive")).unwrap();
     let settings = [("ONEBOX_ARCHIVE", &archive[..]), ("ONEBOX_ARCHIVE_INTERVAL_MS", "100")];
     let node = Server::start(&folder.join("node"), &settings);

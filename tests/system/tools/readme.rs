@@ -9,9 +9,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, command_of};
 
-use crate::setup::server::INVENTORY;
+use crate::setup::server::{INVENTORY, example_binary};
 
 /// The server address in the README.
 const ADDRESS_IN_README: &str = "127.0.0.1:8080";
@@ -58,8 +58,7 @@ fn check_page(page: &str, service: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(page);
     let text = std::fs::read_to_string(&path)
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let binary = Path::new(INVENTORY).with_file_name(service);
-    assert!(binary.exists(), "build the service of this page first: cargo build -p {service}");
+    let binary = example_binary(service);
     let steps = steps_of(&text);
     assert!(steps.len() > 4, "{page} has few commands: {steps:?}");
     if let Err(difference) = run(service, &binary.to_string_lossy(), &steps) {
@@ -166,8 +165,7 @@ fn steps_in(lines: &[(usize, &str)]) -> Vec<Step> {
 /// Runs the commands on a new server of the binary. Returns the first difference as an error.
 fn run(name: &str, binary: &str, steps: &[Step]) -> Result<(), String> {
     let folder = TestFolder::new(name);
-    let server = Server::serve(command_of(&[], binary, &[]), folder.join("data"));
-    await_condition("the server is ready", || server.is_ready());
+    let server = Server::serve(command_of(&[], binary, &[]), folder.join("data")).until_ready();
     for Step { line, command, output } in steps {
         let here = command.replace(ADDRESS_IN_README, &server.address().to_string());
         let ran = Command::new("sh")

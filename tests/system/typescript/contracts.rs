@@ -125,7 +125,7 @@ fn the_service_its_clients_and_its_readers_work() {
     let project = Project::of("tests/system/typescript/contracts", "contracts");
     project.run("check").unwrap();
     let server = project.serve(&[], &[]);
-    let url = format!("http://{}", server.address());
+    let url = server.url();
     let wheels = installed("clients", "wheels").read_dir().unwrap().map(|it| it.unwrap().path());
     let python_path =
         std::env::join_paths(wheels.chain([project.path("foreign-client/src")])).unwrap();

@@ -17,7 +17,7 @@ fn secrets_samples_exports_and_compaction_use_the_pushed_schema() {
     let (_turn, addresses) = (turn(), &Addresses::default());
     let project = &Project::of("services/starter", "later");
     let mut nodes = Nodes::start(project, addresses);
-    let (at, archive) = (format!("http://{}", nodes.server(0).address()), nodes.archive());
+    let (at, archive) = (nodes.server(0).url(), nodes.archive());
     let operate = |words| project.run_at(nodes.server(0), words).unwrap();
     let with_first = |words: String| run(nodes.generic_server().args(words.split(' '))).unwrap();
     add_method(project, 2);

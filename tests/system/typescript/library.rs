@@ -7,7 +7,7 @@ use super::{Project, check_error, run};
 use crate::setup::client::Request;
 use crate::setup::programs;
 use crate::turn;
-use crate::world::{assert_contains, url};
+use crate::world::assert_contains;
 
 const FOLDER: &str = "tests/system/typescript/library";
 const PROTO: &str = "library.proto";
@@ -78,9 +78,9 @@ fn clients_the_verb_call_and_the_page_docs_follow_the_routes() {
         [["typescript", "node", "program.mjs"], ["python", "python3", "program.py"]]
     {
         project.run(&format!("client {language} --out .")).unwrap();
-        run(programs::command(tool).arg(project.path(file)).arg(url(server))).unwrap();
+        run(programs::command(tool).arg(project.path(file)).arg(server.url())).unwrap();
     }
-    run(programs::in_chromium("typescript/library/docs.mjs").arg(url(server))).unwrap();
+    run(programs::in_chromium("typescript/library/docs.mjs").arg(server.url())).unwrap();
     let book = |name| json!({ "name": name, "title": "t", "pageCount": 1 });
     for (method, request) in [
         ("UpdateBook", json!({ "book": book("shelves/1/books/a:b"), "updateMask": "*" })),
@@ -137,7 +137,7 @@ fn rules_apply_to_new_requests_and_to_nothing_else() {
         curl.args(["-si", "--http2-prior-knowledge", "--data-binary", "@body"]);
         curl.args([
             format!("-HContent-Type: application/{media_type}"),
-            format!("{}/{path}", url(server)),
+            format!("{}/{path}", server.url()),
         ]);
         let response = run(curl.current_dir(project.path(""))).unwrap();
         assert_contains(response.replace("%20", " "), "must be greater than 0");
@@ -146,7 +146,7 @@ fn rules_apply_to_new_requests_and_to_nothing_else() {
     let imported = project.run_at(server, "import Lend loans.csv").unwrap_or_else(|text| text);
     assert_contains(imported, "1 imported, 0 imported earlier, 1 rejected");
 
-    let archive = format!("file://{}", project.0.join("archive").display());
+    let archive = project.0.url("archive");
     project.run_at(server, &format!("backup --to {archive}")).unwrap();
     project.run(&format!("replay --from {archive}")).unwrap();
     project.edit(PROTO, "int32.gt", "int64.gt");

@@ -78,7 +78,7 @@ fn command(project: &Project, words: &str) -> Command {
 }
 
 fn archive(project: &Project) -> String {
-    format!("file://{}", project.0.join("archive").display())
+    project.0.url("archive")
 }
 
 impl Node {
@@ -88,11 +88,8 @@ impl Node {
         project.write("master", "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=");
         fs::write(project.path("a.onebox"), version([1, 1], &[[FIRST, ""]], PLAIN)).unwrap();
         run(&mut command(&project, "keyring create")).unwrap();
-        let server = Server::run_until_it_listens(command(
-            &project,
-            "serve --listen 127.0.0.1:0 --data data",
-        ));
-        await_condition("the node is ready", || server.is_ready());
+        let server =
+            Server::run(command(&project, "serve --listen 127.0.0.1:0 --data data")).until_ready();
         let node = Node { server, project };
         (1..=3).for_each(|id| node.save(id, id));
         node.run("person erase 1 --yes").unwrap();

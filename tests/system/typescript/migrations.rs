@@ -36,7 +36,7 @@ impl Node {
     fn start(name: &str, first: &Source) -> Node {
         let project = empty_project(name);
         fs::write(project.path("first.onebox"), first.bundle()).unwrap();
-        let archive = format!("file://{}", project.0.join("archive").display());
+        let archive = project.0.url("archive");
         let settings = [("ONEBOX_SERVICE", "first.onebox"), ("ONEBOX_ARCHIVE", &archive)];
         Node { server: project.serve(&["--data", "data"], &settings), project, archive }
     }

@@ -35,7 +35,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use onebox_typescript::{Bundle, SchemaSource};
-use test_harness::{Server, TestFolder, await_condition, command_of, try_run};
+use test_harness::{Server, TestFolder, command_of, try_run};
 
 use crate::setup::programs;
 
@@ -92,9 +92,7 @@ impl Project {
     fn serve(&self, flags: &[&str], settings: &[(&str, &str)]) -> Server {
         let mut command = self.command(settings);
         command.args(["serve", "--listen", "127.0.0.1:0"]).args(flags);
-        let server = Server::run_until_it_listens(command);
-        await_condition("the node is ready", || server.is_ready());
-        server
+        Server::run(command).until_ready()
     }
 }
 

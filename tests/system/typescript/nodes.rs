@@ -42,7 +42,7 @@ impl<'n> Nodes<'n> {
     }
 
     pub(super) fn archive(&self) -> String {
-        format!("file://{}", self.project.0.join("archive").display())
+        self.project.0.url("archive")
     }
 
     pub(super) fn command_of(&self, number: usize, mut command: Command) -> Command {
@@ -71,7 +71,7 @@ impl<'n> Nodes<'n> {
             self.project.run(&format!("cluster init --at {}", server.peer_address())).unwrap();
         }
         self.addresses.0.lock().unwrap()[number] = server.await_address();
-        await_condition("the node is ready", || server.is_ready());
+        server.await_ready();
         self.servers[number] = Some(server);
     }
 

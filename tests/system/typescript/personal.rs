@@ -33,14 +33,13 @@ impl Club {
         let settings = [("ONEBOX_ENDPOINTS", endpoints), ("ONEBOX_ARCHIVE", &archive[..])];
         let mut serve = command_of(&[], binary, &settings);
         serve.current_dir(project.path("")).args(["serve", "--listen", "127.0.0.1:0"]);
-        let server = Server::run_until_it_listens(serve);
-        await_condition("the node is ready", || server.is_ready());
+        let server = Server::run(serve).until_ready();
         Club { server, project, binary }
     }
 
     fn run(&self, line: &str) -> Result<String, String> {
         let line = line
-            .replace("NODE", &format!("http://{}", self.server.address()))
+            .replace("NODE", &self.server.url())
             .replace("ARCHIVE", &format!("file://{}", self.project.path("archive").display()));
         let mut command = command_of(&[], self.binary, &[]);
         run(command.current_dir(self.project.path("")).env_remove("CI").args(line.split(' ')))
@@ -255,7 +254,7 @@ fn a_push_marks_a_field_for_ever() {
     club.replay("other");
     check_error(club.run("rollback --at NODE"), "SignedUp");
     let mut push = club.project.command(&[("ONEBOX_SERVICE", "old.onebox")]);
-    push.args(["push", "--unchecked", "--at", &format!("http://{}", club.server.address())]);
+    push.args(["push", "--unchecked", "--at", &club.server.url()]);
     check_error(run(&mut push), "no longer marked personal");
 }
 

@@ -39,7 +39,7 @@ fn the_inventory_passes_the_specs_of_the_rust_build() {
     let _turn = turn();
     let project = Project::of("services/inventory", "against");
     let server = project.serve(&["--specs"], &[]);
-    let url = format!("http://{}", server.address());
+    let url = server.url();
     let report = run(command(&[]).args(["spec", "--against", &url]).args(CORE.split(' '))).unwrap();
     assert!(report.contains("306 passed"), "{report}");
 }

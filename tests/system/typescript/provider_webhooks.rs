@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Command;
 
-use test_harness::{Server, TestFolder, await_condition, command_of, reserve_port};
+use test_harness::{Server, TestFolder, command_of, reserve_port};
 
 use super::{Project, check_error, run};
 use crate::setup::client::Request;
@@ -56,11 +56,11 @@ fn the_webhooks_of_providers_take_effect_once_in_both_languages() {
         command
     };
     let nodes = [project.serve(&[], &settings), Server::serve(in_rust(), project.0.join("rust"))];
-    await_condition("the node is ready", || nodes[1].is_ready());
+    nodes[1].await_ready();
 
     let mut script = programs::command("node");
     script.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/typescript/provider_webhooks.mjs"));
-    script.arg(port.to_string()).args(nodes.iter().map(|it| format!("http://{}", it.address())));
+    script.arg(port.to_string()).args(nodes.iter().map(Server::url));
     script.env("NODE_PATH", programs::installed("providers", "node_modules")).envs(SECRETS);
     run(script.current_dir(project.path(""))).unwrap_or_else(|output| panic!("{output}"));
 
@@ -94,7 +94,7 @@ fn use_test_keys(project: &Project, port: u16) {
 }
 
 fn check_verb(node: &Server, binary: &dyn Fn() -> Command) {
-    let url = format!("http://{}", node.address());
+    let url = node.url();
     let verb = |words: &str| run(binary().args(words.split(' ')).args(["--at", &url]));
     let send = |words: &str| verb(&format!("webhook send Receive{words}"));
     let reports = |name: &str| {
@@ -143,9 +143,8 @@ fn a_node_does_not_start_with_settings_that_contradict_the_scheme() {
         ("Paypal", "certificate_urls = 'http://127.0.0.2/'", "must use https"),
     ] {
         let senders = format!("[{{ method = 'Receive{method}', {keys} }}]");
-        let mut command = command_of(&[], IN_RUST, &[("ONEBOX_GATEWAY_WEBHOOKS", &senders)]);
-        command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-        let (code, log) = Server::run(command).exit();
+        let command = command_of(&[], IN_RUST, &[("ONEBOX_GATEWAY_WEBHOOKS", &senders)]);
+        let (code, log) = Server::try_serve(command, folder.join("data")).exit();
         assert!(code != Some(0) && log.contains(words) && !log.contains("hidden"), "{keys}: {log}");
     }
 }

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition, number_from};
+use test_harness::{Server, number_from};
 
 use super::nodes::{Addresses, Nodes, TENANTS};
 use super::{Project, check_error};
@@ -126,16 +126,7 @@ fn no_request_fails_during_pushes_and_kills() {
     eprintln!("{} pushes, {} requests", last - 2, counts.iter().flatten().sum::<i64>());
 
     // A gateway node and an added partition have seen none of these pushes.
-    let mut gateway = nodes.generic_server();
-    gateway.args([
-        "gateway",
-        "--listen",
-        "127.0.0.1:0",
-        "--peers",
-        &nodes.server(0).peer_address().to_string(),
-    ]);
-    let gateway = Server::run_until_it_listens(gateway);
-    await_condition("the gateway node is ready", || gateway.is_ready());
+    let gateway = Server::gateway(nodes.generic_server(), nodes.server(0)).until_ready();
     project.run_at(&gateway, "cluster add-partitions --total 3 --yes").unwrap();
     project.run_at(&gateway, "tenant move other --to-partition 2").unwrap();
     let next = gateway.connect().succeed(&count(last).with("Onebox-Tenant", "other"));

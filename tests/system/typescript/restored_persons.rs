@@ -24,9 +24,7 @@ fn a_restore_neither_revives_an_erased_person_nor_reuses_the_id() {
     let verb = |line: &str| run(&mut command(line)).expect(line);
     let serve = |data: &str| {
         let line = format!("serve --listen 127.0.0.1:0 --data {data}");
-        let server = Server::run_until_it_listens(command(&line));
-        await_condition("the node is ready", || server.is_ready());
-        server
+        Server::run(command(&line)).until_ready()
     };
     let sign_up = |server: &Server, name: &str| {
         server.connect().succeed(&Request::post("/members", &json!({ "name": name })))["id"].take()

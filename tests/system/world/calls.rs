@@ -8,7 +8,7 @@ use onebox_harness::{Process, Signal};
 use test_harness::{Server, TestFolder, succeed};
 
 use super::values::as_editors_save;
-use super::{assert_contains, run_at, url};
+use super::{assert_contains, run_at};
 use crate::api::headers::add_product_and_location;
 use crate::copies::backup::stock;
 use crate::setup::server::{InventoryServer, command};
@@ -51,7 +51,7 @@ fn each_line_of_each_file_takes_effect_once() {
     writer.write_all(line("7").as_bytes()).unwrap();
     drop(writer);
     succeed(
-        command(&[("ONEBOX_URL", &url(&server))])
+        command(&[("ONEBOX_URL", &server.url())])
             .args(["call", "--file", "/dev/stdin"])
             .stdin(reader),
     );
@@ -67,7 +67,7 @@ fn an_interrupted_stream_names_its_last_line_and_continues_exactly() {
     let (product, location) = add_product_and_location(&mut server.connect(), "thing");
     fs::write(folder.join("input"), change(location, product, "1").repeat(LINES)).unwrap();
     let stream = || {
-        let mut call = command(&[("ONEBOX_URL", &url(&server))]);
+        let mut call = command(&[("ONEBOX_URL", &server.url())]);
         call.args(["call", "--stream", "--key", "import"]);
         call.stdin(fs::File::open(folder.join("input")).unwrap());
         call

@@ -4,7 +4,7 @@ use std::fs;
 
 use test_harness::{Server, TestFolder, succeed};
 
-use super::{run, script, url};
+use super::{run, script};
 use crate::setup::programs;
 use crate::setup::server::InventoryServer;
 
@@ -13,7 +13,7 @@ fn misuse(language: &str, interpreter: &str, name: &str) {
     let server = Server::start(&folder.join("data"), &[]);
     run(&[], &["client", language, "--out", folder.join("").to_str().unwrap()]).unwrap();
     fs::copy(script(name), folder.join(name)).unwrap();
-    succeed(programs::command(interpreter).arg(folder.join(name)).arg(url(&server)));
+    succeed(programs::command(interpreter).arg(folder.join(name)).arg(server.url()));
 }
 
 #[test]

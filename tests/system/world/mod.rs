@@ -27,11 +27,7 @@ pub(crate) fn run(
 
 /// Runs a verb at a server.
 fn run_at(server: &Server, words: &[&str]) -> Result<String, String> {
-    run(&[("ONEBOX_URL", &url(server))], words)
-}
-
-pub(crate) fn url(server: &Server) -> String {
-    format!("http://{}", server.address())
+    run(&[("ONEBOX_URL", &server.url())], words)
 }
 
 #[track_caller]

@@ -8,7 +8,7 @@ use flate2::write::GzEncoder;
 use serde_json::json;
 use test_harness::{Server, TestFolder, succeed};
 
-use super::{assert_contains, run_at, script, url};
+use super::{assert_contains, run_at, script};
 use crate::setup::client::Request;
 use crate::setup::programs::installed;
 use crate::setup::server::InventoryServer;
@@ -67,7 +67,7 @@ fn no_header_is_misread_and_a_long_key_is_named() {
         json!({ "method": "AddProducts", "request": long, "tenant": null, "idempotency_key": "s" });
     let streamed = Command::new("curl")
         .args(["-H", "Content-Type: application/x-ndjson", "-d", &format!("bad\n{line}\n")])
-        .arg(format!("{}/onebox/v1/calls", url(&server)))
+        .arg(format!("{}/onebox/v1/calls", server.url()))
         .output();
     assert_contains(String::from_utf8_lossy(&streamed.unwrap().stdout), "field skus[2]");
 

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 use test_harness::{Server, TestFolder, await_condition};
 
-use super::{assert_contains, run, run_at, url};
+use super::{assert_contains, run, run_at};
 use crate::setup::client::Request;
 use crate::setup::server::InventoryServer;
 
@@ -88,7 +88,7 @@ fn a_token_is_trimmed_or_refused_at_once() {
     server.await_line("requests need a token, because gateway.cors_origins is set");
     let key = run(&[], &["keys", "create", "ann", "--role", "admin", "--at", &data]).unwrap();
     let with = |token: String, verb: &[&str]| {
-        run(&[("ONEBOX_TOKEN", &token), ("ONEBOX_URL", &url(&server))], verb)
+        run(&[("ONEBOX_TOKEN", &token), ("ONEBOX_URL", &server.url())], verb)
     };
     for verb in [&["call", "ListLocations"][..], &["keys", "list"]] {
         let is_accepted = || with(format!("{}\r", key.trim()), verb).is_ok();

@@ -14,25 +14,21 @@ use crate::setup::client::{Request, text};
 #[test]
 fn a_gateway_node_shows_a_run_only_to_its_caller_and_verifies_webhooks() {
     let folder = TestFolder::new("workflows-gateway");
-    let mut command =
-        payments(&[("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PARTITIONS", "2")]);
-    command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("data"));
-    let node = Server::run(command);
+    let command = payments(&[("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PARTITIONS", "2")]);
+    let node = Server::try_serve(command, folder.join("data"));
     let peer = node.peer_address().to_string();
     let admin =
         |line: &str| output(payments(&[]).args(line.split(' ')).args(["--at", &peer])).unwrap();
     admin("cluster init");
-    node.await_line("serving ");
-    await_condition("the node is ready", || node.is_ready());
+    node.await_ready();
     Tenant(&node, "acme").create_in(1);
     let [ann, bob] = ["ann", "bob"]
         .map(|name| format!("Bearer {}", admin(&format!("keys create {name} --tenant acme"))));
-    let mut command = payments(&[
+    let command = payments(&[
         ("ONEBOX_GATEWAY_AUTHENTICATION", "required"),
         ("ONEBOX_GATEWAY_WEBHOOKS", r#"[{ method = "ReceiveDispute", secrets = "whsec_new" }]"#),
     ]);
-    command.args(["gateway", "--listen", "127.0.0.1:0", "--peers", &peer]);
-    let gateway = Server::run_until_it_listens(command);
+    let gateway = Server::gateway(command, &node);
     let send = |token: &str, request: Request| {
         gateway.connect().request(&request.with("Authorization", token))
     };

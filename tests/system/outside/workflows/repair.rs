@@ -6,9 +6,10 @@ use std::process::Command;
 use serde_json::json;
 use test_harness::{Server, TestFolder, await_condition, command_of, exits_with};
 
-use super::{Tenant, binary, payments, serve, url, verb};
+use super::{Tenant, payments, serve, verb};
 use crate::setup::client::Request;
 use crate::setup::programs;
+use crate::setup::server::example_binary;
 use crate::turn;
 use crate::world::assert_contains;
 
@@ -72,7 +73,7 @@ fn the_check_names_the_runs_that_a_changed_build_parks() {
     let (_turn, folder) = (turn(), TestFolder::new("workflows-upgrade"));
     let (data, file, copy) = (folder.join("data"), folder.join("journals"), folder.join("changed"));
     // A step of the copy has another name. This saves the compilation of a second service.
-    exits_with(0, Command::new("cp").arg(binary()).arg(&copy));
+    exits_with(0, Command::new("cp").arg(example_binary("payments")).arg(&copy));
     let rename = ["-i", "s/hold the payout/keep the payout/g"];
     exits_with(0, Command::new("sed").args(rename).arg(&copy).env("LC_ALL", "C"));
     let settings = [("ONEBOX_PARTITIONS", "2")];
@@ -87,7 +88,7 @@ fn the_check_names_the_runs_that_a_changed_build_parks() {
     tenant.check("workflows", 0, "there are older runs");
     assert_contains(exits_with(0, &mut verb(&node, "workflows check")), "unfinished runs: 512");
     Tenant(&node, "acne").check("workflows check", 1, "acne");
-    let report = exits_with(1, changed().args(["workflows", "check", "--at", &url(&node)]));
+    let report = exits_with(1, changed().args(["workflows", "check", "--at", &node.url()]));
     for words in ["run 1 of the tenant acme", "`keep the payout`", "511 of 512"] {
         assert_contains(&report, words);
     }
@@ -123,6 +124,6 @@ fn the_console_shows_cancels_and_retries_a_run_in_chromium() {
     tenant.freeze("<img src=x>", true);
     tenant.approve(&tenant.start_payout("a"));
     tenant.ends_with("2", "");
-    exits_with(0, script.arg(url(&node)));
+    exits_with(0, script.arg(node.url()));
     tenant.ends_with("1", "ABORTED");
 }

@@ -14,9 +14,8 @@ use crate::world::assert_contains;
 fn runs_and_waiting_callers_survive_the_loss_of_the_leader() {
     let (_turn, folder) = (turn(), TestFolder::new("workflows-failover"));
     let listen = ("ONEBOX_PEER_LISTEN", "127.0.0.1:0");
-    let mut command = payments(&[listen]);
-    command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(folder.join("a"));
-    let mut nodes = vec![Server::run(command)];
+    let command = payments(&[listen]);
+    let mut nodes = vec![Server::try_serve(command, folder.join("a"))];
     let peer = nodes[0].peer_address().to_string();
     exits_with(0, payments(&[]).args(["cluster", "init", "--at", &peer]));
     nodes[0].await_line("serving ");
@@ -86,7 +85,7 @@ fn runs_follow_their_tenant_through_a_move_a_restore_and_an_erasure() {
 #[test]
 fn replay_repeats_starts_signals_replies_and_decisions() {
     let folder = TestFolder::new("workflows-replay");
-    let archive = format!("file://{}", folder.join("archive").display());
+    let archive = folder.url("archive");
     let node = serve(payments(&[("ONEBOX_ARCHIVE", &archive)]), &folder.join("data"));
     let tenant = Tenant(&node, "default");
     let [paid, cancelled] = ["a"; 2].map(|account| tenant.start_payout(account));

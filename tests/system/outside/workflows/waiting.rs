@@ -11,7 +11,7 @@ use onebox_service::{Address, Time};
 use serde_json::json;
 use test_harness::{Server, TestFolder};
 
-use super::{Tenant, payments, serve, url};
+use super::{Tenant, payments, serve};
 use crate::api::events::Stream;
 use crate::setup::client::Request;
 use crate::world::assert_contains;
@@ -34,7 +34,7 @@ fn post(folder: &TestFolder, url: &str, format: &str, body: &[u8]) -> String {
 
 fn grpc(folder: &TestFolder, node: &Server, method: &str, message: &[u8]) -> String {
     let frame = [&[0, 0, 0, 0, message.len() as u8][..], message].concat();
-    post(folder, &format!("{}/payments.v1.Payments/{method}", url(node)), "grpc", &frame)
+    post(folder, &format!("{}/payments.v1.Payments/{method}", node.url()), "grpc", &frame)
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn the_bytes_of_a_client_are_never_a_wake() {
         outbox: Outbox { to: Address::new("payments", "default"), sent: 1, ..Outbox::default() },
         messages: vec![BatchedMessage { request, ..BatchedMessage::default() }],
     };
-    let route = format!("{}/onebox/v1/messages:receive", url(&node));
+    let route = format!("{}/onebox/v1/messages:receive", node.url());
     let response = post(&folder, &route, "protobuf", &batch.encode_to_vec());
     assert_contains(response, "reserved for workflows");
     let plain = MessageBatch { messages: vec![BatchedMessage::default()], ..batch };

@@ -1,16 +1,15 @@
 //! An import notices other options, other files and other names, and repeats no row.
 
-use std::path::Path;
 use std::process::Stdio;
 
 use onebox_harness::{Process, Signal};
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Server, TestFolder, await_condition};
 
 use super::{User, stock_import};
 use crate::copies::backup::stock;
 use crate::setup::client::Request;
-use crate::setup::server::{INVENTORY, InventoryServer};
+use crate::setup::server::{InventoryServer, example};
 
 /// A node in which each row changes one stock.
 struct Store {
@@ -173,8 +172,7 @@ fn rows_of_an_import_without_notes_are_recognized_as_they_were_read() {
 #[test]
 fn the_notes_have_no_value_and_no_hash_of_a_secret() {
     let folder = TestFolder::new("import-notes");
-    let binary = Path::new(INVENTORY).with_file_name("auth");
-    let auth = || command_of(&[], &binary.to_string_lossy(), &[]);
+    let auth = || example("auth", &[]);
     let server = Server::serve(auth(), folder.join("data"));
     let user = User::at(&server, &folder);
     user.write("a", "name\nann\n");

@@ -61,8 +61,7 @@ fn the_page_of_metrics_is_current() {
 
 /// Returns the metrics after a stream with one call, because a family without samples is omitted.
 fn scrape(server: &Server) -> String {
-    server.await_line("serving ");
-    await_condition("the process is ready", || server.is_ready());
+    server.await_ready();
     let call = "{\"method\": \"ListLocations\"}\n";
     let head = "POST /onebox/v1/calls HTTP/1.1\r\nHost: localhost\r\nOnebox-Read: stale\r\n\
                 Content-Type: application/x-ndjson";

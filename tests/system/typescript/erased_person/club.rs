@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition};
+use test_harness::Server;
 
 use crate::setup::client::{Reply, Request};
 use crate::typescript::{Project, run};
@@ -61,7 +61,7 @@ impl Club {
         serve.env("ONEBOX_PARTITIONS", "2").envs(settings.iter().copied());
         let node = Server::run(serve);
         self.run(&format!("cluster init --at {}", node.peer_address()));
-        await_condition("the node is ready", || node.is_ready());
+        node.await_ready();
         self.run("keyring activate --at data");
         let acme = json!({ "name": "acme", "partition": 0 });
         node.connect().succeed(&Request::post("/onebox/v1/tenants", &acme));
@@ -75,9 +75,7 @@ impl Club {
 
 pub(super) fn serve(mut command: Command) -> Server {
     command.args(["--listen", "127.0.0.1:0"]);
-    let server = Server::run_until_it_listens(command);
-    await_condition("the process is ready", || server.is_ready());
-    server
+    Server::run(command).until_ready()
 }
 
 pub(super) fn join(id: &str, name: &str) -> Request {

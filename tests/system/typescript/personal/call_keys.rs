@@ -48,9 +48,7 @@ impl Site {
 
     fn serve(&self, data: &str) -> Server {
         let line = format!("serve --listen 127.0.0.1:0 --data {data}");
-        let server = Server::run_until_it_listens(self.command(&line));
-        await_condition("the node is ready", || server.is_ready());
-        server
+        Server::run(self.command(&line)).until_ready()
     }
 
     fn restore(&self, data: &str) -> Server {

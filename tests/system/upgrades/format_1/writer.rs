@@ -89,9 +89,7 @@ impl Writer<'_> {
         let mut command = command_of(&[], self.binary, &[&[RETENTION], settings].concat());
         command.args(["serve", "--listen", "127.0.0.1:0", "--data", name]).args(flags);
         command.current_dir(self.folder);
-        let node = Server::run_until_it_listens(command);
-        await_condition("the old node is ready", || node.is_ready());
-        node
+        Server::run(command).until_ready()
     }
 
     fn cluster(&self, node: &Server, words: &[&str]) -> String {
