@@ -21,15 +21,26 @@ pub fn command_of(before: &[String], binary: &str, settings: &[(&str, &str)]) ->
 pub fn delayed(command: &Command, delay: Duration) -> Command {
     let mut shell = Command::new("sh");
     shell.args(["-c", r#"sleep "$0" && exec "$@""#, &delay.as_secs_f64().to_string()]);
-    shell.arg(command.get_program()).args(command.get_args());
-    shell.current_dir(command.get_current_dir().unwrap_or(Path::new(".")));
-    for (name, value) in command.get_envs() {
+    shell.arg(command.get_program());
+    remove_settings(&mut shell);
+    extend(shell, command)
+}
+
+pub(crate) fn copy_of(command: &Command) -> Command {
+    extend(Command::new(command.get_program()), command)
+}
+
+/// Adds the arguments, the directory and the variables of `source` to a command.
+fn extend(mut command: Command, source: &Command) -> Command {
+    command.args(source.get_args());
+    command.current_dir(source.get_current_dir().unwrap_or(Path::new(".")));
+    for (name, value) in source.get_envs() {
         match value {
-            Some(value) => shell.env(name, value),
-            None => shell.env_remove(name),
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
         };
     }
-    shell
+    command
 }
 
 /// Returns a number from an environment variable, for example to make a test run longer.

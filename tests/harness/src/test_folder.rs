@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-/// A directory in `target/tmp`.
-pub struct TestFolder(PathBuf);
+/// A directory in `target/tmp`. Dropping the last clone removes it.
+#[derive(Clone)]
+pub struct TestFolder(Arc<PathBuf>);
 
 impl TestFolder {
     /// Creates an empty directory for the test `name`.
@@ -14,7 +16,7 @@ impl TestFolder {
             fs::remove_dir_all(&path).expect("the directory of an earlier run can be removed");
         }
         fs::create_dir_all(&path).expect("the directory of the test can be created");
-        TestFolder(path)
+        TestFolder(Arc::new(path))
     }
 
     /// Returns the URL of a path in the directory, as the setting `archive` needs it.
@@ -30,10 +32,11 @@ impl TestFolder {
 
 impl Drop for TestFolder {
     fn drop(&mut self) {
+        let Some(path) = Arc::get_mut(&mut self.0) else { return };
         if std::thread::panicking() {
-            eprintln!("the failed test's folder is kept: {}", self.0.display());
-        } else if let Err(error) = fs::remove_dir_all(&self.0) {
-            eprintln!("cannot remove {}: {error}", self.0.display());
+            eprintln!("the failed test's folder is kept: {}", path.display());
+        } else if let Err(error) = fs::remove_dir_all(path.as_path()) {
+            eprintln!("cannot remove {}: {error}", path.display());
         }
     }
 }

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::{add_product_and_location, put};
-use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, number};
+use crate::setup::cluster::three_nodes;
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
@@ -86,7 +86,7 @@ fn check_counts(server: &Server, (product, location): (i64, i64), mut counts: Ve
 fn streams_on_followers_lose_and_double_nothing_when_the_leader_is_killed() {
     const CALLS: usize = 20_000;
     let _turn = turn();
-    let mut cluster = Cluster::start_with("stream-kill", "50");
+    let mut cluster = three_nodes("stream-kill");
     let item = add_product_and_location(&mut cluster.server(0).connect(), "counted");
     let leader = cluster.leading();
     let followers = [(leader + 1) % 3, (leader + 2) % 3];

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::{add_product_and_location, put};
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Connection, Request};
+use crate::setup::cluster::three_nodes;
 use crate::setup::server::{InventoryServer, command};
 use crate::setup::worker::{Step, Worker};
 use crate::turn;
@@ -47,7 +48,7 @@ fn read_all(address: SocketAddr, after: &str, limit: u64) -> (Vec<Value>, String
 #[test]
 fn every_node_returns_all_events_in_order() {
     let _turn = turn();
-    let mut cluster = Cluster::start_with("events", "50");
+    let mut cluster = three_nodes("events");
     cluster.await_all_ready();
     let leader = cluster.leading();
     let (is_over, responses) = (AtomicBool::new(false), AtomicU64::new(0));
@@ -124,7 +125,7 @@ fn every_node_returns_all_events_in_order() {
 #[test]
 fn a_node_without_a_leader_never_passes_for_a_quiet_one() {
     let _turn = turn();
-    let mut cluster = Cluster::start_with("cut-off", "50");
+    let mut cluster = three_nodes("cut-off");
     let address = cluster.server(0).address();
     add_product_and_location(&mut cluster.server(0).connect(), "GPU");
     let (events, end) = read_all(address, "", 100);

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Stdio;
 
 use crate::api::headers::add_product_and_location;
-use crate::cluster::membership::Cluster;
 use crate::setup::client::Request;
+use crate::setup::cluster::three_nodes;
 use crate::setup::programs;
 use crate::setup::server::command;
 use crate::turn;
@@ -28,7 +28,7 @@ fn the_python_client_loses_and_doubles_nothing_when_the_leader_is_killed() {
 /// Generates a client, and runs a script that uses it.
 fn count_while_the_leader_is_killed(language: &str, interpreter: &str, script: &str) {
     let _turn = turn();
-    let mut cluster = Cluster::start_with(&format!("web-client-{language}"), "50");
+    let mut cluster = three_nodes(&format!("web-client-{language}"));
     let folder = cluster.data(9);
     let generated =
         command(&[]).args(["client", language, "--out"]).arg(&folder).output().expect("it runs");

@@ -11,8 +11,9 @@ use serde_json::json;
 use test_harness::{Server, TestFolder, await_condition, number_from, try_run};
 
 use crate::cluster::gateway_nodes::start_gateway;
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Connection, Request, number};
+use crate::setup::cluster::three_partitioned_nodes;
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
@@ -103,8 +104,7 @@ impl Load {
 #[test]
 fn functions_are_pushed_and_rolled_back_under_load_and_kills() {
     let _turn = turn();
-    let (folder, mut cluster) =
-        (TestFolder::new("modules"), Cluster::start_partitioned("push", "2"));
+    let (folder, mut cluster) = (TestFolder::new("modules"), three_partitioned_nodes("push", "2"));
     let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let mut connection = gateway.connect();
     for (partition, name) in TENANTS.into_iter().enumerate() {

@@ -12,14 +12,16 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use test_harness::{
-    Server, await_condition, await_condition_within, command_of, number_from, succeed, try_run,
+    Cluster, Server, await_condition, await_condition_within, command_of, number_from, succeed,
+    try_run,
 };
 
 use crate::api::call_streams;
 use crate::capabilities::tenants::tenant_command;
 use crate::cluster::gateway_nodes::start_gateway;
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Connection, Request, number, text};
+use crate::setup::cluster::three_partitioned_nodes;
 use crate::setup::server::command;
 use crate::turn;
 
@@ -146,6 +148,8 @@ struct Drill<'l> {
     cluster: Cluster,
     load: &'l Load,
     new: PathBuf,
+    /// The build of the nodes that start from now on, if it is not the inventory.
+    binary: Option<PathBuf>,
 }
 
 impl Drill<'_> {
@@ -170,12 +174,17 @@ impl Drill<'_> {
         lines.filter(is_figure).for_each(|line| eprintln!("    {line}"));
     }
 
+    fn start_node(&mut self, number: usize) {
+        let other = self.binary.as_ref().map(|it| command_of(&[], &it.to_string_lossy(), &[]));
+        self.cluster.start_node_with(number, other.unwrap_or_else(|| command(&[])));
+    }
+
     fn install(&mut self, nodes: &[usize], binary: Option<PathBuf>) {
-        self.cluster.binary = binary;
+        self.binary = binary;
         self.load.measure("restarts with another build", || {
             for node in nodes {
                 self.cluster.take(*node).stop();
-                self.cluster.start_node(*node);
+                self.start_node(*node);
                 self.cluster.await_all_ready();
             }
         });
@@ -193,7 +202,7 @@ impl Drill<'_> {
         self.load.measure("kill of the leader", || {
             let leader = self.cluster.leading();
             self.cluster.take(leader).kill();
-            self.cluster.start_node(leader);
+            self.start_node(leader);
             self.cluster.await_all_ready();
         });
     }
@@ -221,7 +230,7 @@ impl Drill<'_> {
         refuse("this build replaces table");
         std::fs::rename(&aside, &file).expect("the file can be restored");
         remove_copies();
-        self.cluster.start_node(0);
+        self.start_node(0);
         self.cluster.await_all_ready();
     }
 
@@ -240,7 +249,7 @@ impl Drill<'_> {
         self.check("start", Err("upgrade"));
         self.check("switch", Err("run `migrate start`"));
         self.install(&[2], Some(self.new.clone()));
-        let activated = self.cluster.admin(&["activate"]);
+        let activated = self.cluster.admin(&["activate"]).map_err(|it| it.stderr);
         assert!(format!("{activated:?}").contains("`migrate finish` activates"), "{activated:?}");
         if is_rebuild {
             self.check_sql("stock", "begins in version");
@@ -291,7 +300,7 @@ fn rows_of(server: &Server, table: &str) -> usize {
 
 fn migrate_under_load(name: &str, (old_table, new_table): (&str, &str)) {
     let (_turn, load) = (turn(), Load::default());
-    let cluster = Cluster::start_partitioned(name, "2");
+    let cluster = three_partitioned_nodes(name, "2");
     let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let mut customers = TENANTS.map(|tenant| Customer::create(&gateway, tenant, 0));
     let half = number_from("MIGRATED_RESERVATIONS", 600) / 2;
@@ -299,7 +308,8 @@ fn migrate_under_load(name: &str, (old_table, new_table): (&str, &str)) {
     // The events of this tenant are then in two logs.
     tenant_command(cluster.server(0), "move acme --to-partition 1");
     customers.iter_mut().for_each(|customer| customer.reserve_many(&gateway, half));
-    let mut drill = Drill { cluster, load: &load, new: binary(&format!("inventory-{name}")) };
+    let mut drill =
+        Drill { cluster, load: &load, binary: None, new: binary(&format!("inventory-{name}")) };
     thread::scope(|scope| {
         let _stop = SetOnDrop(&load.enough);
         for customer in customers {

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 use standardwebhooks::Webhook;
 use test_harness::{Server, TestFolder, await_condition, number_from, succeed};
 
-use crate::cluster::membership::{Cluster, SetOnDrop, WEBHOOK_TIMEOUT};
+use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Connection, Request, number, text};
+use crate::setup::cluster::{WEBHOOK_TIMEOUT, three_nodes};
 use crate::setup::server::{InventoryServer, command};
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
@@ -118,7 +119,7 @@ impl Receiver {
 #[test]
 fn a_failing_receiver_gets_all_events_while_nodes_are_killed() {
     let _turn = turn();
-    let mut cluster = Cluster::start_with("webhooks", "50");
+    let mut cluster = three_nodes("webhooks");
     let random = Mutex::new(fastrand::Rng::with_seed(1));
     let receiver =
         Receiver::subscribe(cluster.server(1), "--start beginning", move |_| {

@@ -8,15 +8,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, number_from};
+use test_harness::{Cluster, Server, TestFolder, await_condition, number_from};
 
 use crate::api::headers::{outcome_of, request_id};
 use crate::api::{call_streams, events};
 use crate::capabilities::subscriptions::{Receiver, subscription};
 use crate::capabilities::tenants::tenant_command;
 use crate::cluster::gateway_nodes::start_gateway;
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Connection, Request, number, text};
+use crate::setup::cluster::three_partitioned_nodes;
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
@@ -87,7 +88,7 @@ impl Load {
 #[test]
 fn a_tenant_moves_under_load_and_kills() {
     let _turn = turn();
-    let mut cluster = Cluster::start_partitioned("moves", "3");
+    let mut cluster = three_partitioned_nodes("moves", "3");
     let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let mut connection = gateway.connect();
     create_tenant(&mut connection);

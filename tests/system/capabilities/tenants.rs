@@ -11,8 +11,8 @@ use test_harness::{Server, TestFolder, await_condition, number_from, transcript}
 use crate::api::call_streams::Stream;
 use crate::api::headers::add_product_and_location;
 use crate::cluster::gateway_nodes::start_gateway;
-use crate::cluster::membership::Cluster;
 use crate::setup::client::Request;
+use crate::setup::cluster::three_partitioned_nodes;
 use crate::setup::server::{InventoryServer, command};
 use crate::{exclusive_turn, turn};
 
@@ -24,7 +24,7 @@ pub(crate) fn tenant_command(server: &Server, words: &str) -> String {
 #[test]
 fn quotas_reach_every_partition_and_survive_the_leader() {
     let _turn = turn();
-    let mut cluster = Cluster::start_partitioned("quotas", "2");
+    let mut cluster = three_partitioned_nodes("quotas", "2");
     let leader = cluster.leading();
     let names = ["a", "b", "c", "d"];
     for (name, partition) in names.into_iter().zip([0, 0, 1, 1]) {

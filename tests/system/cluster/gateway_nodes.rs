@@ -8,8 +8,9 @@ use test_harness::{Server, TestFolder, await_condition, succeed};
 
 use crate::api::events::Stream;
 use crate::api::headers::{add_product_and_location, outcome_of, put, request_id};
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Request, text};
+use crate::setup::cluster::three_nodes;
 use crate::setup::server::{InventoryServer, command};
 use crate::setup::worker::{Step, Worker};
 use crate::turn;
@@ -34,7 +35,7 @@ fn start_node(data: &std::path::Path, peer_listen: &str) -> Server {
 #[test]
 fn requests_and_streams_survive_a_killed_leader_and_a_new_member() {
     let _turn = turn();
-    let mut cluster = Cluster::start_with("gateway-failover", "50");
+    let mut cluster = three_nodes("gateway-failover");
     let leader = cluster.leading();
     let gateway = start_gateway(cluster.server(leader), &[]).until_ready();
     let mut connection = gateway.connect();

@@ -2,18 +2,17 @@
 //! a lost node can be replaced.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
-use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Cluster, Server, TestFolder, await_condition};
 
 use crate::cluster::gateway_nodes::{await_reason, start_gateway};
 use crate::setup::client::{Connection, Request};
+use crate::setup::cluster::{three_nodes, three_partitioned_nodes};
 use crate::setup::server::{InventoryServer, command};
 use crate::setup::worker::{Step, Worker};
 use crate::{responses_per_phase, turn};
@@ -30,216 +29,49 @@ impl Drop for SetOnDrop<'_> {
     }
 }
 
-/// The time within which the webhooks of a [`Cluster`] must respond.
-pub(crate) const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Three nodes and their data directories.
-pub(crate) struct Cluster {
-    folder: TestFolder,
-    nodes: Vec<Option<Server>>,
-    heartbeat_ms: &'static str,
-    partitions: &'static str,
-    /// The build of the nodes that start from now on, if it is not the inventory.
-    pub(crate) binary: Option<PathBuf>,
-}
-
-impl Cluster {
-    /// Starts three nodes. The first one creates the cluster and is its leader.
-    fn start(name: &str) -> Cluster {
-        Cluster::start_with(name, "50")
-    }
-
-    /// Starts three nodes with this heartbeat interval in milliseconds.
-    pub(crate) fn start_with(name: &str, heartbeat_ms: &'static str) -> Cluster {
-        Cluster::started(name, heartbeat_ms, "1")
-    }
-
-    /// Starts three nodes with this number of partitions.
-    pub(crate) fn start_partitioned(name: &str, partitions: &'static str) -> Cluster {
-        Cluster::started(name, "50", partitions)
-    }
-
-    fn started(name: &str, heartbeat_ms: &'static str, partitions: &'static str) -> Cluster {
-        let mut cluster = Cluster {
-            folder: TestFolder::new(name),
-            nodes: vec![None, None, None],
-            heartbeat_ms,
-            partitions,
-            binary: None,
-        };
-        (0..3).for_each(|number| cluster.start_node(number));
-        for number in 1..3 {
-            cluster.server(number).await_voter();
-        }
-        cluster.await_all_ready();
-        // A node that has joined is ready before it has fetched the older events.
-        cluster.admin(&["wait", "--timeout", "1m"]).unwrap();
-        cluster
-    }
-
-    pub(crate) fn data(&self, number: usize) -> PathBuf {
-        self.folder.join(&format!("node-{number}"))
-    }
-
-    /// Starts a node with the data in its directory. A node without data joins the cluster through
-    /// a running node.
-    pub(crate) fn start_node(&mut self, number: usize) {
-        self.start_node_on(number, "");
-    }
-
-    /// Starts a node with the setting `host`.
-    fn start_node_on(&mut self, number: usize, host: &str) {
-        let running = self
-            .nodes
-            .iter()
-            .flatten()
-            .map(|server| server.peer_address().to_string())
-            .next()
-            .unwrap_or_default();
-        let settings = [
-            ("ONEBOX_PEER_LISTEN", "127.0.0.1:0"),
-            ("ONEBOX_PEERS", &running),
-            ("ONEBOX_HEARTBEAT_MS", self.heartbeat_ms),
-            ("ONEBOX_HOST", host),
-            ("ONEBOX_WEBHOOK_TIMEOUT_MS", &WEBHOOK_TIMEOUT.as_millis().to_string()),
-            ("ONEBOX_PARTITIONS", self.partitions),
-            ("ONEBOX_ACK_POLICY", if self.partitions == "1" { "committed" } else { "executed" }),
-        ];
-        let data = self.data(number);
-        let is_first = running.is_empty() && !data.exists();
-        self.nodes[number] = Some(if is_first {
-            let server = Server::spawn(&data, "127.0.0.1:0", &settings);
-            server.create_cluster(command(&[]));
-            server
-        } else if let Some(binary) = &self.binary {
-            Server::serve(command_of(&[], &binary.to_string_lossy(), &settings), &data)
-        } else {
-            Server::start_node(&data, &settings)
-        });
-    }
-
-    /// Starts another node, which joins the cluster. Returns its number.
-    pub(crate) fn grow(&mut self) -> usize {
-        self.nodes.push(None);
-        let number = self.nodes.len() - 1;
-        self.start_node(number);
-        number
-    }
-
-    /// Returns the id of a node as `cluster status` shows it.
-    pub(crate) fn name(&self, number: usize) -> String {
-        let at = format!(" {} ", self.server(number).peer_address());
-        let status = self.admin(&["status"]).expect("a node responds to the admin command");
-        let line = status
-            .lines()
-            .find(|line| line.contains(&at))
-            .unwrap_or_else(|| panic!("the status has no node with the address {at}:\n{status}"));
-        line.split(' ').next().expect("the line starts with the id of the node").to_owned()
-    }
-
-    pub(crate) fn server(&self, number: usize) -> &Server {
-        self.nodes[number].as_ref().expect("the node runs")
-    }
-
-    pub(crate) fn take(&mut self, number: usize) -> Server {
-        self.nodes[number].take().expect("the node runs")
-    }
-
-    pub(crate) fn await_all_ready(&self) {
-        for server in self.nodes.iter().flatten() {
-            server.await_ready();
-        }
-    }
-
-    /// Runs a `cluster` subcommand. Returns standard output, or standard error if it failed.
-    pub(crate) fn admin(&self, words: &[&str]) -> Result<String, String> {
-        self.operate(&[&["cluster"], words].concat())
-    }
-
-    /// Runs a command of the binary with the address of a running node. Returns standard output, or
-    /// standard error if it failed.
-    pub(crate) fn operate(&self, words: &[&str]) -> Result<String, String> {
-        let at =
-            self.nodes.iter().flatten().next().expect("a node runs").peer_address().to_string();
-        let ran = command(&[])
-            .args(words)
-            .args(["--at", &at])
-            .output()
-            .expect("the binary can be started");
-        let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
-    }
-
-    /// Returns the id of the leader according to `cluster status`.
-    fn leader(&self) -> String {
-        let status = self.admin(&["status"]).expect("a node responds to the admin command");
-        let leads = status.lines().find(|line| line.contains(" leader "));
-        leads
-            .and_then(|line| line.split(' ').next())
-            .unwrap_or_else(|| panic!("the cluster has no leader:\n{status}"))
-            .to_owned()
-    }
-
-    /// Returns the number of the leader according to the other nodes.
-    pub(crate) fn leading(&self) -> usize {
-        let status = self.admin(&["status"]).expect("a node responds to the admin command");
-        let leads = status
-            .lines()
-            .find(|line| line.contains(" leader "))
-            .unwrap_or_else(|| panic!("the cluster has no leader:\n{status}"));
-        let is_there = |server: &Server| leads.contains(&format!(" {} ", server.peer_address()));
-        self.nodes
-            .iter()
-            .position(|node| node.as_ref().is_some_and(is_there))
-            .expect("a running node is the leader")
-    }
-
-    /// Runs workers on nodes 1 and 2 during a failure. No request may fail. Then compares the data
-    /// on every running node with the responses that the workers received.
-    fn run_load_during(&mut self, turn: usize, failure: impl FnOnce(&mut Cluster)) {
-        let addresses: Vec<SocketAddr> =
-            [1, 2].map(|number| self.server(number).address()).to_vec();
-        let mut connection =
-            Connection::open(addresses[0]).expect("a ready node accepts connections");
-        let mut workers: Vec<Worker> = (0..2 * WORKERS)
-            .map(|number| Worker::new(&mut connection, 100 * turn + number, turn as u64))
-            .collect();
-        let (answers, enough) = (AtomicU64::new(0), AtomicBool::new(false));
-        thread::scope(|scope| {
-            for (number, worker) in workers.iter_mut().enumerate() {
-                let (address, answers, enough) = (addresses[number % 2], &answers, &enough);
-                scope.spawn(move || {
-                    let mut connection =
-                        Connection::open(address).expect("a ready node accepts connections");
-                    while !enough.load(Ordering::Relaxed) {
-                        let step = worker.step(&mut connection);
-                        assert_ne!(
-                            step,
-                            Step::ServerStopped,
-                            "a running node stopped serving: {}",
-                            worker.ended_by
-                        );
-                        answers.fetch_add(1, Ordering::Relaxed);
-                    }
-                });
-            }
-            // Stops the workers even if this thread panics, because the scope waits for them.
-            let _end = SetOnDrop(&enough);
-            await_condition("the workers receive responses", || {
-                answers.load(Ordering::Relaxed) >= responses_per_phase()
+/// Runs workers on nodes 1 and 2 during a failure. No request may fail. Then compares the data
+/// on every running node with the responses that the workers received.
+fn run_load_during(cluster: &mut Cluster, turn: usize, failure: impl FnOnce(&mut Cluster)) {
+    let addresses: Vec<SocketAddr> = [1, 2].map(|number| cluster.server(number).address()).to_vec();
+    let mut connection = Connection::open(addresses[0]).expect("a ready node accepts connections");
+    let mut workers: Vec<Worker> = (0..2 * WORKERS)
+        .map(|number| Worker::new(&mut connection, 100 * turn + number, turn as u64))
+        .collect();
+    let (answers, enough) = (AtomicU64::new(0), AtomicBool::new(false));
+    thread::scope(|scope| {
+        for (number, worker) in workers.iter_mut().enumerate() {
+            let (address, answers, enough) = (addresses[number % 2], &answers, &enough);
+            scope.spawn(move || {
+                let mut connection =
+                    Connection::open(address).expect("a ready node accepts connections");
+                while !enough.load(Ordering::Relaxed) {
+                    let step = worker.step(&mut connection);
+                    assert_ne!(
+                        step,
+                        Step::ServerStopped,
+                        "a running node stopped serving: {}",
+                        worker.ended_by
+                    );
+                    answers.fetch_add(1, Ordering::Relaxed);
+                }
             });
-            failure(self);
-            let before = answers.load(Ordering::Relaxed);
-            await_condition("the workers receive responses after the failure", || {
-                answers.load(Ordering::Relaxed) >= before + responses_per_phase()
-            });
+        }
+        // Stops the workers even if this thread panics, because the scope waits for them.
+        let _end = SetOnDrop(&enough);
+        await_condition("the workers receive responses", || {
+            answers.load(Ordering::Relaxed) >= responses_per_phase()
         });
-        for server in self.nodes.iter().flatten() {
-            server.await_ready();
-            let mut connection = server.connect();
-            for worker in &mut workers {
-                worker.compare(&mut connection);
-            }
+        failure(cluster);
+        let before = answers.load(Ordering::Relaxed);
+        await_condition("the workers receive responses after the failure", || {
+            answers.load(Ordering::Relaxed) >= before + responses_per_phase()
+        });
+    });
+    for server in cluster.servers() {
+        server.await_ready();
+        let mut connection = server.connect();
+        for worker in &mut workers {
+            worker.compare(&mut connection);
         }
     }
 }
@@ -247,18 +79,18 @@ impl Cluster {
 #[test]
 fn no_request_fails_when_the_leader_is_killed() {
     let _turn = turn();
-    let mut cluster = Cluster::start("cluster-kill");
-    cluster.run_load_during(1, |cluster| cluster.take(0).kill());
+    let mut cluster = three_nodes("cluster-kill");
+    run_load_during(&mut cluster, 1, |cluster| cluster.take(0).kill());
     cluster.start_node(0);
-    cluster.run_load_during(2, |_| {});
+    run_load_during(&mut cluster, 2, |_| {});
     cluster.await_all_ready();
 }
 
 #[test]
 fn no_request_fails_when_the_leader_is_shut_down_and_restarted() {
     let _turn = turn();
-    let mut cluster = Cluster::start("cluster-stop");
-    cluster.run_load_during(1, |cluster| {
+    let mut cluster = three_nodes("cluster-stop");
+    run_load_during(&mut cluster, 1, |cluster| {
         cluster.take(0).stop();
         cluster.start_node(0);
     });
@@ -271,7 +103,7 @@ fn no_request_fails_when_the_leader_is_shut_down_and_restarted() {
         .map(|line| line[..16].trim().to_owned())
         .collect();
     assert_eq!(others.len(), 2);
-    cluster.run_load_during(2, |cluster| {
+    run_load_during(&mut cluster, 2, |cluster| {
         cluster.admin(&["transfer", &others[0]]).expect("a connected voter can become the leader");
         assert_eq!(
             cluster.leader(),
@@ -285,8 +117,8 @@ fn no_request_fails_when_the_leader_is_shut_down_and_restarted() {
 #[test]
 fn a_node_that_lost_its_disk_is_replaced_under_load() {
     let _turn = turn();
-    let mut cluster = Cluster::start("cluster-replace");
-    cluster.run_load_during(1, |cluster| {
+    let mut cluster = three_nodes("cluster-replace");
+    run_load_during(&mut cluster, 1, |cluster| {
         let lost = cluster.admin(&["status"]).expect("a node responds to the admin command");
         cluster.take(0).kill();
         std::fs::remove_dir_all(cluster.data(0)).expect("the data can be removed");
@@ -313,7 +145,7 @@ fn a_node_that_lost_its_disk_is_replaced_under_load() {
 #[test]
 fn a_removed_node_can_be_added_again_under_load() {
     let _turn = turn();
-    let mut cluster = Cluster::start("cluster-again");
+    let mut cluster = three_nodes("cluster-again");
     // Make this node the leader, and use another node for the admin commands.
     let node = cluster.name(1);
     cluster.admin(&["transfer", &node]).expect("a connected voter can become the leader");
@@ -321,7 +153,7 @@ fn a_removed_node_can_be_added_again_under_load() {
         let status = cluster.admin(&["status"]).expect("a node responds to the admin command");
         status.lines().any(|line| line.starts_with(&node) && line.contains(what))
     };
-    cluster.run_load_during(1, |cluster| {
+    run_load_during(&mut cluster, 1, |cluster| {
         cluster.admin(&["remove", &node]).expect("two of three are a majority");
         // The node that reports the status can be behind the leader.
         let await_role = |cluster: &Cluster, role| await_condition(role, || is(cluster, role));
@@ -346,7 +178,7 @@ fn a_removed_node_can_be_added_again_under_load() {
 #[test]
 fn the_creator_of_a_cluster_votes_again_after_its_removal_and_addition() {
     let _turn = turn();
-    let mut cluster = Cluster::start("cluster-creator");
+    let mut cluster = three_nodes("cluster-creator");
     let node = cluster.name(0);
     for verb in ["remove", "add"] {
         await_condition(verb, || cluster.admin(&[verb, &node]).is_ok());
@@ -363,7 +195,7 @@ fn the_creator_of_a_cluster_votes_again_after_its_removal_and_addition() {
 #[test]
 fn a_node_without_its_log_does_not_start() {
     let _turn = turn();
-    let mut cluster = Cluster::start_partitioned("cluster-gone", "2");
+    let mut cluster = three_partitioned_nodes("cluster-gone", "2");
     cluster.take(2).stop();
     let part = cluster.data(2).join("partition-1");
     std::fs::remove_dir_all(&part).expect("the data can be removed");
@@ -389,7 +221,7 @@ fn a_node_without_its_log_does_not_start() {
 #[test]
 fn dangerous_admin_commands_are_rejected_with_a_reason() {
     let _turn = turn();
-    let mut cluster = Cluster::start("cluster-refuse");
+    let mut cluster = three_nodes("cluster-refuse");
     let words = cluster.admin(&["remove", "1234"]).expect_err("no node has this id");
     assert!(words.contains("1234"), "{words}");
     let words = cluster.admin(&["add", "1234"]).expect_err("no node has this id");
@@ -424,7 +256,7 @@ fn dangerous_admin_commands_are_rejected_with_a_reason() {
 #[test]
 fn export_replace_and_drain_work_on_a_running_cluster() {
     let _turn = turn();
-    let mut cluster = Cluster::start("cluster-operate");
+    let mut cluster = three_nodes("cluster-operate");
     let mut connection = cluster.server(1).connect();
     for number in 0..40 {
         connection
@@ -454,11 +286,10 @@ fn export_replace_and_drain_work_on_a_running_cluster() {
     // Of two nodes on one host, only one becomes a voter, unless the operator forces it.
     let host = cluster.name(0);
     cluster.take(0).stop();
-    cluster.start_node_on(0, "rack-1");
+    cluster.start_node_with(0, command(&[("ONEBOX_HOST", "rack-1")]));
     cluster.await_all_ready();
     assert_eq!(cluster.name(0), host);
-    cluster.nodes.push(None);
-    cluster.start_node_on(3, "rack-1");
+    cluster.start_node_with(3, command(&[("ONEBOX_HOST", "rack-1")]));
     cluster.server(3).await_line("as the voter");
     let new = cluster.name(3);
     let words =

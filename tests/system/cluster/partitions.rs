@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 
 use serde_json::json;
-use test_harness::{Server, await_condition};
+use test_harness::{Cluster, Server, await_condition};
 
 use crate::api::headers::{outcome_of, request_id};
-use crate::cluster::membership::Cluster;
 use crate::setup::client::{Connection, Request, number};
+use crate::setup::cluster::{three_nodes, three_partitioned_nodes};
 use crate::setup::server::InventoryServer;
 use crate::{exclusive_turn, turn};
 
@@ -68,7 +68,7 @@ fn leaders_per_node(cluster: &Cluster) -> Vec<usize> {
 #[test]
 fn a_node_installs_the_snapshots_of_its_partitions_without_a_restart() {
     let _turn = turn();
-    let mut cluster = Cluster::start_partitioned("snapshots", "3");
+    let mut cluster = three_partitioned_nodes("snapshots", "3");
     let mut connection = cluster.server(0).connect();
     let tenants = Vec::from_iter((0..6).map(|number| Tenant::new(&mut connection, number)));
     tenants.iter().for_each(|tenant| tenant.put_one(&mut connection));
@@ -85,7 +85,7 @@ fn a_node_installs_the_snapshots_of_its_partitions_without_a_restart() {
 #[test]
 fn tenants_and_leaders_are_distributed_and_survive_the_loss_of_a_node() {
     let _turn = exclusive_turn();
-    let mut cluster = Cluster::start_partitioned("partitions", "4");
+    let mut cluster = three_partitioned_nodes("partitions", "4");
     let mut connection = cluster.server(0).connect();
     let tenants: Vec<Tenant> =
         (0..TENANTS).map(|number| Tenant::new(&mut connection, number)).collect();
@@ -281,7 +281,7 @@ fn a_removed_node_leaves_all_partitions(cluster: &Cluster) {
 #[test]
 fn a_node_without_a_majority_serves_stale_and_at_least_reads() {
     let _turn = exclusive_turn();
-    let mut cluster = Cluster::start_partitioned("reads", "1");
+    let mut cluster = three_nodes("reads");
     let mut connection = cluster.server(2).connect();
     let tenant = Tenant::new(&mut connection, 1);
     tenant.put_one(&mut connection);

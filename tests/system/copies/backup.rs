@@ -12,9 +12,10 @@ use serde_json::json;
 use test_harness::{Server, TestFolder, await_condition, file_names, try_run};
 
 use crate::api::headers::{add_product_and_location, outcome_of, put, request_id};
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::setup::area::AreaState;
 use crate::setup::client::{Connection, Request, number};
+use crate::setup::cluster::{three_nodes, three_partitioned_nodes};
 use crate::setup::server::{InventoryServer, command};
 use crate::setup::worker::{Step, Worker};
 use crate::turn;
@@ -136,7 +137,7 @@ fn comparable(state: &AreaState) -> AreaState {
 #[test]
 fn a_backup_under_load_is_one_moment_of_the_cluster() {
     let _turn = turn();
-    let cluster = Cluster::start_partitioned("backup-load", "1");
+    let cluster = three_nodes("backup-load");
     let folder = TestFolder::new("backup-load-restored");
     let file = shown(&folder.join("backup"));
     let mut connection = cluster.server(0).connect();
@@ -316,7 +317,7 @@ fn a_killed_backup_or_restore_leaves_nothing_that_looks_complete() {
 #[test]
 fn a_cluster_that_lost_a_majority_is_recovered_from_the_last_node() {
     let _turn = turn();
-    let mut cluster = Cluster::start_partitioned("recover", "2");
+    let mut cluster = three_partitioned_nodes("recover", "2");
     let (product, location) = add_product_and_location(&mut cluster.server(0).connect(), "thing");
     let written = put(&mut cluster.server(0).connect(), location, product, 7);
     let position = written.header("onebox-position").expect("every response has a position");

@@ -19,9 +19,10 @@ use test_harness::{Server, TestFolder, await_condition, file_names, number_from,
 use self::test_server::TestServer;
 use crate::api::call_streams::Stream;
 use crate::capabilities::tenants::tenant_command;
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::copies::backup::shown;
 use crate::setup::client::{Connection, Request, number};
+use crate::setup::cluster::three_partitioned_nodes;
 use crate::setup::programs;
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
@@ -184,7 +185,7 @@ fn a_mirror_in_postgres_equals_the_service_after_kills() {
     let (_turn, folder) = (turn(), TestFolder::new("mirror-drill"));
     let mut postgres = TestServer::start("drill", None);
     let (kills, rate) = (number_from("MIRROR_KILLS", 1), number_from("MIRROR_RATE", 200));
-    let mut cluster = Cluster::start_partitioned("mirror-nodes", "2");
+    let mut cluster = three_partitioned_nodes("mirror-nodes", "2");
     TENANTS.iter().for_each(|tenant| fill(&mut cluster.server(0).connect(), tenant));
     let (url, at) = (postgres.url(), cluster.server(0).peer_address().to_string());
     let start = || {

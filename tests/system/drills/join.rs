@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 
 use test_harness::number_from;
 
-use crate::cluster::membership::{Cluster, SetOnDrop};
+use crate::cluster::membership::SetOnDrop;
 use crate::drills::failures::{print_head, print_result};
 use crate::drills::history::Load;
 use crate::exclusive_turn;
+use crate::setup::cluster::three_nodes_with;
 use crate::setup::fill;
 
 /// The duration of the load before the node joins, and after it is a voter.
@@ -27,7 +28,7 @@ fn a_node_joins_a_loaded_cluster() {
     let _turn = exclusive_turn();
     let (rows, per_second) =
         (number_from("ONEBOX_DRILL_ROWS", 5_000_000), number_from("ONEBOX_DRILL_RATE", 2_000));
-    let mut cluster = Cluster::start_with("joins", "20");
+    let mut cluster = three_nodes_with("joins", &[("ONEBOX_HEARTBEAT_MS", "20")]);
     let mut nodes: Vec<SocketAddr> =
         (0..3).map(|number| cluster.server(number).address()).collect();
     let load = Load::prepare(nodes[0], per_second);

@@ -9,9 +9,9 @@ use onebox_harness::percentiles;
 use serde_json::json;
 use test_harness::{Server, number_from};
 
-use crate::cluster::membership::Cluster;
 use crate::exclusive_turn;
 use crate::setup::client::{Connection, Request, text};
+use crate::setup::cluster::three_nodes_with;
 
 /// The duration of the writes before and after the leader stops.
 const BEFORE: Duration = Duration::from_millis(300);
@@ -52,7 +52,7 @@ fn table(what: &str, mut waits: Vec<Duration>, quiet: Duration) {
 fn pauses_of_a_writing_client() {
     let _turn = exclusive_turn();
     let trials = number_from("ONEBOX_DRILL_TRIALS", 30);
-    let mut cluster = Cluster::start_with("pauses", "20");
+    let mut cluster = three_nodes_with("pauses", &[("ONEBOX_HEARTBEAT_MS", "20")]);
     let mut connection = cluster.server(1).connect();
     let made = connection
         .succeed(&Request::post("/v1/locations", &json!({ "locations": [{ "name": "hall" }] })));

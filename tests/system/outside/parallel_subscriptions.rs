@@ -12,9 +12,9 @@ use test_harness::{Server, TestFolder, await_condition};
 
 use crate::capabilities::subscriptions::{Receiver, subscription};
 use crate::capabilities::tenants::tenant_command;
-use crate::cluster::membership::Cluster;
 use crate::copies::backup::{run, shown};
 use crate::setup::client::{Reply, Request, number, text};
+use crate::setup::cluster::three_partitioned_nodes;
 use crate::setup::server::InventoryServer;
 use crate::tools::console::await_gauge;
 use crate::turn;
@@ -89,7 +89,7 @@ fn acknowledge(server: &Server, ack: &Value) -> u16 {
 #[test]
 fn a_failing_value_waits_alone_through_a_failover_and_a_move() {
     let _turn = turn();
-    let mut cluster = Cluster::start_partitioned("parallel-failover", "2");
+    let mut cluster = three_partitioned_nodes("parallel-failover", "2");
     let server = cluster.server(0);
     create_tenant(server);
     let (receiver, is_repaired) = rejecting(server, BY_PRODUCT, |sequence| sequence == 8);

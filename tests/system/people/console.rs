@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use test_harness::{Server, TestFolder, await_condition};
 
-use crate::cluster::membership::Cluster;
 use crate::setup::client::{Connection, Reply, Request, text};
+use crate::setup::cluster::three_nodes;
 use crate::setup::server::{InventoryServer, example};
 use crate::turn;
 
@@ -174,7 +174,7 @@ fn a_call_shows_its_messages_without_secret_fields() {
 #[test]
 fn the_traffic_is_the_sum_of_all_nodes() {
     let _turn = turn();
-    let mut cluster = Cluster::start_with("console-traffic", "50");
+    let mut cluster = three_nodes("console-traffic");
     let mut client = cluster.server(0).connect();
     let mut refused = 0;
     for node in 0..3 {

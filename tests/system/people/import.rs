@@ -11,9 +11,9 @@ use serde_json::json;
 use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::add_product_and_location;
-use crate::cluster::membership::Cluster;
 use crate::copies::backup::stock;
 use crate::setup::client::Request;
+use crate::setup::cluster::three_nodes;
 use crate::setup::server::{InventoryServer, command, example};
 use crate::turn;
 
@@ -95,7 +95,7 @@ fn rows_are_mended_in_the_rejected_file_or_in_the_original() {
 fn each_row_takes_effect_once_despite_ctrl_c_a_kill_and_a_failover() {
     const ROWS: i64 = 6_000;
     let (_turn, folder) = (turn(), TestFolder::new("import-kill-files"));
-    let mut cluster = Cluster::start_with("import-kill", "50");
+    let mut cluster = three_nodes("import-kill");
     let leader = cluster.leading();
     let follower = cluster.server((leader + 1) % 3);
     let (user, (location, import)) = (User::at(follower, &folder), stock_import(follower));

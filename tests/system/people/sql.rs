@@ -12,8 +12,8 @@ use test_harness::{Server, TestFolder, await_condition};
 use crate::access::authentication::output_of;
 use crate::capabilities::erasure::Site;
 use crate::cluster::gateway_nodes::start_gateway;
-use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
+use crate::setup::cluster::three_partitioned_nodes;
 use crate::setup::programs;
 use crate::setup::server::{INVENTORY, InventoryServer, command};
 use crate::turn;
@@ -140,7 +140,7 @@ fn queries_end_at_their_limits_and_with_their_connections() {
 #[test]
 fn each_node_has_current_rows_and_all_events_of_a_moved_tenant() {
     let _turn = turn();
-    let mut cluster = Cluster::start_partitioned("sql-cluster", "2");
+    let mut cluster = three_partitioned_nodes("sql-cluster", "2");
     let gateway = start_gateway(cluster.server(0), &[]).until_ready();
     let nodes = [cluster.server(0), cluster.server(1), cluster.server(2), &gateway];
     create_tenant(&gateway, "acme");

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::add_product_and_location;
-use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
+use crate::setup::cluster::three_nodes;
 use crate::setup::programs;
 use crate::setup::server::{INVENTORY, InventoryServer};
 use crate::turn;
@@ -136,7 +136,7 @@ fn a_slow_and_a_full_disk_are_named() {
 #[test]
 fn only_one_of_three_nodes_can_be_drained() {
     let _turn = turn();
-    let mut cluster = Cluster::start_with("console-drain", "50");
+    let mut cluster = three_nodes("console-drain");
     let mut client = cluster.server(0).connect();
     let drain = |node| post("cluster", json!({ "action": "drain", "node": cluster.name(node) }));
     let (first, second) = (drain(1), drain(2));

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use test_harness::{Server, TestFolder, await_condition};
 
 use crate::api::headers::request_id;
-use crate::cluster::membership::Cluster;
 use crate::setup::client::{Request, text};
+use crate::setup::cluster::three_nodes;
 use crate::setup::programs;
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
@@ -52,7 +52,7 @@ fn curl(server: &Server, path: &str, media_type: &str, body: &str) -> String {
 #[test]
 fn every_node_has_the_phases_of_the_leader() {
     let _turn = turn();
-    let cluster = Cluster::start_with("traces", "50");
+    let cluster = three_nodes("traces");
     let (mut forwarded, mut number) = (0, 0);
     for server in [0, 1, 2].map(|node| cluster.server(node)) {
         // After an election, the last attempt of a request can have fewer phases.
