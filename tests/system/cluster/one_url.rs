@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_service::Format;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, try_run};
+use test_harness::{Cluster, Server, TestFolder, await_condition, try_run};
 
 use crate::cluster::gateway_nodes::{await_reason, start_gateway};
 use crate::setup::client::{Request, text};
@@ -91,18 +91,7 @@ impl<'a> Operator<'a> {
 
 /// Starts three nodes that require tokens. The first one leads.
 fn start_cluster(folder: &TestFolder) -> Vec<Server> {
-    let settings = [REQUIRED, PEER_LISTEN];
-    let mut nodes = vec![Server::spawn(&folder.join("node-0"), "127.0.0.1:0", &settings)];
-    nodes[0].create_cluster(command(&[]));
-    let first = nodes[0].peer_address().to_string();
-    for data in ["node-1", "node-2"] {
-        let settings = [settings[0], settings[1], ("ONEBOX_PEERS", &first)];
-        let node = Server::start_node(&folder.join(data), &settings);
-        node.await_voter();
-        node.await_ready();
-        nodes.push(node);
-    }
-    nodes
+    Cluster::new(folder, command(&[])).with_settings(&[REQUIRED]).start().take_all().into()
 }
 
 /// Passes each connection to the next node, until the tests end.

@@ -7,7 +7,9 @@ use std::{fs, thread};
 
 use onebox_harness::WAIT_MAX;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, number_from};
+use test_harness::{
+    Cluster, NodeAddresses, Server, TestFolder, await_condition, exits_with, number_from, try_run,
+};
 
 use crate::cluster::membership::SetOnDrop;
 use crate::exclusive_turn;
@@ -26,27 +28,25 @@ const SLOT: &str = "2030-01-01T08:00:00Z";
 
 /// The nodes, each with an address of its own on loopback.
 struct Shop {
-    folder: TestFolder,
+    cluster: Cluster,
     addresses: [IpAddr; NODES],
-    nodes: [Option<Server>; NODES],
     has_archive: bool,
 }
 
 impl Shop {
     fn start(name: &str, has_archive: bool) -> Shop {
-        let mut shop = Shop {
-            folder: TestFolder::new(name),
-            addresses: [0, 1, 2].map(address),
-            nodes: [None, None, None],
-            has_archive,
-        };
+        let addresses = [0, 1, 2].map(address);
+        let ports =
+            |own| NodeAddresses { client: SocketAddr::new(own, 8080), peer: format!("{own}:7400") };
+        let cluster = Cluster::new(&TestFolder::new(name), example("shop", &[]))
+            .with_addresses(addresses.map(ports));
+        let mut shop = Shop { cluster, addresses, has_archive };
         (0..NODES).for_each(|node| shop.start_node(node));
         for (port, service) in (7400..).zip(SERVICES) {
             let at = SocketAddr::new(shop.addresses[0], port).to_string();
             await_condition("the cluster is created", || {
-                let mut init = example("shop", &[]);
-                init.args([service, "cluster", "init", "--at", &at]);
-                init.output().expect("the binary can be started").status.success()
+                try_run(shop.cluster.command().args([service, "cluster", "init", "--at", &at]))
+                    .is_ok()
             });
         }
         await_ready(&shop.addresses);
@@ -54,26 +54,19 @@ impl Shop {
     }
 
     fn start_node(&mut self, node: usize) {
-        let peers = self.addresses.map(|address| format!("{address}:7400")).join(",");
-        let own = self.addresses[node];
         let mut serve = example("shop", &[("ONEBOX_GATEWAY_AUTHENTICATION", "none")]);
-        serve.arg("serve").arg("--data").arg(self.folder.join(&format!("node-{node}")));
-        serve.args(["--listen", &format!("{own}:8080"), "--peer-listen", &format!("{own}:7400")]);
-        serve.args(["--peers", &peers]);
-        serve.envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.folder.url("archive"))));
+        serve
+            .envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.cluster.folder.url("archive"))));
         // The archives of services with different leaders end far apart.
         serve.env("ONEBOX_ARCHIVE_INTERVAL_MS", ["300", "700", "1100"][node]);
-        self.nodes[node] = Some(Server::run(serve));
+        self.cluster.spawn_node(node, serve);
     }
 
     #[track_caller]
     fn run(&self, line: &str) -> String {
         let mut command = example("shop", &[]);
-        command.current_dir(self.folder.join("")).args(line.split(' '));
-        let ran = command.output().expect("the binary can be started");
-        let output = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
-        assert!(ran.status.success(), "{line}: {output}");
-        output
+        command.current_dir(self.cluster.folder.join("")).args(line.split(' '));
+        exits_with(0, &mut command)
     }
 
     /// Starts a restored node. It must have so many orders, and finish all orders and a new one.
@@ -82,7 +75,7 @@ impl Shop {
         let mut serve = example("shop", settings);
         serve.env("ONEBOX_GATEWAY_AUTHENTICATION", "none");
         serve.args(["serve", "--listen", &format!("{own}:8080"), "--data"]);
-        serve.arg(self.folder.join(data));
+        serve.arg(self.cluster.folder.join(data));
         let server = Server::run(serve);
         await_ready(&[own]);
         let mut client = Client::new(&[own]);
@@ -110,7 +103,7 @@ impl Shop {
         ];
         assert_eq!((books, number(&balances[0]["held"])), ([orders; 4], 0));
         server.kill();
-        fs::remove_dir_all(self.folder.join(data)).expect("the folder exists");
+        fs::remove_dir_all(self.cluster.folder.join(data)).expect("the folder exists");
     }
 }
 
@@ -248,7 +241,7 @@ fn backups_and_restores_of_all_services_have_balanced_books() {
         text(&client.succeed(&events)["next"])[..8].to_owned()
     });
     let (archive, timelines, placed) =
-        (shop.folder.url("archive"), timelines.join(","), AtomicI64::new(0));
+        (shop.cluster.folder.url("archive"), timelines.join(","), AtomicI64::new(0));
     let await_orders = || {
         let goal = placed.load(Ordering::Relaxed) + 20;
         await_condition("orders continue", || placed.load(Ordering::Relaxed) >= goal);
@@ -312,7 +305,7 @@ fn four_services_in_one_process_survive_the_loss_of_nodes() {
         while started.elapsed() < duration {
             await_transfers(random.i64(500..1_500));
             let node = random.usize(..NODES);
-            shop.nodes[node].take().expect("it runs").kill();
+            shop.cluster.take(node).kill();
             kills += 1;
             await_transfers(random.i64(1..500));
             shop.start_node(node);

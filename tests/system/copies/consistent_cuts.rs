@@ -6,7 +6,9 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, exits_with, file_names, number_from};
+use test_harness::{
+    Cluster, Server, TestFolder, await_condition, exits_with, file_names, number_from,
+};
 
 use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::{Connection, Request, number};
@@ -17,24 +19,23 @@ const TENANTS: [&str; 4] = ["t0", "t1", "t2", "t3"];
 const FUNDS: i64 = 1_000_000;
 
 struct Ledger {
-    folder: TestFolder,
-    nodes: Vec<Server>,
+    cluster: Cluster,
     has_archive: bool,
 }
 
 impl Ledger {
     fn start(name: &str, has_archive: bool) -> Ledger {
-        let mut ledger = Ledger { folder: TestFolder::new(name), nodes: Vec::new(), has_archive };
-        let first = Server::run(ledger.serve_node(0));
-        ledger.run(&format!("cluster init --partitions 4 --at {}", first.peer_address()));
-        first.await_line("serving ");
-        ledger.nodes.push(first);
-        for node in 1..3 {
-            ledger.nodes.push(Server::run_until_it_listens(ledger.serve_node(node)));
-        }
-        ledger.nodes[1..].iter().for_each(Server::await_voter);
-        await_condition("all nodes are ready", || ledger.nodes.iter().all(Server::is_ready));
-        let mut connection = ledger.nodes[0].connect();
+        let folder = TestFolder::new(name);
+        let settings = [("ONEBOX_SEGMENT_BYTES", "67108864"), ("ONEBOX_HEARTBEAT_MS", "100")];
+        let mut binary = example("ledger", &settings);
+        binary.current_dir(folder.join(""));
+        let mut ledger = Ledger { cluster: Cluster::new(&folder, binary), has_archive };
+        ledger.cluster.spawn_node(0, ledger.binary(0));
+        ledger.cluster.admin(&["init", "--partitions", "4"]).unwrap();
+        ledger.cluster.server(0).await_line("serving ");
+        (1..3).for_each(|node| ledger.cluster.start_node_with(node, ledger.binary(node)));
+        ledger.cluster.await_joined();
+        let mut connection = ledger.cluster.server(0).connect();
         for (partition, tenant) in TENANTS.into_iter().enumerate() {
             let mut post = |path, body| connection.succeed(&request(tenant, path, &body));
             post("/onebox/v1/tenants", json!({ "name": tenant, "partition": partition }));
@@ -54,21 +55,20 @@ impl Ledger {
     }
 
     fn command(&self, line: &str) -> std::process::Command {
-        let settings = [("ONEBOX_SEGMENT_BYTES", "67108864"), ("ONEBOX_HEARTBEAT_MS", "100")];
-        let mut command = example("ledger", &settings);
-        let words =
-            line.split(' ').map(|word| word.replace("@archive", &self.folder.url("archive")));
-        command.current_dir(self.folder.join("")).args(words);
+        let mut command = self.cluster.command();
+        let words = line
+            .split(' ')
+            .map(|word| word.replace("@archive", &self.cluster.folder.url("archive")));
+        command.args(words);
         command
     }
 
     /// Each node uploads at another interval, so the archives of the partitions end far apart.
-    fn serve_node(&self, node: usize) -> std::process::Command {
-        let line = format!("serve --data n{node} --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0");
-        let mut serve = self.command(&line);
-        serve.envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.folder.url("archive"))));
+    fn binary(&self, node: usize) -> std::process::Command {
+        let mut serve = self.cluster.command();
+        serve
+            .envs(self.has_archive.then(|| ("ONEBOX_ARCHIVE", self.cluster.folder.url("archive"))));
         serve.env("ONEBOX_ARCHIVE_INTERVAL_MS", ["300", "700", "1100"][node]);
-        serve.envs(self.nodes.first().map(|it| ("ONEBOX_PEERS", it.peer_address().to_string())));
         serve
     }
 
@@ -83,7 +83,7 @@ impl Ledger {
         thread::scope(|scope| {
             let _stop = SetOnDrop(&enough);
             for (from, count) in sent.iter().enumerate() {
-                let (mut connection, enough) = (self.nodes[from % 2].connect(), &enough);
+                let (mut connection, enough) = (self.cluster.server(from % 2).connect(), &enough);
                 scope.spawn(move || {
                     while !enough.load(SeqCst) {
                         connection.succeed(&send(from, &count.load(SeqCst).to_string()));
@@ -96,7 +96,7 @@ impl Ledger {
             scope.spawn(|| {
                 while !enough.load(SeqCst) {
                     let (tenant, to) = (TENANTS[fastrand::usize(..2)], fastrand::u32(..4));
-                    let at = self.nodes[0].address();
+                    let at = self.cluster.server(0).address();
                     let line = format!("tenant move {tenant} --to-partition {to} --at {at}");
                     self.command(&line).output().expect("the binary can be started");
                     let goal = sent[0].load(SeqCst) + 10;
@@ -133,7 +133,7 @@ impl Ledger {
         let usage = connection.succeed(&Request::get("/onebox/v1/usage?after="));
         assert_eq!(usage["tenants"].as_array().map(Vec::len), Some(5), "{usage}");
         server.kill();
-        fs::remove_dir_all(self.folder.join(data)).expect("the folder exists");
+        fs::remove_dir_all(self.cluster.folder.join(data)).expect("the folder exists");
     }
 }
 
@@ -175,7 +175,8 @@ fn backups_and_restores_from_the_archive_have_balanced_books() {
 fn check_restores(rounds: std::ops::Range<u64>) {
     let (ledger, sent, mut reports) = (Ledger::start("cuts", true), Sent::default(), Vec::new());
     for round in rounds {
-        let (at, mut before) = (ledger.nodes[round as usize % 3].peer_address(), [[0; 4]; 2]);
+        let (at, mut before) =
+            (ledger.cluster.server(round as usize % 3).peer_address(), [[0; 4]; 2]);
         let acknowledged = || sent.each_ref().map(|count| count.load(SeqCst));
         ledger.under_load(&sent, || {
             before[0] = acknowledged();
@@ -204,25 +205,28 @@ fn a_recovery_gives_up_the_effects_of_lost_entries() {
     ledger.under_load(&sent, || {});
     // One partition of the survivor lags, as if its replica had been cut off from here on.
     let before = sent.each_ref().map(|count| count.load(SeqCst));
-    ledger.run(&format!("backup --to caught-up --at {}", ledger.nodes[2].peer_address()));
-    ledger.nodes.remove(2).stop();
-    let [lagging, kept] = ["n2/partition-3", "kept"].map(|it| ledger.folder.join(it));
+    ledger.run(&format!("backup --to caught-up --at {}", ledger.cluster.server(2).peer_address()));
+    ledger.cluster.take(2).stop();
+    let [lagging, kept] = ["node-2/partition-3", "kept"].map(|it| ledger.cluster.folder.join(it));
     let copied = std::process::Command::new("cp").arg("-a").args([&lagging, &kept]).status();
     assert!(copied.is_ok_and(|status| status.success()));
-    ledger.nodes.push(Server::run_until_it_listens(ledger.serve_node(2)));
+    ledger.cluster.start_node_with(2, ledger.binary(2));
     ledger.under_load(&sent, || await_transfers(&sent));
-    ledger.run(&format!("backup --to caught-up-again --at {}", ledger.nodes[2].peer_address()));
-    ledger.nodes.remove(2).stop();
-    ledger.nodes.clear();
+    ledger.run(&format!(
+        "backup --to caught-up-again --at {}",
+        ledger.cluster.server(2).peer_address()
+    ));
+    ledger.cluster.take(2).stop();
+    (0..2).for_each(|node| ledger.cluster.take(node).kill());
     fs::remove_dir_all(&lagging).and_then(|()| fs::rename(kept, lagging)).expect("the disk works");
 
-    let survivor = Server::run_until_it_listens(ledger.serve_node(2));
+    let survivor = Server::run_until_it_listens(ledger.cluster.node_command(2, ledger.binary(2)));
     let in_place = format!("cluster recover-in-place --yes --at {}", survivor.peer_address());
     let refusal = String::from_utf8(ledger.command(&in_place).output().unwrap().stderr).unwrap();
     assert!(refusal.contains("effects of lost entries") && refusal.contains("t3"), "{refusal}");
     survivor.kill();
 
-    let report = ledger.run("cluster recover --data n2 --to recovered --yes");
+    let report = ledger.run("cluster recover --data node-2 --to recovered --yes");
     assert!(report.contains(" SendTransfer of \"t2\": "), "{report}");
     assert!(!report.contains("WARNING") && !report.contains("partition 3: entries"), "{report}");
     ledger.check_books("recovered", before);
@@ -231,9 +235,9 @@ fn a_recovery_gives_up_the_effects_of_lost_entries() {
 #[test]
 fn a_forced_promotion_gives_up_the_effects_of_lost_entries() {
     let (_turn, mut ledger, sent) = (turn(), Ledger::start("cut-promotion", true), Sent::default());
-    let back_up = format!("backup --to @archive --at {}", ledger.nodes[0].peer_address());
-    let timelines = file_names(&ledger.folder.join("archive"));
-    let lagging = ledger.folder.join(&format!("archive/{}/3", timelines[0]));
+    let back_up = format!("backup --to @archive --at {}", ledger.cluster.server(0).peer_address());
+    let timelines = file_names(&ledger.cluster.folder.join("archive"));
+    let lagging = ledger.cluster.folder.join(&format!("archive/{}/3", timelines[0]));
     let objects = || {
         let folders = ["entries", "checkpoints"].map(|name| lagging.join(name));
         Vec::from_iter(folders.iter().flat_map(|it| file_names(it).into_iter().map(|n| it.join(n))))
@@ -247,7 +251,7 @@ fn a_forced_promotion_gives_up_the_effects_of_lost_entries() {
         // The site begins with these checkpoints, so the cut needs older ones from the archive.
         ledger.run(&back_up);
     });
-    ledger.nodes.clear();
+    drop(ledger.cluster.take_all());
     // The later uploads of one partition are lost.
     let mut lost = objects().into_iter().filter(|object| !kept.contains(object));
     lost.try_for_each(fs::remove_file).expect("the disk works");
@@ -268,13 +272,14 @@ fn an_export_during_moves_has_each_tenant_once_with_its_acknowledged_transfers()
     let (_turn, ledger, sent) = (turn(), Ledger::start("cut-export", false), Sent::default());
     ledger.under_load(&sent, || {
         for round in 0..2 {
-            let at = ledger.nodes[round].peer_address();
+            let at = ledger.cluster.server(round).peer_address();
             let all =
                 ledger.run(&format!("export --parquet --all-tenants --out {round} --at {at}"));
             assert!(all.contains("rows of 5 tenants"), "{all}");
             let (tenant, before) = (TENANTS[round], sent[round].load(SeqCst));
             ledger.run(&format!("export --tenant {tenant} --out {round}.db --at {at}"));
-            let rows = rusqlite::Connection::open(ledger.folder.join(&format!("{round}.db")));
+            let rows =
+                rusqlite::Connection::open(ledger.cluster.folder.join(&format!("{round}.db")));
             let sql = "SELECT count(*) FROM sent_transfers";
             let count: i64 = rows.unwrap().query_row(sql, [], |row| row.get(0)).unwrap();
             assert!(count as u64 >= before, "{tenant} has {count} of {before} transfers");

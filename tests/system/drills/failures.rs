@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -16,8 +16,8 @@ use fastrand::Rng;
 use onebox_harness::Signal;
 use serde_json::json;
 use test_harness::{
-    Server, TestFolder, await_condition, await_condition_within, command_of, file_names,
-    number_from,
+    Cluster, NodeAddresses, Server, TestFolder, await_condition, await_condition_within,
+    command_of, file_names, number_from,
 };
 
 use crate::drills::balancers::{BALANCERS, Balancer};
@@ -93,42 +93,40 @@ const MIXED: usize = 10;
 
 /// The machines, numbered from 1, and the nodes on them.
 struct Machines {
-    nodes: Vec<Option<Server>>,
+    cluster: Cluster,
     /// The binary of each node.
     binaries: Vec<String>,
     network: Network,
-    folder: TestFolder,
     rng: Rng,
 }
 
 impl Machines {
     fn start(binary: &str) -> Machines {
         let network = Network::start(MACHINES).unwrap_or_else(|why| panic!("{why}"));
-        let nodes = (0..=MACHINES).map(|_| None).collect();
+        let addresses = (0..=MACHINES).map(|machine| NodeAddresses {
+            client: format!("{}:8080", address(machine)).parse().expect("the address is valid"),
+            peer: format!("{}:7400", address(machine)),
+        });
+        let cluster =
+            Cluster::new(&TestFolder::new("drills"), command(&[])).with_addresses(addresses);
         let binaries = vec![binary.to_owned(); MACHINES + 1];
         let rng = Rng::with_seed(number_from("ONEBOX_DRILL_SEED", 1));
-        let mut machines =
-            Machines { nodes, binaries, network, folder: TestFolder::new("drills"), rng };
+        let mut machines = Machines { cluster, binaries, network, rng };
         for machine in 1..=NODES {
-            let server = Server::run(machines.node_command(machine));
-            machines.nodes[machine] = Some(server);
+            machines.cluster.spawn_node(machine, machines.binary(machine));
         }
         machines.admin(&["init"]);
-        (2..=NODES).for_each(|machine| machines.node(machine).await_voter());
+        machines.cluster.await_joined();
         machines.await_calm();
         machines
     }
 
-    fn data(&self, machine: usize) -> PathBuf {
-        self.folder.join(&format!("node-{machine}"))
-    }
-
     /// Starts a node with the data on its disk. A node without data joins the cluster.
     fn start_node(&mut self, machine: usize) {
-        self.nodes[machine] = Some(Server::run_until_it_listens(self.node_command(machine)));
+        self.cluster.start_node_with(machine, self.binary(machine));
     }
 
-    fn node_command(&self, machine: usize) -> Command {
+    fn binary(&self, machine: usize) -> Command {
         let peers: Vec<String> =
             (1..=NODES).map(|node| format!("{}:7400", address(node))).collect();
         let peers = peers.join(",");
@@ -139,46 +137,18 @@ impl Machines {
             ("ONEBOX_PEERS", &peers),
             ("ONEBOX_HEARTBEAT_MS", "20"),
         ];
-        let mut command = command_of(&self.network.on(machine), &self.binaries[machine], &settings);
-        command.arg("serve").arg("--data").arg(self.data(machine));
-        command.args([
-            "--listen",
-            &format!("{}:8080", address(machine)),
-            "--peer-listen",
-            &format!("{}:7400", address(machine)),
-        ]);
-        command
-    }
-
-    fn node(&self, machine: usize) -> &Server {
-        self.nodes[machine].as_ref().expect("the node runs")
-    }
-
-    fn take(&mut self, machine: usize) -> Server {
-        self.nodes[machine].take().expect("the node runs")
+        command_of(&self.network.on(machine), &self.binaries[machine], &settings)
     }
 
     /// Runs a `cluster` subcommand and returns its output.
     fn admin(&self, words: &[&str]) -> String {
-        self.admin_at(
-            (1..=MACHINES).find(|machine| self.nodes[*machine].is_some()).expect("a node runs"),
-            words,
-        )
+        self.cluster.admin(words).unwrap_or_else(|error| panic!("cluster {words:?}: {error}"))
     }
 
     fn admin_at(&self, at: usize, words: &[&str]) -> String {
-        self.try_admin_at(at, words).unwrap_or_else(|error| panic!("cluster {words:?}: {error}"))
-    }
-
-    fn try_admin_at(&self, at: usize, words: &[&str]) -> Result<String, String> {
-        let ran = command(&[])
-            .arg("cluster")
-            .args(words)
-            .args(["--at", &format!("{}:7400", address(at))])
-            .output();
-        let ran = ran.expect("the binary can be started");
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        if ran.status.success() { Ok(text(&ran.stdout)) } else { Err(text(&ran.stderr)) }
+        self.cluster
+            .admin_at(at, words)
+            .unwrap_or_else(|error| panic!("cluster {words:?}: {error}"))
     }
 
     /// Returns the lines of `cluster status`, one per node, split into words.
@@ -213,10 +183,8 @@ impl Machines {
 
     /// Waits until all nodes are ready voters with the same state.
     fn await_calm(&self) {
-        for server in self.nodes.iter().flatten() {
-            server.await_ready();
-        }
-        let running = self.nodes.iter().flatten().count();
+        self.cluster.await_all_ready();
+        let running = self.cluster.servers().count();
         await_condition("all nodes vote and show the same state", || {
             let status = self.status();
             let same = |words: &Vec<String>| {
@@ -230,7 +198,7 @@ impl Machines {
     fn add_and_remove_node(&mut self, meanwhile: impl FnOnce(&mut Machines)) {
         self.start_node(MACHINES);
         meanwhile(self);
-        self.node(MACHINES).await_voter();
+        self.cluster.server(MACHINES).await_voter();
         let mut known = None;
         // The queried node may have just restarted and not have the new membership yet.
         await_condition("the other nodes show the new role", || {
@@ -239,8 +207,9 @@ impl Machines {
         });
         let (node, _) = known.expect("it was waited for");
         self.admin(&["remove", &node]);
-        self.take(MACHINES).kill();
-        fs::remove_dir_all(self.data(MACHINES)).expect("the data of the node can be removed");
+        self.cluster.take(MACHINES).kill();
+        fs::remove_dir_all(self.cluster.data(MACHINES))
+            .expect("the data of the node can be removed");
     }
 }
 
@@ -251,23 +220,23 @@ fn lines_of(status: &str) -> Vec<Vec<String>> {
 
 fn kill_leader(machines: &mut Machines) {
     let leader = machines.leader();
-    machines.take(leader).kill();
+    machines.cluster.take(leader).kill();
     thread::sleep(FAILURE_LASTS);
     machines.start_node(leader);
 }
 
 fn stop_leader(machines: &mut Machines) {
     let leader = machines.leader();
-    machines.take(leader).stop();
+    machines.cluster.take(leader).stop();
     thread::sleep(FAILURE_LASTS);
     machines.start_node(leader);
 }
 
 fn pause_leader(machines: &mut Machines) {
     let leader = machines.leader();
-    machines.node(leader).signal(Signal::STOP);
+    machines.cluster.server(leader).signal(Signal::STOP);
     thread::sleep(FAILURE_LASTS);
-    machines.node(leader).signal(Signal::CONT);
+    machines.cluster.server(leader).signal(Signal::CONT);
 }
 
 fn cut_links(machines: &mut Machines, to_others: bool, from_others: bool) {
@@ -321,14 +290,14 @@ fn fill_disk_of_leader(machines: &mut Machines) {
         execute("mount", &["-t", "tmpfs", "-o", &format!("size={size}"), "none", data]);
     };
     with_own_disk(machines, mount_small, |machines, leader| {
-        let ballast = machines.data(leader).join("ballast");
+        let ballast = machines.cluster.data(leader).join("ballast");
         // This writes until the disk is full, so it must end with an error.
         let _ = Command::new("dd")
             .args(["if=/dev/zero", &format!("of={}", ballast.display()), "bs=1M", "status=none"])
             .output();
         thread::sleep(FAILURE_LASTS);
         assert_ne!(machines.leader(), leader, "a node with free space should lead");
-        machines.node(leader).await_line("the disk is nearly full");
+        machines.cluster.server(leader).await_line("the disk is nearly full");
         fs::remove_file(&ballast).expect("the ballast can be removed");
     });
 }
@@ -352,7 +321,7 @@ impl Drop for FrozenDisk {
 }
 
 fn hang_disk(machines: &mut Machines) {
-    let image = machines.folder.join("disk.img");
+    let image = machines.cluster.folder.join("disk.img");
     let path = image.display().to_string();
     let mount_loop = |data: &str, size: &str| {
         execute("truncate", &["--size", size, &path]);
@@ -360,10 +329,13 @@ fn hang_disk(machines: &mut Machines) {
         execute("mount", &["-o", "loop", &path, data]);
     };
     with_own_disk(machines, mount_loop, |machines, leader| {
-        let frozen = FrozenDisk::freeze(&machines.data(leader));
+        let frozen = FrozenDisk::freeze(&machines.cluster.data(leader));
         await_condition_within(PAUSE_MAX, "another node leads", || machines.leader() != leader);
-        machines.node(leader).await_line("the disk hangs");
-        assert!(!machines.node(leader).is_ready(), "the node reports that its disk hangs");
+        machines.cluster.server(leader).await_line("the disk hangs");
+        assert!(
+            !machines.cluster.server(leader).is_ready(),
+            "the node reports that its disk hangs"
+        );
         let status = machines.admin_at(leader, &["status"]);
         assert!(status.contains("the disk hangs"), "{status}");
         thread::sleep(FAILURE_LASTS);
@@ -376,7 +348,7 @@ fn hang_disk(machines: &mut Machines) {
 /// node after the other until it receives the refusal.
 fn send_endless_request(machines: &mut Machines) {
     let leader = machines.leader();
-    create_tenant(&mut machines.node(leader).connect());
+    create_tenant(&mut machines.cluster.server(leader).connect());
     let began = Instant::now();
     let mut machine = leader;
     await_condition_within(REFUSED_WITHIN, "the request is refused", || {
@@ -387,18 +359,21 @@ fn send_endless_request(machines: &mut Machines) {
     });
     eprintln!("the endless request was refused after {:.1} s", began.elapsed().as_secs_f64());
     assert_ne!(machines.leader(), leader, "another node should lead");
-    assert!(!machines.node(leader).is_ready(), "the node should report that it is blocked");
+    assert!(
+        !machines.cluster.server(leader).is_ready(),
+        "the node should report that it is blocked"
+    );
     let status = machines.admin_at(leader, &["status"]);
     assert!(status.contains("does not finish a request of tenant acme"), "{status}");
-    await_restart(machines.node(leader));
+    await_restart(machines.cluster.server(leader));
     let (node, _) = machines.of_machine(leader).expect("the node is in the cluster status");
     let other = machines.leader();
     await_condition("the restarted node leads again", || {
-        machines.try_admin_at(other, &["transfer", &node]).is_ok()
+        machines.cluster.admin_at(other, &["transfer", &node]).is_ok()
     });
-    let reply = machines.node(leader).connect().request(&add_product("endless"));
+    let reply = machines.cluster.server(leader).connect().request(&add_product("endless"));
     assert!(reply.to_string().contains(REFUSED), "{reply}");
-    machines.node(leader).connect().succeed(&add_product("chair"));
+    machines.cluster.server(leader).connect().succeed(&add_product("chair"));
 }
 
 /// Runs `failure` while the leader has its data on a file system of its own. `mount` mounts it at a
@@ -409,8 +384,8 @@ fn with_own_disk(
     failure: impl FnOnce(&mut Machines, usize),
 ) {
     let leader = machines.leader();
-    let (data, moved) = (machines.data(leader), machines.folder.join("moved"));
-    machines.take(leader).stop();
+    let (data, moved) = (machines.cluster.data(leader), machines.cluster.folder.join("moved"));
+    machines.cluster.take(leader).stop();
     fs::rename(&data, &moved).expect("the directory can be moved");
     fs::create_dir(&data).expect("the directory can be created");
     let (data_path, moved_path) = (data.display().to_string(), moved.display().to_string());
@@ -427,7 +402,7 @@ fn with_own_disk(
     machines.admin(&["transfer", &node]);
     failure(machines, leader);
     machines.await_ready(leader);
-    machines.take(leader).stop();
+    machines.cluster.take(leader).stop();
     fs::remove_dir_all(&moved).expect("the old copy can be removed");
     execute("cp", &["-a", &data_path, &moved_path]);
     execute("umount", &[&data_path]);
@@ -460,7 +435,7 @@ fn overwrite(file: &Path, block_bytes: u64, first: u64, blocks: u64) {
 fn corrupt_log_while_running(machines: &mut Machines) {
     let follower = machines.follower();
     await_corruption_report(machines, follower, "the log is corrupt", corrupt_log);
-    machines.take(follower).stop();
+    machines.cluster.take(follower).stop();
     start_with_an_empty_disk(machines, follower);
 }
 
@@ -475,7 +450,8 @@ fn await_corruption_report(
     // The log may contain reports from an earlier drill.
     let lines = || {
         machines
-            .node(machine)
+            .cluster
+            .server(machine)
             .log()
             .lines()
             .filter(|line| line.contains(words))
@@ -495,7 +471,7 @@ fn await_corruption_report(
 
 /// Corrupts the middle of the newest segment. Returns its name.
 fn corrupt_log(machines: &Machines, machine: usize) -> String {
-    let log = machines.data(machine).join("log");
+    let log = machines.cluster.data(machine).join("log");
     let newest = file_names(&log)
         .into_iter()
         .rfind(|name| name.ends_with(".seg"))
@@ -510,7 +486,7 @@ fn corrupt_log(machines: &Machines, machine: usize) -> String {
 /// Corrupts the whole checkpoint except its first pages, which every start reads. Returns its name.
 fn corrupt_checkpoint(machines: &Machines, machine: usize) -> String {
     let name = "checkpoint.redb";
-    let checkpoint = machines.data(machine).join(name);
+    let checkpoint = machines.cluster.data(machine).join(name);
     let bytes = fs::metadata(&checkpoint).expect("there is a checkpoint").len();
     overwrite(&checkpoint, 4096, 1, bytes / 4096 - 1);
     name.to_owned()
@@ -519,9 +495,9 @@ fn corrupt_checkpoint(machines: &Machines, machine: usize) -> String {
 /// Waits until the node has replaced its checkpoint, from its log or from a peer, and has restarted
 /// by itself.
 fn heal_checkpoint(machines: &mut Machines, machine: usize) {
-    machines.node(machine).await_line("the checkpoint is corrupt");
+    machines.cluster.server(machine).await_line("the checkpoint is corrupt");
     await_condition("the node is ready again", || {
-        let log = machines.node(machine).log();
+        let log = machines.cluster.server(machine).log();
         log.rsplit("the checkpoint is corrupt").next().unwrap_or_default().contains("serving ")
     });
     machines.await_ready(machine);
@@ -536,9 +512,9 @@ fn corrupt_checkpoint_while_running(machines: &mut Machines) {
 /// Starts a machine with its usual command line on an empty disk. The new node replaces the old
 /// one.
 fn start_with_an_empty_disk(machines: &mut Machines, machine: usize) {
-    fs::remove_dir_all(machines.data(machine)).expect("the data directory can be removed");
+    fs::remove_dir_all(machines.cluster.data(machine)).expect("the data directory can be removed");
     machines.start_node(machine);
-    machines.node(machine).await_line("removed the node that this node replaces");
+    machines.cluster.server(machine).await_line("removed the node that this node replaces");
 }
 
 /// Upgrades all nodes, downgrades them, and upgrades them again. Then activates the new version,
@@ -556,9 +532,9 @@ fn upgrade(machines: &mut Machines) {
         "ACME",
         "every node shows the row of the new event"
     );
-    machines.take(3).stop();
+    machines.cluster.take(3).stop();
     machines.binaries[3] = before;
-    let (code, log) = Server::run(machines.node_command(3)).exit();
+    let (code, log) = Server::run(machines.cluster.node_command(3, machines.binary(3))).exit();
     assert!(code == Some(1) && log.contains("version"), "{log}");
     machines.binaries[3] = next;
     machines.start_node(3);
@@ -568,7 +544,7 @@ fn upgrade(machines: &mut Machines) {
 fn upgrade_onebox(machines: &mut Machines) {
     let (previous, this) = (machines.binaries[1].clone(), INVENTORY);
     let refuses_activation = |machines: &Machines| {
-        let refusal = machines.try_admin_at(1, &["format", "activate"]).unwrap_err();
+        let refusal = machines.cluster.admin_at(1, &["format", "activate"]).unwrap_err();
         assert!(refusal.contains("upgrade"), "{refusal}");
     };
     refuses_activation(machines);
@@ -576,7 +552,7 @@ fn upgrade_onebox(machines: &mut Machines) {
     // Both releases load a snapshot of the other one.
     machines.binaries[MACHINES] = previous.clone();
     machines.add_and_remove_node(|machines| {
-        machines.node(MACHINES).await_voter();
+        machines.cluster.server(MACHINES).await_voter();
         refuses_activation(machines);
     });
     roll(machines, &previous);
@@ -584,9 +560,9 @@ fn upgrade_onebox(machines: &mut Machines) {
     machines.add_and_remove_node(|_| {});
     roll(machines, this);
     eprint!("{}", machines.admin(&["format", "activate"]));
-    machines.take(3).stop();
+    machines.cluster.take(3).stop();
     machines.binaries[3] = previous;
-    let (code, log) = Server::run(machines.node_command(3)).exit();
+    let (code, log) = Server::run(machines.cluster.node_command(3, machines.binary(3))).exit();
     assert_eq!(code, Some(1), "{log}");
     eprintln!("the previous release refuses the activated data: {}", log.lines().last().unwrap());
     machines.binaries[3] = this.to_owned();
@@ -601,7 +577,7 @@ fn roll(machines: &mut Machines, binary: &str) {
 
 fn restart_all_nodes(machines: &mut Machines) {
     for machine in 1..=NODES {
-        machines.take(machine).stop();
+        machines.cluster.take(machine).stop();
         machines.start_node(machine);
         machines.await_ready(machine);
         // Wait as a load balancer would, until it has noticed the restart.
@@ -628,7 +604,7 @@ impl Machines {
     }
 
     fn await_ready(&self, machine: usize) {
-        self.node(machine).await_ready();
+        self.cluster.server(machine).await_ready();
     }
 }
 
@@ -653,7 +629,7 @@ fn run_drill(
         let happening = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             thread::sleep(BEFORE);
             failure(machines);
-            for server in machines.nodes.iter().flatten() {
+            for server in machines.cluster.servers() {
                 server.await_ready();
             }
             thread::sleep(AFTER);
@@ -740,7 +716,7 @@ fn drills_on_a_network() {
     let binary = if wanted == "slow-request" { ENDLESS_SERVICE } else { INVENTORY };
     let mut machines = Machines::start(&std::env::var(RELEASED).unwrap_or(binary.to_owned()));
     let per_second = number_from("ONEBOX_DRILL_RATE", 2_000);
-    let load = Load::prepare(machines.node(1).address(), per_second);
+    let load = Load::prepare(machines.cluster.server(1).address(), per_second);
     let mut stock = Vec::new();
     let mut errors = 0;
     print_head(per_second);
@@ -782,7 +758,7 @@ fn drills_on_a_network() {
         .into_iter()
         .filter(|name| wanted == "all" || wanted == "balancers" || wanted == *name)
     {
-        let _balancer = Balancer::start(name, &machines.folder);
+        let _balancer = Balancer::start(name, &machines.cluster.folder);
         for (_, what, failure) in
             DRILLS.into_iter().filter(|(drill, ..)| ["rolling-restart", "kill"].contains(drill))
         {

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, await_condition, command_of};
+use test_harness::{Cluster, Server, TestFolder, await_condition, command_of};
 
 use crate::capabilities::messages::operate;
 use crate::copies::backup::run;
 use crate::setup::client::{Connection, Request};
-use crate::setup::server::{INVENTORY, command};
+use crate::setup::server::INVENTORY;
 use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 
@@ -29,12 +29,8 @@ pub(crate) fn add_product(name: &str) -> Request {
     Request::post("/v1/products", &json!({ "skus": [name] })).with("Onebox-Tenant", "acme")
 }
 
-fn start(data: &Path, settings: &[(&str, &str)]) -> Server {
-    start_binary(ENDLESS_SERVICE, data, settings)
-}
-
-fn start_binary(binary: &str, data: &Path, settings: &[(&str, &str)]) -> Server {
-    let mut command = command_of(&[], binary, settings);
+fn start_binary(binary: &str, data: &Path) -> Server {
+    let mut command = command_of(&[], binary, &[]);
     // An abort may leave a core file.
     command.current_dir(data.parent().expect("the data is in the folder of a test"));
     Server::try_serve(command, data)
@@ -60,7 +56,7 @@ fn a_single_node_restarts_once_because_of_an_endless_request() {
     // A copy by this process could leave a writable descriptor in the child of another test.
     let copied = Command::new("cp").arg(ENDLESS_SERVICE).arg(&binary).status();
     assert!(copied.is_ok_and(|status| status.success()));
-    let server = start_binary(&binary.to_string_lossy(), &folder.join("data"), &[]).until_ready();
+    let server = start_binary(&binary.to_string_lossy(), &folder.join("data")).until_ready();
     // A deployment replaces the file while the node runs.
     fs::remove_file(&binary).and_then(|()| fs::write(&binary, "")).expect("the disk works");
     create_tenant(&mut server.connect());
@@ -75,15 +71,10 @@ fn a_single_node_restarts_once_because_of_an_endless_request() {
 
 /// Returns the leader and the followers of a new cluster with the tenant.
 fn start_cluster(folder: &TestFolder) -> (Server, [Server; 2]) {
-    let settings = |peers| [("ONEBOX_PEER_LISTEN", "127.0.0.1:0"), ("ONEBOX_PEERS", peers)];
-    let leader = start(&folder.join("leader"), &settings(""));
-    leader.create_cluster(command(&[]));
-    let peers = leader.peer_address().to_string();
-    let followers = ["second", "third"].map(|name| start(&folder.join(name), &settings(&peers)));
-    for follower in &followers {
-        follower.await_voter();
-        follower.await_ready();
-    }
+    let mut binary = command_of(&[], ENDLESS_SERVICE, &[]);
+    // An abort may leave a core file.
+    binary.current_dir(folder.join(""));
+    let [leader, followers @ ..] = Cluster::new(folder, binary).start().take_all();
     create_tenant(&mut leader.connect());
     (leader, followers)
 }
@@ -128,7 +119,7 @@ fn a_timer_that_overflows_the_stack_ends_one_node_and_is_parked() {
 #[test]
 fn a_message_that_overflows_the_stack_of_a_single_node_is_parked_after_the_restart() {
     let (_turn, folder) = (turn(), TestFolder::new("endless-message"));
-    let start = |binary| start_binary(binary, &folder.join("data"), &[]).until_ready();
+    let start = |binary| start_binary(binary, &folder.join("data")).until_ready();
     let server = start(ENDLESS_SERVICE);
     create_tenant(&mut server.connect());
     let _ = server.connect().send(&add_product("message:recursive"));

@@ -16,7 +16,7 @@ use std::{fs, thread};
 use onebox_harness::output;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition};
+use test_harness::{Cluster, Server, TestFolder, await_condition};
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
@@ -320,15 +320,7 @@ fn a_call_over_https_reaches_only_a_provider_with_a_valid_certificate() {
 #[test]
 fn the_next_leader_repeats_the_keys_and_each_call_has_one_reply() {
     let (_turn, site) = (turn(), Site::new("calls-failover"));
-    let peer = ("ONEBOX_PEER_LISTEN", "127.0.0.1:0");
-    let mut first = site.command(&[peer]);
-    first.args("serve --listen 127.0.0.1:0 --data a".split(' '));
-    let leader = Server::run(first);
-    let peers = leader.peer_address().to_string();
-    site.run(&format!("cluster init --at {peers}"));
-    let others =
-        ["b", "c"].map(|data| Server::serve(site.command(&[peer, ("ONEBOX_PEERS", &peers)]), data));
-    others.iter().for_each(Server::await_voter);
+    let [leader, others @ ..] = Cluster::new(&site.folder, site.command(&[])).start().take_all();
     let queries = Vec::from_iter((0..40).map(|_| pay(&leader, "hangs")));
     let sent_once = notify(&leader, &notification(&["hangs"]));
     await_condition("all calls are in progress at once", || site.provider.keys("").len() == 41);

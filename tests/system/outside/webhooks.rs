@@ -9,7 +9,7 @@ use onebox_service::Address;
 use onebox_service::delivery::{BatchedMessage, MessageBatch};
 use ring::hmac;
 use serde_json::{Value, json};
-use test_harness::{Server, TestFolder, await_condition, transcript};
+use test_harness::{Cluster, Server, TestFolder, await_condition, transcript};
 
 use crate::setup::client::{Reply, Request, RetryingClient, number, text};
 use crate::setup::server::example;
@@ -276,22 +276,9 @@ fn a_node_does_not_start_with_unsafe_settings() {
 #[test]
 fn an_id_outlives_idempotency_keys_a_failover_and_a_move() {
     let (_turn, folder) = (turn(), TestFolder::new("webhook-cluster"));
-    let node = |name: &str, peers: &str| {
-        let command = payments(&[
-            ("ONEBOX_PEER_LISTEN", "127.0.0.1:0"),
-            ("ONEBOX_PEERS", peers),
-            ("ONEBOX_PARTITIONS", "2"),
-            ("ONEBOX_IDEMPOTENCY_RETENTION_SECONDS", "1"),
-        ]);
-        Server::try_serve(command, folder.join(name))
-    };
-    let first = node("first", "");
-    let peer = first.peer_address().to_string();
-    let created = payments(&[]).args(["cluster", "init", "--at", &peer]).output().unwrap();
-    assert!(created.status.success(), "{created:?}");
-    first.await_line("serving ");
-    let others = ["second", "third"].map(|name| node(name, &peer));
-    others.iter().for_each(Server::await_voter);
+    let settings = [("ONEBOX_PARTITIONS", "2"), ("ONEBOX_IDEMPOTENCY_RETENTION_SECONDS", "1")];
+    let [first, others @ ..] =
+        Cluster::new(&folder, payments(&[])).with_settings(&settings).start().take_all();
     create_acme(&first);
     let webhook = || to_acme(from_stripe("whsec_acme", now(), &notice("evt_1", "created")));
     assert!(!is_repeated(&first, &webhook()));

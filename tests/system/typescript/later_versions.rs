@@ -49,7 +49,7 @@ fn secrets_samples_exports_and_compaction_use_the_pushed_schema() {
 
     // Without a leader, the node must not answer with the routes of the first version.
     (0..3).for_each(|number| nodes.take(number).kill());
-    let alone = Server::run_until_it_listens(nodes.command_of(0, nodes.generic_server()));
+    let alone = Server::run_until_it_listens(nodes.cluster.node_command(0, nodes.generic_server()));
     assert_eq!(alone.connect().request(&count(2)).code(), "UNAVAILABLE");
 }
 

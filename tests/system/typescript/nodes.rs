@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Mutex;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition};
+use test_harness::{Cluster, Server, await_condition};
 
 use super::Project;
 use crate::setup::client::{Connection, Request};
@@ -20,68 +20,48 @@ pub(super) struct Addresses(Mutex<[Option<SocketAddr>; 3]>);
 pub(super) struct Nodes<'n> {
     project: &'n Project,
     addresses: &'n Addresses,
-    servers: [Option<Server>; 3],
+    pub(super) cluster: Cluster,
 }
 
 impl<'n> Nodes<'n> {
     pub(super) fn start(project: &'n Project, addresses: &'n Addresses) -> Nodes<'n> {
         project.run("build --out first.onebox").unwrap();
-        let mut nodes = Nodes { project, addresses, servers: Default::default() };
-        (0..3).for_each(|number| nodes.start_node(number, nodes.generic_server()));
-        (1..3).for_each(|number| nodes.server(number).await_voter());
+        let archive = project.0.url("archive");
+        let settings = [("ONEBOX_PARTITIONS", "2"), ("ONEBOX_ARCHIVE", &archive)];
+        let binary = project.command(&[("ONEBOX_SERVICE", "first.onebox")]);
+        let cluster = Cluster::new(&project.0, binary).with_settings(&settings).start();
+        *addresses.0.lock().unwrap() = [0, 1, 2].map(|it| Some(cluster.server(it).address()));
         addresses.send(
             0,
             &Request::post("/onebox/v1/tenants", &json!({ "name": TENANTS[1], "partition": 1 })),
         );
-        nodes
+        Nodes { project, addresses, cluster }
     }
 
     /// Each node starts with the first version, however many have followed.
     pub(super) fn generic_server(&self) -> Command {
-        self.project.command(&[("ONEBOX_SERVICE", "first.onebox")])
+        self.cluster.command()
     }
 
     pub(super) fn archive(&self) -> String {
         self.project.0.url("archive")
     }
 
-    pub(super) fn command_of(&self, number: usize, mut command: Command) -> Command {
-        let peers =
-            Vec::from_iter(self.servers.iter().flatten().map(|it| it.peer_address().to_string()));
-        command.envs([
-            ("ONEBOX_PARTITIONS", "2"),
-            ("ONEBOX_ARCHIVE", &self.archive()),
-            ("ONEBOX_PEERS", &peers.join(",")),
-        ]);
-        command.args([
-            "serve",
-            "--listen",
-            "127.0.0.1:0",
-            "--peer-listen",
-            "127.0.0.1:0",
-            "--data",
-        ]);
-        command.arg(self.project.0.join(&format!("node-{number}")));
-        command
-    }
-
-    pub(super) fn start_node(&mut self, number: usize, command: Command) {
-        let server = Server::run(self.command_of(number, command));
-        if self.servers.iter().all(Option::is_none) {
-            self.project.run(&format!("cluster init --at {}", server.peer_address())).unwrap();
-        }
-        self.addresses.0.lock().unwrap()[number] = server.await_address();
-        server.await_ready();
-        self.servers[number] = Some(server);
+    pub(super) fn start_node(&mut self, number: usize, mut command: Command) {
+        let peers = Vec::from_iter(self.cluster.servers().map(|it| it.peer_address().to_string()));
+        command.env("ONEBOX_PEERS", peers.join(","));
+        self.cluster.start_node_with(number, command);
+        self.addresses.0.lock().unwrap()[number] = Some(self.server(number).address());
+        self.server(number).await_ready();
     }
 
     pub(super) fn server(&self, number: usize) -> &Server {
-        self.servers[number % 3].as_ref().unwrap()
+        self.cluster.server(number % 3)
     }
 
     pub(super) fn take(&mut self, number: usize) -> Server {
         self.addresses.0.lock().unwrap()[number] = None;
-        self.servers[number].take().unwrap()
+        self.cluster.take(number)
     }
 
     pub(super) fn await_equal_digests(&self) {
@@ -95,7 +75,7 @@ impl<'n> Nodes<'n> {
                 digests[0].is_string() && digests == [digests[0]; 3]
             });
         }
-        for server in self.servers.iter().flatten() {
+        for server in self.cluster.servers() {
             assert!(!server.log().contains("\"ERROR\""), "{}", server.log());
         }
     }

@@ -3,7 +3,7 @@
 use std::thread;
 
 use serde_json::json;
-use test_harness::{Server, TestFolder, exits_with};
+use test_harness::{Cluster, Server, TestFolder, exits_with};
 
 use super::{Tenant, payments, serve, verb};
 use crate::setup::client::{Request, text};
@@ -13,17 +13,7 @@ use crate::world::assert_contains;
 #[test]
 fn runs_and_waiting_callers_survive_the_loss_of_the_leader() {
     let (_turn, folder) = (turn(), TestFolder::new("workflows-failover"));
-    let listen = ("ONEBOX_PEER_LISTEN", "127.0.0.1:0");
-    let command = payments(&[listen]);
-    let mut nodes = vec![Server::try_serve(command, folder.join("a"))];
-    let peer = nodes[0].peer_address().to_string();
-    exits_with(0, payments(&[]).args(["cluster", "init", "--at", &peer]));
-    nodes[0].await_line("serving ");
-    for name in ["b", "c"] {
-        let node = serve(payments(&[listen, ("ONEBOX_PEERS", &peer)]), &folder.join(name));
-        node.await_voter();
-        nodes.push(node);
-    }
+    let mut nodes = Vec::from(Cluster::new(&folder, payments(&[])).start().take_all());
     let payout = Tenant(&nodes[0], "default").start_payout("a");
     let leads = |node: &Server| {
         let metrics = node.connect().request(&Request::get("/metrics")).body;
