@@ -1,14 +1,13 @@
 //! Three real nodes: the loss of their leader under load, and a backup with its restore.
 
-use std::path::Path;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 
-use inventory::Inventory;
-use onebox::Service;
 use onebox_harness::http::{Reply, Request, RetryingClient, number};
-use onebox_harness::{LocalCluster, LocalNode, WAIT_MAX, output, retry};
+use onebox_harness::{WAIT_MAX, retry};
 use serde_json::json;
+use test_harness::{Cluster, Server, TestFolder, succeed};
 
 use crate::inventory;
 
@@ -17,24 +16,18 @@ const WRITERS: usize = 4;
 const WRITES_PER_PHASE: i64 = 100;
 const STOCK: &str = "/v1/locations/1/stock";
 
-fn start(data: &Path, count: usize) -> (Vec<LocalNode>, LocalCluster) {
-    let nodes = LocalNode::on_free_ports(data, count).unwrap();
-    let program = |_: &LocalNode| {
-        let mut command = inventory();
-        command.env("ONEBOX_LOG_LEVEL", "error");
-        command
-    };
-    let cluster = LocalCluster::start(Inventory.schema(), &nodes, program).unwrap();
-    (nodes, cluster)
+/// Returns a new cluster, and its addresses for clients.
+fn start(folder: &TestFolder) -> ([SocketAddr; 3], Cluster) {
+    let cluster = Cluster::new(folder, inventory()).with_reserved_ports().start();
+    ([0, 1, 2].map(|node| cluster.addresses(node).client), cluster)
 }
 
 /// A caller with one shelf and one product.
 struct Client(RetryingClient);
 
 impl Client {
-    fn new(nodes: &[LocalNode], first: usize) -> Client {
-        let addresses = Vec::from_iter(nodes.iter().map(|node| node.listen));
-        Client(RetryingClient::new(&addresses, first, WAIT_MAX))
+    fn new(nodes: &[SocketAddr], first: usize) -> Client {
+        Client(RetryingClient::new(nodes, first, WAIT_MAX))
     }
 
     fn succeed(&mut self, request: &Request) -> Reply {
@@ -62,8 +55,8 @@ impl Client {
 
 #[test]
 fn each_write_takes_effect_once_when_the_leader_of_three_nodes_is_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    let (nodes, mut cluster) = start(folder.path(), 3);
+    let (nodes, mut cluster) = start(&TestFolder::new("kill"));
+    let leader = cluster.take(cluster.leading());
     let mut client = Client::new(&nodes, 0);
     client.add_shelf_and_product();
     let mut responses = vec![client.add_unit("first")];
@@ -84,7 +77,7 @@ fn each_write_takes_effect_once_when_the_leader_of_three_nodes_is_killed() {
     thread::scope(|scope| {
         let writers = Vec::from_iter((0..WRITERS).map(|writer| scope.spawn(move || write(writer))));
         let before = await_writes();
-        drop(cluster.processes.remove(0));
+        leader.kill();
         let after = await_writes();
         is_stopped.store(true, Ordering::Relaxed);
         responses.extend(writers.into_iter().flat_map(|writer| writer.join().unwrap()));
@@ -99,21 +92,21 @@ fn each_write_takes_effect_once_when_the_leader_of_three_nodes_is_killed() {
 
 #[test]
 fn a_restored_backup_has_the_rows_and_the_idempotency_keys_of_its_moment() {
-    let folder = tempfile::tempdir().unwrap();
-    let (nodes, cluster) = start(&folder.path().join("cluster"), 3);
+    let folder = TestFolder::new("restore");
+    let (nodes, cluster) = start(&folder);
     let mut client = Client::new(&nodes, 0);
     client.add_shelf_and_product();
     assert_eq!(["a", "b"].map(|key| client.add_unit(key)), [1, 2]);
-    let backup = folder.path().join("backup");
-    let at = nodes[0].peer_listen.to_string();
-    output(inventory().args(["backup", "--at", &at, "--to"]).arg(&backup)).unwrap();
+    let backup = folder.join("backup");
+    let at = &cluster.addresses(0).peer;
+    succeed(inventory().args(["backup", "--at", at, "--to"]).arg(&backup));
     assert_eq!(client.add_unit("after the backup"), 3);
     drop(cluster);
 
-    let data = folder.path().join("restored");
-    output(inventory().args(["restore", "--from"]).arg(&backup).arg("--data").arg(&data)).unwrap();
-    let (nodes, _node) = start(&data, 1);
-    let mut client = Client::new(&nodes, 0);
+    let data = folder.join("restored");
+    succeed(inventory().args(["restore", "--from"]).arg(&backup).arg("--data").arg(&data));
+    let node = Server::serve(inventory(), data).until_ready();
+    let mut client = Client::new(&[node.address()], 0);
     assert_eq!(client.stock(), 2);
     assert_eq!(["a", "c"].map(|key| client.add_unit(key)), [1, 3]);
 }

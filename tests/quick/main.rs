@@ -7,13 +7,11 @@ mod cluster;
 use std::process::Command;
 
 use inventory::Inventory;
-use onebox_harness::{output, remove_settings};
+use test_harness::{command_of, succeed};
 
 /// Returns a command of the example service, without the settings in the environment of the test.
 fn inventory() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_inventory-quick"));
-    remove_settings(&mut command);
-    command
+    command_of(&[], env!("CARGO_BIN_EXE_inventory-quick"), &[])
 }
 
 /// Simulates fixed seeds, which must keep all invariants and inject these faults.
@@ -21,8 +19,7 @@ fn inventory() -> Command {
 fn check_simulation(options: &[&str], faults: &[&str]) {
     let seeds = ["simulate", "--seed", "1", "--seeds", "4", "--duration", "15s", "--jobs", "1"];
     let cluster = ["--nodes", "3", "--faults", &faults.join(",")];
-    let summary = output(inventory().args(seeds).args(cluster).args(options))
-        .unwrap_or_else(|it| panic!("{it}"));
+    let summary = succeed(inventory().args(seeds).args(cluster).args(options));
     let words = Vec::from_iter(summary.split_whitespace());
     for fault in faults {
         let is_count = |pair: &[&str]| pair[1] == *fault && pair[0].parse().unwrap_or(0) > 0;

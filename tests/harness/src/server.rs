@@ -20,6 +20,7 @@ use serde_json::Value;
 use crate::{await_condition, delayed, number_from, succeed};
 
 /// A server process.
+#[derive(Debug)]
 pub struct Server {
     child: Process,
     log: Arc<Log>,
@@ -69,9 +70,7 @@ impl Server {
     pub fn run(command: Command) -> Server {
         let mut server = Server::launch(command);
         if server.log.await_any(&["listening for other nodes", "serving "]).is_none() {
-            await_condition("the node listens or exits", || {
-                server.child.try_wait().is_ok_and(|status| status.is_some())
-            });
+            await_condition("the node listens or exits", || !server.is_running());
         }
         server
     }
@@ -125,10 +124,12 @@ impl Server {
 
     /// Returns the address for clients. Waits until the node serves.
     pub fn address(&self) -> SocketAddr {
-        self.address
-            .or_else(|| self.log.last_address("serving "))
-            .or_else(|| self.await_address())
-            .expect("the server logs its address")
+        self.logged_address().or_else(|| self.await_address()).expect("the server logs its address")
+    }
+
+    /// Like [`address`](Self::address), without waiting.
+    pub fn logged_address(&self) -> Option<SocketAddr> {
+        self.address.or_else(|| self.log.last_address("serving "))
     }
 
     /// Returns the URL for clients, without TLS.
@@ -174,6 +175,16 @@ impl Server {
         self.await_line(IS_VOTER);
         let opened = partitions("opened the partition");
         await_condition("the node is a voter of all partitions", || partitions(IS_VOTER) == opened);
+    }
+
+    /// Returns false once the process has exited.
+    pub fn is_running(&mut self) -> bool {
+        self.child.try_wait().expect("the process is a child").is_none()
+    }
+
+    /// Makes dropping the server send SIGTERM instead of SIGKILL.
+    pub fn terminate_on_drop(&mut self) {
+        self.child.stop = Signal::TERM;
     }
 
     /// Sends SIGKILL and waits for the end of the process.

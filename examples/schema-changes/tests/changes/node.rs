@@ -1,11 +1,10 @@
 //! Runs commands and nodes of a build.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use onebox_harness::http::{Connection, Request, is_ready};
-use onebox_harness::{Log, Process, Signal, WAIT_MAX, retry};
+use onebox_harness::http::Request;
+use test_harness::Server;
 
 pub(crate) fn command(build: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kiosk"));
@@ -13,42 +12,30 @@ pub(crate) fn command(build: &str) -> Command {
     command
 }
 
-/// Returns the standard output of a command that must succeed.
-#[track_caller]
-pub(crate) fn output(command: &mut Command) -> String {
-    let output = command.output().expect("the command starts");
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).expect("the output is text")
-}
-
 /// A running node. Dropping it stops the node.
 #[derive(Debug)]
 pub(crate) struct Node {
     build: &'static str,
     data: PathBuf,
-    address: SocketAddr,
-    _process: Process,
+    server: Server,
 }
 
 impl Node {
     /// Returns the node when it is ready, or its log if it does not start.
     pub(crate) fn start(build: &'static str, data: &Path) -> Result<Node, String> {
         let mut serve = command(build);
-        serve.args(["serve", "--listen", "127.0.0.1:0", "--stop-at-end-of-input", "--data"]);
-        serve.arg(data).env("ONEBOX_LOG_FORMAT", "json").stdin(Stdio::piped());
-        let mut process = Process::start(serve.stderr(Stdio::piped()), Signal::TERM)?;
-        let log = Log::follow(process.stderr.take().expect("it is piped"));
-        let address = log.await_address().ok_or_else(|| log.text())?;
-        let ready = retry(WAIT_MAX, || is_ready(address).then_some(()).ok_or_else(|| log.text()));
-        ready.expect("the node becomes ready");
-        Ok(Node { build, data: data.to_owned(), address, _process: process })
+        serve.env("ONEBOX_LOG_FORMAT", "json");
+        let mut server = Server::try_serve(serve, data);
+        server.terminate_on_drop();
+        server.await_address().ok_or_else(|| server.log())?;
+        Ok(Node { build, data: data.to_owned(), server: server.until_ready() })
     }
 
     /// Returns the status and the body of the response. `line` is the verb and the path.
     pub(crate) fn request(&self, line: &'static str, body: &str) -> (u16, String) {
         let (method, path) = line.split_once(' ').expect("the line has a verb");
         let request = Request { method, ..Request::post_text(path, body) };
-        let reply = Connection::open(self.address).expect("the node listens").request(&request);
+        let reply = self.server.connect().request(&request);
         (reply.status, String::from_utf8(reply.body).expect("the response is text"))
     }
 

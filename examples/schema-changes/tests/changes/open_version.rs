@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use crate::node::{Node, output};
+use test_harness::succeed;
+
+use crate::node::Node;
 
 /// Starts a build, and sells once. Returns the number of sales.
 fn sell(build: &'static str, data: &Path) -> usize {
@@ -34,7 +36,7 @@ fn data_of_the_open_version_opens_only_with_its_schema() {
         if is_activated_later {
             sell("released", data);
             let node = Node::start("open", data).unwrap();
-            output(&mut node.command(&["cluster", "activate"]));
+            succeed(&mut node.command(&["cluster", "activate"]));
         }
         let sales = sell("open", data);
         // `onebox dev` recognizes the end of this text.

@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::node::{Node, command, output};
+use test_harness::succeed;
+
+use crate::node::{Node, command};
 
 const SELL: &str = "POST /v1/sizes/SIZE_BIG/sales";
 
@@ -34,16 +36,16 @@ fn outside(build: &'static str, data: &Path) -> Vec<String> {
     }
     let folder = tempfile::tempdir().unwrap();
     for language in ["python", "typescript"] {
-        output(command(build).args(["client", language, "--out"]).arg(folder.path()));
+        succeed(command(build).args(["client", language, "--out"]).arg(folder.path()));
     }
     let files = fs::read_dir(folder.path()).unwrap().map(|file| file.unwrap().path());
     let mut clients: Vec<String> = files.map(|file| fs::read_to_string(file).unwrap()).collect();
     clients.sort();
     assert!(clients.iter().any(|client| client.contains("    cents: int = 0\n")));
     seen.extend(clients);
-    seen.extend([output(command(build).arg("schema")), output(&mut node.command(&["log"]))]);
+    seen.extend([succeed(command(build).arg("schema")), succeed(&mut node.command(&["log"]))]);
     let file = folder.path().join("export.sqlite");
-    output(node.command(&["export"]).arg("--out").arg(&file));
+    succeed(node.command(&["export"]).arg("--out").arg(&file));
     let query = "SELECT id || ' ' || size || ' ' || cents FROM sales";
     let row = rusqlite::Connection::open(file).unwrap().query_row(query, [], |row| row.get(0));
     assert_eq!(row, Ok("1 SIZE_BIG 250".to_owned()));

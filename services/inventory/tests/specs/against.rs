@@ -8,13 +8,14 @@ use onebox_harness::http::{Connection, Request};
 use onebox_harness::{Log, Process, Signal};
 use serde_json::Value;
 use tempfile::TempDir;
+use test_harness::Server;
 
 use crate::binary::{inventory, stdout};
 
 /// An implementation in a process that is killed at the end of the test.
 struct Remote {
-    _process: Process,
-    _data: Option<TempDir>,
+    _python: Option<Process>,
+    _node: Option<(Server, TempDir)>,
     address: SocketAddr,
 }
 
@@ -26,18 +27,16 @@ impl Remote {
         let mut process = Process::start(&mut command, Signal::KILL).unwrap();
         let line = Log::follow(process.stdout.take().unwrap()).await_line("listening on ").unwrap();
         let address = line.trim_start_matches("listening on ").parse().unwrap();
-        Remote { _process: process, _data: None, address }
+        Remote { _python: Some(process), _node: None, address }
     }
 
     fn own(arguments: &[&str]) -> Remote {
         let data = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_inventory"));
         command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data.path().join("data"));
-        command.args(arguments).env("ONEBOX_SEGMENT_BYTES", "67108864").stderr(Stdio::piped());
-        let mut process = Process::start(&mut command, Signal::KILL).unwrap();
-        let log = Log::follow(process.stderr.take().unwrap());
-        let address = log.await_address().unwrap_or_else(|| panic!("{}", log.text()));
-        Remote { _process: process, _data: Some(data), address }
+        command.args(arguments).env("ONEBOX_SEGMENT_BYTES", "67108864");
+        let node = Server::run(command);
+        Remote { address: node.address(), _python: None, _node: Some((node, data)) }
     }
 
     fn url(&self) -> String {

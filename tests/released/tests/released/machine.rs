@@ -1,24 +1,22 @@
 //! Runs a frozen service in a temporary folder. Each process ends with its test.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use rustix::process::{Pid, Signal, kill_process};
+pub(crate) use onebox_harness::WAIT_MAX;
+use onebox_harness::free_addresses;
 use serde_json::Value;
 use tempfile::TempDir;
+use test_harness::{Server, await_condition, try_run};
 
 use crate::http::Client;
 use crate::release::Release;
 
-/// The time limit for every wait. It is long enough for a busy machine.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Returns the folder with the executables of this build.
@@ -47,19 +45,9 @@ pub(crate) fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T
     }
 }
 
-/// Returns a free address for a process whose address must be known before it starts. The system
-/// assigns no port below 32768 by itself, so the port stays free.
+/// Returns a free address for a process whose address must be known before it starts.
 pub(crate) fn free_address() -> SocketAddr {
-    /// The locks last until this process ends.
-    static LOCKS: Mutex<Vec<File>> = Mutex::new(Vec::new());
-    let reserve = |port| {
-        let file = port_file(port);
-        file.try_lock().ok()?;
-        let address = TcpListener::bind(("127.0.0.1", port)).ok()?.local_addr().ok()?;
-        LOCKS.lock().expect("no thread has panicked").push(file);
-        Some(address)
-    };
-    (25_000..29_000).find_map(reserve).expect("a port is free")
+    free_addresses(1).expect("a port is free")[0]
 }
 
 /// A temporary folder, and the binary and the environment of the processes that run in it.
@@ -69,14 +57,13 @@ pub(crate) struct Machine {
     /// The folder with the executables. The variable `PROGRAM` selects one of them.
     pub(crate) binaries: PathBuf,
     variables: BTreeMap<String, String>,
-    started: Cell<u32>,
 }
 
 impl Machine {
     pub(crate) fn new(release: Release, program: &str) -> Machine {
         let folder = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("the folder is writable");
-        let (variables, started) = Default::default();
-        let mut machine = Machine { folder, release, binaries: this_build(), variables, started };
+        let variables = BTreeMap::new();
+        let mut machine = Machine { folder, release, binaries: this_build(), variables };
         machine.set("RELEASE", release.commit);
         machine.set("PROGRAM", program);
         machine.set("ONEBOX_LISTEN", "127.0.0.1:0");
@@ -176,12 +163,8 @@ impl Machine {
 
     /// Starts a process without waiting.
     pub(crate) fn start(&self, line: &str) -> Process {
-        let log = self.path(&format!("{}.log", self.started.replace(self.started.get() + 1)));
-        let file = File::create(&log).expect("the folder is writable");
-        let mut command = self.command(line);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file);
         let token = self.variables.get("ONEBOX_TOKEN").cloned();
-        Process { child: command.spawn().expect("the binary exists"), log, token }
+        Process { server: Server::launch(self.command(line)), token }
     }
 
     /// Starts a server, and waits until it is ready.
@@ -194,42 +177,32 @@ impl Machine {
 
 /// Runs a command to its end. Returns its output, or all its output as the error.
 pub(crate) fn output_of(command: &mut Command) -> Result<String, String> {
-    let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
-    let [out, errors] =
-        [output.stdout, output.stderr].map(|it| String::from_utf8_lossy(&it).into());
-    if output.status.success() { Ok(out) } else { Err(errors + &out[..]) }
+    try_run(command.stdin(Stdio::null())).map_err(|it| it.stderr + &it.stdout[..])
 }
 
-/// A running process, whose log is a file.
+/// A running process, with the token of its machine.
 pub(crate) struct Process {
-    child: Child,
-    log: PathBuf,
+    server: Server,
     token: Option<String>,
 }
 
 impl Process {
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
+        self.server.log()
     }
 
     /// Returns the address for clients, which changes when the process restarts by itself.
-    fn find_address(&self) -> Result<SocketAddr, String> {
-        let log = self.log();
-        let address = |line: &str| {
-            let line: Value = serde_json::from_str(line).ok()?;
-            line["message"].as_str().filter(|message| message.starts_with("serving"))?;
-            let (_, port) = line["address"].as_str()?.rsplit_once(':')?;
-            Some(SocketAddr::from(([127, 0, 0, 1], port.parse().ok()?)))
-        };
-        log.lines().rev().find_map(address).ok_or_else(|| "the log has no address".to_owned())
+    fn find_address(&self) -> Option<SocketAddr> {
+        Some(SocketAddr::from(([127, 0, 0, 1], self.server.logged_address()?.port())))
     }
 
     /// Waits until the process listens.
     pub(crate) fn await_address(&mut self) -> SocketAddr {
-        eventually(|| {
+        await_condition("the process listens", || {
             assert!(self.is_running(), "the process has ended");
-            self.find_address()
-        })
+            self.find_address().is_some()
+        });
+        self.client().address
     }
 
     pub(crate) fn await_ready(&mut self) {
@@ -240,7 +213,7 @@ impl Process {
     }
 
     pub(crate) fn is_running(&mut self) -> bool {
-        self.child.try_wait().expect("the process is a child").is_none()
+        self.server.is_running()
     }
 
     /// Returns a client for the tenant `default`, with the token of the machine.
@@ -254,25 +227,12 @@ impl Process {
 
     /// Sends SIGTERM, and checks that the process ends without an error.
     pub(crate) fn stop(self) {
-        kill_process(Pid::from_child(&self.child), Signal::TERM).expect("the process is a child");
-        self.await_end().unwrap_or_else(|log| panic!("the process has failed:\n{log}"));
+        self.server.stop();
     }
 
     /// Waits until the process ends. Returns its log as the error if it has failed.
-    pub(crate) fn await_end(mut self) -> Result<(), String> {
-        eventually(|| if self.is_running() { Err("the process runs".to_owned()) } else { Ok(()) });
-        let status = self.child.wait().expect("the process is a child");
-        if status.success() { Ok(()) } else { Err(self.log()) }
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // An error means that the process has ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if thread::panicking() {
-            eprintln!("log of a process of the failed test:\n{}", self.log());
-        }
+    pub(crate) fn await_end(self) -> Result<(), String> {
+        let (code, log) = self.server.exit();
+        if code == Some(0) { Ok(()) } else { Err(log) }
     }
 }
