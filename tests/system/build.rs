@@ -1,6 +1,15 @@
 //! Generates the Rust services of the tests.
 
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+
 fn main() {
+    let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets the variable"));
+    for link in ["members", "provider-webhooks"].map(|name| out.join(name)) {
+        if !link.is_symlink() {
+            symlink("../../../test-services", link).expect("the folder is writable");
+        }
+    }
     onebox_schema::build("../../examples/providers/webhooks/webhooks.proto");
     onebox_schema::build("api/accounts/accounts.proto");
     onebox_schema::build_with_imports(

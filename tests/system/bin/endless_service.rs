@@ -1,4 +1,4 @@
-//! The binary `inventory-endless`, for tests: the service with bugs. A write that contains the word
+//! The inventory with bugs, for tests. A write that contains the word
 //! `endless` never ends, and neither does a query for the location 2^64 - 1. A write with the word
 //! `recursive` overflows the stack. The products `timer:SKU` and `message:SKU` add SKU later.
 //!
@@ -18,7 +18,7 @@ use onebox::{
     Spec, Tx,
 };
 
-fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
     let change = std::env::var("PLANTED_CHANGE").unwrap_or_default();
     onebox::Binary::new(WithEndlessRequests(Inventory, change))
         .simulation_workload(|| NoProducts)

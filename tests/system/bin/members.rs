@@ -12,7 +12,7 @@ mod generated {
 }
 use generated::*;
 
-fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
     onebox::Binary::new(Members).run()
 }
 

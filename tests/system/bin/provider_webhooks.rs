@@ -10,7 +10,7 @@ mod generated {
 }
 use generated::*;
 
-fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
     onebox::Binary::new(Webhooks).run()
 }
 

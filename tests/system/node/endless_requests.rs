@@ -15,7 +15,7 @@ use crate::tools::console::{await_gauge, await_problem};
 use crate::turn;
 
 /// The service with endless requests: `endless_service.rs`.
-pub(crate) const ENDLESS_SERVICE: &str = env!("CARGO_BIN_EXE_inventory-endless");
+pub(crate) const ENDLESS_SERVICE: &str = env!("CARGO_BIN_EXE_test-services");
 /// A part of the error response to a request that never ends.
 pub(crate) const REFUSED: &str = "a node did not finish this request within 2 s";
 

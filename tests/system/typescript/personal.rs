@@ -16,7 +16,7 @@ use super::{Project, SERVER, check_error, run};
 use crate::setup::client::{Request, text};
 
 const FOLDER: &str = "tests/system/typescript/personal";
-const RUST: &str = env!("CARGO_BIN_EXE_members");
+const RUST: &str = concat!(env!("OUT_DIR"), "/members");
 const NAME: &str = "Zofia-Qux";
 const CITY: &str = "Wroxeby";
 const MARK: &str = "[(onebox.field).personal = true]";

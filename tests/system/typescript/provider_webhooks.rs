@@ -11,7 +11,7 @@ use crate::setup::client::Request;
 use crate::setup::programs;
 use crate::turn;
 
-const IN_RUST: &str = env!("CARGO_BIN_EXE_provider-webhooks");
+const IN_RUST: &str = concat!(env!("OUT_DIR"), "/provider-webhooks");
 const SECRETS: [(&str, &str); 7] = [
     ("STRIPE_SIGNING_SECRET", "whsec_stripe"),
     ("ADYEN_HMAC_KEY", "00FFA1b2"),
