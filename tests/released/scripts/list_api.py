@@ -5,10 +5,12 @@ Usage: list_api.py FOLDER_WITH_RUSTDOC_JSON CRATE [ITEM]...
 An item is public if the crate exports it, rustdoc shows it, and its signature has only types that a
 user can name: those of the crate, of the standard library, of prost and of serde. The types in
 RETURNED cannot be named, but users call their methods. The output ends with the omitted items.
-With ITEM, only these items of the crate are public.
+With ITEM, only these items of the crate are public. The output lacks the checks that a pinned release
+has already.
 """
 
 import json
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -51,6 +53,7 @@ definitions = {
 exported: dict[tuple[str, ...], str] = {}
 omitted: list[str] = []
 written: set[str] = set()
+pinned = "".join(file.read_text() for file in Path(__file__).resolve().parent.parent.glob("*/frozen/api/*.rs"))
 
 
 class Internal(Exception):
@@ -196,6 +199,9 @@ class Writer:
         arguments = ", ".join(f"a{at}" for at in range(len(inputs)))
         call = f"{receiver}{callee}{'::' * bool(names)}{angled(names)}({arguments})"
         body = (self.awaited if function["header"]["is_async"] else self.typed)(call, function["sig"]["output"])
+        if function["header"]["is_const"]:
+            # A constant function cannot run a destructor.
+            body = body.replace("let _:", "let result:") + " std::mem::forget(result);"
         return self.check(outer + declared, body, typed, clauses, "const " * function["header"]["is_const"])
 
     def implementation(self, name: str, items: list[Json]) -> str:
@@ -218,7 +224,7 @@ class Writer:
 
 
 def emit(check: str) -> None:
-    if check not in written:
+    if check not in written and f"\n{check}\n" not in pinned:
         written.add(check)
         print(check)
 
@@ -262,10 +268,12 @@ def write_members(name: str, crate: Json, definition: Json, value: str = "", out
                 continue
             with unless_internal(f"impl {trait} for {own}"):
                 path = writer.path(block["trait"])
-                bound = "for<'text> " + path.replace("&str", "&'text str") if "&str" in path else path
+                bound = "for<'text> " + re.sub("&(?=[sS]tr)", "&'text ", path) if re.search("&[sS]tr", path) else path
                 checks = []
                 for it in items:
-                    if "assoc_type" in it["inner"] and it["name"] != "Err":
+                    if it["inner"].get("assoc_type", {}).get("type") == {"primitive": "str"}:
+                        checks.append(f"let _: *const str = any::<*const <{own} as {path}>::{it['name']}>();")
+                    elif "assoc_type" in it["inner"] and it["name"] != "Err":
                         checks.append(writer.typed(f"any::<<{own} as {path}>::{it['name']}>()", it["inner"]["assoc_type"]["type"]))
                 needed = f"fn needs{angled(lifetimes_first(declared) + ['X: ' + bound])}(_: &X) {{}}"
                 types = [it.split(":")[0].removeprefix("const ") for it in declared if not it.startswith("'")]
@@ -305,14 +313,14 @@ def write_item(name: str, crate: Json, item: Json) -> None:
     kind, inner = variant(item["inner"])
     writer = Writer(crate)
     is_exhaustive = "non_exhaustive" not in item["attrs"]
-    print(f"\n// {name}\nconst _: () = {{ use {name}; }};")
+    emit(f"\n// {name}\nconst _: () = {{ use {name}; }};")
     if kind in ("struct", "enum", "type_alias"):
         declared, _, _ = writer.generics(inner["generics"])
         own = name + angled([it["name"] for it in inner["generics"]["params"]])
     match kind:
         case "module":
             for path, _, _ in exports(crate, item, name):
-                print(f"const _: () = {{ use {path}; }};")
+                emit(f"const _: () = {{ use {path}; }};")
         case "function":
             with unless_internal(name):
                 emit(writer.call(name, inner, []))
@@ -336,10 +344,10 @@ def write_item(name: str, crate: Json, item: Json) -> None:
                 with unless_internal(path):
                     emit(writer.check(declared, literal(writer, own, path, fields_of(writer, value["kind"])[0])))
                 if value["discriminant"]:
-                    print(f"const _: () = assert!({path} as i64 == {value['discriminant']['value']});")
+                    emit(f"const _: () = assert!({path} as i64 == {value['discriminant']['value']});")
             if is_exhaustive:
                 arms = " | ".join(f"{name}::{it['name']} {{ .. }}" for it in variants)
-                print(writer.check(declared, f"match value {{ {arms} => {{}} }}", f"value: {own}"))
+                emit(writer.check(declared, f"match value {{ {arms} => {{}} }}", f"value: {own}"))
             write_members(name, crate, inner)
         case "trait":
             write_trait(name, crate, inner)
@@ -372,7 +380,7 @@ def write_trait(name: str, crate: Json, trait: Json) -> None:
             with unless_internal(what):
                 emit(writer.check(outer, f"let _ = any::<{path}>();"))
     if trait["is_dyn_compatible"]:
-        print(writer.check([], "", f"_: &dyn {name}"))
+        emit(writer.check([], "", f"_: &dyn {name}"))
 
     if name in IMPLEMENTED:
         def is_required(item: Json) -> bool:
@@ -403,10 +411,10 @@ def main(name: str, only: list[str]) -> None:
     for (path, kind), (home, item) in definitions.items():
         if name == "onebox" and kind == "struct" and path[-1] in RETURNED and path[0] == "onebox_service":
             (outer, value), writer = RETURNED[path[-1]], Writer(home)
-            print(f"\n// {path[-1]}, which has no public name")
+            emit(f"\n// {path[-1]}, which has no public name")
             for it in fields_of(writer, item["inner"]["struct"]["kind"])[0]:
                 reference = {"borrowed_ref": {"lifetime": None, "is_mutable": False, "type": it["inner"]["struct_field"]}}
-                print(writer.check([], writer.typed(f"&{value}.{it['name']}", reference)))
+                emit(writer.check([], writer.typed(f"&{value}.{it['name']}", reference)))
             write_members(path[-1], home, item["inner"]["struct"], value, outer)
     print("\n// Omitted, each with the part of its signature that users cannot name:")
     for line in sorted(set(omitted)) or ["nothing"]:

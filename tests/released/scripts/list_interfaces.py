@@ -30,6 +30,12 @@ def write(name: str, lines: list[str]) -> None:
     (FROZEN / "lists" / name).write_text("".join(line + "\n" for line in lines))
 
 
+def pinned(pattern: str) -> list[str]:
+    """Returns the lines of the lists of the earlier releases."""
+    files = [it for it in RELEASED.glob(f"*/frozen/lists/{pattern}") if FROZEN not in it.parents]
+    return [line for file in files for line in file.read_text().splitlines()]
+
+
 def run(program: str, *words: str, **variables: str) -> tuple[int, str]:
     binary = BINARIES / EXECUTABLES.get(program, program)
     ran = subprocess.run([binary, *words], env={"PROGRAM": program, "COLUMNS": "1000", **variables},
@@ -95,7 +101,15 @@ def list_commands() -> None:
         *commands("town", [], 1, candidates),
         *commands("town", ["billing", "migrate"], 1, candidates),
     ]
-    write("commands.txt", lines)
+    # The test starts a process for each verb, so the list has only the changed verbs and their parents.
+    added = set(lines) - set(pinned("commands.txt"))
+    # `onebox` passes these on to the generic server.
+    added -= {it.replace("-server", "", 1) for it in lines if it.startswith("onebox-server ")}
+
+    def is_needed(line: str) -> bool:
+        verb, is_verb, _ = line.partition(" :")
+        return bool(is_verb) and (" " not in verb or any(it.startswith(f"{verb} ") for it in added))
+    write("commands.txt", [it for it in lines if it in added or is_needed(it) or it.startswith("#")])
 
 
 def list_settings() -> None:
@@ -198,6 +212,17 @@ def library_exchanges() -> list[dict[str, Any]]:
         request(f"GET {admin}/cluster", keep={"node": "/node"}),
         request(f"POST {admin}/cluster", {"action": "drain", "node": "{node}"}),
         request(f"GET {admin}/schema"),
+        request(f"GET {admin}/health"),
+        request(f"GET {admin}/plan"),
+        request(f"GET {admin}/openapi.json"),
+        request(f"POST {admin}/activate", {}),
+        request(f"POST {admin}/pause", {}),
+        request(f"POST {admin}/resume", {}),
+        request(f"POST {admin}/partitions", {"total": "2"}),
+        request(f"POST {admin}/keys", {"name": "ann", "tenants": "acme", "roles": "events", "days": "30"}),
+        request(f"GET {admin}/keys", keep={"key": "/keys/0/id"}),
+        request(f"POST {admin}/revoke-key", {"id": "{key}"}),
+        request("GET /v1/books", Onebox_Tenant="missing"),
         request(f"GET {admin}/rows?table=books&search=emma"),
         request(f"GET {admin}/rows?table=books&index=by_isbn&where.isbn=11&order=descending"),
         request(f"GET {admin}/count?table=books"),
@@ -242,6 +267,12 @@ def payments_exchanges() -> list[dict[str, Any]]:
         # The node supports only the first encoding, for which the body is invalid.
         *(request("POST /v1/notes", {}, Content_Encoding=it) for it in ["gzip", "unknown"]),
         *(request(f"POST {api}/calls", json.dumps(row) + "\n", Content_Type="application/x-ndjson") for _ in range(2)),
+        request(f"GET {admin}/imports"),
+        request(f"POST {admin}/inspect-import", {"name": "stream", "rows": "1"}),
+        request(f"POST {admin}/search-imports", {"rows": "1"}),
+        request(f"POST {admin}/note-import", {"name": "stream", "notes": "{ }", "epoch": "0", "version": "0", "marks": "1"}),
+        request(f"POST {admin}/forget-import", {"name": "stream"}),
+        request(f"GET {admin}/outside-calls", **acme),
         request("POST /webhooks/disputes", {"id": "unsigned"}),
         request(f"GET {admin}/workflows?state=parked", **acme),
         request(f"GET {admin}/workflows?run=5", **acme),
@@ -256,26 +287,39 @@ def payments_exchanges() -> list[dict[str, Any]]:
         request(f"PUT {consumer}", {"topic": "?", "methods": {"*": "Count"}, "start": "end"}),
         request(f"GET {api}/consumers"),
         request(f"GET {consumer}"),
-        *(request(f"POST {consumer}:{action}", {}) for action in ["pause", "resume", "retry", "discard"]),
+        *(request(f"POST {consumer}:{action}", {}) for action in ["pause", "resume", "retry", "discard", "reset"]),
         # The consumer has no partition yet. The invalid body tells its 404 from that of a missing route.
         *(request(f"POST {consumer}:seek", {"partition": 0, "offset": it}) for it in [1, "?"]),
         request(f"DELETE {consumer}"),
     ]
 
 
-def server_exchanges() -> list[dict[str, Any]]:
-    """Returns requests for the fixture `pushed`."""
-    path = "/onebox/v1/admin/versions"
-    code = base64.b64encode((FROZEN / "bundles/first.onebox").read_bytes()).decode()
-    command = {"version": "{version}", "revisions": "{revisions}"}
+def club_exchanges() -> list[dict[str, Any]]:
+    """Returns requests for the fixture `converting`."""
+    api, admin, acme = "/onebox/v1", "/onebox/v1/admin", {"Onebox_Tenant": "acme"}
+    repair = {"name": "gym", "reason": "a test", "events": json.dumps({"type": "Visited", "data": {"name": "gym"}})}
+    offer = {"price": {"currencyCode": "EUR", "units": "1"}, "lastDay": {"year": 2030}, "title": "a", "extra": 1,
+             "choices": [True], "discount": {"value": "0.5"}, "result": {"userID": "a"}}
+    rollback = {"action": "rollback", "version": "{version}", "revisions": "{revisions}", "acceptLoss": "false",
+                "unchecked": "false", "cursor": "start"}
     return [
-        request("GET /web/"),
-        request(f"POST {path}", {"action": "store", "name": "again", "code": code}, {"version": "/version"}),
-        request(f"GET {path}?version={{version}}"),
-        request(f"GET {path}", keep={"revisions": "/revisions"}),
-        request(f"POST {path}", {"action": "activate", "tenants": "acme", **command}),
-        request(f"GET {path}", keep={"revisions": "/revisions"}),
-        request(f"POST {path}", {"action": "rollback", **command}),
+        request("GET /v1/counts/pool/deep", **acme),
+        request("GET /web/help/"),
+        request("PATCH /v1/clubs/1/offers/2?update_mask=title,last_day", offer),
+        request("POST /v1/members", {"email": "no address"}),
+        request("GET /v1/probes/inexact"),
+        request(f"POST {api}/calls/club.v1.Club/GetVisits", {"name": "pool"}),
+        request(f"POST {api}/calls/club.v1.Club/GetVisits", {}),
+        request(f"GET {api}/watches?path=/v1/places/pool&path=/v1/places/gym", Accept="text/event-stream"),
+        request(f"GET {admin}/person-data?person=1", **acme),
+        request(f"GET {admin}/duplicates", **acme),
+        request(f"GET {admin}/timers", **acme),
+        request(f"POST {admin}/repairs", repair, {"plan": "/plan"}),
+        request(f"POST {admin}/repairs", {**repair, "plan": "{plan}", "allowOtherValues": "true"}),
+        request(f"GET {admin}/repairs"),
+        request(f"GET {admin}/versions", keep={"version": "/serving", "revisions": "/revisions"}),
+        # The migration prevents this rollback.
+        request(f"POST {admin}/versions", rollback),
     ]
 
 
@@ -321,7 +365,7 @@ def await_true(condition: Callable[[], bool]) -> None:
 def serving(folder: str, port: int, *words: str, **variables: str) -> Iterator[None]:
     program = variables.get("PROGRAM", "library")
     line = [BINARIES / EXECUTABLES.get(program, program), *words, "--listen", f"127.0.0.1:{port}"]
-    process = subprocess.Popen(line, cwd=folder, env=variables, stderr=subprocess.DEVNULL)
+    process = subprocess.Popen(line, cwd=folder, env={"RELEASE": sys.argv[1], **variables}, stderr=subprocess.DEVNULL)
     try:
         if "--peer-listen" in words:
             await_true(lambda: run("library", "cluster", "init", "--at", f"127.0.0.1:{PEER}")[0] == 0)
@@ -337,9 +381,10 @@ def node(folder: str, fixture: str) -> AbstractContextManager[None]:
     if not fixture:
         return serving(folder, NODE, "serve", "--specs", ONEBOX_PARTITIONS="2")
     subprocess.check_call(["tar", "-xzf", FROZEN / f"fixtures/{fixture}.tar.gz"], cwd=folder)
-    pushed = {"PROGRAM": "onebox-server", "ONEBOX_SERVICE": str(FROZEN / "bundles/first.onebox")}
+    pushed = {"PROGRAM": "onebox-server", "ONEBOX_SERVICE": str(FROZEN / "bundles/first.onebox"),
+              "ONEBOX_KEYRING": "keys", "ONEBOX_MASTER_KEY": "file:master.key"}
     return serving(folder, NODE, "serve", ONEBOX_SETTINGS="settings.toml", ONEBOX_ARCHIVE=f"file://{folder}/archive",
-                   **(pushed if fixture == "pushed" else {"PROGRAM": "payments"}))
+                   **(pushed if fixture == "converting" else {"PROGRAM": "payments"}))
 
 
 def exchange_all(fixture: str, results: list[dict[str, Any]]) -> tuple[list[dict[str, Any]], Any]:
@@ -373,12 +418,14 @@ def exchange_all(fixture: str, results: list[dict[str, Any]]) -> tuple[list[dict
                 "headers": {name: value if name in exact else None for name, value in headers.items() if name not in ignored},
                 "fields": sorted(set(filter(is_stable, fields(body)))),
             }
+            if status >= 400 and body and "reason" in body:
+                it["response"]["reason"] = body["reason"]
         return results, json.load(send(NODE, "GET", "/"))
 
 
 def list_routes() -> None:
     results = []
-    for name, fixture, exchanges in [("http-pushed", "pushed", server_exchanges),
+    for name, fixture, exchanges in [("http-converting", "converting", club_exchanges),
                                      ("http-waiting", "waiting", payments_exchanges), ("http", "", library_exchanges)]:
         (first, index), (second, _) = exchange_all(fixture, exchanges()), exchange_all(fixture, exchanges())
         assert first == second, [(one, other) for one, other in zip(first, second) if one != other]
