@@ -18,6 +18,7 @@ fn main() -> ExitCode {
     let code = match &release[..] {
         "9932910" => run_inventory(&program),
         "a8f1f152" => payments_a8f1f152::run(&program),
+        "226e0d70" => club_226e0d70::run(&program).or_else(|| payments_a8f1f152::run(&program)),
         _ => None,
     };
     code.unwrap_or_else(|| panic!("RELEASE={release:?} has no PROGRAM={program:?}"))
