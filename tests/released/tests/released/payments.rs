@@ -1,22 +1,20 @@
 //! The checks that all fixtures of the service `payments` share, in Rust and in TypeScript.
 //!
-//! `scripts/write-fixtures` explains the ids of the runs. Each fixture is paused.
+//! `scripts/fixtures/payments.sh` explains the ids of the runs. Each fixture is paused.
 
-mod clients;
 mod fixtures;
 mod programs;
-mod provider;
 mod typescript;
 
 use std::fs;
 
 use serde_json::{Value, json};
 
-use self::provider::Provider;
 use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_logs, compare_outputs};
 use crate::http::Client;
 use crate::machine::Machine;
+use crate::provider::Provider;
 use crate::release::Release;
 use crate::strict_reader::StrictReader;
 use crate::{metrics, real_release};
@@ -38,14 +36,14 @@ fn unpack(release: Release, fixture: &str) -> Machine {
 }
 
 /// Replaces the data directory of a fixture by a restored one.
-fn restore(machine: &Machine, source: &str) {
+pub(crate) fn restore(machine: &Machine, source: &str) {
     fs::remove_dir_all(machine.path("data")).expect("the fixture has a data directory");
     machine.run(&format!("restore --from {source} --data data"));
 }
 
 /// Runs a verb on the node of a client.
 #[track_caller]
-fn run_at(machine: &Machine, client: &Client, line: &str) -> String {
+pub(crate) fn run_at(machine: &Machine, client: &Client, line: &str) -> String {
     machine.run(&format!("{line} --at http://{}", client.address))
 }
 

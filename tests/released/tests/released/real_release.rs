@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use crate::activation::Format;
 use crate::machine::{Machine, Process, eventually, free_address, this_build};
-use crate::release::{A8F1F152, E124071, Release};
+use crate::release::{A8F1F152, E124071, R226E0D70, Release};
 
 fn binaries(release: Release) -> Option<PathBuf> {
     Some(PathBuf::from(env::var_os("RELEASED_BINARIES")?).join(release.commit))
@@ -78,6 +78,16 @@ fn an_activation_names_the_followers_of_e124071_which_continue_after_their_upgra
 fn an_activation_names_the_followers_of_a8f1f152_which_continue_after_their_upgrade() {
     let gateway = "gateway node on 127.0.0.1 (onebox 0.2.0) lacks format";
     upgrade_with_followers(A8F1F152, &[gateway, "second site on 127.0.0.1", "mirror on 127.0.0.1"]);
+}
+
+#[cfg_attr(feature = "long", test)]
+#[cfg_attr(not(feature = "long"), expect(dead_code))]
+fn an_activation_names_the_followers_of_226e0d70_which_continue_after_their_upgrade() {
+    let gateway = "gateway node on 127.0.0.1 (onebox 0.3.0) lacks format";
+    upgrade_with_followers(
+        R226E0D70,
+        &[gateway, "second site on 127.0.0.1", "mirror on 127.0.0.1"],
+    );
 }
 
 /// `outdated` are the descriptions of the followers in `cluster format status`.

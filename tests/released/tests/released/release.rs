@@ -9,6 +9,8 @@ use onebox_service::Format;
 pub(crate) struct Release {
     /// The name of its folder.
     pub(crate) commit: &'static str,
+    /// The service that was written against the release.
+    pub(crate) service: &'static str,
     /// The newest format of the release, which its fixtures have.
     pub(crate) format: Format,
     /// The fixtures of Rust services with a backup and an archive that are not encrypted, each
@@ -18,38 +20,66 @@ pub(crate) struct Release {
     pub(crate) directories: &'static [(&'static str, &'static str)],
 }
 
-pub(crate) const FIRST: Release =
-    Release { commit: "9932910", format: Format(1), copied: &[], directories: &[] };
+pub(crate) const FIRST: Release = Release {
+    commit: "9932910",
+    service: "inventory",
+    format: Format(1),
+    copied: &[],
+    directories: &[],
+};
 pub(crate) const E124071: Release = Release {
     commit: "e124071",
+    service: "library",
     format: Format::V3,
     copied: &[("partitions", 100)],
     directories: &[("plain", "data"), ("encrypted", "data"), ("partitions", "mirror")],
 };
 pub(crate) const A8F1F152: Release = Release {
     commit: "a8f1f152",
+    service: "payments",
     format: Format::V4,
     copied: &[("waiting", 80)],
     directories: &[("waiting", "data"), ("encrypted", "data"), ("placed", "node-1")],
 };
+pub(crate) const R226E0D70: Release = Release {
+    commit: "226e0d70",
+    service: "club",
+    format: Format::V5,
+    copied: &[("waiting", 80), ("sealed", 40)],
+    directories: &[
+        ("sealed", "data"),
+        ("encrypted", "data"),
+        ("staging", "data"),
+        ("placed", "node-1"),
+    ],
+};
 
 /// Turns functions that take a [`Release`] into tests `COMMIT::FUNCTION`, for one release and for
-/// each later one.
+/// each later one. A commit that begins with a digit has the prefix `r`.
 macro_rules! tests_since {
     (e124071: $($tests:tt)*) => {
-        tests_since!(@e124071 E124071 $($tests)*);
+        crate::release::tests_of!(e124071 E124071: $($tests)*);
         tests_since!(a8f1f152: $($tests)*);
     };
     (a8f1f152: $($tests:tt)*) => {
-        tests_since!(@a8f1f152 A8F1F152 $($tests)*);
+        crate::release::tests_of!(a8f1f152 A8F1F152: $($tests)*);
+        tests_since!(r226e0d70: $($tests)*);
     };
-    (@$module:ident $release:ident $($(#[$attribute:meta])* $test:ident,)*) => {
+    (r226e0d70: $($tests:tt)*) => {
+        crate::release::tests_of!(r226e0d70 R226E0D70: $($tests)*);
+    };
+}
+pub(crate) use tests_since;
+
+/// Like [`tests_since`], for one release.
+macro_rules! tests_of {
+    ($module:ident $release:ident: $($(#[$attribute:meta])* $test:ident,)*) => {
         mod $module {
             $(#[test] $(#[$attribute])* fn $test() { super::$test(crate::release::$release); })*
         }
     };
 }
-pub(crate) use tests_since;
+pub(crate) use tests_of;
 
 impl Release {
     /// Returns the path of a frozen file.

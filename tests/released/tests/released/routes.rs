@@ -86,6 +86,9 @@ fn check(recorded: &Value, response: &Response) -> Result<(), String> {
     {
         return Err(format!("the call fails with the gRPC status {code}"));
     }
+    if let Some(reason) = recorded.get("reason").filter(|it| **it != response.json()["reason"]) {
+        return Err(format!("the reason {reason} is missing in {}", response.body));
+    }
     let mut found = Vec::new();
     list_fields(&response.json(), "", &mut found);
     let mut fields = recorded["fields"].as_array().into_iter().flatten();

@@ -9,7 +9,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::machine::Machine;
-use crate::release::{A8F1F152, E124071, Release};
+use crate::release::{A8F1F152, E124071, R226E0D70, Release};
 
 const ADVICE: &str = "Until `cluster format activate`, a build may write only the active format. \
     Write the new bytes only while a newer format is active (see \
@@ -17,6 +17,11 @@ const ADVICE: &str = "Until `cluster format activate`, a build may write only th
 
 /// The ids of the platform's events follow this one.
 const PLATFORM_EVENTS: u64 = 1 << 27;
+
+const SECTOR_BYTES: usize = 4096;
+
+/// The tag of field 19010, with which a message with personal values begins.
+const ENVELOPE_TAG: [u8; 3] = [0x92, 0xa4, 0x09];
 
 pub(crate) struct StrictReader {
     release: Release,
@@ -120,28 +125,54 @@ impl StrictReader {
         );
     }
 
-    /// Finds the records in the pages of a checkpoint. Older pages can have older records.
     fn check_checkpoint(&self, bytes: &[u8]) -> Result<(), String> {
+        let first_sectors = bytes.chunks(SECTOR_BYTES).take(2);
+        let newest = first_sectors.max_by_key(|copy| u64_at(copy, 8)).unwrap_or_default();
+        let is_valid = match newest.get(16..).and_then(|it| it.strip_prefix(b"oneboxly")) {
+            Some(header) => {
+                self.release.format.0 >= 5 && self.reads_manifest(header, bytes) == Some(true)
+            }
+            None => self.reads_redb(bytes),
+        };
+        match is_valid {
+            true => Ok(()),
+            false => Err("the checkpoint has another layout or version".to_owned()),
+        }
+    }
+
+    /// Checks the manifest of a checkpoint with layers, and its record unless that is encrypted.
+    fn reads_manifest(&self, header: &[u8], file: &[u8]) -> Option<bool> {
+        let [keyring, number, offset, length] = [0, 8, 16, 24].map(|at| u64_at(header, at));
+        // The file has the first sector of its content twice.
+        let stored = file.get(SECTOR_BYTES + offset? as usize..)?.get(..length? as usize)?;
+        if keyring? != 0 {
+            return Some(true);
+        }
+        let (mut manifest, checksum) = stored.split_last_chunk()?;
+        let is_intact = u32::from_le_bytes(*checksum) == crc32c(manifest) ^ number? as u32;
+        let record_bytes = prost::decode_length_delimiter(&mut manifest).ok()?;
+        Some(is_intact && self.reads_record(manifest.get(..record_bytes)?)?)
+    }
+
+    /// Checks the checkpoint record at the beginning of some bytes.
+    fn reads_record(&self, record: &[u8]) -> Option<bool> {
+        let number = |at: usize| Some(u32::from_le_bytes(*record.get(at..)?.first_chunk()?));
+        let membership = number(104).map(|length| if length == u32::MAX { 0 } else { length })?;
+        let rest = record.get(4..108 + membership as usize)?;
+        Some(number(0)? == crc32c(rest) && self.reads_version(number(4)?, 2))
+    }
+
+    /// Finds the records in the pages of a database. Older pages can have older records.
+    fn reads_redb(&self, bytes: &[u8]) -> bool {
         // The record has the first key of its page, and the keys `directory` and `keyring` follow.
         const KEYS: &[u8] = b"checkpointdirectorykeyring";
-        let is_valid = |record: &[u8]| {
-            let number = |at: usize| Some(u32::from_le_bytes(*record.get(at..)?.first_chunk()?));
-            let membership =
-                number(104).map(|length| if length == u32::MAX { 0 } else { length })?;
-            let rest = record.get(4..108 + membership as usize)?;
-            let checksum = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, rest) as u32;
-            Some(number(0)? == checksum && self.reads_version(number(4)?, 2))
-        };
         // The keys of a page precede its values, and are within its first bytes.
         let records = bytes.chunks(4096).filter_map(|page| {
             let at = page[..page.len().min(64)].windows(KEYS.len()).position(|it| it == KEYS)?;
             Some(&page[at + KEYS.len()..])
         });
-        let valid: Vec<bool> = records.map(|record| is_valid(record) == Some(true)).collect();
-        match !valid.is_empty() && !valid.contains(&false) {
-            true => Ok(()),
-            false => Err("the checkpoint record has another layout or version".to_owned()),
-        }
+        let valid: Vec<bool> = records.map(|it| self.reads_record(it) == Some(true)).collect();
+        !valid.is_empty() && !valid.contains(&false)
     }
 
     /// Verifies a backup file, and returns its records.
@@ -189,6 +220,11 @@ impl StrictReader {
             let content = self.contents.get(&(message.to_owned(), number.to_string()));
             let content = content.ok_or_else(|| format!("{message} has no field {number}"))?;
             match (&content[..], field) {
+                ("bytes", Field::Bytes(bytes)) if bytes.starts_with(&ENVELOPE_TAG) => {
+                    if let Some((_, Field::Bytes(envelope))) = next_field(&mut &bytes[..]) {
+                        self.check_place("envelope", "-", envelope)?;
+                    }
+                }
                 ("varint", Field::Varint(_)) | ("bytes", Field::Bytes(_)) => {}
                 ("fixed64", Field::Fixed64) | ("fixed32", Field::Fixed32) => {}
                 (valid, Field::Varint(value))
@@ -262,6 +298,14 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).expect("the folder exists").flatten();
     let expand = |path: PathBuf| if path.is_dir() { files_below(&path) } else { vec![path] };
     entries.flat_map(|entry| expand(entry.path())).filter(|path| path.is_file()).collect()
+}
+
+fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
+    Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
+}
+
+fn crc32c(bytes: &[u8]) -> u32 {
+    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
 }
 
 fn decompress(block: &[u8]) -> Result<Vec<u8>, String> {
@@ -353,4 +397,25 @@ fn format_4_is_closed() {
         assert_eq!(reader.check_message(message, bytes), Err(problem.to_owned()));
     }
     assert_eq!(reader.object(b"oneboxar\x05\0\0\0"), Err("the version is 5".to_owned()));
+}
+
+#[test]
+fn format_5_is_closed() {
+    let reader = StrictReader::of(R226E0D70);
+    for (message, bytes, problem) in [
+        ("Entry", &[0x10, 6][..], "field 2 of Entry is Varint(6), not 3|4|5"),
+        ("Private", &[0x0a, 6, 0x92, 0xa4, 0x09, 2, 0x40, 1], "Envelope has no field 8"),
+        ("Record", &[0x30, 39], "it has no record 39"),
+        ("SnapshotRow", &[0x0a, 4, 0x14, 0x14, 0x15, 89], "it has no row 89"),
+        ("Event", &[0x08, 0x93, 0x80, 0x80, 0x40], "it has no event 19"),
+    ] {
+        assert_eq!(reader.check_message(message, bytes), Err(problem.to_owned()));
+    }
+    assert_eq!(reader.object(b"oneboxar\x06\0\0\0"), Err("the version is 6".to_owned()));
+
+    let machine = Machine::new(R226E0D70, "club").with_fixture("staging");
+    let checkpoint =
+        fs::read(machine.path("data/partition-0/checkpoint.redb")).expect("the file exists");
+    assert_eq!(reader.check_checkpoint(&checkpoint), Ok(()));
+    assert!(StrictReader::of(A8F1F152).check_checkpoint(&checkpoint).is_err());
 }

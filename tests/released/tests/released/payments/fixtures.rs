@@ -5,16 +5,23 @@ use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
 use crate::machine::{Process, eventually};
 use crate::real_release;
-use crate::release::{Release, tests_since};
+use crate::release::{Release, tests_of};
 use crate::strict_reader::{StrictReader, object_names};
 
-tests_since! { a8f1f152:
+tests_of! { a8f1f152 A8F1F152:
     a_killed_node_continues_grows_and_prunes_in_its_format,
     an_encrypted_node_continues_after_the_activation,
     an_encrypted_backup_is_restored_and_continues,
     a_pruned_archive_is_restored_and_continues_after_the_activation,
     a_moment_whose_checkpoint_is_pruned_is_restored,
     archived_entries_write_the_same_rows_and_give_the_same_results,
+    placed_partitions_continue,
+    placed_partitions_continue_after_the_activation,
+}
+
+tests_of! { r226e0d70 R226E0D70:
+    a_killed_node_continues_grows_and_prunes_in_its_format,
+    a_pruned_archive_is_restored_and_continues_after_the_activation,
     placed_partitions_continue,
     placed_partitions_continue_after_the_activation,
 }

@@ -3,13 +3,17 @@
 
 use super::unpack;
 use crate::machine::Machine;
-use crate::release::{Release, tests_since};
+use crate::release::{Release, tests_of};
 use crate::routes::check_exchanges;
 
-tests_since! { a8f1f152:
+tests_of! { a8f1f152 A8F1F152:
     the_specs_and_apply_lock_pass,
     the_saved_runs_of_both_languages_can_continue,
     the_workload_runs_in_the_simulator,
+    each_route_and_header_works,
+}
+
+tests_of! { r226e0d70 R226E0D70:
     each_route_and_header_works,
 }
 

@@ -9,11 +9,11 @@ use crate::commands::check_commands;
 use crate::http::Client;
 use crate::machine::{Machine, this_build};
 use crate::outside_programs::require;
-use crate::release::{Release, tests_since};
+use crate::release::{Release, tests_of};
 use crate::routes::check_exchanges;
 use crate::strict_reader::StrictReader;
 
-tests_since! { a8f1f152:
+tests_of! { a8f1f152 A8F1F152:
     the_generic_server_has_its_verbs_and_flags,
     each_route_of_versions_works,
     a_pushed_service_continues,

@@ -7,24 +7,27 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use http::HeaderMap;
+
 use crate::http::read_head;
 use crate::machine::WAIT_MAX;
 
 #[derive(Clone)]
-pub(super) struct Request {
+pub(crate) struct Request {
     /// The method, the path and the body.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// The idempotency key.
-    pub(super) key: String,
+    pub(crate) key: String,
+    pub(crate) headers: HeaderMap,
 }
 
-pub(super) struct Provider {
-    pub(super) address: SocketAddr,
+pub(crate) struct Provider {
+    pub(crate) address: SocketAddr,
     requests: Arc<Mutex<Vec<Request>>>,
 }
 
 impl Provider {
-    pub(super) fn start() -> Provider {
+    pub(crate) fn start() -> Provider {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         listener.set_nonblocking(true).expect("the socket is open");
         let address = listener.local_addr().expect("the socket is open");
@@ -44,7 +47,7 @@ impl Provider {
         provider
     }
 
-    pub(super) fn requests(&self) -> Vec<Request> {
+    pub(crate) fn requests(&self) -> Vec<Request> {
         self.requests.lock().expect("no thread has panicked").clone()
     }
 }
@@ -58,7 +61,7 @@ fn respond(mut stream: &TcpStream, requests: &Mutex<Vec<Request>>) -> Result<(),
     let mut text = line.replace("HTTP/1.1", "");
     reader.take(header("content-length").unwrap_or("0").parse()?).read_to_string(&mut text)?;
     let key = header("idempotency-key").unwrap_or("no key").to_owned();
-    let request = Request { text: text.trim_end().to_owned(), key };
+    let request = Request { text: text.trim_end().to_owned(), key, headers };
     requests.lock().expect("no thread has panicked").push(request);
     let body = if line.starts_with("GET") { r#"[{"id": "h_1"}]"# } else { r#"{"id": "ch_1"}"# };
     let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";

@@ -16,14 +16,15 @@ tests_since! { a8f1f152:
 }
 
 fn the_npm_package_and_its_program_work(release: Release) {
-    let machine = Machine::new(release, "payments");
+    let machine = Machine::new(release, release.service);
     machine.copy_frozen("clients/program.mjs", "program.mjs");
     let modules = installed("clients", "node_modules");
     fs::create_dir(machine.path("node_modules")).expect("the folder is writable");
     for name in ["react", "react-dom", "@types"] {
         symlink(modules.join(name), machine.path("node_modules").join(name)).expect("it is new");
     }
-    check_packages(&machine, "npm", "node_modules/payments-client", |arguments| {
+    let folder = format!("node_modules/{}-client", release.service);
+    check_packages(&machine, "npm", &folder, |arguments| {
         let flags = "--strict --allowJs --noEmit --skipLibCheck --module nodenext --types node";
         let mut tsc = Command::new(modules.join(".bin/tsc"));
         run(&machine, tsc.args(flags.split(' ')).arg("program.mjs"))?;
@@ -32,7 +33,7 @@ fn the_npm_package_and_its_program_work(release: Release) {
 }
 
 fn the_python_package_and_its_program_work(release: Release) {
-    let machine = Machine::new(release, "payments");
+    let machine = Machine::new(release, release.service);
     machine.copy_frozen("clients/program.py", "program.py");
     let tools = installed("clients", "");
     let python = || Command::new(tools.join("bin/python"));
@@ -55,7 +56,7 @@ fn check_packages(
     let key = machine.run("keys create ann --role events --at data");
     let key = key.trim();
     let ann = node.client().with("Authorization", &format!("Bearer {key}"));
-    eventually(|| ann.try_get("/v1/notes"));
+    eventually(|| ann.try_get("/onebox/v1/events"));
     let check = |tenant| {
         node.client().call("POST /onebox/v1/tenants", &format!(r#"{{"name": "{tenant}"}}"#));
         check([&format!("http://{}", node.client().address), tenant, key])

@@ -1,0 +1,173 @@
+//! The checks that the fixtures of the service `club` share, in Rust and in TypeScript.
+//!
+//! `scripts/fixtures/club.sh` explains the ids. Each fixture is paused. Of the members Ann (1),
+//! Bob (2), Cleo (3) and Dora (4), the release has erased Bob and Cleo.
+
+mod fixtures;
+mod typescript;
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use crate::activation::{Format, select_format};
+use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
+use crate::http::Client;
+use crate::machine::{Machine, Process, eventually};
+use crate::provider::Provider;
+use crate::real_release;
+use crate::release::Release;
+use crate::strict_reader::StrictReader;
+
+/// The tenants with waiting work. The second one has moved to another partition.
+const TENANTS: [&str; 2] = ["acme", "moved"];
+const ANN: &str = "ann@club.example";
+
+/// Unpacks a fixture, and selects the settings that it needs.
+fn unpack(release: Release, fixture: &str) -> Machine {
+    let mut machine = Machine::new(release, "club").with_fixture(fixture);
+    machine.set("ONEBOX_SETTINGS", "settings.toml");
+    machine.use_keyring_and_archive();
+    machine
+}
+
+/// Serves `./data`, compares it with the records of the release, and completes its waiting work.
+/// `more` continues the parts that only this fixture has.
+fn open_and_continue(
+    machine: &mut Machine,
+    origin: Origin,
+    format: Format,
+    more: impl FnOnce(&Machine, &Client),
+) {
+    let provider = Provider::start();
+    machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
+    // Log time stays in 2021, because it follows no leap of more than 180 days by default.
+    let node = machine.serve("serve");
+    let client = node.client();
+    select_format(machine, "data", format);
+    compare_answers(machine, &client, origin);
+    // Each verb of the generic server loads the bundle, so one format is enough for these.
+    if format == Format::Kept {
+        compare_outputs(machine, &client);
+        compare_logs(machine, "data");
+    }
+    assert!(provider.requests().is_empty(), "the pause lasts");
+    client.call("POST /onebox/v1/admin/resume", "{}");
+    for tenant in TENANTS {
+        finish_runs(&client.of(tenant));
+        check_lookups(&client.of(tenant));
+    }
+    more(machine, &client);
+    for tenant in TENANTS {
+        assert_eq!(client.of(tenant).call("DELETE /v1/members/4", ""), true);
+    }
+    node.stop();
+    fire_timers(machine, format, ANN);
+    assert_mails_were_sent_once(machine, &provider);
+}
+
+/// Applies the archived entries again, and replays their requests.
+fn verify_archive(machine: &Machine) {
+    compare_digests(machine, "verification.txt", &machine.run("archive verify"));
+    // In the other tenants, a replay of `Leave` finds its person erased already.
+    machine.run("replay --tenant default");
+}
+
+fn finish_runs(client: &Client) {
+    for run in [7, 8] {
+        client.call(&format!("POST /v1/welcomes/{run}:confirm"), "{}");
+    }
+    client.await_value("/v1/welcomes/5", "/response/id", "ch_1");
+    client.await_value("/v1/welcomes/6", "/refusal", "UNKNOWN");
+    client.await_value("/v1/welcomes/7", "/response/id", "ch_1");
+    client.await_value("/v1/welcomes/8", "/done", true);
+}
+
+/// Checks that the unique index has the address of Ann, and lacks that of Bob.
+fn check_lookups(client: &Client) {
+    let sign_up = |email| json!({ "email": email, "locker": "new" }).to_string();
+    let taken = client.try_call("POST /v1/members", &sign_up(ANN));
+    assert!(taken.as_ref().is_err_and(|error| error.contains("AddressTaken")), "{taken:?}");
+    let bob = client.call("POST /v1/members", &sign_up("bob@club.example"));
+    assert_eq!(bob["email"], "bob@club.example");
+}
+
+/// Lets log time reach the present, and checks the bills and the stored bytes. Only Ann can still
+/// have an address.
+fn fire_timers(machine: &mut Machine, format: Format, address_of_ann: &str) {
+    machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
+    // A timer catches up by one time in each heartbeat.
+    machine.set("ONEBOX_HEARTBEAT_MS", "10");
+    let check = |node: &Process| {
+        for client in TENANTS.map(|tenant| node.client().of(tenant)) {
+            await_bills(&client, address_of_ann);
+            assert_addresses(&client, [address_of_ann, "", "", ""]);
+        }
+    };
+    let node = machine.serve("serve");
+    check(&node);
+    let reader = StrictReader::of(machine.release);
+    if format == Format::Kept {
+        reader.check_node(machine, "", "data");
+    }
+    node.stop();
+    if format == Format::Kept {
+        reader.check_folder(&machine.path("data"));
+    }
+    real_release::open_again(machine, "serve", format, check);
+}
+
+#[track_caller]
+fn assert_addresses(client: &Client, expected: [&str; 4]) {
+    let address = |id| client.call(&format!("GET /v1/members/{id}"), "")["email"].take();
+    assert_eq!([1, 2, 3, 4].map(address), expected);
+}
+
+/// Waits until the monthly timer has fired for each month since 2021, and the others have skipped
+/// their missed times.
+fn await_bills(client: &Client, address_of_ann: &str) {
+    for (period, address) in [("month", address_of_ann), ("week", ""), ("day", "")] {
+        client.await_value(&format!("/v1/accounts/{period}"), "/email", address);
+    }
+    let bills = |period| client.call(&format!("GET /v1/accounts/{period}"), "")["bills"].as_u64();
+    for period in ["week", "day"] {
+        // Noon can pass during the test.
+        assert!(matches!(bills(period), Some(1 | 2)), "{:?} bills of a {period}", bills(period));
+        let due = next_bill(client, period);
+        assert!(due.contains("T03:00:00"), "{due} is not noon in Tokyo");
+    }
+    eventually(|| {
+        let due = next_bill(client, "month");
+        let number = |range: std::ops::Range<usize>| due[range].parse::<u64>().expect("a number");
+        let [year, month, day] = [0..4, 5..7, 8..10].map(number);
+        let noon_in_berlin = if (3..=9).contains(&month) { "T10:00:00" } else { "T11:00:00" };
+        // While the timer catches up, it is due at once.
+        let is_on_calendar = day >= 28 && due[10..].starts_with(noon_in_berlin);
+        match bills("month") {
+            Some(bills) if is_on_calendar && bills == (year - 2021) * 12 + month - 1 => Ok(()),
+            bills => Err(format!("{bills:?} monthly bills precede {due}")),
+        }
+    });
+}
+
+/// Returns the time at which the timer of a period is due.
+fn next_bill(client: &Client, period: &str) -> String {
+    let page = client.call("GET /onebox/v1/admin/timers", "");
+    let mut timers = page["timers"].as_array().into_iter().flatten();
+    let due = timers.find(|it| it["data"]["period"] == period).and_then(|it| it["due"].as_str());
+    due.unwrap_or_else(|| panic!("the timer of each {period} is missing in {page}")).to_owned()
+}
+
+/// Checks that Ann has two mails in each tenant, with the keys that the release gives them.
+fn assert_mails_were_sent_once(machine: &Machine, provider: &Provider) {
+    let (to_ann, to_bob): (Vec<_>, Vec<_>) =
+        provider.requests().into_iter().partition(|it| it.headers["x-member"] == "1");
+    let text = "POST /v1/mails since=86400&tags=fee%2C12.50&to=ann%40club.example";
+    assert_eq!(Vec::from_iter(to_ann.iter().map(|it| &it.text)), [text; 4]);
+    let released = machine.read("call-keys.txt");
+    let keys = BTreeSet::from_iter(to_ann.iter().map(|it| &it.key[..]));
+    assert_eq!(released.lines().filter(|key| keys.contains(key)).count(), 4, "new keys: {keys:?}");
+    // Only run 8 calls, with an empty address.
+    let text = "POST /v1/mails since=86400&tags=fee%2C12.50";
+    assert_eq!(Vec::from_iter(to_bob.iter().map(|it| &it.text)), [text; 2]);
+}
