@@ -688,7 +688,7 @@ fn drills_on_a_network() {
             command.env(NEXT, next_version::build());
         }
         if wanted == "release" {
-            let commit = std::env::var("ONEBOX_DRILL_RELEASE").unwrap_or("a8f1f152".to_owned());
+            let commit = std::env::var("ONEBOX_DRILL_RELEASE").unwrap_or("226e0d70".to_owned());
             command.env(RELEASED, released::binary(&commit));
         }
         // Only root outside of a user namespace can mount and freeze a disk.
