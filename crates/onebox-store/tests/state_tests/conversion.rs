@@ -55,6 +55,7 @@ fn check(state: &State, what: &str) {
 }
 
 #[test]
+#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
 fn a_conversion_survives_a_kill_or_a_power_loss_at_each_operation() {
     let legacy = fixture::disk_in(Format::V4);
     flush_up_to(&mut open(&legacy).unwrap(), 1).unwrap();

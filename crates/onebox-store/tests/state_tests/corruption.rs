@@ -3,12 +3,11 @@
 use std::panic;
 use std::sync::Arc;
 
+use fastrand::Rng;
 use onebox_service::{Fault, FaultKind, Format, Keyspace, KeyspaceMut, TenantId, keyspace};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{Chain, State, StateOptions};
 use onebox_store::{Disk, DiskFile, NodeId, OpenMode};
-
-use fastrand::Rng;
 
 use crate::fixture::{self, Rows, Writes, apply, random_bytes, scan};
 
@@ -134,6 +133,12 @@ fn write_to_corrupt_checkpoint(state: &mut State) -> Result<(), Fault> {
 
 #[test]
 fn corruption_is_detected_by_reads_and_by_a_scrub() {
+    damage_at_random(Format::V5);
+}
+
+#[test]
+#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
+fn corruption_is_detected_by_reads_and_by_a_scrub_in_format_4() {
     // redb panics on some corrupt pages. Suppress the messages of these panics.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -141,7 +146,7 @@ fn corruption_is_detected_by_reads_and_by_a_scrub() {
             hook(info);
         }
     }));
-    fixture::FORMATS.into_iter().for_each(damage_at_random);
+    damage_at_random(Format::V4);
 }
 
 fn damage_at_random(format: Format) {

@@ -3,12 +3,11 @@
 
 use std::sync::Arc;
 
+use fastrand::Rng;
 use onebox_service::{Fault, FaultKind, Format, Keyspace};
 use onebox_store::Disk;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::state::{State, StateOptions};
-
-use fastrand::Rng;
 
 use crate::fixture::{
     self, Rows, Writes, apply, assert_holds, digest_of, options, position, random_bytes,
@@ -48,8 +47,13 @@ fn recovered_index(disk: &MemoryDisk, history: &[Rows], what: &str) -> u64 {
 
 #[test]
 fn a_power_loss_leaves_the_checkpoint_at_a_flushed_position() {
-    lose_power(Format::V4, 120);
     lose_power(Format::V5, 10);
+}
+
+#[test]
+#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
+fn a_power_loss_leaves_a_flushed_position_in_format_4() {
+    lose_power(Format::V4, 120);
 }
 
 fn lose_power(format: Format, operations: u64) {
@@ -189,8 +193,13 @@ fn fill_disk(format: Format) {
 
 #[test]
 fn a_killed_process_and_then_a_power_loss_leave_the_checkpoint_at_a_flushed_position() {
-    kill_and_lose_power(Format::V4, 60);
     kill_and_lose_power(Format::V5, 14);
+}
+
+#[test]
+#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
+fn a_killed_process_and_then_a_power_loss_leave_a_flushed_position_in_format_4() {
+    kill_and_lose_power(Format::V4, 60);
 }
 
 fn kill_and_lose_power(format: Format, operations: u64) {

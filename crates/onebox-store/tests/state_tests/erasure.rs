@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use fastrand::Rng;
-use onebox_service::{Fault, TenantId, keyspace};
+use onebox_service::{Fault, Format, TenantId, keyspace};
 use onebox_store::keys::{KeyTree, Keys, owner_of};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{State, StateOptions};
@@ -66,7 +66,17 @@ fn write(state: &mut State, rows: &mut Rows, writes: &Writes) {
 
 #[test]
 fn the_destruction_of_keys_changes_no_rows_of_other_tenants() {
-    for (seed, format) in (0..4).flat_map(|seed| fixture::FORMATS.map(|it| (seed, it))) {
+    erase_at_random(Format::V5);
+}
+
+#[test]
+#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
+fn the_destruction_of_keys_changes_no_rows_of_other_tenants_in_format_4() {
+    erase_at_random(Format::V4);
+}
+
+fn erase_at_random(format: Format) {
+    for seed in 0..4 {
         let (mut rng, postpones_merges) = (Rng::with_seed(seed), seed > 0);
         let disk = Arc::new(EncryptedDisk {
             files: fixture::disk_in(format),
