@@ -12,7 +12,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-CRATES = ["onebox", "onebox_schema", "onebox_script", "onebox_service", "onebox_simulator"]
+CRATES = ["onebox", "onebox_schema", "onebox_script", "onebox_service", "onebox_simulator",
+          "onebox_api", "onebox_verbs"]
 
 os.chdir(sys.argv[1])
 os.environ["RUSTC_BOOTSTRAP"] = "1"
@@ -31,7 +32,7 @@ def linked(library: dict) -> dict[str, dict]:
 
 by_name = {it["target"]["name"]: it for it in libraries}
 by_name |= linked(by_name["onebox"])
-for name in CRATES:
+for name in filter(by_name.__contains__, CRATES):
     library = by_name[name]
     package = next(it for it in metadata["packages"] if it["id"] == library["package_id"])
     direct = {it["name"].replace("-", "_") for it in package["dependencies"]}

@@ -47,7 +47,7 @@ def run(program: str, *words: str, **variables: str) -> tuple[int, str]:
 
 def hidden_candidates() -> dict[str, list[str]]:
     """Returns the hidden names and aliases of flags (`arg`) and of verbs (`command`)."""
-    source = "".join(file.read_text() for crate in ("onebox", "onebox-typescript")
+    source = "".join(file.read_text() for crate in ("onebox", "onebox-verbs", "onebox-typescript")
                      for file in (CHECKOUT / "crates" / crate / "src").rglob("*.rs"))
     names = {"arg": set(re.findall(r'mut_arg\("(\w+)".*hide\(', source)), "command": set()}
     for kind, options, name in re.findall(r"#\[(arg|command)\((.*)\)\]\n +(?:pub\S* )?(\w+)", source):

@@ -67,7 +67,7 @@ BY_HAND = {
 
 crates = Path(sys.argv[2]) / "crates"
 files = [*(crates / "onebox-service/src").rglob("*.rs"), *(crates / "onebox-replica/src").rglob("*.rs"),
-         crates / "onebox-node/src/tools/backup/file.rs"]
+         *crates.glob("onebox-copies/src/**/*.rs"), *crates.glob("*/src/**/backup/file.rs")]
 # The body of each type that prost encodes, by name and file.
 bodies: dict[str, dict[Path, str]] = {}
 for file in (it for it in files if not it.name.endswith("_tests.rs")):

@@ -15,7 +15,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 10] = [
             ("replica", "body_bytes_max response_bytes_max queue_requests_max queue_bytes_max"),
             ("replica", "REQUEST_REFUSED_AFTER REQUEST_REFUSED_FOR REQUEST_RESTART_AFTER"),
             ("gateway", "HEAD_BYTES_MAX QUERY_PARAMETERS_MAX KEY_CHARS_MAX"),
-            ("", "NESTING_MAX"),
+            ("api", "NESTING_MAX"),
             ("service", "TENANT_CHARS_MAX STRUCT_LEVELS_MAX WEBHOOK_ID_RETENTION_MICROS"),
             ("gateway", "WEBHOOK_ID_BYTES_MAX WEBHOOK_EVENTS_MAX WEBHOOK_FORM_FIELDS_MAX"),
         ],
@@ -39,7 +39,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 10] = [
             ("service", "CONSUMERS_MAX CONSUMER_TYPES_MAX TOPIC_PARTITIONS_MAX"),
             ("service", "KAFKA_RECORD_BYTES_MAX PARKED_RECORDS_MAX CONSUMER_SERIES_MAX"),
             ("service", "OUTSIDE_CALL_BYTES_MAX WAITING_OUTSIDE_CALLS_MAX"),
-            ("", "CALL_PATH_BYTES_MAX CALL_HEADERS_BYTES_MAX"),
+            ("api", "CALL_PATH_BYTES_MAX CALL_HEADERS_BYTES_MAX"),
             ("node", "CALL_RESPONSE_BYTES_MAX"),
             ("replica", "CALL_REASON_BYTES_MAX LISTED_CALLS_MAX"),
         ],
@@ -148,8 +148,7 @@ fn source(crate_name: &str, file: &str, text: &str) -> String {
             Err(_) => Vec::from_iter(fs::read_to_string(path).ok().filter(|it| it.contains(text))),
         }
     }
-    let folder =
-        repository().join(format!("crates/onebox-{crate_name}").trim_end_matches('-')).join("src");
+    let folder = repository().join(format!("crates/onebox-{crate_name}")).join("src");
     let mut found = search(&folder, file, text);
     assert_eq!(found.len(), 1, "the number of files in onebox-{crate_name} with `{text}`");
     found.remove(0)
