@@ -27,13 +27,14 @@ const EXAMPLE: &str = "inventory";
 const LICENSES: &str = "LICENSE-*";
 const MANUAL: [&str; 3] = [":(glob)*.md", "docs", LICENSES];
 /// The files that the build of a service in Rust needs, and the packages that their manifests name.
-const CRATES: [&str; 7] = [
+const CRATES: [&str; 8] = [
     "Cargo.*",
     "README.md",
     LICENSES,
     "crates",
     ":!crates/onebox-cli",
     "services/inventory",
+    "tests/harness",
     "xtask/unify",
 ];
 /// Each shell, and the name under which it looks for the completions of the binary `{}`.
