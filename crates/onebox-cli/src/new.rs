@@ -295,20 +295,24 @@ overflow-checks = true
 # `cargo run` and `cargo test` share this profile, so that they compile each dependency once.
 [profile.dev]
 debug = "line-tables-only"
+lto = "off"
 
 # Build scripts use some dependencies, too. With equal profiles, cargo compiles these once.
 [profile.dev.package."*"]
 debug = false
+debug-assertions = false
+incremental = false
 
 # The crates that `simulate` runs. Your own code stays quick to compile.
 [profile.dev.package]
 onebox-client = {{ opt-level = 1 }}
-onebox-replica = {{ opt-level = 1, debug-assertions = false }}
+onebox-copies = {{ opt-level = 1 }}
+onebox-replica = {{ opt-level = 1 }}
 onebox-service = {{ opt-level = 1 }}
 onebox-simulator = {{ opt-level = 1 }}
-onebox-store = {{ opt-level = 2, debug-assertions = false }}
+onebox-store = {{ opt-level = 2 }}
 raft = {{ opt-level = 1 }}
-redb = {{ opt-level = 1, debug-assertions = false }}
+redb = {{ opt-level = 1 }}
 "#,
         origin.dependency("onebox"),
         origin.dependency("onebox-schema"),
