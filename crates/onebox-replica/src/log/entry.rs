@@ -7,7 +7,7 @@
 //!
 //! ```
 //! # fn read(data: &[u8]) -> Result<(), String> {
-//! # use crate::entry::Entry;
+//! # use onebox_replica::entry::Entry;
 //! for record in Entry::decode(data)?.records() {
 //!     let record = record?;
 //!     for event in record.private()?.events() {
