@@ -16,7 +16,7 @@ pub(crate) const LOCK_NAME: &str = "schema.lock";
 ///
 /// ```no_run
 /// // In the function `main` of build.rs:
-/// crate::build("inventory.proto");
+/// onebox_schema::build("inventory.proto");
 /// ```
 ///
 /// The function also maintains `schema.lock` in the same folder. This file describes the stored
@@ -34,7 +34,7 @@ pub fn build(proto: impl AsRef<Path>) {
 ///
 /// ```no_run
 /// // orders.proto contains `import "inventory.proto";`.
-/// crate::build_with_imports("orders.proto", &["../inventory"]);
+/// onebox_schema::build_with_imports("orders.proto", &["../inventory"]);
 /// ```
 ///
 /// The messages of an imported service are in a module with the name of the service, for example
@@ -115,7 +115,7 @@ fn read_lock(path: &Path) -> Result<Option<String>, SchemaError> {
 }
 
 fn out_folder() -> Result<PathBuf, SchemaError> {
-    let message = "OUT_DIR is not set; call `crate::build` from a build script";
+    let message = "OUT_DIR is not set; call `onebox_schema::build` from a build script";
     env::var_os("OUT_DIR")
         .map(PathBuf::from)
         .ok_or_else(|| SchemaError::of_file("build.rs", message))

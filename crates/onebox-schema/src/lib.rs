@@ -1,7 +1,7 @@
 //! Compiles a service's proto, at build time, into its typed tables, events, refusals, methods and
 //! routes.
 //!
-//! An author's `build.rs` is one line: `fn main() { crate::build("inventory.proto") }`. An
+//! An author's `build.rs` is one line: `fn main() { onebox_schema::build("inventory.proto") }`. An
 //! invalid schema fails the build with `inventory.proto:LINE: message`, and nothing is generated.
 //!
 //! Reading order: [`compile`], `source` (files to descriptors), `model` (descriptors to a validated

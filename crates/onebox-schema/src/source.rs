@@ -120,7 +120,7 @@ fn located(error: &protox::Error, name: &str) -> SchemaError {
     let advice = match error.is_file_not_found() {
         true => {
             "; in TypeScript, copy the file to the folder imports; in Rust, copy it beside the \
-                 schema, or pass its folder to `crate::build_with_imports`"
+                 schema, or pass its folder to `onebox_schema::build_with_imports`"
                 .to_owned()
         }
         false => allowed_fields(&error.to_string()),

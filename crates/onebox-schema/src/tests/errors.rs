@@ -118,7 +118,7 @@ fn syntax_and_unknown_types() {
         expect![[r#"
             shop.proto:1: import 'nowhere.proto' not found; in TypeScript, copy the file to the
             folder imports; in Rust, copy it beside the schema, or pass its folder to
-            `crate::build_with_imports`
+            `onebox_schema::build_with_imports`
         "#]],
     );
 }

@@ -125,7 +125,7 @@ fn an_import_needs_a_file_and_a_free_name() {
         expect![[r#"
         shop.proto:1: import 'bank.proto' not found; in TypeScript, copy the file to the
         folder imports; in Rust, copy it beside the schema, or pass its folder to
-        `crate::build_with_imports`
+        `onebox_schema::build_with_imports`
     "#]],
     );
     check(
