@@ -193,7 +193,13 @@ impl Process {
 
     /// Returns the address for clients, which changes when the process restarts by itself.
     fn find_address(&self) -> Option<SocketAddr> {
-        Some(SocketAddr::from(([127, 0, 0, 1], self.server.logged_address()?.port())))
+        // A process with several services logs a host name for each.
+        self.log().lines().rev().find_map(|line| {
+            let line: Value = serde_json::from_str(line).ok()?;
+            line["message"].as_str().filter(|message| message.starts_with("serving"))?;
+            let (_, port) = line["address"].as_str()?.rsplit_once(':')?;
+            Some(SocketAddr::from(([127, 0, 0, 1], port.parse().ok()?)))
+        })
     }
 
     /// Waits until the process listens.
