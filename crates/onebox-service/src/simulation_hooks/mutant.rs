@@ -1,7 +1,7 @@
 //! Mutants: deliberate bugs that test whether the simulator finds them.
 //!
 //! Without the cargo feature `mutants`, [`mutant`] is the constant `false` and the compiler removes
-//! the faulty code. Only the simulator's own tests enable the feature.
+//! the faulty code. Only tests enable the feature, and the build that they share with `cargo run`.
 
 #[cfg(feature = "mutants")]
 std::thread_local! {
