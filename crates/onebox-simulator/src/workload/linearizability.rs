@@ -726,6 +726,3 @@ impl Hasher for FixedHasher {
         self.write_u64(word as u64);
     }
 }
-
-#[cfg(test)]
-mod tests;

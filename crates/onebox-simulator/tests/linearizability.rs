@@ -1,6 +1,8 @@
 //! Tests of the linearizability checker, also against a search of all orders.
 
-use super::*;
+use std::collections::HashSet;
+
+use onebox_simulator::linearizability::{Model, Operation, Verdict, check};
 
 /// A register. With `hints`, the optional methods of [`Model`] are implemented.
 struct Register {
