@@ -17,6 +17,10 @@ use onebox_simulator::Capability::*;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::{Capability, Fault, Options, Verdict, panics, run};
 
+/// As in the binary of a service. A simulation allocates often.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The mutants, each with the duration of a run in virtual seconds.
 const MUTANTS: &[(&str, u64)] = &[
     ("repeated message executed again", 30),

@@ -11,6 +11,10 @@ use onebox_simulator::{
     run,
 };
 
+/// As in the binary of a service. A simulation allocates often.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn simulate(options: &Options) -> Report {
     run(options, &mut || Box::new(RegisterWorkload::for_run(options, None)))
 }
