@@ -169,6 +169,8 @@ fn redis(data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
     let address = free_addresses(1)?[0];
     let (port, accounts) = (address.port().to_string(), workload.accounts.to_string());
     let mut command = Command::new("redis-server");
+    // Cargo sets this for the compiler, whose allocator Redis uses too.
+    command.env_remove("MALLOC_CONF");
     command.args(["--bind", "127.0.0.1", "--port", &port]).current_dir(data).stdout(Stdio::null());
     for (name, value) in REDIS.split(' ').filter_map(|setting| setting.split_once('=')) {
         command.arg(format!("--{name}")).arg(value);
