@@ -9,5 +9,6 @@ fn specs() {
 
 #[test]
 fn specs_cover_the_schema() {
-    assert_eq!(onebox::uncovered_by_specs(Starter), Vec::<String>::new());
+    let uncovered = onebox::uncovered_by_specs(Starter);
+    assert!(uncovered.is_empty(), "add a spec that expects each of these: {uncovered:?}");
 }
