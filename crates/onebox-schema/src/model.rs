@@ -35,6 +35,7 @@ mod secrets;
 pub(crate) mod services;
 mod shared_types;
 mod tables;
+mod timers;
 pub mod webhooks;
 pub mod well_known;
 pub mod workflows;
@@ -313,6 +314,7 @@ fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaE
     functions::check(&model, &mut errors);
     retired::check(&model, &mut errors);
     rules::check(&model, &mut errors);
+    timers::check(&model, &mut errors);
     // The model lacks invalid tables.
     if errors.is_empty() {
         key_fields::check(&model, &mut errors);

@@ -26,6 +26,7 @@ mod personal;
 mod public_names;
 mod released;
 mod routes;
+mod timers;
 mod webhooks;
 mod workflows;
 

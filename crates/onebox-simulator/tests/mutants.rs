@@ -72,6 +72,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("old copy of the data accepted", 60),
     ("states not compared", 60),
     ("timer fires twice", 30),
+    ("key of a timer ignored", 30),
     ("log time follows a wrong clock", 60),
     ("undone timers are lost", 30),
     ("wiped node keeps its identity", 60),

@@ -11,7 +11,7 @@ use flate2::read::{ZlibDecoder, ZlibEncoder};
 use onebox_schema::SchemaErrors;
 use onebox_schema::load::Checked;
 use onebox_service::function::registry::BUNDLE_BYTES_MAX;
-use onebox_service::function::services::FORMAT_5_MAGIC;
+use onebox_service::function::services::{FORMAT_5_MAGIC, FORMAT_6_MAGIC};
 use prost::Message;
 
 use crate::limits::BUNDLE_CONTENT_BYTES_MAX;
@@ -60,6 +60,15 @@ impl SchemaSource {
         Checked::of_texts(self.files.clone(), &self.main, self.lock.as_deref())
     }
 
+    fn needs_format_6(&self) -> bool {
+        // The search in the text saves most schemas a check.
+        self.files.values().any(|text| text.contains("timer"))
+            && self.check().is_ok_and(|Checked { model, .. }| {
+                let mut methods = model.imports.iter().chain([&model]).flat_map(|it| &it.methods);
+                methods.any(|method| method.timer_key().is_some())
+            })
+    }
+
     fn needs_format_5(&self) -> bool {
         self.check().is_ok_and(|checked| {
             let mut indexes = checked.model.tables.iter().flat_map(|table| &table.indexes);
@@ -86,7 +95,9 @@ impl Bundle {
 
     /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
     fn magic(&self) -> &'static [u8] {
-        if self.runtimes.is_empty() && !self.schema.needs_format_5() {
+        if self.schema.needs_format_6() {
+            FORMAT_6_MAGIC
+        } else if self.runtimes.is_empty() && !self.schema.needs_format_5() {
             MAGIC
         } else {
             FORMAT_5_MAGIC
@@ -98,7 +109,8 @@ impl Bundle {
     /// # Errors
     /// It is damaged, or belongs to a later release.
     pub fn from_code(code: &[u8]) -> Result<Bundle, String> {
-        let compressed = code.strip_prefix(MAGIC).or_else(|| code.strip_prefix(FORMAT_5_MAGIC)).ok_or(
+        let magics = [MAGIC, FORMAT_5_MAGIC, FORMAT_6_MAGIC];
+        let compressed = magics.into_iter().find_map(|magic| code.strip_prefix(magic)).ok_or(
             "it is no bundle of this release of onebox; create one with `onebox build --out FILE`",
         )?;
         let damaged = |error: String| format!("the bundle is damaged: {error}; build it again");

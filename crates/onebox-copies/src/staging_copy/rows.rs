@@ -14,7 +14,7 @@ use onebox_service::delivery::Source;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::migration::progress::TenantProgress;
 use onebox_service::row_numbers::*;
-use onebox_service::timer::{Timer, TimerId, due_key_of_row};
+use onebox_service::timer::{Timer, due_key_of_row};
 use onebox_service::workflow::Wake;
 use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, format, person, usage};
 use onebox_store::Term;
@@ -165,14 +165,15 @@ impl Writer<'_> {
             self.count("timers whose request the schema lacks");
             return Ok(());
         };
-        let key = rows::key(tenant, TIMER, &TimerId::of(&request).0.to_be_bytes().as_slice());
+        let key = timer.key.as_deref().and_then(|it| self.stand_ins.request(it)).map(Box::new);
+        let timer = Timer { request: Some(request), key, message: String::new(), ..timer };
+        let key = rows::key(tenant, TIMER, &timer.id().0.to_be_bytes().as_slice());
         if self.state.get(&key)?.is_some() {
             self.count("timers that differ from another one only in personal fields");
             return Ok(());
         }
         let is_due = timer.due > 0;
-        let value =
-            Timer { request: Some(request), message: String::new(), ..timer }.encode_to_vec();
+        let value = timer.encode_to_vec();
         if let Some(due) = due_key_of_row(&key, &value).filter(|_| is_due) {
             self.state.put(&due, &[])?;
         }

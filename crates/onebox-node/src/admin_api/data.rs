@@ -73,8 +73,8 @@ pub(super) fn timers(read: &TenantRead, query: TimerQuery) -> Result<TimerPage, 
     let opener = read.opener()?;
     let mut opened = Ok(());
     let listed = timer::list(&read.view, read.tenant, TimerId(from), &mut |timer| {
+        let id = timer.id().0.to_be_bytes();
         let request = timer.request.unwrap_or_default();
-        let id = TimerId::of(&request).0.to_be_bytes();
         page.admit(&id, request.value.len() + timer.message.len())?;
         if timer.failures > 0 || !query.failed {
             let wake = Wake::of(&request.value);

@@ -112,7 +112,7 @@ impl TimerCommand {
         let mut read = 0;
         timer::list(state, tenant, from, &mut |timer| {
             read += 1;
-            let id = TimerId::of(&timer.request.clone().unwrap_or_default());
+            let id = timer.id();
             if !self.only_failed || timer.failures > 0 {
                 list.timers.push(timer);
             }
@@ -135,7 +135,7 @@ impl TimerCommand {
             let message = "there is no timer with this id; it may have fired or been cancelled";
             return refuse(Code::NotFound, message);
         };
-        let request = timer.request;
+        let request = Some(timer.identity());
         if self.action == TimerAction::Cancel as i32
             && let Some(wake) = request.as_ref().and_then(|request| Wake::of(&request.value))
             && let Some(run) = Run::get(state, tenant, &wake.run)?

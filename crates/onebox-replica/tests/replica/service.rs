@@ -224,7 +224,7 @@ impl Service for Cells {
                     request: Some(set),
                     every_micros: request.events,
                     catches_up: request.flag,
-                    calendar: None,
+                    ..TimerSet::default()
                 });
             }
             SEND if request.flag => {

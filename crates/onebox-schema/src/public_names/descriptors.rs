@@ -136,6 +136,10 @@ fn rename_method(set: &mut FileSet, method: &MethodDescriptor) {
         replace(function, "records", &|name| message_name(&file, name));
         replace(function, "writes", &|name| table_name(&file, name));
     }
+    let options = option(descriptor, "onebox.method");
+    if let Some(timer) = options.and_then(|options| messages(options, "timer").next()) {
+        replace(timer, "key", &|name| field_name(&method.input(), name));
+    }
     let rename_path = |rule: &mut DynamicMessage| {
         for verb in ["get", "put", "post", "delete", "patch"] {
             replace(rule, verb, &|path| with_public_fields(path, &method.input()));

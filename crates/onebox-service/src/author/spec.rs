@@ -38,6 +38,8 @@ pub trait Request: Message + Default {
     const NAME: &'static str;
     /// The request has fields that are marked `secret`.
     const HAS_SECRETS: bool = false;
+    /// The numbers of the fields that identify a timer, if the method has the option `timer`.
+    const TIMER_KEY: Option<&'static [u32]> = None;
 }
 
 /// An encoded event. Create it from an event with `into()`.

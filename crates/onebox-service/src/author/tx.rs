@@ -340,6 +340,8 @@ pub struct Tx<'a> {
     ids: Ids,
     seed: u64,
     random_calls: u64,
+    /// The planned time of the timer that has sent the request.
+    pub(crate) planned: Option<Time>,
     pub(crate) recorded: &'a mut RecordedEvents,
 }
 
@@ -366,6 +368,7 @@ impl<'a> Tx<'a> {
             ids: Ids::default(),
             seed: context.seed,
             random_calls: 0,
+            planned: None,
             recorded,
         }
     }
@@ -385,9 +388,9 @@ impl<'a> Tx<'a> {
         let meter = self.access.meter.clone();
         let personal = self.access.personal.clone();
         let access = Access { meter, personal, ..Access::new(&context, self.access.version.get()) };
-        let Tx { service, caller, seed, random_calls, .. } = *self;
+        let Tx { service, caller, seed, random_calls, planned, .. } = *self;
         let ids = self.ids.clone();
-        Tx { service, caller, keyspace, access, ids, seed, random_calls, recorded }
+        Tx { service, caller, keyspace, access, ids, seed, random_calls, planned, recorded }
     }
 
     #[inline]
@@ -653,7 +656,7 @@ impl<'a> Rows<'a> {
 }
 
 #[cold]
-fn abort_with(refusal: Refusal) -> ! {
+pub(crate) fn abort_with(refusal: Refusal) -> ! {
     resume_unwind(Box::new(Abort::Refused(refusal)))
 }
 

@@ -9,7 +9,7 @@ use jiff::civil;
 use jiff::tz::TimeZone;
 use prost::Message;
 
-use crate::platform::timer::{AnyRequest, Missed, TimerSet};
+use crate::platform::timer::{Missed, TimerSet};
 use crate::values::failure::or_abort;
 use crate::{Code, Feature, Format, Outcome, Refusal, Request, Spec, Time, Timestamp, Tx, format};
 
@@ -179,17 +179,15 @@ pub fn schedule(tx: &mut Tx<'_>, timer: TimerSet) -> Outcome<Timestamp> {
         .map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
     let after = timer.at.and_then(Timestamp::to_log_time).unwrap_or_default();
     let first = timer.calendar.clone().unwrap_or_default().first_after(after)?.into();
-    tx.record(TimerSet { at: Some(first), ..timer });
+    TimerSet { at: Some(first), ..timer }.record(tx);
     Ok(first)
 }
 
 fn event(at: Timestamp, calendar: Calendar, missed: Missed, request: &impl Request) -> TimerSet {
     TimerSet {
-        at: Some(at),
-        request: Some(AnyRequest::of(request)),
-        every_micros: 0,
         catches_up: missed == Missed::CatchUp,
         calendar: Some(Box::new(calendar)),
+        ..TimerSet::of(at, request)
     }
 }
 

@@ -37,9 +37,9 @@ pub(crate) fn cancel_equal(tx: &mut Tx<'_>, clear: &AnyRequest, kept: &AnyReques
         }
         let identity = u128::from(identity_of(fields, clear));
         let unsealed = timer::get(space, sealer.tenant, TimerId::of(clear))?;
-        let mut similar = Vec::from_iter(unsealed.and_then(|it| it.request));
+        let mut similar = Vec::from_iter(unsealed.map(|it| it.identity()));
         timer::list(space, sealer.tenant, TimerId(identity << 64), &mut |timer| {
-            let request = timer.request.unwrap_or_default();
+            let request = timer.identity();
             if TimerId::of(&request).0 >> 64 != identity {
                 return ControlFlow::Break(());
             }

@@ -6,8 +6,9 @@
 //! contains [`TimerFired`], which removes the rows. The request therefore executes exactly once,
 //! also if the leader fails.
 //!
-//! A timer is identified by its request. A tenant has at most one timer for each request, so that a
-//! service can cancel or move a timer without storing an id.
+//! The *identity* of a timer is its request, reduced to the fields of the declared key. Without a
+//! declaration, it is the whole request. A tenant has at most one timer for each identity, so that
+//! a service can cancel or move a timer without storing an id.
 
 use std::ops::ControlFlow;
 
@@ -15,17 +16,18 @@ use foundationdb_tuple::unpack;
 use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::author::personal::envelope;
+use crate::author::personal::{encoding, envelope};
 use crate::author::spec::{Request, Spec};
-use crate::author::tx::{Rows, Tx};
+use crate::author::tx::{Rows, Tx, abort_with};
 pub use crate::platform::events::PLATFORM_EVENT_ID_MIN;
 use crate::platform::personal_timers;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 pub use crate::storage::row_numbers::{DUE, TIMER};
+use crate::values::failure::or_abort;
 use crate::{
-    Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Keyspace, Outcome, Read,
-    Refusal, TenantId, Time, Timestamp,
+    Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Format, Keyspace, Outcome,
+    Read, Refusal, TenantId, Time, Timestamp, format,
 };
 
 /// The prefix of type names in `google.protobuf.Any`.
@@ -66,9 +68,18 @@ impl AnyRequest {
     pub fn name(&self) -> &str {
         self.type_url.strip_prefix(TYPE_URL).unwrap_or(&self.type_url)
     }
+
+    /// Returns the identity of a timer with this request. `key` is a [`Request::TIMER_KEY`].
+    #[must_use]
+    pub fn identity(self, key: Option<&[u32]>) -> AnyRequest {
+        match key {
+            Some(numbers) => AnyRequest { value: encoding::select(&self.value, numbers), ..self },
+            None => self,
+        }
+    }
 }
 
-/// The event that sets a timer, or moves the timer of the same request.
+/// The event that sets a timer, or replaces the timer with the same identity.
 #[derive(Clone, PartialEq, Message)]
 pub struct TimerSet {
     /// The time at which the request is due.
@@ -87,12 +98,15 @@ pub struct TimerSet {
     /// The times at which the request is due again, instead of an interval. Needs format 5.
     #[prost(message, optional, boxed, tag = "5")]
     pub calendar: Option<Box<Calendar>>,
+    /// The identity, unless it equals the request. Needs format 6.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub key: Option<Box<AnyRequest>>,
 }
 
 /// The event that removes a timer before it is due.
 #[derive(Clone, PartialEq, Message)]
 pub struct TimerCancelled {
-    /// The request of the timer.
+    /// The identity of the timer.
     #[prost(message, optional, tag = "1")]
     pub request: Option<AnyRequest>,
 }
@@ -101,7 +115,7 @@ pub struct TimerCancelled {
 /// which can set the timer again.
 #[derive(Clone, PartialEq, Message)]
 pub struct TimerFired {
-    /// The request of the timer.
+    /// The identity of the timer.
     #[prost(message, optional, tag = "1")]
     pub request: Option<AnyRequest>,
     /// The next time of a repeating timer. 0 if the timer ends.
@@ -112,7 +126,7 @@ pub struct TimerFired {
 /// The event of a timer whose request was refused or has failed.
 #[derive(Clone, PartialEq, Message)]
 pub struct TimerFailed {
-    /// The request of the timer.
+    /// The identity of the timer.
     #[prost(message, optional, tag = "1")]
     pub request: Option<AnyRequest>,
     /// The number of the gRPC code.
@@ -132,7 +146,7 @@ pub struct TimerFailed {
 /// The event of an operator who retries a request that has failed.
 #[derive(Clone, PartialEq, Message)]
 pub struct TimerRetried {
-    /// The request of the timer.
+    /// The identity of the timer.
     #[prost(message, optional, tag = "1")]
     pub request: Option<AnyRequest>,
 }
@@ -168,14 +182,17 @@ pub struct Timer {
     /// See [`TimerSet::calendar`].
     #[prost(message, optional, boxed, tag = "9")]
     pub calendar: Option<Box<Calendar>>,
+    /// See [`TimerSet::key`].
+    #[prost(message, optional, boxed, tag = "10")]
+    pub key: Option<Box<AnyRequest>>,
 }
 
-/// Identifies a timer within its tenant: a hash of its request.
+/// Identifies a timer within its tenant: a hash of its identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerId(pub u128);
 
 impl TimerId {
-    /// Returns the id of the timer with this request.
+    /// Returns the id of the timer with this identity.
     #[must_use]
     pub fn of(request: &AnyRequest) -> TimerId {
         let mut hash = Xxh3::new();
@@ -330,10 +347,39 @@ pub fn due_key_of_row(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl TimerSet {
+    /// Returns the event of a timer that fires once. `key` is a [`Request::TIMER_KEY`].
+    #[must_use]
+    pub fn new(at: Timestamp, request: AnyRequest, key: Option<&[u32]>) -> TimerSet {
+        let identity = key.is_some().then(|| request.clone().identity(key));
+        let key = identity.filter(|it| *it != request).map(Box::new);
+        TimerSet { at: Some(at), request: Some(request), key, ..TimerSet::default() }
+    }
+
+    pub(crate) fn of<R: Request>(at: impl Into<Timestamp>, request: &R) -> TimerSet {
+        TimerSet::new(at.into(), AnyRequest::of(request), R::TIMER_KEY)
+    }
+
+    /// Returns the identity of the timer.
+    #[must_use]
+    pub fn identity(&self) -> AnyRequest {
+        self.key.as_deref().or(self.request.as_ref()).cloned().unwrap_or_default()
+    }
+
+    /// Records the event. Ends the request if a node of the cluster could ignore the key.
+    pub fn record(self, tx: &mut Tx<'_>) {
+        if self.key.is_some()
+            && let Err(message) =
+                or_abort(format::active(tx.keyspace())).require(Format::V6, "a timer with a key")
+        {
+            abort_with(Refusal::platform(Code::Unimplemented, message));
+        }
+        tx.record(self);
+    }
+
     /// Returns the event that sets the timer in this row, if the row is a timer.
     pub fn of_row(key: &[u8], value: &[u8]) -> Option<TimerSet> {
         let head = keyspace::key(keyspace::tenant_of(key)?, PLATFORM_TABLE, TIMER, &());
-        let Timer { request, every_micros, catches_up, planned, calendar, .. } =
+        let Timer { request, every_micros, catches_up, planned, calendar, key, .. } =
             key.starts_with(&head).then(|| decode(value))?.ok()?;
         Some(TimerSet {
             at: Some(Time(planned).into()),
@@ -341,11 +387,24 @@ impl TimerSet {
             every_micros,
             catches_up,
             calendar,
+            key,
         })
     }
 }
 
 impl Timer {
+    /// Returns the identity, by which events name the timer.
+    #[must_use]
+    pub fn identity(&self) -> AnyRequest {
+        self.key.as_deref().or(self.request.as_ref()).cloned().unwrap_or_default()
+    }
+
+    /// Returns the id of the row.
+    #[must_use]
+    pub fn id(&self) -> TimerId {
+        TimerId::of(&self.identity())
+    }
+
     /// Returns true if the timer has an interval or a calendar.
     #[must_use]
     pub fn repeats(&self) -> bool {
@@ -358,7 +417,7 @@ impl Timer {
     /// A temporary refusal if only a later build has the time zone of the timer.
     pub fn fired(&self, now: Time) -> Outcome<TimerFired> {
         let planned = if self.repeats() { self.next_time(now)? } else { 0 };
-        Ok(TimerFired { request: self.request.clone(), planned })
+        Ok(TimerFired { request: Some(self.identity()), planned })
     }
 
     /// Returns the event for a refusal or a failure at the log time `now`. `has_method` is false if
@@ -382,7 +441,7 @@ impl Timer {
             (now.0.saturating_add(delay), self.planned)
         };
         let (code, message) = (refusal.code as i32, refusal.message.clone());
-        TimerFailed { request: self.request.clone(), code, message, due, planned }
+        TimerFailed { request: Some(self.identity()), code, message, due, planned }
     }
 
     /// Returns the event for a request that must not run, because it does not end on some node.
@@ -412,9 +471,10 @@ impl Timer {
 }
 
 impl Apply for TimerSet {
-    fn apply(self, rows: &mut Rows<'_>) {
+    fn apply(mut self, rows: &mut Rows<'_>) {
+        self.key.take_if(|_| mutant("key of a timer ignored"));
         let planned = self.at.and_then(Timestamp::to_log_time).unwrap_or_default().0;
-        let id = TimerId::of(&self.request.clone().unwrap_or_default());
+        let id = TimerId::of(&self.identity());
         let before = find(rows, id);
         let timer = Timer {
             due: planned.max(1),
@@ -423,6 +483,7 @@ impl Apply for TimerSet {
             every_micros: self.every_micros,
             catches_up: self.catches_up,
             calendar: self.calendar,
+            key: self.key,
             ..Timer::default()
         };
         replace(rows, id, before.as_ref(), Some(timer));
@@ -465,7 +526,7 @@ impl Apply for TimerRetried {
     }
 }
 
-/// Returns true if the tenant has a timer with this request.
+/// Returns true if the tenant has a timer with this identity.
 fn exists(rows: &Rows<'_>, request: &AnyRequest) -> bool {
     find(rows, TimerId::of(request)).is_some()
 }
@@ -476,7 +537,7 @@ fn find(rows: &Rows<'_>, id: TimerId) -> Option<Timer> {
     Some(Timer::decode(&row[..]).expect("the rows of timers are valid"))
 }
 
-/// Changes or removes the timer with this request, if it exists.
+/// Changes or removes the timer with this identity, if it exists.
 fn update(
     rows: &mut Rows<'_>,
     request: Option<AnyRequest>,
@@ -514,12 +575,11 @@ impl Tx<'_> {
     /// request has no name and all roles. If the service refuses the request, the command `timers`
     /// lists it, and can retry it. After any other failure, onebox retries it.
     ///
-    /// A tenant has at most one timer for each request: to schedule an equal request again moves
-    /// the timer.
+    /// The timer replaces one with the same key, which the option `timer` of the method declares.
+    /// Without that option, the key is the whole request.
     pub fn schedule<R: Request<Method: Feature>>(&mut self, at: impl Into<Timestamp>, request: &R) {
         const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
-        let (at, request) = (Some(at.into()), Some(AnyRequest::of(request)));
-        self.record(TimerSet { at, request, ..TimerSet::default() });
+        TimerSet::of(at, request).record(self);
     }
 
     /// Executes a request at a later time and then again and again, with this interval.
@@ -536,18 +596,19 @@ impl Tx<'_> {
         const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
         let every_micros = interval.to_micros();
         assert!(every_micros >= 1_000_000, "the interval of a timer must be at least a second");
-        self.record(TimerSet {
-            at: Some(first.into()),
-            request: Some(AnyRequest::of(request)),
-            every_micros,
-            catches_up: missed == Missed::CatchUp,
-            calendar: None,
-        });
+        let catches_up = missed == Missed::CatchUp;
+        TimerSet { every_micros, catches_up, ..TimerSet::of(first, request) }.record(self);
     }
 
-    /// Cancels the timer of an equal request. Does nothing if there is none.
+    /// Cancels the timer with the key of this request. Does nothing if there is none.
     pub fn cancel<R: Request>(&mut self, request: &R) {
-        self.cancel_encoded(AnyRequest::of(request));
+        self.cancel_encoded(AnyRequest::of(request).identity(R::TIMER_KEY));
+    }
+
+    /// Returns the time for which a timer has planned this request, or `None` if no timer has sent
+    /// it. Unlike `now()`, the time stays the same after a delay or a retry.
+    pub fn planned_for(&self) -> Option<Timestamp> {
+        self.planned.map(Timestamp::from)
     }
 
     pub(crate) fn cancel_encoded(&mut self, request: AnyRequest) {
@@ -574,8 +635,7 @@ impl Spec {
     /// Panics if the spec expects a refusal.
     #[must_use]
     pub fn schedules<R: Request>(self, at: impl Into<Timestamp>, request: R) -> Spec {
-        let (at, request) = (Some(at.into()), Some(AnyRequest::of(&request)));
-        self.records([TimerSet { at, request, ..TimerSet::default() }])
+        self.records([TimerSet::of(at, &request)])
     }
 
     /// Expects that the request cancels a scheduled one, after the events expected so far.
@@ -584,6 +644,8 @@ impl Spec {
     /// Panics if the spec expects a refusal.
     #[must_use]
     pub fn cancels<R: Request>(self, request: R) -> Spec {
-        self.records([TimerCancelled { request: Some(AnyRequest::of(&request)) }])
+        self.records([TimerCancelled {
+            request: Some(AnyRequest::of(&request).identity(R::TIMER_KEY)),
+        }])
     }
 }

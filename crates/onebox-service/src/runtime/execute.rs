@@ -19,6 +19,7 @@ use crate::runtime::migration::shape::Shape;
 use crate::runtime::personal::{self, PersonalFields};
 pub use crate::runtime::read_access::with_reader;
 use crate::runtime::read_access::{self, with_reader_of};
+use crate::runtime::workflow::Wake;
 use crate::storage::keyspace::{PLATFORM_TABLE, split};
 use crate::values::budget::UNLIMITED;
 pub use crate::values::failure::Failure;
@@ -61,6 +62,7 @@ pub fn fire(
     let fired = timer.fired(context.now).map_err(Failure::Refused)?;
     run(service, method, request, keyspace, context, recorded, |tx| {
         tx.set_after_erasure(AfterErasure::Omit);
+        tx.planned = Wake::of(request).is_none().then_some(Time(timer.planned));
         tx.record(fired);
     })
 }

@@ -16,4 +16,5 @@ mod property_checks;
 mod steps;
 mod structs;
 mod tables;
+mod timers;
 mod workflows;

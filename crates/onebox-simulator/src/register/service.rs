@@ -137,7 +137,9 @@ impl Service for Registers {
         }
         let request = Register::decode(request).expect("the request was encoded by the workload");
         if method == LATER {
-            let fired = Fired { timer: request.key };
+            // A node recognizes an endless request by its bytes.
+            let detail = if request.key < ENDLESS_TIMERS { request.value % 3 } else { 0 };
+            let fired = Fired::new(tx, request.key, detail);
             if request.value == 0 {
                 tx.cancel(&fired);
             } else {

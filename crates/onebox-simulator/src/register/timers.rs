@@ -1,8 +1,9 @@
 //! The part of the register service that timers call.
 
+use onebox_service::untyped::PlatformRows;
 use onebox_service::{
-    Calendar, Duration, Feature, Method, MethodId, Missed, Outcome, Read, Request, Spec, Tx,
-    Weekday,
+    Calendar, Duration, Feature, Format, Method, MethodId, Missed, Outcome, Read, Request, Spec,
+    Tx, Weekday, format,
 };
 use prost::Message;
 
@@ -20,9 +21,18 @@ const TIMER_SENDS_ONE_IN: u64 = 4;
 pub(crate) struct Fired {
     #[prost(uint64, tag = "1")]
     pub(crate) timer: u64,
+    /// No part of the key.
+    #[prost(uint64, tag = "2")]
+    detail: u64,
 }
 
 impl Fired {
+    /// Omits the detail in a format without keys.
+    pub(crate) fn new(tx: &Tx<'_>, timer: u64, detail: u64) -> Fired {
+        let has_keys = tx.read_platform(format::active) >= Format::V6;
+        Fired { timer, detail: if has_keys { detail } else { 0 } }
+    }
+
     pub(crate) fn follows_calendar(self) -> bool {
         self.timer.is_multiple_of(4)
     }
@@ -46,6 +56,7 @@ impl Fired {
 impl Request for Fired {
     type Method = Fire;
     const NAME: &'static str = "register.v1.Fired";
+    const TIMER_KEY: Option<&'static [u32]> = Some(&[1]);
 }
 
 /// The method that a timer calls. It writes a register that no client uses.
@@ -59,10 +70,10 @@ impl Method for Fire {
 }
 
 impl Feature for Fire {
-    fn run(tx: &mut Tx<'_>, Fired { timer }: Fired) -> Outcome<Value> {
+    fn run(tx: &mut Tx<'_>, Fired { timer, .. }: Fired) -> Outcome<Value> {
         tx.record(Written { key: REGISTERS + timer, value: tx.now().0 });
         if tx.random().is_multiple_of(TIMER_ENDS_ONE_IN) {
-            tx.cancel(&Fired { timer });
+            tx.cancel(&Fired { timer, detail: 0 });
         }
         if tx.random().is_multiple_of(TIMER_SENDS_ONE_IN) {
             let first = 1 + (tx.random() >> 16);

@@ -34,8 +34,8 @@ impl Session {
                         .array([it.code.name(), &it.message].map(|text| machine.string(text))),
                 };
             }
-            Operation::Schedule => tx.record(self.timer(arguments)?),
-            Operation::Cancel => untyped::cancel(tx, self.request(arguments)?.1),
+            Operation::Schedule => self.timer(arguments)?.record(tx),
+            Operation::Cancel => untyped::cancel(tx, self.timer_identity(arguments)?),
             Operation::Send => {
                 let (tenant, message) = self.sent_message(arguments)?;
                 untyped::send(tx, tenant.as_deref().map_or(To::SameTenant, To::Tenant), message);
@@ -128,12 +128,20 @@ impl Session {
             return self.fail("the interval of a timer must be at least a second");
         }
         Ok(TimerSet {
-            at: Some(self.time(&arguments[0])?),
-            request: Some(request),
             every_micros: every.unwrap_or(0),
             catches_up: arguments[4].kind() == JsKind::Boolean(true),
             calendar: self.optional(&arguments[5], Self::calendar)?.map(Box::new),
+            ..TimerSet::new(self.time(&arguments[0])?, request, target.timer_key.as_deref())
         })
+    }
+
+    /// Takes a method and a request.
+    pub(super) fn timer_identity<'m>(
+        &'m self,
+        arguments: &[Js<'m>],
+    ) -> Result<AnyRequest, Stopped> {
+        let (target, request) = self.request(arguments)?;
+        Ok(request.identity(target.timer_key.as_deref()))
     }
 
     /// Takes the texts of a period, a time, a zone and the days. An unreadable day becomes the

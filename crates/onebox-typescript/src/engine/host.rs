@@ -116,6 +116,11 @@ impl Session {
             (Now, Scope::Workflow(flow)) => time(flow.now()),
             // Libraries read the clock and draw a number when they load.
             (Now, scope) => time(scope.read().map_or(Time(0), Read::now)),
+            (PlannedFor, Scope::Feature(tx)) => {
+                let planned = tx.planned_for().and_then(onebox::Timestamp::to_log_time);
+                planned.map_or_else(|| Ok(machine.undefined()), time)
+            }
+            (PlannedFor, _) => cannot("read the planned time of a timer"),
             (Random, Scope::TopLevel) => machine.bigint(0),
             (Random, Scope::Feature(tx)) => machine.bigint(tx.random().into()),
             (Random, Scope::Workflow(flow)) => machine.bigint(flow.random().into()),

@@ -22,7 +22,7 @@ functions! {
     Get Scan Next Page IsComplete Put Delete EncodeToken DecodeToken
     Load Intl ConvertText RandomBytes Secrets
     DryRun FindScript RunScript InstallScript
-    Now Version Caller NewId Random Refuse Reason PublicName Log
+    Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
     Group
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure

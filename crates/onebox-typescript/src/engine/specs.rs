@@ -124,7 +124,7 @@ impl Session {
             "erases" => PersonErased::new(text(0)?).into(),
             "installs" => self.installation(arguments)?.into(),
             "schedules" | "schedulesOn" => self.timer(arguments)?.into(),
-            "cancels" => TimerCancelled { request: Some(self.request(arguments)?.1) }.into(),
+            "cancels" => TimerCancelled { request: Some(self.timer_identity(arguments)?) }.into(),
             "sends" => self.sent_message(arguments)?.1.into(),
             "calls" => SpecStep { party: text(2)?, ..step(StepKind::Call)? }.into(),
             "thenResponse" => {

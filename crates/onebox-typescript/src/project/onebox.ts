@@ -148,7 +148,7 @@ export interface Tx extends Reader {
   newId(): bigint;
   /** Returns 64 bits. Anybody who can read the log can compute them. */
   random(): bigint;
-  /** Executes a request later, exactly once. An equal request moves the timer. */
+  /** Executes a request later, exactly once. Replaces a timer with the same key. */
   schedule<T>(at: Timestamp, method: Method<T, unknown>, request: Input<T>, how?: Repetition): void;
   /** Repeats a request, and returns its first time. Refuses an invalid zone, time or day. */
   scheduleOn<T>(
@@ -158,8 +158,10 @@ export interface Tx extends Reader {
     request: Input<T>,
     how?: { catchUp?: boolean },
   ): Timestamp;
-  /** Cancels the timer of an equal request. */
+  /** Cancels the timer with the key of this request. */
   cancel<T>(method: Method<T, unknown>, request: Input<T>): void;
+  /** Returns the time for which a timer has planned this request, also after a delay. */
+  plannedFor(): Timestamp | undefined;
   /** Sends a message to this service or an imported one. The default is the same tenant. */
   send<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): void;
   callEndpoint<T, R>(call: Endpoint<T, unknown>, request: Input<T>, how: { reply: Reply<R> }): void;

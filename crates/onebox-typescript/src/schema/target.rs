@@ -24,6 +24,8 @@ pub(crate) struct Target {
     pub(crate) response: ShapeRef,
     /// Present for a method of this service.
     pub(crate) method: Option<MethodId>,
+    /// As `Request::TIMER_KEY`.
+    pub(crate) timer_key: Option<Vec<u32>>,
     /// The short name of the service, if the request can be a message.
     pub(crate) service: Option<String>,
     /// The received type and the numbers of its fields, if the request can be a reply.
@@ -49,6 +51,7 @@ pub(super) fn load(model: &Model, public: &Model, shapes: &mut Shapes) -> BTreeM
                 request: shapes.of(&method.input()),
                 response: shapes.of(&method.output()),
                 method: is_own.then_some(MethodId(position)),
+                timer_key: owner.methods[usize::from(position)].timer_key(),
                 service: is_sendable.then(|| short_name(&owner.service)),
                 reply: reply.map(|reply| (shapes.of(&reply.received), reply.numbers)),
                 endpoint: None,
@@ -81,8 +84,15 @@ pub(super) fn load(model: &Model, public: &Model, shapes: &mut Shapes) -> BTreeM
             descriptors: OnceLock::new(),
         });
         let (request, response) = (shapes.of(&call.request), shapes.of(&call.response));
-        let target =
-            Target { request, response, method: None, service: None, reply: None, endpoint };
+        let target = Target {
+            request,
+            response,
+            method: None,
+            timer_key: None,
+            service: None,
+            reply: None,
+            endpoint,
+        };
         all.insert(call.request.full_name().to_owned(), target);
     }
     all

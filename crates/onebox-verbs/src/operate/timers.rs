@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use onebox_admin::{ChangeTimer, TimerChange, TimerChangeAction};
 use onebox_node::admin::{Operator, PartitionCommand, TimerCommand, TimerList};
-use onebox_service::timer::{AnyRequest, Timer, TimerId};
+use onebox_service::timer::{AnyRequest, Timer};
 use onebox_service::workflow::Wake;
 use onebox_service::{Code, Time};
 use onebox_spec::{Catalogue, text};
@@ -90,13 +90,11 @@ fn list(
 }
 
 fn describe(catalogue: &Catalogue, timer: &Timer, clear: &AnyRequest, out: &mut String) {
-    let request = timer.request.clone().unwrap_or_default();
     let due = match timer.due {
         0 => "refused".to_owned(),
         due => text::timestamp(Time(due)),
     };
-    let _ =
-        write!(out, "{:032x}  {due:<28}{}", TimerId::of(&request).0, readable(catalogue, clear));
+    let _ = write!(out, "{:032x}  {due:<28}{}", timer.id().0, readable(catalogue, clear));
     if timer.every_micros > 0 {
         let _ = write!(out, ", every {} s", timer.every_micros / 1_000_000);
     }
@@ -116,7 +114,7 @@ fn to_json(catalogue: &Catalogue, timer: &Timer, clear: &AnyRequest) -> Value {
     let message = catalogue.find(request.name()).filter(|_| wake.is_none());
     let has_failed = timer.failures > 0;
     json!({
-        "id": format!("{:032x}", TimerId::of(&request).0),
+        "id": format!("{:032x}", timer.id().0),
         "due": (timer.due > 0).then(|| text::timestamp(Time(timer.due))),
         "type": request.name(),
         "run": wake.as_ref().map(|wake| wake.run.to_string()),

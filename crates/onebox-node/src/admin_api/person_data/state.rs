@@ -72,9 +72,9 @@ impl Search<'_> {
         let read = self.read;
         let mut next = Ok(Section::Runs { before: 0 });
         timer::list(&read.view, read.tenant, from, &mut |timer| {
-            let request = timer.request.unwrap_or_default();
+            let (TimerId(id), request) = (timer.id(), timer.request.unwrap_or_default());
             if self.page.admit(&[], request.value.len()).is_break() {
-                next = Ok(Section::Timers { id: TimerId::of(&request).0 });
+                next = Ok(Section::Timers { id });
                 return ControlFlow::Break(());
             }
             let name = request.name();

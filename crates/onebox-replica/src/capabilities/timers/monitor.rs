@@ -1,6 +1,6 @@
 //! The metric and the problem of timers that fail.
 
-use onebox_service::timer::{TIMER, Timer, TimerId};
+use onebox_service::timer::{TIMER, Timer};
 use onebox_service::workflow::Wake;
 
 use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem};
@@ -35,6 +35,6 @@ fn problem(row: &Timer, tenant: &str) -> Problem {
         kind: "timerStuck",
         title: format!("The timer {} of the tenant {tenant} {state}", request.name()),
         advice: format!("Last error: {}. {advice}", row.message),
-        remedy: format!("timers retry {:032x}", TimerId::of(&request).0),
+        remedy: format!("timers retry {:032x}", row.id().0),
     }
 }

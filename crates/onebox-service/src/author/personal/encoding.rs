@@ -34,6 +34,18 @@ pub(crate) fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u32, Value<'_>)>
     std::iter::from_fn(move || take_field(&mut bytes))
 }
 
+/// Returns a message with only the fields that have these numbers.
+pub(crate) fn select(mut bytes: &[u8], numbers: &[u32]) -> Vec<u8> {
+    let mut selected = Vec::new();
+    loop {
+        let start = bytes;
+        let Some((number, _)) = take_field(&mut bytes) else { return selected };
+        if numbers.contains(&number) {
+            selected.extend_from_slice(&start[..start.len() - bytes.len()]);
+        }
+    }
+}
+
 pub(super) fn is_message(mut bytes: &[u8]) -> bool {
     while take_field(&mut bytes).is_some() {}
     bytes.is_empty()

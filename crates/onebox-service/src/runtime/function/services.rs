@@ -25,6 +25,8 @@ use crate::{
 pub const TRIAL_TENANTS_MAX: usize = 20;
 /// The first line of a bundle that the nodes of format 4 cannot run.
 pub const FORMAT_5_MAGIC: &[u8] = b"onebox service 2\n";
+/// The same for the nodes of format 5.
+pub const FORMAT_6_MAGIC: &[u8] = b"onebox service 3\n";
 
 /// The part of the registry that each request reads.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -137,9 +139,10 @@ impl Registry {
         if service.pushed().is_none() {
             return Ok(Err(rejected("the leader runs a Rust build, which takes no pushes".into())));
         }
-        let (needed, action) = match command.code.starts_with(FORMAT_5_MAGIC) {
-            true => (Format::V5, "a push of this bundle"),
-            false => (Format::V4, "a push"),
+        let (needed, action) = match &command.code {
+            code if code.starts_with(FORMAT_6_MAGIC) => (Format::V6, "a push of this bundle"),
+            code if code.starts_with(FORMAT_5_MAGIC) => (Format::V5, "a push of this bundle"),
+            _ => (Format::V4, "a push"),
         };
         if let Err(problem) = format::active(space)?.require(needed, action) {
             return Ok(Err(rejected(problem)));

@@ -158,8 +158,8 @@ impl Sealer {
 pub(super) fn seal_recorded(tx: &mut Tx<'_>, id: EventId, clear: &[u8]) -> Option<Vec<u8>> {
     let sealed = tx.with_sealer(|sealer, space| sealer.seal_event(space, id, clear))?;
     if id == TimerSet::ID {
-        let [request, stored] = [clear, &sealed[..]]
-            .map(|it| TimerSet::decode(it).unwrap_or_default().request.unwrap_or_default());
+        let [request, stored] =
+            [clear, &sealed[..]].map(|it| TimerSet::decode(it).unwrap_or_default().identity());
         personal_timers::cancel_equal(tx, &request, &stored);
     }
     (*sealed != *clear).then(|| sealed.into_owned())

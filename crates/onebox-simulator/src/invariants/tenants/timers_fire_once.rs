@@ -62,7 +62,7 @@ impl Timers {
         let id = |request: Option<AnyRequest>| TimerId::of(&request.unwrap_or_default());
         for event in private.events() {
             if event.id == TimerSet::ID {
-                let TimerSet { at, request, every_micros: every, catches_up, calendar } =
+                let TimerSet { at, request, every_micros: every, catches_up, calendar, key } =
                     decode(event.data)?;
                 let at = at.and_then(|at| at.to_log_time()).unwrap_or_default();
                 if let Some(calendar) = &calendar
@@ -71,7 +71,7 @@ impl Timers {
                     return Err((INVARIANT, format!("{} is no time of `{calendar}`", at.0)));
                 }
                 self.0.insert(
-                    id(request),
+                    id(key.map(|it| *it).or(request)),
                     Timer { due: at.max(time), planned: at.0, every, catches_up, calendar },
                 );
             } else if event.id == TimerCancelled::ID {

@@ -121,6 +121,7 @@ const tx = {
     return typeof first === "bigint" ? first : api.refuse(...first);
   },
   cancel: host.Cancel,
+  plannedFor: host.PlannedFor,
   send: (method, request, it) => host.Send(method, request, it?.tenant, ...(it?.reply ?? [])),
   callEndpoint: (call, request, it) => host.CallEndpoint(call, request, ...it.reply),
   signalWorkflow: host.SignalWorkflow,
