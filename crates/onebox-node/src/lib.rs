@@ -9,6 +9,7 @@
 //! | module | job |
 //! |---|---|
 //! | `machine` | clocks, processor time, the build of this process |
+//! | `timer_keys` | the changes of a schema that do not fit stored timers |
 //! | `exit` | how a process ends, or why it could not start |
 //! | `settings` | the settings, their sources and their checks |
 //! | `directory` | the data directory: its files, its lock, its identity and its keys |
@@ -53,6 +54,7 @@ pub mod settings;
 pub mod startup;
 mod tasks;
 mod telemetry;
+mod timer_keys;
 mod transports;
 
 pub use admin_api::{Formats, MessageFormat};

@@ -9,3 +9,4 @@ pub(crate) mod node;
 pub mod opening;
 mod partition_tasks;
 mod shutdown;
+mod stored_timers;

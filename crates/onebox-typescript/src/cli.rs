@@ -52,7 +52,8 @@ enum Verb {
         /// schema
         #[arg(long)]
         unchecked: bool,
-        /// Accepts other names for stored data, missing code, and stored results that lack a field
+        /// Accepts other names for stored data, missing code, stored results that lack a field, and
+        /// timers that lose their key or method
         #[arg(long)]
         accept_loss: bool,
         #[command(flatten)]
@@ -65,7 +66,7 @@ enum Verb {
         /// Undoes only this version, so that the command can be repeated
         #[arg(value_name = "VERSION")]
         id: Option<String>,
-        /// Skips the check of the runs of workflows, which the earlier code may then park
+        /// Skips the check of timers and of the runs of workflows, which may then be parked
         #[arg(long)]
         unchecked: bool,
         #[command(flatten)]

@@ -28,6 +28,7 @@ mod shop;
 mod simulation;
 mod staging;
 mod tallies;
+mod timers;
 mod version_changes;
 
 use std::fs;

@@ -26,7 +26,7 @@ use crate::directory::data_format::partition_folders;
 
 /// The files with copies. Only [`change`] may write or remove them. The repair of `following`
 /// depends on `initialized`, which therefore comes first.
-const NAMES: [&str; 20] = [
+const NAMES: [&str; 21] = [
     "initialized",
     "cluster",
     "cluster-key",
@@ -44,6 +44,7 @@ const NAMES: [&str; 20] = [
     "restoring",
     "schema",
     "slow-requests",
+    "timer-keys",
     "unclean",
     "unreleased",
     "vacant",
@@ -196,7 +197,7 @@ fn repair_folder(folder: &Path, writer: LastWriter) -> Result<(), String> {
 fn may_be_deleted(folder: &Path, name: &str) -> bool {
     match name {
         // An operator deletes these files to end a refusal.
-        "obsolete" | "slow-requests" => true,
+        "obsolete" | "slow-requests" | "timer-keys" => true,
         // The promotion is complete.
         "following" => folder.join("initialized").exists(),
         // The file would delete the replica that the folder has.

@@ -1,5 +1,5 @@
 //! The check before each push, trial and rollback: compares the version that will serve with the
-//! running one, and with the unfinished runs and waiting results of all partitions.
+//! running one, and with the unfinished runs, waiting results and timers of all partitions.
 //!
 //! The first pass stops no request. The leaders then hold their queues for a second pass over the
 //! runs that have changed, and for the switch.
@@ -16,7 +16,7 @@ use onebox_replica::capabilities::workflows::{
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
 use onebox_service::journal::EntryKind;
-use onebox_service::{Format, Outcome, Service, workflow};
+use onebox_service::{Code, Format, Outcome, Refusal, Service, workflow};
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -25,11 +25,14 @@ use super::Partitions;
 use super::leader_commands::send;
 use super::pushes::{FUNCTION_COMMAND_TIME_MAX, fetch, with_loader};
 use crate::partition::handle::PartitionHandle;
+use crate::timer_keys::{Conflict, TimerKeys};
 
 const FOR_NEW_FIELDS: &str = "make the field `optional` and handle its absence";
 
 /// With more unfinished runs, a hold would delay requests for too long.
 const HELD_RUNS_MAX: u64 = 10_000;
+/// With more timers, only the first pass reads them.
+const HELD_TIMERS_MAX: u64 = 100_000;
 /// The wait for a leader. The other partitions are held meanwhile.
 const HOLD_COMMAND_TIME_MAX: Duration = Duration::from_micros(HOLD_MICROS_MAX / 2);
 
@@ -58,6 +61,8 @@ pub(crate) struct Progress {
     /// The log time of each partition at its first page.
     #[prost(btree_map = "uint32, uint64", tag = "4")]
     began_at: BTreeMap<u32, u64>,
+    #[prost(uint64, tag = "5")]
+    timers: u64,
 }
 
 /// The running version and the next one.
@@ -67,6 +72,8 @@ struct Comparison {
     old: Arc<dyn Service>,
     new: Arc<dyn Service>,
     incomplete_results: Vec<String>,
+    /// By the full name of the request.
+    timer_conflicts: BTreeMap<String, Conflict>,
     has_workflows: bool,
 }
 
@@ -77,6 +84,7 @@ pub(crate) struct Check<'a> {
     switch: &'a Switch,
     pub(crate) progress: Progress,
     last: Option<Arc<Comparison>>,
+    reads_timers: bool,
 }
 
 impl<'a> Check<'a> {
@@ -87,7 +95,7 @@ impl<'a> Check<'a> {
         mut progress: Progress,
     ) -> Check<'a> {
         progress.cursors.resize(registries.len(), JournalCursor::default());
-        Check { partitions, registries, switch, progress, last: None }
+        Check { partitions, registries, switch, progress, last: None, reads_timers: true }
     }
 
     /// Continues the pass. Returns false if the time `until` has come before its end.
@@ -115,6 +123,7 @@ impl<'a> Check<'a> {
             return switch.await;
         }
         self.progress.visits = 0;
+        self.reads_timers = self.progress.timers <= HELD_TIMERS_MAX;
         for (partition, cursor) in (0..).zip(&mut self.progress.cursors) {
             *cursor = JournalCursor::default();
             cursor.changed_since = self.progress.began_at.get(&partition).copied().unwrap_or(0);
@@ -144,7 +153,7 @@ impl<'a> Check<'a> {
         handle: &PartitionHandle,
         modules: [ModuleId; 2],
     ) -> Outcome<()> {
-        let Check { partitions, switch, progress, last, .. } = self;
+        let Check { partitions, switch, progress, last, reads_timers, .. } = self;
         let comparison = match last.take().filter(|it| it.modules == modules) {
             Some(known) => known,
             None => Arc::new(Comparison::new(partitions, handle, modules, switch.clone()).await?),
@@ -152,13 +161,17 @@ impl<'a> Check<'a> {
         *last = Some(Arc::clone(&comparison));
         let cursor = &mut progress.cursors[handle.partition as usize];
         cursor.with_messages = !comparison.incomplete_results.is_empty();
-        let JournalPage { journals, mut next, messages, time } =
+        cursor.with_timers = *reads_timers && !comparison.timer_conflicts.is_empty();
+        let JournalPage { journals, mut next, messages, time, timers, examined_timers } =
             comparison.read_runs(handle, *cursor).await?;
-        // A leader of release 0.2.0 drops these fields.
+        // A leader of an older release drops these fields.
+        next.with_timers = cursor.with_timers;
         (next.with_messages, next.changed_since) = (cursor.with_messages, cursor.changed_since);
         progress.visits += u32::from(std::mem::replace(cursor, next) == next);
         progress.runs += journals.len() as u64;
+        progress.timers += examined_timers;
         progress.began_at.entry(handle.partition).or_insert(time);
+        timers.iter().try_for_each(|it| comparison.check_timer(it))?;
         with_loader(partitions, move |_| {
             messages.iter().try_for_each(|it| comparison.check_message(it))?;
             journals.iter().try_for_each(|it| comparison.check_run(it))
@@ -168,6 +181,15 @@ impl<'a> Check<'a> {
 }
 
 impl Switch {
+    fn timer_conflicts(&self, old: &dyn Service, new: &dyn Service) -> BTreeMap<String, Conflict> {
+        // The verb `rollback` has only one flag.
+        let is_waived = self.accepts_loss || (self.is_rollback && self.may_park_runs);
+        if is_waived || old.schema().descriptors == new.schema().descriptors {
+            return BTreeMap::new();
+        }
+        TimerKeys::of(new.schema()).conflicts(&TimerKeys::of(old.schema()).all())
+    }
+
     /// Returns the running module of a partition and the next one, unless it has switched already.
     fn modules_in(&self, registry: &Registry) -> Option<[ModuleId; 2]> {
         match Vec::from_iter(registry.stack().map(|(module, _)| module.id()))[..] {
@@ -204,13 +226,24 @@ impl Comparison {
             let incomplete_results = if is_exempt { Vec::new() } else { loader.incomplete_results(&old, &new)? };
             let has_workflows = loader.has_workflows(&old)?;
             let (old, new) = (loader.service_of(&old)?, loader.service_of(&new)?);
-            Ok(Comparison { modules, switch, old, new, incomplete_results, has_workflows })
+            let timer_conflicts = switch.timer_conflicts(&*old, &*new);
+            Ok(Comparison {
+                modules,
+                switch,
+                old,
+                new,
+                incomplete_results,
+                timer_conflicts,
+                has_workflows,
+            })
         })
         .await
     }
 
     fn reads_runs(&self) -> bool {
-        (self.has_workflows && !self.switch.may_park_runs) || !self.incomplete_results.is_empty()
+        (self.has_workflows && !self.switch.may_park_runs)
+            || !self.incomplete_results.is_empty()
+            || !self.timer_conflicts.is_empty()
     }
 
     async fn read_runs(
@@ -228,6 +261,16 @@ impl Comparison {
             Instant::now() + FUNCTION_COMMAND_TIME_MAX,
         )
         .await
+    }
+
+    fn check_timer(&self, WaitingMessage { tenant, request }: &WaitingMessage) -> Outcome<()> {
+        let Some(conflict) = self.timer_conflicts.get(request) else { return Ok(()) };
+        let flag = if self.switch.is_rollback { "--unchecked" } else { "--accept-loss" };
+        let message = format!(
+            "version {} does not fit the tenant {tenant}: {conflict}. To accept this, add {flag}.",
+            self.modules[1]
+        );
+        Err(Refusal::platform(Code::FailedPrecondition, message))
     }
 
     fn check_message(

@@ -3,6 +3,7 @@
 
 pub(crate) mod firing;
 pub(super) mod monitor;
+mod stored;
 
 use std::ops::ControlFlow;
 
@@ -13,6 +14,7 @@ use onebox_service::workflow::Wake;
 use onebox_service::{Code, Event, EventId, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
+pub use self::stored::StoredRequests;
 use super::seam::{
     AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, refuse,
 };

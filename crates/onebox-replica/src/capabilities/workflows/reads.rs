@@ -7,11 +7,13 @@ use onebox_service::journal::{Entry, OpenRun, Run, RunState};
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::personal::open_stored;
+use onebox_service::timer::TimerId;
 use onebox_service::{Address, Code, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
 use crate::capabilities::moves::Residence;
 use crate::capabilities::seam::{CommandError, refuse};
+use crate::capabilities::timers::StoredRequests;
 use crate::is_removed;
 use crate::log::rows;
 use crate::tenants::directory;
@@ -78,6 +80,14 @@ pub struct JournalCursor {
     /// The page omits the runs whose last entry is older than this log time.
     #[prost(uint64, tag = "6")]
     pub changed_since: u64,
+    /// The page lists the requests of timers, too. Release 0.3.0 ignores this field.
+    #[prost(bool, tag = "7")]
+    pub with_timers: bool,
+    /// The two halves of the id at which the timers of the next tenant continue.
+    #[prost(fixed64, tag = "8")]
+    timer_high: u64,
+    #[prost(fixed64, tag = "9")]
+    timer_low: u64,
 }
 
 /// Unfinished runs of a partition, by tenant and id.
@@ -95,9 +105,15 @@ pub struct JournalPage {
     /// No later entry of a journal is older than this log time.
     #[prost(uint64, tag = "4")]
     pub time: u64,
+    /// Each kind of request that the timers of a tenant store.
+    #[prost(message, repeated, tag = "5")]
+    pub timers: Vec<WaitingMessage>,
+    /// The number of timers that were read.
+    #[prost(uint64, tag = "6")]
+    pub examined_timers: u64,
 }
 
-/// A message that has not run yet, without its content.
+/// A message or a timer that has not run yet, without its content.
 #[derive(Clone, PartialEq, Message)]
 pub struct WaitingMessage {
     /// The name of the tenant.
@@ -200,6 +216,29 @@ impl Journal {
     }
 }
 
+impl JournalPage {
+    /// Breaks if the timers of the tenant continue on the next page.
+    fn add_timers(
+        &mut self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<ControlFlow<()>, Fault> {
+        if self.examined_timers >= EXAMINED_MAX as u64 {
+            return Ok(ControlFlow::Break(()));
+        }
+        let from = u128::from(self.next.timer_high) << 64 | u128::from(self.next.timer_low);
+        let stored = StoredRequests::read(space, tenant, TimerId(from))?;
+        self.examined_timers += stored.examined as u64;
+        for request in stored.names {
+            let tenant = directory::tenant_name(space, tenant)?;
+            self.timers.push(WaitingMessage { tenant, request });
+        }
+        let Some(TimerId(next)) = stored.next else { return Ok(ControlFlow::Continue(())) };
+        (self.next.timer_high, self.next.timer_low) = ((next >> 64) as u64, next as u64);
+        Ok(ControlFlow::Break(()))
+    }
+}
+
 impl JournalCursor {
     pub(super) fn page(
         self,
@@ -238,6 +277,9 @@ impl JournalCursor {
                     return Ok(page);
                 }
             }
+            if self.with_timers && page.add_timers(space, tenant)?.is_break() {
+                return Ok(page);
+            }
             page.next = self.after(tenant);
         }
         Ok(page)
@@ -253,7 +295,9 @@ impl JournalCursor {
     }
 
     fn after(self, tenant: TenantId) -> JournalCursor {
-        JournalCursor { last_tenant: tenant.0, run: 0, own_message: 0, parked_message: 0, ..self }
+        let JournalCursor { with_messages, changed_since, with_timers, .. } = self;
+        let last_tenant = tenant.0;
+        JournalCursor { last_tenant, with_messages, changed_since, with_timers, ..Self::default() }
     }
 
     /// The parked messages come last, because messages move there between two pages.
