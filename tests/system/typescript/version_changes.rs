@@ -7,7 +7,7 @@ use test_harness::{Server, await_condition};
 
 use super::pushes::PROTO;
 use super::shop::{SOURCE, Shop};
-use super::{check_error, run};
+use super::{Project, check_error, run};
 use crate::api::events::Stream;
 use crate::setup::client::Request;
 use crate::turn;
@@ -301,4 +301,32 @@ fn a_run_that_begins_behind_the_cursor_of_the_check_prevents_a_rollback() {
     let response =
         shop.server.connect().request(&Request::post("/onebox/v1/admin/versions", &rollback));
     assert!(response.to_string().contains("cannot continue run 1"), "{response}");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn code_that_copies_a_message_must_follow_a_rename_on_either_side() {
+    let (_turn, project) = (turn(), Project::of("services/starter", "renames"));
+    let messages = r#"
+        message Noted { option (onebox.event) = { id: 2 }; string id = 1; string text = 2; }
+        message Note {
+          option (onebox.table) = { id: 2 name: "notes" key: ["id"] };
+          string id = 1;
+          string text = 3;
+        }
+        message Item {"#;
+    project.edit(PROTO, "message Item {", messages);
+    let code = r##"import { apply } from "#onebox"; import { Noted } from "#schema";
+        apply(Noted, (rows, event) => rows.notes.put(event));"##;
+    project.write("src/notes.ts", code);
+    let rename = |number: u32, name: &str| {
+        let renamed = format!("{name} = {number} [(onebox.field).public_name = 'text'];");
+        project.edit(PROTO, &format!("text = {number};"), &renamed);
+    };
+    rename(2, "words");
+    check_error(project.run("check"), "this message has the field as text");
+    rename(3, "summary");
+    check_error(project.run("check"), "this message has the field as summary");
+    project.edit("src/notes.ts", "put(event)", "put({ ...event, summary: event.words })");
+    project.run("check").unwrap();
 }

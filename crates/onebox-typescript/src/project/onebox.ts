@@ -1,7 +1,7 @@
 // The API of onebox for a service. Each build writes this file. Do not edit.
 
 import "./outside.js";
-import type { $Reads, $Writes } from "./schema.ts";
+import type { $OtherNames, $Reads, $Writes } from "./schema.ts";
 
 declare const types: unique symbol;
 type Constant<Kind, T, Response = unknown> = string & { readonly [types]: [Kind, T, Response] };
@@ -34,8 +34,18 @@ type Partly<T> = T extends Uint8Array
     : T extends Map<infer Key, infer Value>
       ? ReadonlyMap<Key, Partly<Value>>
       : T extends object
-        ? { [Field in keyof T]?: Partly<T[Field]> | Inherited<Field> }
+        ? { [Field in keyof T]?: Partly<T[Field]> | Inherited<Field> } & Copied<Renamed<T>>
         : T;
+/** The fields of a message, by the other names that they have or had. */
+type Renamed<T> = {
+  [Field in keyof T & keyof $OtherNames as Exclude<$OtherNames[Field], keyof T>]: Field;
+};
+/** An object with one of the other names must set these fields, or it would lose a value. */
+type Copied<Fields> = [keyof Fields] extends [never]
+  ? unknown
+  :
+      | { [Other in keyof Fields]?: `this message has the field as ${Fields[Other] & string}` }
+      | { [Field in Fields[keyof Fields] & string]: unknown };
 /** An object that omits a field like `constructor` inherits a function of that name. */
 type Inherited<Field> = (typeof Object.prototype)[Field & keyof typeof Object.prototype];
 

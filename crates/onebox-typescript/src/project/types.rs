@@ -2,11 +2,12 @@
 //! its messages and methods. The constants are names, so a bundle depends on no layout of the
 //! server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use onebox_schema::model::well_known::Form;
 use onebox_schema::model::{KeyField, Model, Table};
+use onebox_schema::public_names::PublicName;
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 use super::identifiers;
@@ -58,8 +59,30 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
     let (reads, writes): (String, String) = model.tables.iter().map(|it| names.table(it)).unzip();
     Ok(text
         + &format!(
-            "\nexport interface $Reads {{\n{reads}}}\n\nexport interface $Writes {{\n{writes}}}\n"
+            "\nexport interface $Reads {{\n{reads}}}\n\nexport interface $Writes {{\n{writes}}}\n\n\
+             export interface $OtherNames {{\n{}}}\n",
+            other_names(model)
         ))
+}
+
+/// Lists the names that stand for the same field after a rename. Code can pass one message as
+/// another, and would then drop a field that only one of them has renamed.
+fn other_names(model: &Model) -> String {
+    let mut synonyms = BTreeMap::<String, BTreeSet<String>>::new();
+    let messages = model.imports.iter().chain([model]).flat_map(|it| &it.messages);
+    for field in messages.flat_map(MessageDescriptor::fields) {
+        let names = [camel_case(&field.public_name()), camel_case(field.name())];
+        synonyms.entry(names[0].clone()).or_default().extend(names);
+    }
+    let mut others = BTreeMap::<&String, BTreeSet<String>>::new();
+    for names in synonyms.values().filter(|names| names.len() > 1) {
+        for name in names {
+            let quoted = names.iter().filter(|it| *it != name).map(|it| format!("{it:?}"));
+            others.entry(name).or_default().extend(quoted);
+        }
+    }
+    let unions = others.into_iter().map(|(name, all)| (name, Vec::from_iter(all).join(" | ")));
+    String::from_iter(unions.map(|(name, union)| format!("  {name:?}: {union};\n")))
 }
 
 /// The names in TypeScript, by the full names in the schema.
