@@ -24,7 +24,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         .replace("{ id: 1 };", &format!("{{ id: 1 }}; {note}"))
         + TAXED;
     let index = r#"key: ["id"] index: [{ fields: ["cents"] since_version: 2 }]"#;
+    let wider = released.replace("message SellRequest {", "message SellRequest { string till = 3;");
+    let key = r#"(SellResponse) { option (onebox.method).timer = { key: ["size", "cents"] };"#;
     for (name, schema) in [
+        ("timed", released.clone()),
+        ("timed_keyed", wider.replace("(SellResponse) {", key)),
+        ("timed_wider", wider),
         ("released", released),
         ("renamed", fs::read_to_string("renamed.proto")?),
         ("open_retyped", open.replace("uint64 tax", "sint64 tax")),

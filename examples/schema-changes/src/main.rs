@@ -27,6 +27,22 @@ open_build!(open, 1);
 open_build!(open_retyped, 2);
 open_build!(open_indexed, 1);
 
+/// Declares a module with the code in `timed.rs`.
+macro_rules! timed_build {
+    ($name:ident) => {
+        #[path = "."]
+        mod $name {
+            include!(concat!(env!("OUT_DIR"), "/", stringify!($name), "/schema.rs"));
+            #[allow(clippy::duplicate_mod, reason = "each copy has another schema")]
+            #[path = "timed.rs"]
+            mod features;
+        }
+    };
+}
+timed_build!(timed);
+timed_build!(timed_wider);
+timed_build!(timed_keyed);
+
 fn main() -> ExitCode {
     match std::env::var("KIOSK_BUILD").as_deref().unwrap_or("released") {
         "released" => run(released::Kiosk),
@@ -34,6 +50,9 @@ fn main() -> ExitCode {
         "open" => run(open::Kiosk),
         "open_retyped" => run(open_retyped::Kiosk),
         "open_indexed" => run(open_indexed::Kiosk),
+        "timed" => run(timed::Kiosk),
+        "timed_wider" => run(timed_wider::Kiosk),
+        "timed_keyed" => run(timed_keyed::Kiosk),
         other => panic!("KIOSK_BUILD is {other:?}; README.md lists the builds"),
     }
 }

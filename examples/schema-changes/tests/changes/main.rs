@@ -6,3 +6,4 @@ mod apply_lock;
 mod node;
 mod open_version;
 mod renames;
+mod timers;

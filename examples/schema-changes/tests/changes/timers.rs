@@ -1,0 +1,28 @@
+//! A build starts only if it can find the stored timers.
+
+use test_harness::succeed;
+
+use crate::node::Node;
+
+#[test]
+fn a_new_field_in_the_request_of_a_stored_timer_needs_a_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path();
+    drop(Node::start("timed_wider", data).unwrap());
+    Node::start("timed", data).unwrap().sell();
+    for _attempt in 0..2 {
+        let log = Node::start("timed_wider", data).unwrap_err();
+        assert!(log.contains("the stored timers of Sell would have another key"), "{log}");
+    }
+
+    let node = Node::start("timed_keyed", data).unwrap();
+    let body = r#"{"cents": 250, "till": "north"}"#;
+    assert_eq!(node.request("POST /v1/sizes/SIZE_BIG/sales", body).0, 200);
+    let timers = succeed(&mut node.command(&["timers"]));
+    assert_eq!(["cents", "north"].map(|it| timers.matches(it).count()), [1, 1], "{timers}");
+    drop(node);
+
+    Node::start("timed_wider", data).unwrap_err();
+    std::fs::remove_file(data.join("timer-keys")).unwrap();
+    Node::start("timed_wider", data).unwrap();
+}
