@@ -307,3 +307,13 @@ fn the_check_names_missing_globals() {
         "{warning}"
     );
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_top_level_can_probe_for_random_values() {
+    let project = project("random-probe");
+    let probe = "try { crypto.getRandomValues(new Uint8Array(4)); } catch { self.caught = true; }";
+    project.write("src/probe.ts", probe);
+    let server = project.serve(&[], &[]);
+    assert_eq!(evaluate(&server, "[caught, crypto.randomUUID().length]"), "true,36");
+}

@@ -92,6 +92,8 @@ impl Session {
                 self.look_up(scope, &arguments[0])?.map_or_else(|| cannot(action), Ok)
             }
             (ConvertText, _) => self.convert_text(arguments),
+            // `crypto.js` throws an error instead, which the script can catch.
+            (RandomBytes, Scope::TopLevel) => Ok(machine.undefined()),
             (RandomBytes, scope) => self
                 .random_bytes(scope, &arguments[0])?
                 .map_or_else(|| cannot("draw random values; draw them in a feature"), Ok),
