@@ -53,6 +53,10 @@ const cases = [
   ...each(DATES, (text) => new Date(text)),
   ...each(["+2400", "+0199"], (it) => new Date(`3 Jan 2030 10:00 ${it}`).getFullYear() === +it),
   () => new Date("Thu Jan 03 2030 10:00:00 GMT+0199").getFullYear() === 199,
+  ...each([0, 1896091200999, -6e13, -1e14, 8e15, NaN], (millis) => [
+    new Date(millis).toDateString(),
+    new Date(millis).toTimeString(),
+  ]),
   ...each(ORDERS, (order) => [...Array(40).keys()].toSorted(order)),
   ...each(URLS, (url) => parts(new URL(url))),
   ...each(URLS, (url) => [URL.canParse(url), URL.canParse(url, "none")]),

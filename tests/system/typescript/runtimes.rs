@@ -317,3 +317,25 @@ fn the_top_level_can_probe_for_random_values() {
     let server = project.serve(&[], &[]);
     assert_eq!(evaluate(&server, "[caught, crypto.randomUUID().length]"), "true,36");
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn replayed_code_keeps_the_failure_of_a_date_format() {
+    let shop = shop_that_reads("formats", "new Date(text).toDateString()");
+    let run = shop.order("2030-01-31");
+    assert_eq!(shop.result(&run), "throws, Thu Jan 31 2030");
+    assert_eq!(shop.notes("default"), "throws");
+}
+
+/// Evaluates an expression with the `text` of an order: in `apply`, which notes the value, and then
+/// in the workflow and in a transaction, whose values are the result of the run.
+fn shop_that_reads(name: &str, expression: &str) -> Shop {
+    let workflow = "flow.record(Noted, { text: kind }); const outer = read(kind); \
+                    const inner = flow.transact('read', Noted, () => ({ text: read(kind) })); \
+                    return { text: `${outer}, ${inner.text}` };";
+    let project = Shop::project(name, workflow);
+    let read = format!("try {{ return String({expression}); }} catch {{ return 'throws'; }}");
+    project.write("src/read.ts", &format!("self.read = (text) => {{ {read} }};"));
+    project.edit(SOURCE, "${text}`.trim()", "${read(text)}`.trim()");
+    Shop::serve(name, project)
+}

@@ -104,7 +104,11 @@ impl Shop {
     }
 
     pub(super) fn start(name: &str, workflow: &str) -> Shop {
-        let (project, provider) = (Shop::project(name, workflow), Site::new(name));
+        Shop::serve(name, Shop::project(name, workflow))
+    }
+
+    pub(super) fn serve(name: &str, project: Project) -> Shop {
+        let provider = Site::new(name);
         let server = project.serve(&[], &[("ONEBOX_ENDPOINTS", &provider.endpoints)]);
         Shop { server, project, provider }
     }

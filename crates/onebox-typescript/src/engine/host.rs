@@ -50,6 +50,22 @@ impl Scope<'_, '_> {
         }
     }
 
+    /// Returns true if stored data relies on the same results from this code in a later release.
+    fn is_replayed(&self) -> bool {
+        match self {
+            Scope::TopLevel
+            | Scope::Apply(_)
+            | Scope::Conversion
+            | Scope::Compaction(_)
+            | Scope::Workflow(_) => true,
+            Scope::Feature(_)
+            | Scope::Query(_)
+            | Scope::Prepare(..)
+            | Scope::Finish(_)
+            | Scope::Workload(_) => false,
+        }
+    }
+
     fn name(&self) -> &'static str {
         match self {
             Scope::TopLevel => "code outside of a request",
@@ -91,6 +107,7 @@ impl Session {
                               value in a feature, and record it in the event";
                 self.look_up(scope, &arguments[0])?.map_or_else(|| cannot(action), Ok)
             }
+            (IsReplayed, scope) => Ok(machine.boolean(scope.is_replayed())),
             (ConvertText, _) => self.convert_text(arguments),
             // `crypto.js` throws an error instead, which the script can catch.
             (RandomBytes, Scope::TopLevel) => Ok(machine.undefined()),

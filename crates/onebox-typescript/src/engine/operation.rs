@@ -20,7 +20,7 @@ functions! {
     /// A function of the host.
     Operation:
     Get Scan Next Page IsComplete Put Delete EncodeToken DecodeToken
-    Load Intl ConvertText RandomBytes Secrets
+    Load Intl ConvertText RandomBytes Secrets IsReplayed
     DryRun FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased

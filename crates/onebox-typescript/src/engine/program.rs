@@ -204,7 +204,8 @@ fn runtime(parts: usize, globals: Globals, has_rules: bool) -> &'static Bytecode
                 concat!(
                     include_str!("runtime/globals.js"),
                     include_str!("runtime/values.js"),
-                    include_str!("runtime/like_node.js")
+                    include_str!("runtime/like_node.js"),
+                    include_str!("runtime/corrected_dates.js")
                 )
             }
         };

@@ -94,6 +94,8 @@ impl Session {
             match Operation::ALL[usize::from(number)] {
                 Operation::ConvertText => self.convert_text(arguments),
                 Operation::Load => self.load_module(&arguments[0]),
+                // Any scope can call a helper.
+                Operation::IsReplayed => Ok(self.machine().boolean(true)),
                 _ => self.fail("a value of a message cannot call onebox"),
             }
         })
