@@ -3,9 +3,11 @@
 //! Invariant: the bundle depends on no path outside of the project, and a file is written only if
 //! its content changes. The nodes of a local cluster build at the same time.
 
+mod built_ins;
 mod identifiers;
 mod inputs;
 mod missing_globals;
+mod outline;
 mod runtime_lock;
 mod tools;
 mod types;
@@ -16,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs};
 
+pub(crate) use self::built_ins::warn_of_built_ins;
 pub(crate) use self::inputs::inputs;
 pub(crate) use self::missing_globals::check_globals;
 pub(crate) use self::runtime_lock::upgrade_runtime;

@@ -327,6 +327,44 @@ fn replayed_code_keeps_the_failure_of_a_date_format() {
     assert_eq!(shop.notes("default"), "throws");
 }
 
+const BUILT_INS: &str = r##"// @ts-nocheck
+import { apply, feature } from "#onebox";
+import { Run, Stored } from "#schema";
+function draw() { return crypto.getRandomValues(new Uint8Array(8)); }
+const token = () => [...draw()].join();
+const day = () => new Date().toDateString();
+globalThis.other = () => [crypto.randomUUID(), Number(RegExp.$1)];
+feature(Run, (tx, request) => {
+  console.log({ token: request.token }, "a token", day(), request.myRegExp.input);
+  console.log(crypto.randomUUID(), RegExp["$&"]);
+  return { text: `"${token()}"` };
+});
+apply(Stored, () => {
+  console.log(day(), new Date().getYear());
+});
+"##;
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_check_names_built_ins_that_differ_from_node() {
+    let project = project("built-ins");
+    project.write(SOURCE, BUILT_INS);
+    let ran = project.command(&[]).arg("check").output().unwrap();
+    expect![[r#"
+        warning: RegExp.$1 and the like are undefined; use the result of exec():
+          src/add_item.ts:7
+          src/add_item.ts:10
+        warning: a Date lacks getYear() and setYear(); use the full year:
+          src/add_item.ts:14
+        warning: in replayed code such as apply, toDateString() and toTimeString() throw, and Date.parse() reads fewer forms than in Node; compute the value in a feature, and record it:
+          src/add_item.ts:14
+        warning: the log can reproduce the values of crypto in a feature or a workflow; they are safe as ids, but draw tokens and keys in the step prepare (see docs/build/logins.md):
+          src/add_item.ts:10
+          src/add_item.ts:11
+    "#]].assert_eq(&String::from_utf8_lossy(&ran.stderr));
+    assert!(ran.status.success());
+}
+
 /// Evaluates an expression with the `text` of an order: in `apply`, which notes the value, and then
 /// in the workflow and in a transaction, whose values are the result of the run.
 fn shop_that_reads(name: &str, expression: &str) -> Shop {

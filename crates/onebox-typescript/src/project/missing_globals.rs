@@ -144,7 +144,7 @@ fn tests_of(name: &str, script: &str) -> Vec<Position> {
 }
 
 /// A line and a column, from 0.
-type Position = (u32, u32);
+pub(super) type Position = (u32, u32);
 
 /// A word, between the other parts of its line.
 struct Occurrence<'t> {
@@ -174,7 +174,7 @@ fn split_name(text: &str) -> (&str, &str) {
     text.split_at(text.len() - rest.len())
 }
 
-fn is_in_name(it: char) -> bool {
+pub(super) fn is_in_name(it: char) -> bool {
     it.is_alphanumeric() || it == '_' || it == '$'
 }
 
@@ -186,7 +186,9 @@ fn owner(file: &str) -> &str {
 }
 
 /// Returns a function from a generated position to its file and its position there.
-fn locator(json: &str) -> Result<impl Fn(Position) -> Option<(String, Position)>, String> {
+pub(super) fn locator(
+    json: &str,
+) -> Result<impl Fn(Position) -> Option<(String, Position)>, String> {
     let map = SourceMap::from_json_string(json)
         .map_err(|error| format!("the source map is invalid: {error}"))?;
     let tokens = Vec::from_iter(map.get_tokens());
