@@ -5,6 +5,7 @@
 
 pub(crate) mod body;
 pub(crate) mod compression;
+pub(crate) mod foreign_fields;
 pub(crate) mod foreign_json;
 pub(crate) mod headers;
 pub(crate) mod local;

@@ -6,7 +6,9 @@ mod topic;
 use std::path::Path;
 use std::process::Command;
 
+use onebox_harness::WAIT_MAX;
 use rdkafka::mocking::MockCluster;
+use rdkafka::producer::Producer;
 use serde_json::{Value, json};
 use test_harness::{Server, TestFolder, await_condition, transcript};
 
@@ -136,6 +138,31 @@ fn check_partition_with_leader(name: &str, leader: Option<i32>) {
     cluster.partition_leader("counts", 1, Some(1)).unwrap();
     await_output(&node, "consumer list", "offsets: 0:1 1:1\n");
     assert_eq!(counter(&node, "a"), 2);
+}
+
+#[test]
+fn a_kafka_record_without_a_field_of_the_request_is_parked_with_its_names() {
+    let folder = TestFolder::new("kafka-shape");
+    let cluster = MockCluster::new(1).unwrap();
+    cluster.create_topic("counts", 1, 1).unwrap();
+    let address = cluster.bootstrap_servers();
+    let topic = Topic::new(&address, "counts");
+    let client = topic.producer(&[]);
+    for value in [
+        r#"{"after":{"name":"a"},"op":"c"}"#,
+        r#"{"specversion":"1.0","type":"count","data":{"NAME":"a"}}"#,
+        r#"{"name":"a","op":"c"}"#,
+    ] {
+        client.send(topic.record("a").payload(value)).unwrap();
+    }
+    client.flush(WAIT_MAX).unwrap();
+    let node = start(&folder.join("data"), &[(BROKERS, &address)]);
+    run(&node, "consumer create in --topic counts --method Count").unwrap();
+    await_output(&node, "consumer list", "executed 1, repeated 0, ignored 0, parked 2");
+    let consumer = node.connect().succeed(&Request::get("/onebox/v1/consumers/in"));
+    for (index, names) in [r#""after", "op""#, r#""NAME""#].into_iter().enumerate() {
+        assert!(text(&consumer["parkedRecords"][index]["error"]).contains(names), "{consumer}");
+    }
 }
 
 #[test]

@@ -309,3 +309,13 @@ fn an_invalid_value_fails_a_webhook_only_in_a_declared_field() {
     assert!(refused.json().to_string().contains("field data.object.amount"), "{refused}");
     assert_eq!(post(r#""amount": 500, "memo": "\ud83d", "risk": NaN"#).status, 200);
 }
+
+#[test]
+fn a_webhook_without_a_field_of_the_request_is_refused_with_its_names() {
+    let folder = TestFolder::new("webhook-shape");
+    let server = start(&folder, &[]);
+    let body = notice("evt_1", "created");
+    let wrapped = signed(&json!({ "id": "evt_1", "payload": body }));
+    assert_rejected(&server, &wrapped, 400, r#""id", "payload", but DisputeNotice has type, data"#);
+    assert!(!is_repeated(&server, &signed(&body)));
+}

@@ -64,6 +64,7 @@ async function stripe() {
   await repeats(signed(JSON.stringify({ ...event, pending_webhooks: 1 })));
   await fails(signed(JSON.stringify({ ...event, id: "\ud83d" })), 400, "the field `id`");
   await fails(signed(JSON.stringify([event])), 400, "the option `events`");
+  await fails(signed(JSON.stringify({ id: "evt_2", payload: event })), 400, "no field matches");
   await has("ch_1", "charge.succeeded", 1);
 }
 

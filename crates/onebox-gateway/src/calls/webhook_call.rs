@@ -21,6 +21,7 @@ use crate::backend::{Call, Consistency};
 use crate::bounds::webhook_settings::WebhookSettings;
 use crate::protocols::json::{RoutedRequest, parse_query, response_json};
 use crate::request::body::BodyLimits;
+use crate::request::foreign_fields::match_json_fields;
 use crate::request::foreign_json::keep_declared;
 use crate::request::problem::Problem;
 use crate::request::webhook::events;
@@ -198,6 +199,8 @@ fn encode(
     sender: &Sender,
     mut json: Value,
 ) -> Result<Vec<u8>, Box<Problem>> {
+    // The fields from templates count, so that a feature can ignore a type that a header names.
+    match_json_fields(&sender.request, &json).map_err(|it| Problem::invalid(it.to_string()))?;
     keep_declared(&sender.request, &mut json).map_err(Problem::invalid)?;
     let request = gateway.service.request_from_json(method, json.to_string().as_bytes(), &[]);
     // The position is not one in the sender's text.

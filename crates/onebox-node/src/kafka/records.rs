@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use onebox_gateway::{match_json_fields, match_protobuf_fields};
 use onebox_replica::capabilities::events::EventCursor;
 use onebox_service::kafka::{
     ANY_TYPE, FetchedRecord, Fingerprint, KAFKA_RECORD_BYTES_MAX, RecordContent, RecordId,
@@ -98,8 +99,12 @@ impl<'d> Decoder<'d> {
         data: Data<'_>,
     ) -> Result<AnyRequest, String> {
         let body = match data {
-            Data::Protobuf(bytes) => self.service.request_from_binary(*method, bytes),
+            Data::Protobuf(bytes) => {
+                match_protobuf_fields(message, bytes).map_err(|it| it.to_string())?;
+                self.service.request_from_binary(*method, bytes)
+            }
             Data::Json(mut json) => {
+                match_json_fields(message, &json).map_err(|it| it.to_string())?;
                 onebox_gateway::keep_declared(message, &mut json)?;
                 self.service.request_from_json(*method, json.to_string().as_bytes(), &[])
             }
