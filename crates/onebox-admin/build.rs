@@ -118,7 +118,9 @@ fn field(field: FieldDescriptor) -> (String, String) {
     let attributes = format!("#[doc = {about:?}] #[serde(rename = {name:?}, {serde})]");
     let shape = format!("about: {about:?}, kind: Kind::{kind}, presence: Presence::{presence}");
     let member = format!("{attributes} pub r#{}: {rust},\n", field.name());
-    (member, format!("Field {{ name: {name:?}, {shape} }},\n"))
+    let only_for = option(&field.options(), "only_for");
+    let only_for = only_for.as_ref().and_then(Value::as_str).unwrap_or_default();
+    (member, format!("Field {{ name: {name:?}, only_for: {only_for:?}, {shape} }},\n"))
 }
 
 /// Returns a type of Rust, and its variant of `Kind`.

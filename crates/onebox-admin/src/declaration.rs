@@ -53,6 +53,8 @@ pub struct Field {
     pub about: &'static str,
     pub kind: Kind,
     pub presence: Presence,
+    /// The only action that reads the field, or empty.
+    pub only_for: &'static str,
 }
 
 /// A type of JSON.

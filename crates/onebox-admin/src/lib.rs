@@ -5,6 +5,7 @@
 //! an enum of its operations. This crate executes nothing.
 
 mod declaration;
+mod ignored_input;
 mod legacy;
 mod openapi;
 mod text_fields;
@@ -23,5 +24,6 @@ mod contract {
 
 pub use contract::*;
 pub use declaration::{Declaration, Field, Kind, Operation, Presence, Shape, shapes};
+pub use ignored_input::IgnoredInput;
 pub use openapi::openapi;
 pub use text_fields::{TextFields, from_text, to_text};

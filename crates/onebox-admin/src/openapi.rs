@@ -69,7 +69,7 @@ fn route(main: &Declaration) -> Value {
     route
 }
 
-fn query_parameter(&Field { name, about, kind, presence }: &Field) -> Value {
+fn query_parameter(&Field { name, about, kind, presence, .. }: &Field) -> Value {
     let mut schema = schema(kind);
     let is_map = matches!(kind, Kind::Map(_));
     if is_map {

@@ -69,7 +69,8 @@ fn key_of<'f>(field: &'f str, map: &str) -> Option<&'f str> {
 }
 
 fn check_names(operation: &Declaration, given: &TextFields) -> Result<(), String> {
-    if operation.admin_name().is_some_and(legacy::ignores_unknown_fields) {
+    if !operation.is_command() && operation.admin_name().is_some_and(legacy::ignores_unknown_fields)
+    {
         return Ok(());
     }
     let fields = operation.request.fields;
@@ -137,8 +138,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_released_route_ignores_an_unknown_field() {
-        assert_eq!(error(ListRows, &[("table", "a"), ("tenant", "acme")]), None);
+    fn only_a_released_read_ignores_an_unknown_field() {
+        assert_eq!(error(ListRows, &[("table", "a"), ("_", "17")]), None);
+        let dry = error(ChangeTimer, &[("action", "cancel"), ("id", "1"), ("dryRun", "true")]);
+        assert!(dry.unwrap().starts_with("unknown field dryRun"));
         assert!(error(CreateApiKey, &[("name", "a"), ("tenant", "acme")]).is_some());
     }
 }

@@ -12,6 +12,8 @@ use super::context::Context;
 use super::process::runtime;
 use super::target::TenantTarget;
 
+pub(super) const IGNORED_TENANT: &str = "--tenant does not restrict this command; remove it";
+
 /// A blocking client of the HTTP API, for one tenant and one token.
 pub(super) struct AdminApi {
     runtime: Runtime,
@@ -57,7 +59,7 @@ impl AdminApi {
         _: O,
         request: &O::Request,
     ) -> Result<O::Response, HttpError> {
-        let response = self.try_exchange(encode(O::DECLARATION, "", &json!(request)), None)?;
+        let response = self.send(O::DECLARATION, "", &json!(request))?;
         decode(&response.body).map_err(|message| HttpError {
             message,
             is_stored_refusal: false,
@@ -72,7 +74,23 @@ impl AdminApi {
         _: O,
         request: &O::Request,
     ) -> Result<O::Response, String> {
-        decode(&self.exchange(encode(O::DECLARATION, name, &json!(request)), None)?)
+        decode(&self.send(O::DECLARATION, name, &json!(request))?.body)
+    }
+
+    /// Sends an operation, unless it would ignore `--tenant`.
+    fn send(
+        &self,
+        operation: &Declaration,
+        name: &str,
+        fields: &Value,
+    ) -> Result<HttpResponse, HttpError> {
+        if let Some(tenant) = &self.tenant
+            && !operation.is_restricted_to(tenant, &onebox_admin::to_text(fields))
+        {
+            let message = IGNORED_TENANT.to_owned();
+            return Err(HttpError { message, is_stored_refusal: false, status: None });
+        }
+        self.try_exchange(encode(operation, name, fields), None)
     }
 
     /// Sends a request with an idempotency key or without one, and returns the body of its

@@ -100,6 +100,21 @@ mod tests {
     }
 
     #[test]
+    fn a_flag_of_another_mode_is_refused() {
+        for (valid, flag) in [
+            ("spec", "--seconds 1"),
+            ("spec --json", "--out pages"),
+            ("spec --bench --seconds 1", "--against http://127.0.0.1:1"),
+            ("restore --from backup --verify-only", "--fence"),
+        ] {
+            let parses =
+                |line: String| command("shop").try_get_matches_from(line.split(' ')).is_ok();
+            assert!(parses(format!("shop {valid}")), "{valid}");
+            assert!(!parses(format!("shop {valid} {flag}")), "{valid} {flag}");
+        }
+    }
+
+    #[test]
     fn each_verb_is_in_one_group() {
         for name in command("shop").get_subcommands().map(Command::get_name) {
             assert_eq!(GROUPS.iter().filter(|(_, has)| has(name)).count(), 1, "{name}");

@@ -107,3 +107,35 @@ fn each_kind_of_verb_accepts_each_address() {
         }
     }
 }
+
+#[test]
+fn a_tenant_or_an_option_without_an_effect_is_refused() {
+    let folder = TestFolder::new("ignored-input");
+    let node = Server::start(&folder.join("data"), &[]);
+    let post = |path: &str, body: Value| Request::post(format!("/onebox/v1/{path}"), &body);
+    node.connect().succeed(&post("tenants", json!({ "name": "trial" })));
+    let quota = post("quotas", json!({ "quota": { "bytes": 100 } }));
+    for (request, words) in [
+        (quota.with("Onebox-Tenant", "trial"), "the field tenant"),
+        (Request::get("/onebox/v1/admin/rows?table=products&tenant=trial"), "Onebox-Tenant"),
+        (Request::get("/onebox/v1/admin/changes?key=01"), "its table"),
+        (post("consumers/in:discard", json!({ "offset": 7 })), "unknown field offset"),
+    ] {
+        let reply = node.connect().request(&request);
+        assert!(reply.status == 400 && text(&reply.json()["detail"]).contains(words), "{reply}");
+    }
+    let url = node.url();
+    let verb = |line: &str| run(&Vec::from_iter(line.split(' ').chain(["--at", url.as_str()])));
+    for (line, words) in [
+        ("tenant quota --all --bytes 100 --tenant trial", "--tenant does not"),
+        ("tenant rebalance --yes --tenant trial", "--tenant does not"),
+        ("tenant erase trial --yes --tenant other", "--tenant does not"),
+        ("function list --tenant trial", "--tenant does not"),
+        ("imports --json forget a", "remove --json"),
+        ("messages --json return --missing", "remove --json"),
+    ] {
+        let error = verb(line).unwrap_err();
+        assert!(error.contains(words), "{line}: {error}");
+    }
+    assert!(!verb("tenant quota trial --tenant trial").unwrap().contains("bytes: 100\n"));
+}

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use http::{Method, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use onebox_admin::{Declaration, TextFields};
 use onebox_service::function::registry::BUNDLE_BYTES_MAX;
 
@@ -47,15 +47,8 @@ pub(crate) async fn handle(
         let query = json::parse_query(request.parts.uri.query().unwrap_or_default())?;
         query.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
     };
-    // A caller could take the header for a restriction, and create a key for all tenants.
-    if let Some(operation) = Declaration::find(is_command, &name, &parameters)
-        && is_command
-        && operation.needs_token()
-        && !operation.reads_tenant_header()
-        && request.parts.headers.contains_key("onebox-tenant")
-    {
-        let message = "the header Onebox-Tenant does not restrict this operation; remove it";
-        return Err(Problem::invalid(message));
+    if let Some(operation) = Declaration::find(is_command, &name, &parameters) {
+        check_input(operation, &request.parts.headers, &parameters)?;
     }
     let (caller, tenant) = (headers.caller.name, headers.tenant);
     let permit = gateway.acquire_call()?;
@@ -65,4 +58,14 @@ pub(crate) async fn handle(
     let bytes = response.await.map_err(|refusal| Problem::from_refusal(refusal, None))?;
     let reply = gateway.local_reply(ADMIN_PATH, Ok(Content { status: StatusCode::OK, bytes }));
     Ok(reply.with_call_permit(permit, !is_command))
+}
+
+/// Refuses a request with a tenant or a field that its operation would ignore.
+pub(super) fn check_input(
+    operation: &Declaration,
+    headers: &HeaderMap,
+    fields: &TextFields,
+) -> Result<(), Box<Problem>> {
+    let tenant = headers.get("onebox-tenant").and_then(|value| value.to_str().ok());
+    operation.check_input(tenant, fields).map_err(|ignored| Problem::invalid(ignored.to_string()))
 }

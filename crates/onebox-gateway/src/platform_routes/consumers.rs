@@ -10,7 +10,7 @@ use onebox_service::identifiers::check_tenant_name;
 use onebox_service::kafka::{CONSUMER_TYPES_MAX, Consumer, ConsumerAction, RecordId};
 use onebox_service::{Caller, Service};
 
-use crate::platform_routes::tenant_request::{Permission, TenantRequest};
+use crate::platform_routes::tenant_request::TenantRequest;
 use crate::protocols::json::RoutedRequest;
 use crate::request::headers::shown;
 use crate::request::problem::Problem;
@@ -24,8 +24,7 @@ pub(crate) async fn handle(
     request: RoutedRequest<'_>,
     route: Consumers,
 ) -> Result<Reply, Box<Problem>> {
-    let request =
-        TenantRequest::read(gateway, request, Permission::of(route.declaration())).await?;
+    let request = TenantRequest::of_operation(gateway, request, route.declaration()).await?;
     let action = match route {
         Consumers::ListConsumers => {
             let all = request.execute(ConsumerAction::List(()).command("")).await?;

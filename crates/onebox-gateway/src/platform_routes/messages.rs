@@ -24,8 +24,7 @@ pub(crate) async fn handle(
     request: RoutedRequest<'_>,
     route: Messages,
 ) -> Result<Reply, Box<Problem>> {
-    let permission = Permission::of(route.declaration());
-    let request = TenantRequest::read(gateway, request, permission).await?;
+    let request = TenantRequest::of_operation(gateway, request, route.declaration()).await?;
     let progress = |action| DeliveryCommand::progress(&request.name, action);
     let command = match route {
         Messages::ListMessages => DeliveryCommand::new("", Operation::List(())),

@@ -28,7 +28,7 @@ use crate::bounds::limits::{
 };
 use crate::platform_routes::consumers::check_topic;
 use crate::platform_routes::events;
-use crate::platform_routes::tenant_request::{Permission, TenantRequest};
+use crate::platform_routes::tenant_request::TenantRequest;
 use crate::protocols::json::RoutedRequest;
 use crate::request::problem::Problem;
 use crate::state::gateway::{Gateway, Reply};
@@ -53,8 +53,7 @@ pub(crate) async fn handle(
     request: RoutedRequest<'_>,
     route: Subscriptions,
 ) -> Result<Reply, Box<Problem>> {
-    let permission = Permission::of(route.declaration());
-    let request = TenantRequest::read(gateway, request, permission).await?;
+    let request = TenantRequest::of_operation(gateway, request, route.declaration()).await?;
     let action = match route {
         Subscriptions::ListSubscriptions => {
             let all = request.execute(DeliveryCommand::new("", Operation::List(()))).await?;

@@ -3,14 +3,15 @@
 
 use bytes::Bytes;
 use http::{StatusCode, header};
-use onebox_admin::Declaration;
+use onebox_admin::{Declaration, to_text};
 use onebox_service::delivery::{DeliveryCommand, DeliveryResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::bounds::limiter::Permit;
 use crate::bounds::limits::REQUEST_ID_CHARS_MAX;
+use crate::platform_routes::admin::check_input;
 use crate::protocols::json::{self, RoutedRequest, parse_json};
 use crate::request::body::BodyLimits;
 use crate::request::headers::{PROTOBUF, RequestHeaders};
@@ -30,7 +31,7 @@ pub(crate) enum Permission {
 }
 
 impl Permission {
-    pub(crate) fn of(operation: &Declaration) -> Permission {
+    fn of(operation: &Declaration) -> Permission {
         if operation.role.is_empty() { Permission::Admin } else { Permission::Role(operation.role) }
     }
 }
@@ -50,6 +51,21 @@ pub(crate) struct TenantRequest<'r> {
 }
 
 impl<'r> TenantRequest<'r> {
+    /// Reads the request of a declared operation.
+    pub(crate) async fn of_operation(
+        gateway: &'r Gateway,
+        request: RoutedRequest<'_>,
+        operation: &Declaration,
+    ) -> Result<TenantRequest<'r>, Box<Problem>> {
+        let parts = request.parts;
+        let request = TenantRequest::read(gateway, request, Permission::of(operation)).await?;
+        // The handler of an operation with fields parses the body, and refuses unknown ones.
+        if operation.request.fields.is_empty() {
+            check_input(operation, &parts.headers, &to_text(&request.json::<Value>()?))?;
+        }
+        Ok(request)
+    }
+
     pub(crate) async fn read(
         gateway: &'r Gateway,
         mut request: RoutedRequest<'_>,

@@ -1,12 +1,15 @@
 //! The admin routes for the usage and the quotas of tenants.
 
 use http::StatusCode;
-use onebox_admin::{NewQuota, Quota, QuotaChange, TenantUsage, UsageReport};
+use onebox_admin::{
+    ChangeQuota, NewQuota, Operation, Quota, QuotaChange, TenantUsage, UsageReport, to_text,
+};
 use onebox_service::Refusal;
 use onebox_service::identifiers::check_tenant_name;
 use onebox_service::usage;
 use serde::Serialize;
 
+use crate::platform_routes::admin::check_input;
 use crate::protocols::json::{self, RoutedRequest, parse_json};
 use crate::request::permissions::check_admin;
 use crate::request::problem::Problem;
@@ -42,8 +45,10 @@ pub(crate) async fn change_quota(
     json::reject_query(&request)?;
     let deadline = request.started + headers.timeout;
     let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
-    let QuotaChange { tenant, quota, reset } =
+    let change: QuotaChange =
         parse_json(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
+    check_input(ChangeQuota::DECLARATION, &request.parts.headers, &to_text(&change))?;
+    let QuotaChange { tenant, quota, reset } = change;
     let NewQuota { requests_per_second, bytes, keys, subscriptions, messages } = quota;
     let quota = usage::Quota { requests_per_second, bytes, keys, subscriptions, messages };
     let change = usage::QuotaChange { tenant, quota, reset };

@@ -105,6 +105,7 @@ pub(super) fn timers(read: &TenantRead, query: TimerQuery) -> Result<TimerPage, 
 /// Returns the newest recorded requests: all, those that changed a row, or one by its id.
 pub(super) fn changes(read: &TenantRead, query: ChangeQuery) -> Result<ChangePage, Refusal> {
     let key = match &query.table[..] {
+        "" if !query.key.is_empty() => return Err(invalid("parameter key: also name its table")),
         "" => None,
         table => Some(
             [head_of(read, requested_table(read, table)?), parse_hex(&query.key, "key")?].concat(),

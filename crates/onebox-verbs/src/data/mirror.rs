@@ -37,6 +37,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    if arguments.schema.is_some() && !arguments.to.contains("://") {
+        return Err("--schema needs a URL of PostgreSQL in --to; remove it for SQLite".to_owned());
+    }
     let (service, settings) = (&context.service, context.settings()?);
     let addresses = match &arguments.target.at[..] {
         [] => vec![arguments.target.admin_address(context)?],

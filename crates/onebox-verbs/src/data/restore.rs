@@ -47,7 +47,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIR", required_unless_present = "verify_only", value_parser = values::path())]
     pub(crate) data: Option<PathBuf>,
     /// Only checks that the backup is complete and correct
-    #[arg(long, conflicts_with = "data")]
+    #[arg(long, conflicts_with_all = ["data", "fence"])]
     verify_only: bool,
 }
 

@@ -46,9 +46,11 @@ pub(crate) struct Args {
     bench: bool,
     /// Writes the pages of --markdown to this directory
     #[arg(long, value_name = "DIR", requires = "markdown")]
+    #[arg(conflicts_with_all = ["json", "text", "bench", "against", "trace"])]
     out: Option<String>,
     /// Duration of each measurement of --bench
-    #[arg(long, value_name = "N", default_value_t = 5)]
+    #[arg(long, value_name = "N", default_value_t = 5, requires = "bench")]
+    #[arg(conflicts_with_all = ["json", "text", "markdown", "against", "trace"])]
     #[arg(value_parser = value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// Reads the specs from a text file (- for standard input) instead of the service
@@ -56,7 +58,7 @@ pub(crate) struct Args {
     from: Option<String>,
     /// Runs the specs on another implementation of the service, which serves onebox.spec.v1 at this
     /// URL
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", conflicts_with_all = ["text", "markdown", "bench", "trace"])]
     against: Option<String>,
     /// Runs the specs with this WebAssembly module [default specs: those of its methods]
     #[arg(long, value_name = "FILE", conflicts_with = "against")]

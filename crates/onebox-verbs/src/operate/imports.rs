@@ -36,6 +36,9 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let operator = arguments.target.operator(context, &arguments.tenant)?;
     match &arguments.action {
         None => list(&operator, arguments.form)?,
+        Some(Action::Forget { .. }) if arguments.form.json => {
+            return Err("`imports forget` prints no JSON; remove --json".to_owned());
+        }
         Some(Action::Forget { name }) => forget(&operator, name)?,
     }
     Ok(ExitCode::SUCCESS)

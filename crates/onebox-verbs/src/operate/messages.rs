@@ -77,6 +77,9 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Some(Action::Return { destination: Some(destination), number: Some(number), .. }) => {
             refuse(api, ReturnMessages, destination, *number)
         }
+        Some(Action::Return { .. }) if arguments.form.json => {
+            Err("`messages return --missing` prints no JSON; remove --json".to_owned())
+        }
         Some(Action::Return { .. }) => return return_missing(api),
         Some(Action::Retry { destination, source: true }) => {
             api.call_for(destination, RetrySource, &Empty {})

@@ -11,7 +11,7 @@ use onebox_admin::{
 };
 use onebox_service::usage::REPORTED_TENANTS_MAX;
 
-use crate::admin_api::AdminApi;
+use crate::admin_api::{AdminApi, IGNORED_TENANT};
 use crate::context::Context;
 use crate::target::TenantTarget;
 use crate::terminal::{Form, table};
@@ -95,6 +95,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Quota(arguments) => change_quota(&api()?, arguments),
         Action::Move(arguments) => moves::run(&api()?, arguments),
         Action::Rebalance(arguments) => rebalance::run(&api()?, arguments),
+        Action::Erase(erased)
+            if arguments.target.tenant.as_ref().is_some_and(|it| *it != erased.name) =>
+        {
+            Err(IGNORED_TENANT.to_owned())
+        }
         Action::Erase(arguments) => erase::run(context, arguments),
     }
     .map(|()| ExitCode::SUCCESS)

@@ -15,7 +15,7 @@ use crate::values;
 pub(super) struct Args {
     /// The tenant
     #[arg(value_name = "TENANT")]
-    name: String,
+    pub(super) name: String,
     /// Skips the confirmation; no backup can undo an erasure
     #[arg(long)]
     yes: bool,
