@@ -134,8 +134,8 @@ pub fn serve(
         Some(endpoint) => ClientIds::new(endpoint.cluster.creator, endpoint.key),
         None => ClientIds::new(node, ClusterKey::read_or_create(&settings.data)?),
     };
-    let opened = opener.open_all(client_ids)?;
-    super::stored_timers::check(&settings.data, &*service, &opened)?;
+    let mut opened = opener.open_all(client_ids)?;
+    super::stored_timers::check(&settings.data, &*service, &mut opened)?;
     let partitions = Partitions::new(opened.iter().map(|it| Arc::clone(&it.slot.handle)).collect());
     partitions.first().expect_api_keys(opener.evidence.api_keys_version());
     partitions.set_tracer(&Tracer::start(settings, schema.name, runtime.handle())?);

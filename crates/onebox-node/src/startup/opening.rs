@@ -15,7 +15,7 @@ use onebox_replica::replica::Opened;
 use onebox_replica::{
     Bootstrap, Input, Origin, PeerId, Replica, ReplicaConfig, Status, StopReason,
 };
-use onebox_service::{Fault, FaultKind, Format, Keyspace, Service};
+use onebox_service::{Fault, FaultKind, Format, Service};
 use onebox_store::names::NodeId;
 use onebox_store::objects::ObjectStore;
 use onebox_store::{Disk, LogIndex};
@@ -85,9 +85,9 @@ impl OpenPartition {
         OpenPartition { slot, replica: None }
     }
 
-    /// Returns the committed rows, if the node holds a replica.
-    pub(super) fn rows(&self) -> Option<&dyn Keyspace> {
-        Some(self.replica.as_ref()?.1.replica.view())
+    /// Returns the replica, if the node holds one. It has not replayed its log yet.
+    pub(super) fn replica_mut(&mut self) -> Option<&mut Replica> {
+        Some(&mut self.replica.as_mut()?.1.replica)
     }
 }
 

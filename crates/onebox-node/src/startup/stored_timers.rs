@@ -8,10 +8,14 @@ use std::path::Path;
 
 use onebox_replica::capabilities::moves::Residence;
 use onebox_replica::capabilities::timers::StoredRequests;
+use onebox_replica::encryption::decrypt_entry;
+use onebox_replica::entry::{Entry, KIND_DATA};
 use onebox_replica::tenants::directory::tenant_name;
-use onebox_replica::{is_removed, tenant_ids};
-use onebox_service::timer::TimerId;
-use onebox_service::{Fault, Keyspace, Service};
+use onebox_replica::{Replica, is_removed, tenant_ids};
+use onebox_service::timer::{AnyRequest, TimerCancelled, TimerFired, TimerId, TimerSet};
+use onebox_service::workflow::Wake;
+use onebox_service::{Event, Fault, Keyspace, Service, TenantId};
+use prost::Message;
 
 use super::opening::OpenPartition;
 use crate::directory::identity::{read_text, write_text};
@@ -20,12 +24,14 @@ use crate::exit::StartError;
 use crate::timer_keys::{Change, Conflict, TimerKey, TimerKeys};
 
 const FILE: &str = "timer-keys";
+/// The log entries that the check holds in memory.
+const READ_BYTES_MAX: u64 = 4 << 20;
 
 /// Compares a build with the file in a data directory, and updates the file.
 pub(super) fn check(
     data: &Path,
     service: &dyn Service,
-    partitions: &[OpenPartition],
+    partitions: &mut [OpenPartition],
 ) -> Result<(), StartError> {
     let path = data.join(FILE);
     let text = read_text(&path)?.unwrap_or_default();
@@ -38,12 +44,16 @@ pub(super) fn check(
     let build = TimerKeys::of(service.schema());
     let (missing, conflicts): (BTreeMap<_, _>, _) =
         build.conflicts(&previous).into_iter().partition(|(_, it)| it.change == Change::Missing);
-    for rows in partitions.iter().filter_map(OpenPartition::rows).filter(|_| !conflicts.is_empty())
-    {
-        if let Some((tenant, conflict)) = first_stored(rows, &conflicts)? {
+    let replicas = partitions.iter_mut().filter_map(OpenPartition::replica_mut);
+    for replica in replicas.filter(|_| !conflicts.is_empty()) {
+        let found = match first_stored(replica.view(), &conflicts)? {
+            Some((tenant, conflict)) => Some(format!("the tenant {tenant}: {conflict}")),
+            None => first_logged(replica, &conflicts)?.map(|it| format!("the log: {it}")),
+        };
+        if let Some(found) = found {
             return Err(StartError::Other(format!(
-                "this build does not fit the tenant {tenant}: {conflict}. Start the previous build \
-                 meanwhile. To accept the change, delete {}",
+                "this build does not fit {found}. Start the previous build meanwhile. To accept \
+                 the change, delete {}",
                 path.display()
             )));
         }
@@ -83,4 +93,62 @@ fn first_stored<'c>(
         }
     }
     Ok(None)
+}
+
+/// Returns the conflict of a timer that is newer than the checkpoint, as after a kill.
+fn first_logged<'c>(
+    replica: &mut Replica,
+    conflicts: &'c BTreeMap<String, Conflict>,
+) -> Result<Option<&'c Conflict>, Fault> {
+    let mut reader = replica.entries();
+    let view = replica.view();
+    let mut next = view.position().index.next().max(reader.first());
+    let end = reader.last().next();
+    let mut timers = LoggedTimers { conflicts, waiting: BTreeMap::new() };
+    while next < end {
+        for entry in reader.read(next, end, READ_BYTES_MAX)? {
+            next = entry.index.next();
+            // The replay reports an invalid entry.
+            if entry.kind == KIND_DATA
+                && !entry.data.is_empty()
+                && let Ok(data) = decrypt_entry(view.keys(), &entry.data)
+            {
+                timers.follow(&data);
+            }
+        }
+    }
+    Ok(timers.waiting.into_values().next())
+}
+
+/// The timers with a conflict that log entries have set, and have not removed.
+struct LoggedTimers<'c> {
+    conflicts: &'c BTreeMap<String, Conflict>,
+    waiting: BTreeMap<(TenantId, TimerId), &'c Conflict>,
+}
+
+impl LoggedTimers<'_> {
+    /// Returns `None` for an invalid entry.
+    fn follow(&mut self, entry: &[u8]) -> Option<()> {
+        let entry = Entry::decode(entry).ok()?;
+        for record in entry.records().map_while(Result::ok).filter(|it| it.event_count > 0) {
+            let id = |identity: &AnyRequest| (record.tenant, TimerId::of(identity));
+            for event in record.private().ok()?.events() {
+                if event.id == TimerSet::ID {
+                    let identity = TimerSet::decode(event.data).ok()?.identity();
+                    if let Some(conflict) = self.conflicts.get(identity.name())
+                        && Wake::of(&identity.value).is_none()
+                    {
+                        self.waiting.insert(id(&identity), conflict);
+                    }
+                } else if event.id == TimerCancelled::ID {
+                    self.waiting.remove(&id(&TimerCancelled::decode(event.data).ok()?.request?));
+                } else if event.id == TimerFired::ID
+                    && let Ok(TimerFired { request, planned: 0 }) = TimerFired::decode(event.data)
+                {
+                    self.waiting.remove(&id(&request?));
+                }
+            }
+        }
+        Some(())
+    }
 }

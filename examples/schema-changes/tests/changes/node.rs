@@ -39,6 +39,10 @@ impl Node {
         (reply.status, String::from_utf8(reply.body).expect("the response is text"))
     }
 
+    pub(crate) fn kill(self) {
+        self.server.kill();
+    }
+
     pub(crate) fn sell(&self) {
         let (status, body) = self.request("POST /v1/sizes/SIZE_BIG/sales", r#"{"cents":250}"#);
         assert_eq!(status, 200, "{body}");

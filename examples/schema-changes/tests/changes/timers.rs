@@ -26,3 +26,14 @@ fn a_new_field_in_the_request_of_a_stored_timer_needs_a_key() {
     std::fs::remove_file(data.join("timer-keys")).unwrap();
     Node::start("timed_wider", data).unwrap();
 }
+
+#[test]
+fn a_timer_that_only_the_log_has_needs_its_key_too() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::start("timed", folder.path()).unwrap();
+    node.sell();
+    node.kill();
+    let log = Node::start("timed_wider", folder.path()).unwrap_err();
+    assert!(log.contains("the stored timers of Sell would have another key"), "{log}");
+    Node::start("timed_keyed", folder.path()).unwrap();
+}
