@@ -96,11 +96,15 @@ impl Run<'_> {
                     };
                     let before = self.rows.clone();
                     // The request may need a later format, for example to set a calendar timer.
-                    run(&mut self.rows).or_else(|()| {
-                        self.rows = before;
-                        let _ = format::set_active(&mut self.rows, Format::V5);
-                        run(&mut self.rows)
-                    })
+                    let mut result = run(&mut self.rows);
+                    for later in [Format::V5, Format::V6] {
+                        if result.is_err() {
+                            self.rows = before.clone();
+                            let _ = format::set_active(&mut self.rows, later);
+                            result = run(&mut self.rows);
+                        }
+                    }
+                    result
                 }
             };
             if result.is_err() {

@@ -21,7 +21,7 @@ use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::{
     Budget, Caller, Code, EncodedEvent, Entropy, Failure, Fault, Format, Keyspace, KeyspaceMut,
-    MethodId, Outcome, Refusal, Service, Signer, TenantId, Time,
+    MethodId, Outcome, Refusal, Service, Signer, TenantId, Time, timer,
 };
 use onebox_store::memory::MemoryDisk;
 use onebox_store::names::NodeId;
@@ -388,14 +388,13 @@ impl Sandbox {
             let time = due.map_or(until, |first| first.due).max(self.executor.entry_time());
             self.seal_entry()?;
             self.executor.begin_entry(time, SEED)?;
-            if due.is_none() {
-                return Ok(());
-            }
+            let Some(due) = due else { return Ok(()) };
+            let row = timer::get(self.state(), due.tenant, due.id)?;
             let fired = self.executor.fire_timer()?;
             let fired = fired.filter(|it| dialogue.is_none_or(|tenant| it.tenant == tenant));
             let Some(FiredTimer { method, failure, .. }) = fired else { continue };
             if let Some(tenant) = dialogue {
-                self.add_timer_to_sequel(tenant);
+                self.add_timer_to_sequel(tenant, row.unwrap_or_default())?;
             }
             if let Some(refusal) = failure {
                 return Err(InvalidSpec(format!(

@@ -13,7 +13,7 @@ use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::personal::{self, Sealer};
 use onebox_service::spec::{Spec, Then};
-use onebox_service::timer::{AnyRequest, TimerFired};
+use onebox_service::timer::{AnyRequest, Timer, TimerFired};
 use onebox_service::{
     Address, Caller, Code, Duration, EncodedEvent, Fault, MethodId, TenantId, Timestamp,
 };
@@ -215,12 +215,19 @@ impl Sandbox {
     }
 
     /// Adds the timer that has just fired.
-    pub(super) fn add_timer_to_sequel(&mut self, tenant: TenantId) {
+    pub(super) fn add_timer_to_sequel(
+        &mut self,
+        tenant: TenantId,
+        row: Timer,
+    ) -> Result<(), Fault> {
         let fired = self.recorded_events(tenant).iter().find_map(dialogue::decode::<TimerFired>);
-        let request = fired.and_then(|it| it.request).unwrap_or_default();
+        // The event has only the fields of the key.
+        let request = fired.and(row.request).unwrap_or_default();
         if let Some(method) = self.service.schema().feature_of_request(request.name()) {
-            self.add_to_sequel(tenant, (onebox_service::ANONYMOUS.clone(), method, request.value));
+            let clear = personal::open_stored(self.state(), tenant, request.value)?;
+            self.add_to_sequel(tenant, (onebox_service::ANONYMOUS.clone(), method, clear));
         }
+        Ok(())
     }
 
     fn add_to_sequel(&mut self, tenant: TenantId, request: (Caller, MethodId, Vec<u8>)) {
