@@ -472,7 +472,9 @@ impl Timer {
 
 impl Apply for TimerSet {
     fn apply(mut self, rows: &mut Rows<'_>) {
-        self.key.take_if(|_| mutant("key of a timer ignored"));
+        if mutant("key of a timer ignored") {
+            self.key = None;
+        }
         let planned = self.at.and_then(Timestamp::to_log_time).unwrap_or_default().0;
         let id = TimerId::of(&self.identity());
         let before = find(rows, id);
