@@ -376,6 +376,22 @@ impl TimerSet {
         tx.record(self);
     }
 
+    /// Records the timer of [`Tx::continue_with`]. With a declared key, even a step with another
+    /// request could replace the repeating timer that has begun the work.
+    pub fn record_step(self, tx: &mut Tx<'_>, has_declared_key: bool) {
+        if has_declared_key
+            && find(&tx.rows(), TimerId::of(&self.identity())).is_some_and(|it| it.repeats())
+        {
+            let message = format!(
+                "a step with {} would replace the repeating timer that has the same key; continue \
+                 with another method",
+                self.identity().name()
+            );
+            abort_with(Refusal::platform(Code::Internal, message));
+        }
+        self.record(tx);
+    }
+
     /// Returns the event that sets the timer in this row, if the row is a timer.
     pub fn of_row(key: &[u8], value: &[u8]) -> Option<TimerSet> {
         let head = keyspace::key(keyspace::tenant_of(key)?, PLATFORM_TABLE, TIMER, &());

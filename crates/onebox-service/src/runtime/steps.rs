@@ -9,6 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use crate::author::context::{BYTES_PER_COST, RecordedEvents};
 use crate::author::spec::SpecGiven;
+use crate::platform::timer::TimerSet;
 use crate::runtime::prefetch::Overlay;
 use crate::{Duration, Feature, Read, Request, Spec, Tx};
 
@@ -55,7 +56,8 @@ impl Tx<'_> {
     /// Executes the next step of large work soon after this request, exactly once, and with a new
     /// budget. Other requests run in between. The rules of [`Tx::schedule`] apply.
     pub fn continue_with<R: Request<Method: Feature>>(&mut self, request: &R) {
-        self.schedule(self.now(), request);
+        const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
+        TimerSet::of(self.now(), request).record_step(self, R::TIMER_KEY.is_some());
     }
 }
 

@@ -98,6 +98,18 @@ fn only_the_key_identifies_a_timer_also_one_from_before_the_key() {
 }
 
 #[test]
+fn a_step_does_not_end_a_repetition() {
+    let rows = &mut rows_of(Format::V6);
+    change(rows, |tx| {
+        tx.schedule_every(Time(7), Duration::from_days(1), Missed::Skip, &bill("ann", 0));
+        tx.continue_with(&bill("bob", 1));
+    })
+    .unwrap();
+    let failure = change(rows, |tx| tx.continue_with(&bill("ann", 1))).unwrap_err();
+    assert!(matches!(failure, Failure::Refused(it) if it.message.contains("the repeating timer")));
+}
+
+#[test]
 fn fields_outside_of_the_key_need_format_6() {
     let rows = &mut rows_of(Format::V5);
     change(rows, |tx| tx.schedule(Time(1), &bill("ann", 0))).unwrap();

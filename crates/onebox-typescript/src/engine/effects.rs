@@ -35,6 +35,10 @@ impl Session {
                 };
             }
             Operation::Schedule => self.timer(arguments)?.record(tx),
+            Operation::ContinueWith => {
+                let has_key = self.target(&arguments[1])?.timer_key.is_some();
+                self.timer(arguments)?.record_step(tx, has_key);
+            }
             Operation::Cancel => untyped::cancel(tx, self.timer_identity(arguments)?),
             Operation::Send => {
                 let (tenant, message) = self.sent_message(arguments)?;

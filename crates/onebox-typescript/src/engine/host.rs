@@ -175,7 +175,7 @@ impl Session {
             }
             (
                 Record | Schedule | Cancel | Send | CallEndpoint | SignalWorkflow | CancelWorkflow
-                | ErasePerson | IsPersonErased,
+                | ErasePerson | IsPersonErased | ContinueWith,
                 scope,
             ) => match scope {
                 Scope::Feature(tx) => self.cause_effect(tx, operation, arguments),

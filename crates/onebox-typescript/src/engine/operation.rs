@@ -24,7 +24,7 @@ functions! {
     DryRun FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
-    Group
+    ContinueWith Group
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange ContinueAs Complete Fail
     ResultArrival SignalArrival DropSleep IsOfFormat4 HasUndoneLocally Rejections

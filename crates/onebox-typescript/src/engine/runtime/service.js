@@ -128,7 +128,7 @@ const tx = {
   cancelWorkflow: host.CancelWorkflow,
   erasePerson: (id) => host.ErasePerson(personOf(id)),
   isPersonErased: (id) => host.IsPersonErased(personOf(id)),
-  continueWith: (method, request) => host.Schedule(host.Now(), method, request),
+  continueWith: (method, request) => host.ContinueWith(host.Now(), method, request),
   runAndDiscard(work) {
     const result = dryRun(work);
     if (result?.refusal) throw result.refusal;
