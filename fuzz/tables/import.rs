@@ -43,7 +43,7 @@ fn fields() -> Vec<Field> {
         integer("i"),
         Field::new("f", Kind::Float),
         Field::new("s", Kind::Switch),
-        Field::new("e", Kind::Enum(vec!["SIZE_UNSPECIFIED".into(), "SIZE_LARGE".into()])),
+        Field::new("e", Kind::Enum(vec![("SIZE_UNSPECIFIED".into(), 0), ("SIZE_LARGE".into(), 1)])),
         Field::new("t", Kind::Time),
         Field::new("d", Kind::Duration),
         Field::new("o", Kind::Message(vec![text("x")])),

@@ -2,6 +2,7 @@
 
 pub(super) mod amounts;
 pub(super) mod bytes;
+pub(super) mod displayed;
 mod durations;
 pub(super) mod forms;
 pub(super) mod lists;
@@ -39,6 +40,9 @@ pub(super) struct Conventions {
     pub(super) zone: Option<TimeZone>,
     pub(super) dialect: Dialect,
     pub(super) nulls: Vec<String>,
+    /// The file is a sheet, and the signs in its number formats count.
+    pub(super) reads_formats: bool,
+    pub(super) as_former_run: bool,
     pub(super) as_format_4: bool,
 }
 
@@ -50,6 +54,8 @@ impl Conventions {
             zone: options.time_zone.as_deref().map(dates::zone_named).transpose()?,
             dialect,
             nulls: options.null.clone(),
+            reads_formats: dialect == Dialect::Xlsx && options.reads_formats(),
+            as_former_run: options.as_former_run,
             as_format_4: options.as_format_4,
         })
     }

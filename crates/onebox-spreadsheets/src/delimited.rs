@@ -3,14 +3,19 @@
 //! Invariant: a stray quote never joins two rows or changes a cell unnoticed.
 
 mod header;
+mod joined;
+mod layout;
 
 use std::borrow::Cow;
 use std::fs::File;
 use std::io::{BufReader, Seek, SeekFrom};
 
-use self::header::{Header, find_header, given_header};
+use self::header::{Header, find_header, given_header, title_of};
+use self::joined::HeaderSurvey;
+use self::layout::Layout;
+use super::decisions::Findings;
 use super::dialect::Dialect;
-use super::options::Named;
+use super::options::{Headers, Named};
 use super::records::{Found, Records, Returns, Syntax, lines_of};
 use super::rejected::IMPORT_COLUMN;
 use super::rows::{Quoting, Row};
@@ -27,11 +32,14 @@ pub(super) struct Delimited {
     file: File,
     records: Records<BufReader<File>>,
     header: Header,
+    survey: HeaderSurvey,
+    /// Present with `--headers each`.
+    layout: Option<Layout>,
     /// Spaces surround names in the header, so those around cells are no content either.
     is_padded: bool,
     /// Rows have the numbers of a sheet, and lack their last empty cells.
     is_sheet: bool,
-    /// The number of columns up to the last one with a name.
+    /// The number of columns in the current header, up to the last one with a name.
     width: usize,
     row: Row,
 }
@@ -61,8 +69,13 @@ impl Delimited {
             false => given_header(head, &syntaxes, options),
         };
         if header.cells.len() > COLUMNS_MAX {
-            return Err(format!("it has more than {COLUMNS_MAX} columns"));
+            return Err(too_many_columns());
         }
+        let choice = options.headers.as_deref().map(Headers::named).transpose()?;
+        let choice = choice.or(options.as_former_run.then_some(Headers::One));
+        let mut survey = HeaderSurvey::new(&header.cells, choice);
+        let title = title_of(head, &header, is_sheet);
+        header = survey.add_title(&title, &syntaxes, is_known).unwrap_or(header);
         if is_sheet {
             header.lines = rows_above(head, &header)?;
         }
@@ -70,7 +83,7 @@ impl Delimited {
         let is_padded = header.bytes > 0
             && !named.is_database()
             && header.cells.iter().any(|name| name.trim() != name && !name.trim().is_empty());
-        Ok(Delimited {
+        let mut rows = Delimited {
             width: columns.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1),
             columns,
             separator: header.syntax.separator,
@@ -78,10 +91,29 @@ impl Delimited {
             file: text.file.try_clone().map_err(temporary_file_error)?,
             records: records_of(&text.file, &header)?,
             header,
+            survey,
+            layout: (choice == Some(Headers::Each)).then(Layout::default),
             is_padded,
             is_sheet,
             row: Row::default(),
-        })
+        };
+        rows.rewind()?;
+        while rows.records.read(&mut rows.row)? == Found::Row {
+            rows.examine(is_known);
+            if rows.layout.as_ref().is_some_and(|layout| layout.columns.len() > COLUMNS_MAX) {
+                return Err(too_many_columns());
+            }
+        }
+        if let Some(layout) = &rows.layout {
+            rows.columns.clone_from(&layout.columns);
+        }
+        rows.rewind()?;
+        Ok(rows)
+    }
+
+    /// Adds the findings about titles and headers. Returns the number of skipped lines.
+    pub(super) fn report(&self, findings: &mut Findings) -> u64 {
+        self.survey.report(findings)
     }
 
     /// Returns the last line of the header; 0 without a header.
@@ -91,6 +123,9 @@ impl Delimited {
 
     pub(super) fn rewind(&mut self) -> Result<(), String> {
         self.records = records_of(&self.file, &self.header)?;
+        if let Some(layout) = &mut self.layout {
+            self.width = layout.follow(&self.header.cells);
+        }
         Ok(())
     }
 
@@ -104,8 +139,10 @@ impl Delimited {
                         "line {line}: the quote before a cell is not closed; {QUOTE_ADVICE}"
                     ));
                 }
-                Found::Row if self.is_filler() => {}
-                Found::Row => break,
+                Found::Row => {}
+            }
+            if !self.follow_header() && !self.is_filler() {
+                break;
             }
         }
         if self.is_sheet {
@@ -116,15 +153,45 @@ impl Delimited {
         if self.is_padded {
             self.row.cells = self.row.cells.iter().map(unpadded).collect();
         }
+        if let Some(layout) = &self.layout {
+            layout.arrange(&mut self.row, self.dialect);
+        }
         Ok(Some(&self.row))
+    }
+
+    /// Checks whether the current row is a header.
+    fn examine(&mut self, is_known: &dyn Fn(&str) -> bool) {
+        let line = if self.is_sheet { self.records.row_ends } else { self.row.line };
+        let is_skipped = self.follow_header() || self.repeats_header();
+        if is_skipped {
+            self.survey.add_skipped_header(line);
+        }
+        // An empty cell can shift the same names to other columns.
+        let mut pairs = self.row.cells.iter().zip(&self.header.cells);
+        if !is_skipped || pairs.any(|(cell, name)| cell.trim_start_matches('\u{feff}') != name) {
+            self.survey.add_row(line, &self.row.cells, is_known);
+        }
+    }
+
+    /// Returns true if the current row is a header that applies to the next rows.
+    fn follow_header(&mut self) -> bool {
+        let Some(layout) = &mut self.layout else { return false };
+        let is_header = self.survey.may_be_header(&self.row.cells);
+        if is_header {
+            self.width = layout.follow(&self.row.cells);
+        }
+        is_header
+    }
+
+    /// Joined files repeat their header. A single word could be a value.
+    fn repeats_header(&self) -> bool {
+        let text = self.row.cells.as_slice().trim_start_matches('\u{feff}');
+        self.width > 1 && text == self.header.cells.as_slice()
     }
 
     fn is_filler(&self) -> bool {
         let text = self.row.cells.as_slice();
-        // Joined files repeat their header. A single word could be a value.
-        let is_header =
-            self.width > 1 && text.trim_start_matches('\u{feff}') == self.header.cells.as_slice();
-        is_header
+        self.repeats_header()
             || (self.dialect == Dialect::Postgres && text == "\\.")
             || (!self.dialect.is_database() && matches!(text.trim(), "" | "\u{1a}"))
     }
@@ -141,6 +208,10 @@ impl Delimited {
             || (count > width && cells.iter().skip(width).all(|it| it.trim().is_empty()));
         (!fits).then(|| format!("the row has {count} cells, and the header has {width}"))
     }
+}
+
+fn too_many_columns() -> String {
+    format!("it has more than {COLUMNS_MAX} columns")
 }
 
 fn named_dialect(options: &Options, is_sheet: bool) -> Result<Dialect, String> {

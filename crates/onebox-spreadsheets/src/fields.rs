@@ -53,8 +53,8 @@ pub enum Kind {
     Float,
     /// True or false.
     Switch,
-    /// One of these names.
-    Enum(Vec<String>),
+    /// One of these names, each with its number.
+    Enum(Vec<(String, i32)>),
     /// A point in time.
     Time,
     /// A length of time.

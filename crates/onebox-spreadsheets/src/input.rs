@@ -2,8 +2,9 @@
 //!
 //! Invariant: no message quotes the value of a secret field.
 
+use super::cells::displayed::{self, Displayed};
 use super::cells::forms::Form;
-use super::cells::{self, Conventions, Target};
+use super::cells::{self, Conventions, Target, amounts, lists, words};
 use super::dialect::{Dialect, guarded_text};
 use super::fields::Kind;
 use super::numbers::{LOST_DIGITS, is_plain};
@@ -48,11 +49,13 @@ impl Source {
         let dialect = conventions.dialect;
         let text = row.cells.get(column)?;
         let is_quoted = row.quoting(column) != Quoting::None;
+        let is_typed = dialect == Dialect::Xlsx && !is_quoted;
+        let text = if is_typed { displayed::split(text).0 } else { text };
         if !(is_quoted && dialect.quotes_values()) && (dialect.is_null(text) || is_given_null(text))
         {
             return None;
         }
-        let is_number = dialect == Dialect::Xlsx && !is_quoted && text.parse::<f64>().is_ok();
+        let is_number = is_typed && text.parse::<f64>().is_ok();
         Some(if is_number { Cell::Json(text.into()) } else { Cell::Text(dialect.decode(text)) })
     }
 }
@@ -67,12 +70,10 @@ impl Input {
 
     pub(super) fn cell<'r>(&'r self, row: &'r Row, conventions: &Conventions) -> Option<Cell<'r>> {
         let cell = self.source.cell(row, conventions)?;
-        let Target { kind, is_repeated, .. } = &self.target;
-        if conventions.dialect == Dialect::Xlsx
-            && matches!(cell, Cell::Json(_))
-            && !matches!(kind, Kind::Float)
-        {
-            return Some(as_displayed(cell));
+        let Target { kind, is_repeated, form, .. } = &self.target;
+        if conventions.dialect == Dialect::Xlsx && matches!(cell, Cell::Json(_)) {
+            let stored = if matches!(kind, Kind::Float) { cell } else { as_displayed(cell) };
+            return Some(self.displayed(row, conventions).apply(stored, *form));
         }
         let text = cell.text().trim();
         if kind.is_text() {
@@ -81,7 +82,7 @@ impl Input {
         }
         let is_current = !conventions.as_format_4;
         if matches!(text, "" | "NULL" | "null" | "\\N") || conventions.dialect.is_missing(text) {
-            let is_name = matches!(kind, Kind::Enum(names) if names.iter().any(|it| it == text));
+            let is_name = matches!(kind, Kind::Enum(names) if names.iter().any(|it| it.0 == text));
             return (is_name && is_current).then_some(cell);
         }
         if is_current
@@ -91,6 +92,14 @@ impl Input {
             return Some(Cell::Text(value.to_owned().into()));
         }
         Some(cell)
+    }
+
+    /// Returns the signs that a workbook displays around the value of a numeric field.
+    pub(super) fn displayed<'r>(&self, row: &'r Row, conventions: &Conventions) -> Displayed<'r> {
+        let has_signs = conventions.reads_formats && self.target.kind.is_number();
+        let column = self.column().filter(|it| has_signs && row.quoting(*it) == Quoting::None);
+        let cell = column.and_then(|column| row.cells.get(column));
+        cell.map(|cell| displayed::split(cell).1).unwrap_or_default()
     }
 
     /// Returns a whole number that needs no decoding, and can have no second meaning.
@@ -128,7 +137,9 @@ impl Input {
             let is_placeholder = is_null_marker(text) || text == "-" || text.starts_with("0000-");
             let advice =
                 if is_placeholder { "; if it means no value, name it with --null" } else { "" };
-            format!("{}: {} {why}{advice}", self.label, self.shown(cell.text()))
+            let currency = self.displayed(row, conventions).currency;
+            let value = Vec::from_iter([cell.text()].into_iter().chain(currency)).join(" ");
+            format!("{}: {} {why}{advice}", self.label, self.shown(&value))
         })
     }
 
@@ -144,13 +155,49 @@ impl Input {
         {
             self.check_sheet_value(cell)?;
         }
+        if self.column().is_none() && !conventions.as_former_run {
+            self.check_constant(cell.text().trim(), conventions)?;
+        }
         match self.currency.as_ref().and_then(|source| source.cell(row, conventions)) {
-            None => cells::write(cell, &self.target, conventions, json),
+            None => self.write_in_displayed_currency(cell, row, conventions, json),
             Some(_) if cell.text().contains('{') => Err("is JSON, so it needs no currency_code"),
             Some(code) => {
                 let currency = Some(code.text().trim().to_uppercase());
                 cells::write(cell, &Target { currency, ..self.target.clone() }, conventions, json)
             }
+        }
+    }
+
+    fn write_in_displayed_currency(
+        &self,
+        cell: &Cell<'_>,
+        row: &Row,
+        conventions: &Conventions,
+        json: &mut String,
+    ) -> Result<(), &'static str> {
+        let sign = self.displayed(row, conventions).currency.filter(|it| amounts::is_currency(it));
+        match (sign, &self.target.currency) {
+            (Some(sign), Some(currency)) if !amounts::may_agree(sign, currency) => {
+                Err("has another currency than its column; see --currency and --formats")
+            }
+            (Some(sign), None) if matches!(self.target.kind, Kind::Money(_)) => {
+                let currency = Some(sign.to_owned());
+                cells::write(cell, &Target { currency, ..self.target.clone() }, conventions, json)
+            }
+            _ => cells::write(cell, &self.target, conventions, json),
+        }
+    }
+
+    /// The options that select a meaning take a column, so a constant must have only one meaning.
+    fn check_constant(&self, text: &str, conventions: &Conventions) -> Result<(), &'static str> {
+        match &self.target.kind {
+            Kind::Enum(names) if words::is_name_and_other_number(names, text) => {
+                Err("is the name of a value that has another number; write the whole name")
+            }
+            _ if lists::may_join_numbers(text, &self.target, conventions) => {
+                Err("is one number or several; write a list like [128, 256]")
+            }
+            _ => Ok(()),
         }
     }
 

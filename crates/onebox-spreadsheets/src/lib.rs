@@ -68,6 +68,9 @@ pub struct Question {
 pub struct Table {
     /// The number of rows.
     pub row_count: u64,
+    /// The number of lines that are neither rows, nor empty, nor the first header. `notes` has the
+    /// reasons.
+    pub skipped_count: u64,
     /// Lines that show how each column is read, with samples.
     pub overview: Vec<String>,
     /// The values and rows that may be misread, each with its line and its option.

@@ -10,7 +10,7 @@ use super::dialect::Dialect;
 use super::fields::folded;
 use super::mapping::{self, Mapping};
 use super::numbers::Mark;
-use super::options::Named;
+use super::options::{Formats, Formulas, Named};
 use super::rows::Rows;
 use super::survey::{self, Expected};
 use super::{Field, Identities, Options, Table, overview, reading, rejected, source};
@@ -31,11 +31,17 @@ pub(super) fn open(
         expected = adopt(&stored, &mut decisions)?;
         rows = open_rows(&decisions.options)?;
     }
+    if let Some(flag) = unused_flag(&decisions.options, &rows) {
+        return Err(format!("{flag} has no effect on this kind of file; remove it"));
+    }
     let (mapping, mut conventions, survey) = loop {
         let options = &decisions.options;
+        options.formats.as_deref().map(Formats::named).transpose()?;
+        let accepted = options.formulas.as_deref().map(Formulas::named).transpose()?;
+        let formulas = text.formulas.as_ref().filter(|_| accepted.is_none());
         let conventions = Conventions::of(options, rows.dialect())?;
         let mapping = Mapping::new(rows.columns(), fields, options)?;
-        let mut survey = survey::run(&mut rows, &mapping, &conventions, options)?;
+        let mut survey = survey::run(&mut rows, formulas, &mapping, &conventions, options)?;
         if decisions.accept(std::mem::take(&mut survey.findings))? {
             break (mapping, conventions, survey);
         }
@@ -52,6 +58,7 @@ pub(super) fn open(
     }
     let mut table = Table {
         row_count: survey.rows,
+        skipped_count: survey.skipped,
         overview: Vec::new(),
         notes,
         warnings,
@@ -66,6 +73,17 @@ pub(super) fn open(
     };
     table.overview = overview::lines(&mut table, &survey.values)?;
     Ok(table)
+}
+
+fn unused_flag(options: &Options, rows: &Rows) -> Option<&'static str> {
+    let is_sheet = rows.dialect() == Dialect::Xlsx;
+    let flags = [
+        ("--headers", options.headers.is_some() && rows.separator().is_none()),
+        ("--formats", options.formats.is_some() && !is_sheet),
+        ("--formulas", options.formulas.is_some() && !is_sheet),
+    ];
+    // The file may have been saved in another format since a former run.
+    flags.into_iter().find(|(_, is_unused)| *is_unused && !options.as_former_run).map(|it| it.0)
 }
 
 /// Adds the choices with which the original of rejected rows was read.

@@ -41,6 +41,15 @@ pub struct Options {
     pub totals: Option<String>,
     /// The number of last rows that are no data.
     pub footer: Option<String>,
+    /// `each` or `one`, for a file in which several lines look like headers.
+    pub headers: Option<String>,
+    /// `read` or `ignore`, for the signs in the number formats of a workbook.
+    pub formats: Option<String>,
+    /// `saved` accepts the results in a workbook that was saved without a calculation.
+    pub formulas: Option<String>,
+    /// Repeats the reading of an earlier run, to find its marks. A missing option then has the
+    /// default of release 0.3.0, also where a new run stops.
+    pub as_former_run: bool,
     /// Reads exactly as release 0.2.0 did, and ignores the options that it lacked. The marks of
     /// that release depend on its rows, requests and keys.
     pub as_format_4: bool,
@@ -70,6 +79,9 @@ impl Options {
             "--sheet" => fill(&mut self.sheet),
             "--totals" => fill(&mut self.totals),
             "--footer" => fill(&mut self.footer),
+            "--headers" => fill(&mut self.headers),
+            "--formats" => fill(&mut self.formats),
+            "--formulas" => fill(&mut self.formulas),
             "--columns" => self.columns.extend(value.split(',').map(str::to_owned)),
             "--ignore" => self.ignore.push(value.to_owned()),
             "--null" => self.null.push(value.to_owned()),
@@ -87,7 +99,15 @@ impl Options {
 
     /// Returns the options that the selected release has.
     pub(super) fn effective(&self) -> Options {
-        if self.as_format_4 { self.in_format_4() } else { self.clone() }
+        match self.as_format_4 {
+            true => Options { as_former_run: true, ..self.in_format_4() },
+            false => self.clone(),
+        }
+    }
+
+    pub(super) fn reads_formats(&self) -> bool {
+        Formats::Read.is_in(self.formats.as_deref())
+            || (self.formats.is_none() && !self.as_former_run)
     }
 
     /// Returns only the options that release 0.2.0 has. Does not change `as_format_4`.
@@ -102,6 +122,9 @@ impl Options {
             sheet: None,
             totals: None,
             footer: None,
+            headers: None,
+            formats: None,
+            formulas: None,
             ..self.clone()
         }
     }
@@ -123,4 +146,43 @@ pub(super) trait Named: Copy + PartialEq + 'static {
     fn name(self) -> &'static str {
         Self::NAMES.iter().find(|(_, value)| *value == self).expect("each value has a name").0
     }
+
+    /// Returns true if an option has this value.
+    fn is_in(&self, option: Option<&str>) -> bool {
+        option.is_some_and(|word| word.eq_ignore_ascii_case(self.name()))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Headers {
+    Each,
+    One,
+}
+
+impl Named for Headers {
+    const FLAG: &'static str = "--headers";
+    const NAMES: &'static [(&'static str, Headers)] =
+        &[("each", Headers::Each), ("one", Headers::One)];
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Formats {
+    Read,
+    Ignore,
+}
+
+impl Named for Formats {
+    const FLAG: &'static str = "--formats";
+    const NAMES: &'static [(&'static str, Formats)] =
+        &[("read", Formats::Read), ("ignore", Formats::Ignore)];
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Formulas {
+    Saved,
+}
+
+impl Named for Formulas {
+    const FLAG: &'static str = "--formulas";
+    const NAMES: &'static [(&'static str, Formulas)] = &[("saved", Formulas::Saved)];
 }

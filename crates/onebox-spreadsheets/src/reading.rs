@@ -29,6 +29,10 @@ pub(super) fn choices(
     }
     all.extend(options.null.iter().map(|text| ("--null", text.clone())));
     all.extend(options.totals.iter().map(|choice| ("--totals", choice.to_lowercase())));
+    all.extend(options.headers.iter().map(|choice| ("--headers", choice.to_lowercase())));
+    // The default is stated, too, because a reading without the flag is one of release 0.3.0.
+    let default = conventions.reads_formats.then_some("read");
+    all.extend(options.formats.as_deref().or(default).map(|it| ("--formats", it.to_lowercase())));
     all.extend(options.footer.iter().map(|count| ("--footer", count.clone())));
     all.extend((!options.columns.is_empty()).then(|| ("--columns", options.columns.join(","))));
     // Names stay as written: without punctuation, `Tax %` and `1,2` would select other columns.

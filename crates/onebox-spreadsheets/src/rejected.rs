@@ -21,8 +21,8 @@ pub(super) const IMPORT_PREFIX: &str = "name:";
 /// Begins the choices at the end of a reason.
 const CHOICES_PREFIX: &str = " [read with ";
 /// The flags that a file of rejected rows can add to the options.
-const CHOICE_FLAGS: &str =
-    "--currency --dates --decimal --dialect --ignore --list --null --read-as --scale --time-zone";
+const CHOICE_FLAGS: &str = "--currency --dates --decimal --dialect --formats --ignore --list \
+                            --null --read-as --scale --time-zone";
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'=').remove(b'-').remove(b'/').remove(b'_');
 
 pub(super) fn is_own_column(name: &str) -> bool {

@@ -5,6 +5,7 @@ use std::io::{Read, Seek};
 
 use csv::StringRecord;
 
+use super::decisions::Findings;
 use super::delimited::Delimited;
 use super::dialect::Dialect;
 use super::json_lines::JsonLines;
@@ -160,6 +161,14 @@ impl Rows {
     pub(super) fn header_line(&self) -> u64 {
         match self {
             Rows::Delimited(rows) => rows.header_line(),
+            Rows::JsonLines(_) => 0,
+        }
+    }
+
+    /// Adds the findings about titles and headers. Returns the number of skipped lines.
+    pub(super) fn report(&self, findings: &mut Findings) -> u64 {
+        match self {
+            Rows::Delimited(rows) => rows.report(findings),
             Rows::JsonLines(_) => 0,
         }
     }

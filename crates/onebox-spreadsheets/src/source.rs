@@ -3,7 +3,12 @@
 //!
 //! Invariant: the copy has the line ends of the original, and two further LF at its end.
 
+#[cfg(feature = "xlsx")]
+mod calculation;
 mod code_pages;
+mod formulas;
+#[cfg(feature = "xlsx")]
+mod number_formats;
 #[cfg(feature = "xlsx")]
 mod sheet_cells;
 #[cfg(feature = "xlsx")]
@@ -14,6 +19,7 @@ use std::io::{BufRead, BufReader, Read, Seek, Write};
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
+pub(super) use self::formulas::Formula;
 use super::decisions::Decisions;
 use super::temporary_file_error;
 
@@ -26,6 +32,8 @@ pub(super) struct Text {
     pub(super) encoding: &'static Encoding,
     /// The name of the sheet, if the original is a workbook.
     pub(super) sheet: Option<String>,
+    /// Each [`Formula`] of the sheet, if the workbook was saved without a calculation.
+    pub(super) formulas: Option<File>,
 }
 
 enum Decoded {
@@ -51,7 +59,7 @@ pub(super) fn copy_as_utf8(
     loop {
         let encoding = stated.unwrap_or(UTF_8);
         match decode(&raw, encoding)? {
-            Decoded::Text(file) => return Ok(Text { file, encoding, sheet: None }),
+            Decoded::Text(file) => return Ok(Text { file, encoding, sheet: None, formulas: None }),
             Decoded::InvalidAt { line } if stated.is_none() => {
                 stated = Some(code_pages::select(&raw, line, decisions)?);
             }

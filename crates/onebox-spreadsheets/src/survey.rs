@@ -4,29 +4,35 @@
 //! the same convention, or with a warning from the default of release 0.2.0.
 
 mod column;
+mod formulas;
 mod locale;
 mod signs;
 mod syntax;
 mod totals;
 mod unnamed;
 
+use std::fs::File;
+
 use self::column::ColumnSurvey;
+use self::formulas::FormulaSurvey;
 pub(super) use self::locale::{Expected, Locale};
 use self::syntax::SyntaxSurvey;
 pub(super) use self::totals::OtherRows;
 use self::totals::TotalsSurvey;
 use self::unnamed::UnnamedColumn;
-use super::Options;
 use super::cells::Conventions;
 use super::decisions::Findings;
 use super::input::Input;
 use super::mapping::Mapping;
 use super::rows::Rows;
+use super::{Options, temporary_file_error};
 
 #[derive(Default)]
 pub(super) struct Survey {
     /// The rows that are sent or rejected.
     pub(super) rows: u64,
+    /// The lines of titles, further headers, skipped totals and footers.
+    pub(super) skipped: u64,
     pub(super) import: Option<String>,
     pub(super) locale: Locale,
     pub(super) other_rows: OtherRows,
@@ -51,6 +57,7 @@ impl Place<'_> {
 
 pub(super) fn run(
     rows: &mut Rows,
+    formulas: Option<&File>,
     mapping: &Mapping,
     given: &Conventions,
     options: &Options,
@@ -60,6 +67,8 @@ pub(super) fn run(
     let mut syntax = SyntaxSurvey::new(rows, mapping, options);
     let mut columns = Vec::from_iter(mapping.inputs.iter().map(|it| ColumnSurvey::new(it, given)));
     let mut unnamed = Vec::from_iter(mapping.unnamed.iter().map(|it| UnnamedColumn::new(*it)));
+    let formulas = formulas.map(|file| FormulaSurvey::new(file, mapping, options));
+    let mut formulas = formulas.transpose().map_err(temporary_file_error)?;
     let mut note_on_key = None;
     while let Some(row) = rows.advance()? {
         survey.rows += 1;
@@ -68,6 +77,9 @@ pub(super) fn run(
             continue;
         }
         syntax.add(row);
+        if let Some(formulas) = &mut formulas {
+            formulas.add(row.line).map_err(temporary_file_error)?;
+        }
         if row.damage.is_some() {
             continue;
         }
@@ -76,12 +88,17 @@ pub(super) fn run(
         columns.iter_mut().for_each(|column| column.add(row, &mut survey.locale));
     }
     let findings = &mut survey.findings;
+    survey.skipped = rows.report(findings);
+    if let Some(formulas) = formulas {
+        formulas.report(findings);
+    }
     syntax.report(findings);
     for column in unnamed {
         column.report(rows, given, findings)?;
     }
     survey.other_rows = totals.report(findings);
     survey.rows -= survey.other_rows.skipped_count();
+    survey.skipped += survey.other_rows.skipped_count();
     survey.values = columns.iter().map(ColumnSurvey::values).collect();
     for column in columns {
         // Rejected rows are a part of a file, and could prove more than the whole file did.

@@ -155,6 +155,11 @@ pub(crate) fn may_mean(written: &str, currency: &str) -> bool {
         })
 }
 
+/// Returns true if two signs or codes can stand for the same currency.
+pub(crate) fn may_agree(one: &str, other: &str) -> bool {
+    may_mean(one, other) || may_mean(other, one)
+}
+
 pub(super) fn read<'c>(
     cell: &'c Cell<'_>,
     target: &Target,

@@ -4,9 +4,11 @@ use std::fmt;
 
 use serde_json::value::RawValue;
 
+use super::amounts::Amount;
 use super::{Conventions, Target, is_json, python};
 use crate::dialect::Dialect;
 use crate::fields::Kind;
+use crate::numbers::{Mark, Number};
 use crate::rows::Cell;
 
 const NULL_ITEM: &str = "has an item without a value, which a list cannot hold";
@@ -54,6 +56,17 @@ impl fmt::Display for List {
 pub(crate) fn is_request_json(cell: &Cell<'_>, target: &Target) -> bool {
     let has_options = target.scale.is_some() || target.form.is_some() || target.currency.is_some();
     cell.text().starts_with('[') && !has_options && is_json(cell.text())
+}
+
+/// Returns true for a cell like `128,256` or `128 256`, which is one number or several.
+pub(crate) fn may_join_numbers(text: &str, target: &Target, conventions: &Conventions) -> bool {
+    if !target.is_repeated || !target.kind.is_number() {
+        return false;
+    }
+    let digits = Amount::of(text, conventions).digits;
+    let has_comma = digits.contains(',') && conventions.mark != Some(Mark::Comma);
+    (has_comma || digits.contains(' '))
+        && [Mark::Point, Mark::Comma].into_iter().any(|mark| Number::parse(digits, mark).is_some())
 }
 
 /// Returns `None` if the cell is one item.

@@ -33,7 +33,7 @@ pub(super) fn float(text: &str, conventions: &Conventions) -> Option<&'static st
 
 pub(super) fn write_enum(
     text: &str,
-    names: &[String],
+    names: &[(String, i32)],
     form: Option<Form>,
     conventions: &Conventions,
     json: &mut String,
@@ -44,24 +44,37 @@ pub(super) fn write_enum(
     match numbers::is_plain(number) {
         true if form == Some(Form::Names) => write_string(enum_value(names, number), json),
         true => json.push_str(number),
-        false if is_current && names.iter().any(|name| name == text) => write_string(text, json),
+        false if is_current && names.iter().any(|(name, _)| name == text) => {
+            write_string(text, json)
+        }
         false => write_string(enum_value(names, text), json),
     }
 }
 
+/// Returns true for `7` if the enum has a value like `VAT_7` whose number is not 7.
+pub(crate) fn is_name_and_other_number(names: &[(String, i32)], text: &str) -> bool {
+    let digits = text.strip_suffix(".0").unwrap_or(text);
+    if !numbers::is_plain(digits) {
+        return false;
+    }
+    let named = enum_value(names, digits);
+    names.iter().any(|(name, number)| name == named && digits.parse::<i32>() != Ok(*number))
+}
+
 /// Finds a value, also without the prefix that all values share. Returns an unknown text as it is,
 /// for the error of the request's parser.
-pub(crate) fn enum_value<'v>(names: &'v [String], text: &'v str) -> &'v str {
-    let Some(first) = names.first() else { return text };
+fn enum_value<'v>(names: &'v [(String, i32)], text: &'v str) -> &'v str {
+    let Some((first, _)) = names.first() else { return text };
     let mut prefixes = first.rmatch_indices('_').map(|(end, _)| &first[..=end]);
-    let prefix = prefixes.find(|it| names.iter().all(|name| name.starts_with(it))).unwrap_or("");
+    let prefix =
+        prefixes.find(|it| names.iter().all(|(name, _)| name.starts_with(it))).unwrap_or("");
     let plain = |name: &str| name.to_uppercase().replace([' ', '-'], "_");
     let find = |skipped: usize| {
         let fits = |name: &&String| {
             plain(&name[skipped..]) == plain(text)
                 || folded(&name[skipped..]) == text.to_lowercase()
         };
-        names.iter().find(fits)
+        names.iter().map(|(name, _)| name).find(fits)
     };
     find(0).or_else(|| find(prefix.len())).map_or(text, String::as_str)
 }

@@ -16,6 +16,23 @@ pub(super) struct Header {
     /// The bytes and the lines before the first row.
     pub(super) bytes: u64,
     pub(super) lines: u64,
+    /// The bytes above the header.
+    start: usize,
+}
+
+/// A line above the header that is not empty.
+pub(super) struct TitleLine<'h> {
+    pub(super) number: u64,
+    /// The number of its values, with the separator of the header.
+    pub(super) values: usize,
+    head: &'h str,
+    start: usize,
+}
+
+impl TitleLine<'_> {
+    pub(super) fn record(&self, syntax: Syntax) -> Header {
+        record_at(self.head, (self.start, self.number as usize - 1), syntax)
+    }
 }
 
 /// Returns the first line with the most known names, and among those with the most cells.
@@ -92,13 +109,38 @@ pub(super) fn given_header(head: &str, syntaxes: &[Syntax], options: &Options) -
     Header { cells: columns.into(), syntax, ..Header::default() }
 }
 
+/// Returns the lines above a header. In a sheet, a line is a row. In other text, a title can have a
+/// quote that is never closed.
+pub(super) fn title_of<'h>(head: &'h str, header: &Header, is_sheet: bool) -> Vec<TitleLine<'h>> {
+    let mut title = Vec::new();
+    let mut number = 0;
+    let mut start = 0;
+    let mut is_in_cell = false;
+    for line in lines_of(&head[..header.start]) {
+        number += u64::from(!is_in_cell);
+        let values = values_per_line(line, 1, header.syntax)[0];
+        if values > 0 && !is_in_cell {
+            title.push(TitleLine { number, values, head, start });
+        }
+        is_in_cell ^= is_sheet && !line.matches('"').count().is_multiple_of(2);
+        start += line.len();
+    }
+    title
+}
+
 /// Reads the record that begins after `start` bytes and `lines` lines.
 fn record_at(head: &str, (start, lines): (usize, usize), syntax: Syntax) -> Header {
     let lenient = Syntax { is_lenient: true, ..syntax };
     let mut records = Records::new(&head.as_bytes()[start..], lenient, lines as u64);
     let mut row = Row::default();
     records.read(&mut row).expect("the head is valid text below the limit of a row");
-    Header { cells: row.cells, syntax, bytes: start as u64 + records.bytes, lines: records.lines }
+    Header {
+        cells: row.cells,
+        syntax,
+        bytes: start as u64 + records.bytes,
+        lines: records.lines,
+        start,
+    }
 }
 
 /// Counts the cells with a value in each of the first `lines` lines.

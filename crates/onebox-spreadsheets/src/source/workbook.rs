@@ -8,9 +8,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
-use super::{CHUNK_BYTES, Text, sheet_cells};
+use super::calculation::Calculation;
+use super::{CHUNK_BYTES, Formula, Text, number_formats, sheet_cells};
 use crate::decisions::{Decisions, Doubt};
-use crate::{COLUMNS_MAX, ROW_BYTES_MAX, listed, shown, temporary_file_error};
+use crate::{COLUMNS_MAX, Options, ROW_BYTES_MAX, listed, shown, temporary_file_error};
 
 /// The unpacked size of the parts that calamine keeps in memory: shared texts and styles.
 const SHARED_BYTES_MAX: u64 = 128 << 20;
@@ -23,10 +24,10 @@ type Workbook<'f> = Xlsx<BufReader<&'f File>>;
 
 pub(super) fn copy_sheet(raw: &File, decisions: &mut Decisions<'_>) -> Result<Text, String> {
     let copy = || {
-        check_sizes(raw)?;
+        let calculation = check_parts(raw)?;
         let mut workbook = Xlsx::new(BufReader::new(raw)).map_err(unreadable)?;
         let sheet = select_sheet(&mut workbook, decisions)?;
-        let file = copy_cells(&mut workbook, &sheet)?;
+        let text = copy_cells(&mut workbook, &sheet, &calculation, &decisions.options)?;
         let merged = workbook.merge_cells_by_sheet_name(&sheet).map_err(unreadable)?;
         if let Some(range) = merged.iter().rfind(|range| range.start.0 != range.end.0) {
             decisions.warnings.push(format!(
@@ -34,7 +35,7 @@ pub(super) fn copy_sheet(raw: &File, decisions: &mut Decisions<'_>) -> Result<Te
                 u64::from(range.start.0) + 1
             ));
         }
-        Ok(Text { file, encoding: encoding_rs::UTF_8, sheet: Some(sheet) })
+        Ok(text)
     };
     // Arithmetic in calamine can overflow on a damaged file.
     catch_unwind(AssertUnwindSafe(copy)).unwrap_or_else(|_| Err(unreadable("it is damaged")))
@@ -49,7 +50,8 @@ fn too_large(subject: &str, limit: u64) -> String {
 }
 
 /// Unpacks all parts, because the sizes that an archive states can be wrong.
-fn check_sizes(raw: &File) -> Result<(), String> {
+fn check_parts(raw: &File) -> Result<Calculation, String> {
+    let mut calculation = Calculation::default();
     let mut archive = zip::ZipArchive::new(BufReader::new(raw)).map_err(unreadable)?;
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut total = 0;
@@ -61,6 +63,7 @@ fn check_sizes(raw: &File) -> Result<(), String> {
         let is_shared = kept.iter().any(|word| name.contains(word));
         let mut element = 0;
         while let length @ 1.. = part.read(&mut chunk).map_err(unreadable)? {
+            calculation.add(&chunk[..length]);
             total += length as u64;
             shared += if is_shared { length as u64 } else { 0 };
             element = if chunk[..length].contains(&b'<') { 0 } else { element + length as u64 };
@@ -75,7 +78,7 @@ fn check_sizes(raw: &File) -> Result<(), String> {
             }
         }
     }
-    Ok(())
+    Ok(calculation)
 }
 
 fn select_sheet(
@@ -118,7 +121,12 @@ fn filled_sheets(workbook: &mut Workbook<'_>) -> Result<Vec<String>, String> {
     Ok(filled)
 }
 
-fn copy_cells(workbook: &mut Workbook<'_>, sheet: &str) -> Result<File, String> {
+fn copy_cells(
+    workbook: &mut Workbook<'_>,
+    sheet: &str,
+    calculation: &Calculation,
+    options: &Options,
+) -> Result<Text, String> {
     let mut copy = BufWriter::new(tempfile::tempfile().map_err(temporary_file_error)?);
     let mut cells = workbook.worksheet_cells_reader(sheet).map_err(unreadable)?;
     let mut last = None;
@@ -136,9 +144,14 @@ fn copy_cells(workbook: &mut Workbook<'_>, sheet: &str) -> Result<File, String> 
         let (last_row, last_column) = last.replace((row, column)).unwrap_or_default();
         let commas = if row == last_row { column - last_column } else { column };
         let format = cells.styles().get(style).and_then(|it| it.number_format.as_ref());
-        let text = "\n".repeat((row - last_row) as usize)
+        let mut text = "\n".repeat((row - last_row) as usize)
             + &",".repeat(commas as usize)
             + &sheet_cells::text_of(cell.get_value(), format.map_or("", |it| &it.format_code));
+        if let (DataRef::Float(value), Some(format)) = (cell.get_value(), format)
+            && options.reads_formats()
+        {
+            text.extend(number_formats::suffix(*value, &format.format_code, format.format_id));
+        }
         bytes += text.len() as u64;
         if bytes > WORKBOOK_BYTES_MAX {
             return Err(too_large("the sheet", WORKBOOK_BYTES_MAX));
@@ -146,23 +159,32 @@ fn copy_cells(workbook: &mut Workbook<'_>, sheet: &str) -> Result<File, String> 
         copy.write_all(text.as_bytes()).map_err(temporary_file_error)?;
     }
     drop(cells);
-    if has_empty_cells {
-        check_formulas(workbook, sheet)?;
-    }
+    let is_pending = calculation.is_pending && !options.as_former_run;
+    let formulas = (has_empty_cells || is_pending).then(|| list_formulas(workbook, sheet));
+    let formulas = formulas.transpose()?.filter(|_| is_pending);
     copy.write_all(b"\n\n").map_err(temporary_file_error)?;
-    copy.into_inner().map_err(temporary_file_error)
+    let file = copy.into_inner().map_err(temporary_file_error)?;
+    Ok(Text { file, encoding: encoding_rs::UTF_8, sheet: Some(sheet.to_owned()), formulas })
 }
 
-/// Libraries write formulas without their results, which would look like empty cells.
-fn check_formulas(workbook: &mut Workbook<'_>, sheet: &str) -> Result<(), String> {
+/// Libraries write formulas without their results, which would look like empty cells or zeros.
+fn list_formulas(workbook: &mut Workbook<'_>, sheet: &str) -> Result<File, String> {
+    let mut list = BufWriter::new(tempfile::tempfile().map_err(temporary_file_error)?);
     let mut cells = workbook.worksheet_cells_reader(sheet).map_err(unreadable)?;
     while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(unreadable)? {
-        if cell.formula.is_some() && cell.value == DataRef::Empty {
+        if cell.formula.is_none() {
+            continue;
+        }
+        let line = u64::from(cell.pos.0) + 1;
+        if cell.value == DataRef::Empty {
             return Err(format!(
-                "line {}: a formula has no result; open the file in a spreadsheet, and save it",
-                u64::from(cell.pos.0) + 1
+                "line {line}: a formula has no result; open the file in a spreadsheet, and save it"
             ));
         }
+        let result = sheet_cells::text_of(&cell.value, "");
+        let has_result = !matches!(result.trim_matches('"'), "" | "0" | "00:00:00");
+        let formula = Formula { line, column: cell.pos.1 as usize, has_result };
+        list.write_all(&formula.encode()).map_err(temporary_file_error)?;
     }
-    Ok(())
+    list.into_inner().map_err(temporary_file_error)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::signs::Sign;
 use super::{Locale, Place};
 use crate::cells::amounts::{self, Amount};
+use crate::cells::displayed::LOCAL_MARK;
 use crate::cells::forms::Form;
 use crate::cells::{Conventions, bytes, lists, times, words};
 use crate::decisions::{Doubt, Findings};
@@ -29,6 +30,8 @@ pub(super) struct ColumnSurvey<'s> {
     signs: BTreeMap<Sign, Sighting>,
     /// The most specific name of the first currency.
     currency: Option<String>,
+    /// The same for the number formats of a workbook.
+    displayed_currency: Option<String>,
     /// The unit of the first Unix time.
     unit: Option<Form>,
 }
@@ -42,7 +45,16 @@ struct Sighting {
 impl<'s> ColumnSurvey<'s> {
     pub(super) fn new(input: &'s Input, given: &'s Conventions) -> ColumnSurvey<'s> {
         let signs = BTreeMap::new();
-        ColumnSurvey { input, given, values: 0, items: 0, signs, currency: None, unit: None }
+        ColumnSurvey {
+            input,
+            given,
+            values: 0,
+            items: 0,
+            signs,
+            currency: None,
+            displayed_currency: None,
+            unit: None,
+        }
     }
 
     pub(super) fn values(&self) -> u64 {
@@ -62,6 +74,9 @@ impl<'s> ColumnSurvey<'s> {
         }
         let Some(cell) = cell else { return };
         self.values += 1;
+        if self.given.reads_formats {
+            self.add_format(row);
+        }
         if !input.target.is_repeated {
             return self.add_item(&cell, row, locale);
         }
@@ -103,6 +118,30 @@ impl<'s> ColumnSurvey<'s> {
         self.see_if(is_enclosed && dialect.with_quotes() != dialect, Sign::Enclosed, place);
     }
 
+    /// Examines the signs that a workbook displays around a number.
+    fn add_format(&mut self, row: &Row) {
+        let input = self.input;
+        let given = self.given;
+        let target = &input.target;
+        let Some(text) = input.column().and_then(|column| row.cells.get(column)) else { return };
+        let place = Place { line: row.line, input, text };
+        let displayed = input.displayed(row, given);
+        self.see_if(displayed.side.is_some() && target.form.is_none(), Sign::FormatSide, place);
+        let Some(written) = displayed.currency else { return };
+        self.see_if(true, Sign::FormatCurrency, place);
+        let sign = written.trim_end_matches(LOCAL_MARK);
+        let code = input.currency.as_ref().and_then(|source| source.cell(row, given));
+        let code = code.map(|cell| cell.text().trim().to_uppercase());
+        // A known sign that contradicts --currency rejects its row instead.
+        let option = target.currency.as_deref().filter(|_| !amounts::is_currency(written));
+        let differs = code.as_deref().or(option).is_some_and(|it| !amounts::may_agree(sign, it));
+        self.see_if(differs, Sign::OtherFormatCurrency, place);
+        let known = self.displayed_currency.get_or_insert_with(|| sign.to_owned());
+        if !narrow_currency(known, sign) {
+            self.see_if(true, Sign::SecondFormatCurrency, place);
+        }
+    }
+
     fn add_single_item(&mut self, cell: &Cell<'_>, row: &Row) {
         let target = &self.input.target;
         let text = cell.text().trim();
@@ -112,6 +151,9 @@ impl<'s> ColumnSurvey<'s> {
             return;
         }
         let place = Place { line: row.line, input: self.input, text };
+        if lists::may_join_numbers(text, target, self.given) {
+            return self.see_if(true, Sign::JoinedNumbers, place);
+        }
         let items = lists::array(text).map(|items| items.len());
         self.see_if(has_braces || text.contains([',', ';', '|', '\n']), Sign::SeveralItems, place);
         self.see_if(items.is_ok(), Sign::Braces, place);
@@ -135,8 +177,11 @@ impl<'s> ColumnSurvey<'s> {
                     place,
                 );
             }
-            Kind::Enum(names) if is_open && numbers::is_plain(text) => {
-                self.see_if(words::enum_value(names, text) != text, Sign::NumberOrName, place);
+            Kind::Enum(names) if target.form.is_none() => {
+                // A number of JSON Lines has the meaning that it has in the API.
+                let is_number = row.is_json && matches!(cell, Cell::Json(_));
+                let is_name = !is_number && words::is_name_and_other_number(names, text);
+                self.see_if(is_name, Sign::NumberOrName, place);
             }
             Kind::Time | Kind::Date(_) => match times::rewrite(cell, target.form, self.given) {
                 Ok(time) => locale.add_time(&time.text, time.zone, place),
@@ -205,11 +250,8 @@ impl<'s> ColumnSurvey<'s> {
 
     fn add_currency(&mut self, written: &str, place: Place<'_>) {
         let known = self.currency.get_or_insert_with(|| written.to_owned());
-        if !amounts::may_mean(written, known) {
-            match amounts::may_mean(known, written) {
-                true => *known = written.to_owned(),
-                false => self.see_if(true, Sign::SecondCurrency, place),
-            }
+        if !narrow_currency(known, written) {
+            self.see_if(true, Sign::SecondCurrency, place);
         }
         self.see_if(true, Sign::Currency, place);
     }
@@ -260,10 +302,11 @@ impl<'s> ColumnSurvey<'s> {
             let matters = match sign {
                 Sign::Fraction => needs_scale,
                 Sign::Decimals => !needs_scale && (!is_explained || self.count(Sign::Fraction) > 0),
-                Sign::Currency => {
+                Sign::Currency | Sign::FormatCurrency => {
                     matches!((&target.kind, target.scale), (Kind::Integer, None)) && decimals == 0
                 }
-                Sign::SecondCurrency => self.lacks_currency(),
+                Sign::SecondCurrency | Sign::SecondFormatCurrency => self.lacks_currency(),
+                Sign::JoinedNumbers | Sign::NumberOrName => !self.given.as_former_run,
                 Sign::Enclosed | Sign::OtherBytes => *count >= self.items,
                 Sign::FloatAsText => *count == self.items && has_gaps,
                 _ => true,
@@ -273,6 +316,15 @@ impl<'s> ColumnSurvey<'s> {
             }
         }
     }
+}
+
+/// Keeps the more specific name of a currency. Returns false for two currencies.
+fn narrow_currency(known: &mut String, written: &str) -> bool {
+    let agrees = amounts::may_agree(written, known);
+    if agrees && !amounts::may_mean(written, known) {
+        *known = written.to_owned();
+    }
+    agrees
 }
 
 /// Recognizes a replacement character, and UTF-8 that a program has read as windows-1252.

@@ -11,6 +11,8 @@ pub(super) enum Sign {
     NullOrText,
     NotANumber,
     Apostrophe,
+    /// The items of a list are also the groups of digits of one number.
+    JoinedNumbers,
     SeveralItems,
     /// The cell is a valid array of PostgreSQL.
     Braces,
@@ -22,6 +24,13 @@ pub(super) enum Sign {
     Fraction,
     Currency,
     SecondCurrency,
+    /// The number format of a workbook has a currency.
+    FormatCurrency,
+    SecondFormatCurrency,
+    /// That currency is not the stated one.
+    OtherFormatCurrency,
+    /// The number format has `DR` or `CR`.
+    FormatSide,
     Rounded,
     NumberAsTime,
     UnixTime,
@@ -63,6 +72,10 @@ impl Sign {
                 let text = "is read as the number NaN; if it means no value, name it with --null";
                 return findings.notes.push(about(text));
             }
+            Sign::JoinedNumbers => {
+                let answers = "comma or space, or none for one number";
+                doubt("is one number or several", "--list", answers).required()
+            }
             Sign::SeveralItems => doubt(
                 "is read as one item of its list, but may be several",
                 "--list",
@@ -85,6 +98,24 @@ impl Sign {
                 "--currency",
                 "CODE to import one of them",
             ),
+            Sign::FormatCurrency => {
+                doubt("has a currency, and is read in whole units", "--scale", SCALES)
+            }
+            Sign::SecondFormatCurrency => doubt(
+                "has a second currency, but its field stores only the number",
+                "--currency",
+                "CODE to import one of them, or --formats ignore",
+            ),
+            Sign::OtherFormatCurrency => general(
+                "is read in the stated currency, but its format may display another one",
+                "--formats",
+                "ignore if the stated one is right",
+            ),
+            Sign::FormatSide => doubt(
+                "is a debit or a credit, but is read without its side",
+                "--read-as",
+                "debit-negative or credit-negative",
+            ),
             Sign::NumberAsTime => doubt(
                 "is a number, and is rejected as a time",
                 "--read-as",
@@ -92,10 +123,11 @@ impl Sign {
             ),
             Sign::OtherBytes => doubt("is read as base64", "--read-as", "hex, text or base64"),
             Sign::NumberOrName => doubt(
-                "is read as the number of a value, but is also the name of one",
+                "is the name of a value that has another number",
                 "--read-as",
                 "names or numbers",
-            ),
+            )
+            .required(),
             Sign::Rounded => damage("may have lost digits before it was saved"),
             Sign::FloatAsText => damage("is read as text, but pandas may have added the .0"),
             Sign::Garbled => damage("looks like the result of a wrong encoding (--encoding)"),

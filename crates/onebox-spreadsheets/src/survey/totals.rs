@@ -3,9 +3,10 @@
 //! Invariant: only an option skips such a row. A word alone never rejects one, because "Total" is
 //! also the name of a company.
 
-use crate::cells::Conventions;
 use crate::cells::amounts::Amount;
+use crate::cells::{Conventions, displayed};
 use crate::decisions::{Doubt, Findings};
+use crate::dialect::Dialect;
 use crate::input::Input;
 use crate::mapping::Mapping;
 use crate::numbers::{Mark, Number};
@@ -54,9 +55,16 @@ pub(super) struct TotalsSurvey<'s> {
     sums: Vec<Sum>,
     /// The rows of data that may be totals, up to [`OTHER_ROWS_MAX`].
     labelled: Vec<u64>,
-    /// The first of the last rows that may be a footer.
-    footer: Option<u64>,
+    footer: Option<Footer>,
     found: OtherRows,
+}
+
+/// The last rows so far, if they may be remarks.
+struct Footer {
+    line: u64,
+    /// The columns with a value in each row above that line. Only a row with all of them shows that
+    /// the table continues.
+    filled: Vec<usize>,
 }
 
 /// The sums of a column, for each of the two decimal marks.
@@ -176,7 +184,10 @@ impl<'s> TotalsSurvey<'s> {
             }
             let is_odd =
                 has_gap && (is_alone || (is_sum && self.rows > 1) || values().any(has_label));
-            self.footer = self.footer.or(Some(row.line)).filter(|_| is_odd);
+            self.footer.take_if(|footer| footer.filled.iter().all(|it| !cell(*it).is_empty()));
+            if self.footer.is_none() && (is_odd || (has_gap && self.lacks_name_or_numbers(row))) {
+                self.footer = Some(Footer { line: row.line, filled: self.filled.clone() });
+            }
             if !is_odd && (has_gap || self.rows == 0) {
                 self.filled.retain(|column| !cell(*column).is_empty());
             }
@@ -187,6 +198,15 @@ impl<'s> TotalsSurvey<'s> {
             self.sums.iter_mut().for_each(|sum| sum.since_total = [0.0; 2]);
         }
         is_total
+    }
+
+    /// Returns true if a row lacks the first cell that all rows above it have, or their numbers.
+    fn lacks_name_or_numbers(&self, row: &Row) -> bool {
+        let cell = |column: usize| row.cells.get(column).unwrap_or_default().trim_ascii();
+        let lacks_name = self.filled.first().is_some_and(|column| cell(*column).is_empty());
+        let lacks_numbers = self.sums.iter().any(|sum| self.filled.contains(&sum.column))
+            && !self.sums.iter().any(|sum| cell(sum.column).bytes().any(|it| it.is_ascii_digit()));
+        self.rows > 1 && (lacks_name || lacks_numbers)
     }
 
     pub(super) fn report(self, findings: &mut Findings) -> OtherRows {
@@ -205,7 +225,7 @@ impl<'s> TotalsSurvey<'s> {
                 lines(&self.labelled)
             ));
         }
-        if let Some(line) = self.footer.filter(|_| self.rows_left > 0) {
+        if let Some(Footer { line, .. }) = self.footer.as_ref().filter(|_| self.rows_left > 0) {
             let text = format!("line {line} is read as data, but may begin a footer");
             findings.doubts.push(Doubt::new(text, "--footer", "with the number of its rows, or 0"));
         }
@@ -230,6 +250,7 @@ impl Sum {
 
 /// Returns the value with a decimal point and with a decimal comma; 0 if it has none.
 fn value_of(cell: &str, given: &Conventions) -> [f64; 2] {
+    let cell = if given.dialect == Dialect::Xlsx { displayed::split(cell).0 } else { cell };
     // Only three places make a point ambiguous.
     let is_plain = |it: &f64| it.is_finite() && cell.bytes().nth_back(3) != Some(b'.');
     if let Some(value) = cell.parse().ok().filter(is_plain) {

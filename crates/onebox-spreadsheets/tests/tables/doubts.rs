@@ -114,3 +114,33 @@ reading 4 rows as csv, with --currency 'count=€' --encoding utf-8 --scale coun
     check_warning(file, options, 3, "a secret value");
     assert!(!read(file, options).contains("4712"));
 }
+
+#[test]
+fn several_numbers_never_become_one() {
+    for cell in ["128,256,512", "128 256", "1,0", "-1,200"] {
+        for options in ["", "--decimal point"] {
+            check(format!("ranks\n\"{cell}\""), options, "or several; add --list ranks=comma");
+        }
+    }
+    let file = "ranks\n\"128,256,512\"";
+    check_all(file, "answer comma", r#"{"ranks":[128,256,512]}"#);
+    check_all(file, "--list ranks=none", r#"{"ranks":[128256512]}"#);
+    check("ranks\n\"1,50\"", "--decimal comma --scale ranks=2", r#"{"ranks":[150]}"#);
+    check("count\n1", "--set ranks=128,256,512", "error: --set ranks: \"128,256,512\" is one");
+    check("count\n1", "--set ranks=[128,256]", r#""ranks":[128,256]"#);
+}
+
+#[test]
+fn a_footer_begins_at_its_first_remark() {
+    let rows = "tag,sku,count\na,x,10\nb,y,20\n";
+    for remarks in [
+        "Provisional,,\n,checked by,Ann\n,,see page two",
+        ",checked by,Ann\nProvisional,,\nPage,,1",
+        "Printed,2024-03-01,\n,by Ann,\nSource,the office,",
+    ] {
+        let file = format!("{rows}{remarks}");
+        check_warning(&file, "", 4, "--footer");
+        check_all(&file, "answer 3", &read(rows, ""));
+        assert_eq!(open(format!("{file}\nc,z,5"), "").unwrap().warnings, [""; 0]);
+    }
+}

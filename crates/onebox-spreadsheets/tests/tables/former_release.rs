@@ -1,4 +1,4 @@
-//! The requests that release 0.2.0 sent. Its marks depend on them, also where they were wrong.
+//! The requests that former releases sent. Their marks depend on them, also where they were wrong.
 
 use crate::check;
 
@@ -20,4 +20,18 @@ fn the_former_reading_has_no_later_spelling_and_ignores_later_options() {
         check(file, "format 4", "<2: ");
     }
     check(b"tag\nK\xe1va\n\xc8aj\nPep\xf8", "format 4", "Pepø");
+}
+
+#[test]
+fn a_former_run_keeps_its_requests_where_a_new_run_stops() {
+    for (file, expected) in [
+        ("shoe\n1", r#"{"shoe":1}"#),
+        ("ranks\n\"128,256,512\"", r#"{"ranks":[128256512]}"#),
+        ("count,pin\n1,2\npin,count\n3,4", r#"{"count":3,"pin":4}"#),
+        ("count,pin\n1,2\ncount,pin,paid\n3,4,t", r#"{"count":3,"pin":4,"paid":true}"#),
+    ] {
+        check(file, "", "error: line");
+        check(file, "former run", expected);
+        check(file, "format 4", expected);
+    }
 }

@@ -3,6 +3,7 @@
 mod dialects;
 mod doubts;
 mod former_release;
+mod joined;
 mod values;
 #[cfg(feature = "xlsx")]
 mod workbooks;
@@ -12,6 +13,7 @@ use onebox_spreadsheets::{Field, Identities, Kind, Options, Table};
 fn fields() -> Vec<Field> {
     let field =
         |name: &str, kind| Field { is_repeated: name.ends_with('s'), ..Field::new(name, kind) };
+    let values = |names: &str| Kind::Enum(names.split(' ').map(str::to_owned).zip(0..).collect());
     vec![
         field("full_name", Kind::Text),
         field("count", Kind::Integer),
@@ -19,12 +21,12 @@ fn fields() -> Vec<Field> {
         field("at", Kind::Time),
         field("hold", Kind::Duration),
         field("paid", Kind::Switch),
-        field("size", Kind::Enum(vec!["SIZE_SMALL".into(), "SIZE_VERY_LARGE".into()])),
+        field("size", values("SIZE_SMALL SIZE_VERY_LARGE")),
         field("tags", Kind::Text),
         field("lines", Kind::Message(vec![field("sku", Kind::Text)])),
         field("ranks", Kind::Integer),
         field("photo", Kind::Bytes),
-        field("shoe", Kind::Enum(vec!["SHOE_1".into(), "SHOE_X".into(), "SHOE_x".into()])),
+        field("shoe", values("SHOE_1 SHOE_X SHOE_x SHOE_3")),
         field("price", Kind::Money(vec![field("currency_code", Kind::Text)])),
         field("born", Kind::Date(vec![field("year", Kind::Integer)])),
         Field { json_name: Some("vat".into()), ..field("rate", Kind::Decimal(Vec::new())) },
@@ -40,6 +42,7 @@ fn open(file: impl AsRef<[u8]>, words: &str) -> Result<Table, String> {
         match pair[0] {
             "answer" => answers.insert(0, pair[1].to_owned()),
             "format" => options.as_format_4 = true,
+            "former" => options.as_former_run = true,
             flag => options.add(flag, pair[1].trim_matches('\'')).unwrap(),
         }
     }

@@ -94,7 +94,14 @@ fn bytes_and_enums_can_have_two_meanings() {
     check_cells("photo", "0x6162|6162", "--read-as photo=hex", "\"YWI=\"");
     check_cells("photo", "ab", "--read-as photo=text", "\"YWI=\"");
     check_cells("photo", "YW\nI=|\\x6162", "", "\"YWI=\"");
-    check_warning("shoe\n1", "", 2, "--read-as shoe=names");
+    for file in ["shoe\n1", "shoe\n1.0", "\n{\"shoe\":\"1\"}"] {
+        check(file, "", "error: line 2");
+        check(file, "", "--read-as shoe=names");
+    }
+    check("count\n1", "--set shoe=1", "error: --set shoe: \"1\" is the name of a value");
+    check_all("{\"shoe\":1}", "", "{\"shoe\":1}");
+    check_cells("shoe", "3", "", "3");
+    check_cells("shoe", "1", "answer numbers", "1");
     check_cells("shoe", "1", "--read-as shoe=names", "\"SHOE_1\"");
     check_cells("size", "1|1.0", "", "1");
     check("count\n1", "--read-as count=hex", "does not fit");

@@ -5,13 +5,17 @@ use std::io::{Cursor, Write};
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
-use crate::{check, check_all, check_warning};
+use crate::{check, check_all, check_warning, open, reject_next};
 
 /// The styles 1 to 5: `0.00`, a date, a date with a time, a duration, and `00000`.
+/// The styles 6 to 10: euros, francs, the local currency, percent, and a debit.
 const STYLES: &str = r#"<styleSheet>
-<numFmts><numFmt numFmtId="164" formatCode="[$-409]00000"/></numFmts>
+<numFmts><numFmt numFmtId="164" formatCode="[$-409]00000"/>
+<numFmt numFmtId="165" formatCode="0.00 [$€-407]"/><numFmt numFmtId="166" formatCode="0 [$CHF]"/>
+<numFmt numFmtId="167" formatCode="0 &quot;Dr&quot;"/></numFmts>
 <cellXfs><xf numFmtId="0"/><xf numFmtId="2"/><xf numFmtId="14"/><xf numFmtId="22"/>
-<xf numFmtId="46"/><xf numFmtId="164"/></cellXfs></styleSheet>"#;
+<xf numFmtId="46"/><xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/>
+<xf numFmtId="7"/><xf numFmtId="9"/><xf numFmtId="167"/></cellXfs></styleSheet>"#;
 const TYPES: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
 /// The sheets have the names S1, S2 and so on.
@@ -106,4 +110,66 @@ fn a_workbook_has_limits() {
             "cannot be read as xlsx",
         );
     }
+}
+
+#[test]
+fn an_amount_has_the_currency_of_its_format() {
+    let money = |code: &str, units: u32| {
+        format!(r#"{{"price":{{"currency_code":"{code}","units":{units},"nanos":0}}}}"#)
+    };
+    let file = rows(&["price", "6:20", "7:900"]);
+    let euros = "--currency price=EUR";
+    check_all(&file, "", &[money("EUR", 20), money("CHF", 900)].concat());
+    check(&file, euros, "}}<3: column \"price\": \"900.00 CHF\" has another currency");
+    let rejected = reject_next(&mut open(rows(&["price", "7:900"]), euros).unwrap()).unwrap();
+    check(&rejected, euros, "has another currency");
+    for options in ["--formats ignore", "former run"] {
+        check(&file, &format!("{euros} {options}"), &money("EUR", 900));
+        check(&rejected, &format!("{euros} {options}"), &money("EUR", 900));
+    }
+    check(&file, &format!("{euros} former run --formats read"), "has another currency");
+    check_all(rows(&["price", "8:5"]), "--currency price=USD", &money("USD", 5));
+    check_warning(rows(&["price", "8:5"]), euros, 2, "--formats");
+    check_warning(rows(&["price|currency_code", "7:5|EUR"]), "", 2, "--formats");
+    check_warning(rows(&["weight", "6:20", "7:900"]), "", 3, "--currency");
+    let plain = r#"{"count":2000,"full_name":"9.00"}"#;
+    check_all(rows(&["count|full_name", "6:20|7:9"]), "--scale count=2", plain);
+}
+
+#[test]
+fn read_as_applies_to_the_signs_of_a_format() {
+    let file = rows(&["weight", "9:0.07"]);
+    check_all(&file, "", r#"{"weight":0.07}"#);
+    check_all(&file, "--read-as weight=percent", r#"{"weight":7.0}"#);
+    check(&file, "--read-as weight=percent former run", r#"{"weight":0.07}"#);
+    let file = rows(&["count", "10:5"]);
+    check_warning(&file, "", 2, "--read-as count=debit-negative");
+    check_all(&file, "answer debit-negative", r#"{"count":-5}"#);
+}
+
+#[test]
+fn an_imported_formula_needs_a_calculation() {
+    let pending = |rows: &[&str]| {
+        let xml = sheet(rows) + r#"<sheetCalcPr fullCalcOnLoad="1"/>"#;
+        workbook(&[&xml])
+    };
+    let zero = "0:3|<c><f>A2*2</f><v>0</v></c>";
+    let saved = r#"{"pin":3,"count":0}"#;
+    let file = pending(&["pin|count", zero]);
+    check(&file, "", "error: line 2, column 2: the workbook was saved without a calculation");
+    for options in ["--formulas saved", "answer saved", "former run"] {
+        check(&file, options, saved);
+    }
+    check_all(&file, "--ignore count", r#"{"pin":3}"#);
+    check(pending(&["pin|count", "0:3|0:0", zero]), "--footer 1", saved);
+    check_all(rows(&["pin|count", zero]), "", saved);
+    let computed = pending(&["pin|count", zero, "0:4|<c><f>A3*2</f><v>8</v></c>"]);
+    check_warning(computed, "", 2, "--formulas saved");
+}
+
+#[test]
+fn a_sheet_can_have_several_headers() {
+    let file = rows(&["A\ntitle", "count|pin", "0:1|0:2", "paid|pin|count", "t|0:4|0:3"]);
+    check(&file, "", "error: line 2 is one of several headers");
+    check_all(&file, "answer each", r#"{"count":1,"pin":2}{"count":3,"pin":4,"paid":true}"#);
 }

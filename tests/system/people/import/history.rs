@@ -130,6 +130,21 @@ fn files_without_keys_can_gain_columns_under_one_name() {
     store.check(scaled, 0, "warning: this is another file", 127);
 }
 
+/// The first run leaves the marks and the reading that release 0.3.0 left for the joined file.
+#[test]
+fn rows_that_took_effect_under_the_wrong_header_are_not_repeated() {
+    let store = Store::new("import-joined");
+    store.user.write("a.csv", "change,net\n1,10\n20,2\n");
+    store.check("a.csv --ignore net", 0, "2 imported", 21);
+    store.user.write("a.csv", "change,net\n1,10\nnet,change\n20,2\n40,4\n");
+    store.check("a.csv --ignore net", 1, "add --headers each", 21);
+    let each = "a.csv --ignore net --headers each";
+    store.check(each, 1, "first line 4, took effect with other values", 21);
+    let summary = "1 imported, 2 imported earlier, 0 rejected, 1 skipped";
+    store.check(&format!("{each} --if-seen continue"), 0, summary, 25);
+    store.check(each, 0, "0 imported, 3 imported earlier", 25);
+}
+
 #[test]
 fn a_run_with_other_options_stops_the_run_before_it() {
     const ROWS: i64 = 1_000;

@@ -61,6 +61,17 @@ pub(super) struct ReadingFlags {
     /// Skips this many last rows
     #[arg(long, value_name = "ROWS")]
     footer: Option<String>,
+    /// For joined files: each reads rows by the header above them; one states that no other line is
+    /// a header [default: stop if headers differ]
+    #[arg(long, value_name = "WHICH")]
+    headers: Option<String>,
+    /// Action for currencies and other signs in the number formats of a workbook: read or ignore
+    /// [default: read]
+    #[arg(long, value_name = "ACTION")]
+    formats: Option<String>,
+    /// With `saved`, accepts the results in a workbook that was saved without a calculation
+    #[arg(long, value_name = "RESULTS")]
+    formulas: Option<String>,
 }
 
 impl ReadingFlags {
@@ -88,6 +99,10 @@ impl ReadingFlags {
             sheet: self.sheet.clone(),
             totals: self.totals.clone(),
             footer: self.footer.clone(),
+            headers: self.headers.clone(),
+            formats: self.formats.clone(),
+            formulas: self.formulas.clone(),
+            as_former_run: false,
             as_format_4: false,
         }
     }

@@ -47,6 +47,8 @@ pub(super) struct Report {
     /// The earlier rows that have a mark in another reading, and the line of the first one.
     reread: Option<(u64, u64)>,
     rejected: u64,
+    /// The lines that are no rows, such as titles. `total` excludes them.
+    skipped: u64,
     requests: Vec<String>,
     warnings: Vec<String>,
     file: Option<RejectedFile>,
@@ -82,6 +84,7 @@ impl Report {
             earlier: 0,
             reread: None,
             rejected: 0,
+            skipped: table.skipped_count,
             requests: Vec::new(),
             warnings: Vec::new(),
             file: path.map(|path| RejectedFile { path, encoder, writer: None }),
@@ -180,7 +183,7 @@ impl Report {
         if let Some((rows, line)) = self.reread {
             print_error(&format!(
                 "warning: {} of the rows imported earlier, first line {line}, have other values with \
-                 earlier options or in release 0.2.0; they keep the values with which they took effect",
+                 earlier options or releases; they keep the values with which they took effect",
                 grouped(rows)
             ));
         }
@@ -190,13 +193,14 @@ impl Report {
         if self.has_skipped_secrets {
             print_error(&format!("note: rows imported earlier were skipped; {SECRETS_WARNING}"));
         }
-        let Report { name, total, imported, earlier, rejected, .. } = self;
+        let Report { name, total, imported, earlier, rejected, skipped, .. } = self;
         let path =
             self.file.filter(|it| it.writer.is_some()).map(|it| it.path.display().to_string());
         let left = total - imported - earlier - rejected;
         let json = json!({
             "name": name, "dryRun": self.is_dry_run, "rows": total, "imported": imported,
             "importedEarlier": earlier, "rejected": rejected, "left": left, "rejectedFile": path,
+            "skipped": skipped,
         });
         let mut text = match self.is_dry_run {
             true => format!("{}dry run: {} valid", self.requests.concat(), grouped(imported)),
@@ -209,6 +213,9 @@ impl Report {
         text += &format!(", {} rejected", grouped(rejected));
         if left > 0 {
             text += &format!(", {} left", grouped(left));
+        }
+        if skipped > 0 {
+            text += &format!(", {} skipped as no data", grouped(skipped));
         }
         if let Some(path) = path {
             text += &format!(

@@ -37,7 +37,9 @@ fn kind_of(field: &FieldDescriptor, outer: &[&MessageDescriptor]) -> Kind {
         Type::Bytes => Kind::Bytes,
         Type::Float | Type::Double => Kind::Float,
         Type::Bool => Kind::Switch,
-        Type::Enum(values) => Kind::Enum(values.values().map(|it| it.name().to_owned()).collect()),
+        Type::Enum(values) => {
+            Kind::Enum(values.values().map(|it| (it.name().to_owned(), it.number())).collect())
+        }
         Type::Message(message) => match message.full_name() {
             "google.protobuf.Timestamp" => Kind::Time,
             "google.protobuf.Duration" => Kind::Duration,

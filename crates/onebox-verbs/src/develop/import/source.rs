@@ -84,13 +84,13 @@ impl<'s> Source<'s> {
         Ok(Conversion::new(table, reading, self.service, self.method))
     }
 
-    /// Opens the file with other options. The `current` reading answers their questions.
+    /// Opens the file with the options of a former run. The `current` reading answers questions.
     pub(super) fn reopen(&self, options: &Options, current: &Reading) -> Option<Conversion<'s>> {
         // An answer to an optional question would change the reading that `options` state.
         let mut answer = |question: &Question| {
             current.value(question.option).filter(|_| !question.is_optional).map(str::to_owned)
         };
-        self.open_with(options, &mut answer).ok()
+        self.open_with(&Options { as_former_run: true, ..options.clone() }, &mut answer).ok()
     }
 
     /// Returns `None` if the file does not fit a former reading. It may have been saved in another

@@ -37,7 +37,9 @@ impl Evidence {
             Evidence { former: notes.readings_of(&reading.method), marks, ..Evidence::default() };
         evidence.original_marks = notes.original_marks;
         let has_notes = !evidence.former.is_empty();
-        evidence.is_expected = !has_notes || evidence.former.contains(&reading);
+        evidence.is_expected = !has_notes
+            || evidence.former.contains(&reading)
+            || evidence.former.contains(&reading.without("--formats"));
         let mut tables = match has_notes {
             true => evidence.replay(source, &reading),
             false => Vec::from_iter(legacy::open(source, &reading)),

@@ -1,0 +1,136 @@
+//! Finds the signs that a number format displays: a currency, a percent sign, or the side of an
+//! account. ECMA-376, part 1, sections 18.8.30 and 18.8.31 define the codes.
+
+use crate::cells::amounts::{code_of, is_currency};
+use crate::cells::displayed::LOCAL_MARK;
+
+/// The part of a code between semicolons.
+#[derive(Default)]
+struct Section {
+    /// The result of a condition like `[>=100]`.
+    applies: Option<bool>,
+    /// The sign in `[$CHF-807]`.
+    currency: Option<String>,
+    /// The text around the digits.
+    literals: String,
+    is_percent: bool,
+    is_for_text: bool,
+}
+
+/// Returns the signs for a value as `cells::displayed` reads them, like ` [CHF]`.
+pub(super) fn suffix(value: f64, code: &str, id: Option<u32>) -> Option<String> {
+    if code == "General" {
+        return None;
+    }
+    let mut sections = sections(&code.replace("General", "0"), value);
+    sections.retain(|section| !section.is_for_text);
+    let section = select(&sections, value)?;
+    // The section for zero is often only a dash.
+    let currency = section.currency().or_else(|| sections[0].currency());
+    let mut signs = Vec::from_iter(currency.map(|sign| match (sign, id) {
+        // These built-in formats depend on the locale.
+        ("$", Some(5..=8 | 42 | 44)) => format!("{sign}{LOCAL_MARK}"),
+        _ => sign.to_owned(),
+    }));
+    signs.extend(section.is_percent.then(|| "%".to_owned()));
+    // With a side for each sign, the stored number states its side already.
+    let is_fixed =
+        |side: &String| sections.iter().take(2).all(|it| it.side().as_ref() == Some(side));
+    signs.extend(section.side().filter(is_fixed));
+    (!signs.is_empty()).then(|| format!(" [{}]", signs.join(" ")))
+}
+
+/// Without conditions, the sections are for positive numbers, negative numbers and zero.
+fn select(sections: &[Section], value: f64) -> Option<&Section> {
+    let defaults = match sections.len() {
+        1 => [true; 3],
+        2 => [value >= 0.0, true, true],
+        _ => [value > 0.0, value < 0.0, true],
+    };
+    let mut all = sections.iter().zip(defaults);
+    all.find(|(section, default)| section.applies.unwrap_or(*default)).map(|(section, _)| section)
+}
+
+fn sections(code: &str, value: f64) -> Vec<Section> {
+    let mut all = Vec::new();
+    let mut section = Section::default();
+    let mut letters = code.chars();
+    while let Some(letter) = letters.next() {
+        match letter {
+            ';' => all.push(std::mem::take(&mut section)),
+            '"' => section.literals.extend(letters.by_ref().take_while(|it| *it != '"')),
+            '\\' => section.literals.extend(letters.next()),
+            // The next character only gives the width of a gap, or fills the cell.
+            '_' | '*' => section.literals.extend(letters.next().map(|_| ' ')),
+            '[' => {
+                let inside = String::from_iter(letters.by_ref().take_while(|it| *it != ']'));
+                section.add_brackets(&inside, value);
+            }
+            '%' => section.is_percent = true,
+            '@' => section.is_for_text = true,
+            _ => section.literals.push(letter),
+        }
+    }
+    all.push(section);
+    all
+}
+
+impl Section {
+    /// Brackets enclose a currency with a language, a condition, or a color.
+    fn add_brackets(&mut self, inside: &str, value: f64) {
+        if let Some(rest) = inside.strip_prefix('$') {
+            let sign = rest.split('-').next().unwrap_or_default();
+            // The sign becomes a part of a cell without quotes.
+            let sign = sign.replace(|it: char| it.is_whitespace() || ".,\"".contains(it), "");
+            if !sign.is_empty() {
+                self.currency = Some(sign);
+            }
+        } else if let Ok(bound) = inside.trim_start_matches(['<', '=', '>', ' ']).parse::<f64>() {
+            let relations = [('<', value < bound), ('=', value == bound), ('>', value > bound)];
+            self.applies = Some(relations.iter().any(|(it, holds)| *holds && inside.contains(*it)));
+        }
+    }
+
+    /// In `$0.00 "CAD"`, the code is more specific than the sign.
+    fn currency(&self) -> Option<&str> {
+        let signs = self.words().filter(|word| is_currency(word)).chain(self.currency.as_deref());
+        signs.max_by_key(|sign| code_of(sign).is_some())
+    }
+
+    fn side(&self) -> Option<String> {
+        self.words().map(str::to_uppercase).find(|word| matches!(word.as_str(), "DR" | "CR"))
+    }
+
+    fn words(&self) -> impl Iterator<Item = &str> {
+        let words = self.literals.split(|it: char| it.is_whitespace() || "0#?.,+-()/".contains(it));
+        words.filter(|word| !word.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_section_of_a_value_has_its_signs() {
+        for (code, value, expected) in [
+            (r"#,##0.00\ [$CHF]", 1.0, " [CHF]"),
+            (r"[$Fr.-807]\ 0;[Red]\-0", -1.0, " [Fr]"),
+            (r"0\ \C\H\F", 1.0, " [CHF]"),
+            (r#"General"€""#, 1.0, " [€]"),
+            (r#"[$$-409]0.00 "CAD""#, 1.0, " [CAD]"),
+            (r#"_("£"* 0_);_("£"* \(0\);_(* "-"_);_(@_)"#, 0.0, " [£]"),
+            (r#"0 "a;b EUR";0 "CHF""#, -1.0, " [CHF]"),
+            (r#"[>=100]0 "EUR";0 "CHF""#, 100.0, " [EUR]"),
+            (r#"[>=100]0 "EUR";0 "CHF""#, 99.0, " [CHF]"),
+            ("0.0%;@", -1.0, " [%]"),
+            (r#"0.00" Dr""#, 1.0, " [DR]"),
+            (r#"0" Dr";0" Cr""#, -1.0, ""),
+            (r"#,##0.00\ _€", 1.0, ""),
+            (r#"0"%";0\%"#, 1.0, ""),
+            ("[$-409]00000", 1.0, ""),
+            ("@", 1.0, ""),
+            ("[", 1.0, ""),
+        ] {
+            assert_eq!(super::suffix(value, code, None).unwrap_or_default(), expected, "{code}");
+        }
+    }
+}

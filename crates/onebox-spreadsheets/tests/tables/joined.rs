@@ -1,0 +1,52 @@
+//! Files with titles and several headers.
+
+use crate::{check, check_all, check_warning, open};
+
+#[test]
+fn rows_follow_their_own_header_or_are_not_read() {
+    let first = r#"{"count":1,"pin":2}"#;
+    // The search for the best header ends after 100 lines.
+    for rows in [1, 120] {
+        for (later, request) in [
+            ("pin,count\n4,3", r#"{"count":3,"pin":4}"#),
+            ("\u{feff}PIN,Count\n4,3", r#"{"count":3,"pin":4}"#),
+            (",count,pin\n,3,4", r#"{"count":3,"pin":4}"#),
+            ("count,paid\n3,t", r#"{"count":3,"paid":true}"#),
+            ("paid,count,pin\nt,3,4", r#"{"count":3,"pin":4,"paid":true}"#),
+        ] {
+            let file = format!("count,pin\n{}{later}\ncount,pin\n1,2", "1,2\n".repeat(rows));
+            check(&file, "", "is one of several headers that differ; add --headers each");
+            let expected = first.repeat(rows) + request + first;
+            if rows == 1 {
+                check_all(&file, "answer each", &expected);
+            }
+            check(&file, "--headers each", &expected);
+        }
+    }
+    check("count;pin\n1;2\ncount,pin,paid\n3,4,t", "", "error: line 1 is one of several");
+    check("count,pin\n1,2\npin,count\n1,2,3", "--headers each", "<4: the row has 3 cells");
+    let file = "count\tpin\n1\t2\ncount\tpin\tfull_name\n3\t4\ta";
+    check(file, "--headers each --dialect postgres", first);
+}
+
+#[test]
+fn a_line_that_may_be_a_row_or_a_header_is_named() {
+    check_warning("full_name\na\nfull_name\nb", "", 3, "--headers each");
+    check_warning("count\n1\ncount,pin\n3,4", "", 1, "--headers each");
+    check_warning("1,2\ncount,pin\n3,4", "", 1, "may be a row");
+    check_all("Account,7\ncount,pin\n3,4", "answer one", r#"{"count":3,"pin":4}"#);
+    check("tag,sku\nsku,tag", "--headers one", r#"{"tags":["sku"],"#);
+    check("{\"count\":1}", "--headers each", "error: --headers has no effect");
+}
+
+#[test]
+fn each_line_is_a_row_or_is_counted_as_skipped() {
+    let file = "Stock\nMarch\n\ntag,count\na,1\ntag,count\nb,2\nTotal,3\nEnd";
+    let table = open(file, "--totals skip --footer 1").unwrap();
+    assert_eq!((table.row_count, table.skipped_count), (2, 5));
+    let expected = "line 1 and 1 more: skipped above the header\n\
+                    line 6: skipped as a further header\n\
+                    line 8, line 9: skipped by --totals or --footer\n\
+                    the header ends in line 4; rows begin below it";
+    assert_eq!(table.notes.join("\n"), expected);
+}
