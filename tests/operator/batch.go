@@ -62,26 +62,9 @@ func (b *batch) runPlans() error {
 		return err
 	}
 	counts.Add(steps.Expected(b.mix))
-	type outcome struct {
-		report *report.Report
-		err    error
-	}
-	outcomes := make(chan outcome)
-	for begun, ended := 0, 0; ; ended++ {
-		for ; err == nil && begun-ended < b.jobs && b.wants(begun); begun++ {
-			go func(number int) {
-				result, err := b.runPlan(number)
-				outcomes <- outcome{result, err}
-			}(begun)
-		}
-		if begun == ended {
-			break
-		}
-		next := <-outcomes
-		if err = cmp.Or(err, next.err); err == nil {
-			err = b.count(counts, next.report)
-		}
-	}
+	err = report.Gather(b.jobs, b.wants, b.runPlan, func(result *report.Report) error {
+		return b.count(counts, result)
+	})
 	fmt.Print(counts)
 	return cmp.Or(err, b.judge(counts))
 }

@@ -98,7 +98,7 @@ func (c *Cluster) Watch(ctx context.Context, request Request, receive func(Reply
 }
 
 func (c *Cluster) open(ctx context.Context, r Request, accept string) (Reply, io.ReadCloser) {
-	target := cmp.Or(r.To, c.Any(Node, Gateway))
+	target := cmp.Or(r.To, c.Any(Node, Gateway, Single))
 	if target == nil {
 		return Reply{Body: "the cluster has no node"}, http.NoBody
 	}

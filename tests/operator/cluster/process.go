@@ -16,12 +16,13 @@ import (
 // Role is the kind of a process.
 type Role string
 
-// The roles. A copy is a restored node without peers.
+// The roles. A single node has no peers, and a copy is a restored single node.
 const (
 	Node    Role = "node"
 	Gateway Role = "gateway"
 	Site    Role = "site"
 	Mirror  Role = "mirror"
+	Single  Role = "single"
 	Copy    Role = "copy"
 )
 

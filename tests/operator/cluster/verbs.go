@@ -24,6 +24,8 @@ type Place struct {
 	Machine *Machine
 	// Service is a bundle or a project, by default the first version.
 	Service string
+	// Binary is the absolute path of another program than that of the nodes.
+	Binary string
 }
 
 // Run runs a verb such as "tenant move" at the desk, against any node or gateway node.
@@ -40,8 +42,9 @@ func (c *Cluster) RunAt(place Place, verb string, arguments ...any) Result {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*c.Report.Patience)
 	defer cancel()
 	command := c.command(ctx, cmp.Or(place.Machine, c.Desk), words)
+	command.Path = cmp.Or(place.Binary, command.Path)
 	via := "no node"
-	if target := c.Any(Node, Gateway); target != nil && c.Token != "" {
+	if target := c.Any(Node, Gateway, Single); target != nil && c.Token != "" {
 		via = target.Name
 		command.Env = append(command.Env, "ONEBOX_URL="+target.URL(), "ONEBOX_TOKEN="+c.Token)
 	}
@@ -62,5 +65,5 @@ func (c *Cluster) RunAt(place Place, verb string, arguments ...any) Result {
 		c.HasUnfinishedPush.Store(true)
 	}
 	return Result{strings.TrimSpace(out.String()), text,
-		report.Expect(err == nil, "`%s`: %v: %s", line, err, text)}
+		report.Expect(err == nil, "`%s`: %w: %s", line, err, text)}
 }

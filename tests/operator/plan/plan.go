@@ -49,15 +49,21 @@ func Parse(text string) (Plan, error) {
 	if t := p.Topology; t.Nodes < 1 || t.Partitions < 1 || !slices.Contains(Services, t.Service) {
 		return p, fmt.Errorf("a topology needs nodes, partitions, and a service of %v", Services)
 	}
-	for line := range strings.Lines(text[decoder.InputOffset():]) {
+	steps, err := ParseSteps(text[decoder.InputOffset():])
+	return Plan{p.Topology, steps}, err
+}
+
+// ParseSteps reads one step on each line.
+func ParseSteps(text string) (steps []Step, err error) {
+	for line := range strings.Lines(text) {
 		if strings.TrimSpace(line) == "" {
 			continue
 		}
 		var step Step
 		if _, err := fmt.Sscanln(line, &step.Name, &step.Seed); err != nil {
-			return p, fmt.Errorf("cannot read the step %q; write NAME SEED: %w", line, err)
+			return nil, fmt.Errorf("cannot read the step %q; write NAME SEED: %w", line, err)
 		}
-		p.Steps = append(p.Steps, step)
+		steps = append(steps, step)
 	}
-	return p, nil
+	return steps, nil
 }

@@ -28,18 +28,26 @@ func Shrink(p Plan, fails func(Plan) bool) Plan {
 		return true
 	}
 	try(Plan{p.Topology, p.Steps[max(0, len(p.Steps)-1):]})
-	for size := (len(p.Steps) + 1) / 2; size > 0; size /= 2 {
-		for start := 0; start < len(p.Steps); {
-			rest := slices.Concat(p.Steps[:start], p.Steps[min(start+size, len(p.Steps)):])
-			if !try(Plan{p.Topology, rest}) {
-				start += size
-			}
-		}
-	}
+	Reduce(p.Steps, func(rest []Step) bool { return try(Plan{p.Topology, rest}) })
 	for _, simplify := range simplifications {
 		smaller := p
 		simplify(&smaller.Topology)
 		try(smaller)
 	}
 	return p
+}
+
+// Reduce removes ever smaller ranges of items while the rest fails, and returns the rest.
+func Reduce[T any](items []T, fails func([]T) bool) []T {
+	for size := (len(items) + 1) / 2; size > 0; size /= 2 {
+		for start := 0; start < len(items); {
+			rest := slices.Concat(items[:start], items[min(start+size, len(items)):])
+			if fails(rest) {
+				items = rest
+			} else {
+				start += size
+			}
+		}
+	}
+	return items
 }

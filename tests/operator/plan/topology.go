@@ -56,4 +56,4 @@ func (t Topology) IsTypeScript() bool { return t.Service == TypeScript }
 func (t Topology) HasAccounts() bool { return t.Service != Payments }
 
 // HasPayments reports whether the service has counters, payments and payouts.
-func (t Topology) HasPayments() bool { return t.Service != Ledger }
+func (t Topology) HasPayments() bool { return t.Service == TypeScript || t.Service == Payments }
