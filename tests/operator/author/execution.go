@@ -1,0 +1,109 @@
+// One execution of a plan in a folder of its own. A failure leaves the plan, the history, each
+// version of the project and the logs there.
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"onebox/operator/author/forms"
+	"onebox/operator/cluster"
+	"onebox/operator/outside"
+	"onebox/operator/report"
+)
+
+// execution implements forms.Platform with one node.
+type execution struct {
+	*cluster.Cluster
+	provider *outside.Provider
+	node     *cluster.Machine
+	journal  *os.File
+	history  strings.Builder
+	// deployed has the folders of the versions that no rollback has undone, the active one last.
+	deployed           []string
+	versions, requests int
+	clockAhead         time.Duration
+}
+
+func (o options) newExecution(name string) (*execution, error) {
+	folder, err := os.MkdirTemp(o.out, name+"-")
+	if err != nil {
+		return nil, err
+	}
+	journal, err := os.Create(filepath.Join(folder, "journal.log"))
+	if err != nil {
+		return nil, err
+	}
+	c, err := cluster.New(cluster.Options{Binary: filepath.Join(o.binaries, "onebox-server"),
+		Folder: folder, Report: report.New(journal, o.patience)})
+	if err != nil {
+		journal.Close()
+		return nil, err
+	}
+	return &execution{Cluster: c, provider: outside.NewProvider(), journal: journal}, nil
+}
+
+func (e *execution) close() {
+	e.Close()
+	e.provider.Close()
+	e.journal.Close()
+	if e.finding() == nil {
+		os.RemoveAll(e.Folder)
+	} else if e.node != nil {
+		os.RemoveAll(e.node.Data())
+	}
+}
+
+func (o options) execute(p forms.Plan) (*execution, error) {
+	e, err := o.newExecution(fmt.Sprint("plan-", p.Seed))
+	if err != nil {
+		return nil, err
+	}
+	defer e.close()
+	forms.Execute(p, e, e.Report)
+	if finding := e.finding(); finding != nil {
+		e.narrate("\nFAILED %s: %s", finding.Check, finding.Text)
+	}
+	return e, cmp.Or(os.WriteFile(e.Path("plan"), []byte(p.String()), 0o644),
+		os.WriteFile(e.Path("history.txt"), []byte(e.history.String()), 0o644))
+}
+
+// probe returns the forms that the binaries lack, or of which their check warns.
+func (o options) probe() (unavailable []string, err error) {
+	e, err := o.newExecution("probe")
+	if err != nil {
+		return nil, err
+	}
+	defer e.close()
+	for _, probe := range forms.Probes(o.mix) {
+		folder, err := e.writeProject(probe.Files)
+		if err != nil {
+			return nil, err
+		}
+		result := e.RunAt(inProject(folder), "check")
+		if line := probe.Objection.FindString(result.Text); line != "" {
+			fmt.Printf("without %s: %.80s\n", probe.Form, line)
+			unavailable = append(unavailable, probe.Form)
+		} else if result.Err != nil {
+			return nil, fmt.Errorf("cannot probe the form %s: %w", probe.Form, result.Err)
+		}
+	}
+	return unavailable, nil
+}
+
+// finding returns the failure that has ended the plan, or nil.
+func (e *execution) finding() *report.Finding {
+	if findings := e.Report.Findings(); len(findings) > 0 {
+		return &findings[0]
+	}
+	return nil
+}
+
+func (e *execution) narrate(format string, values ...any) {
+	fmt.Fprintf(&e.history, format+"\n", values...)
+}

@@ -1,0 +1,144 @@
+// Executes a plan on the platform and on the model, until their first difference.
+
+package forms
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"onebox/operator/plan"
+	"onebox/operator/report"
+)
+
+// program describes one version of the source. Its fields are exported for the copy through JSON.
+type program struct {
+	// Version is the newest version of apply.
+	Version        int
+	RetiredMethods []string
+	Tables         []*table
+	Jobs           []*job
+	Actions        []action
+	Labels         []*label
+}
+
+// data is the model of everything that outlives a push.
+type data struct {
+	now time.Time
+	// rows has the rows of each table by their keys.
+	rows   map[string]map[string]row
+	timers []*timer
+	runs   []*run
+	// notes has the count of each text, by part.
+	notes   map[string]map[string]int
+	effects map[string]int
+}
+
+type author struct {
+	data
+	program *program
+	// earlier has the programs to which rollbacks return.
+	earlier []*program
+	// version is the active version of apply, which a rollback does not lower.
+	version    int
+	lastNumber int
+
+	plan     Plan
+	random   *rand.Rand
+	platform Platform
+	report   *report.Report
+	// check is the part to which a failure is attributed.
+	check string
+}
+
+type abort struct{}
+
+func newAuthor(p Plan) *author {
+	a := &author{plan: p, program: &program{Version: 1}, version: 1, lastNumber: 19, data: data{
+		now: Origin, rows: map[string]map[string]row{}, notes: map[string]map[string]int{},
+		effects: map[string]int{},
+	}}
+	for _, f := range a.forms() {
+		if f.draw != nil {
+			a.random = randomFor(p.Seed, "draw "+f.name)
+			f.draw(a)
+		}
+	}
+	return a
+}
+
+// Execute runs a plan. The report receives at most one finding.
+func Execute(p Plan, platform Platform, r *report.Report) {
+	a := newAuthor(p)
+	a.platform = platform
+	a.report = r
+	a.check = "first-version"
+	defer func() {
+		if cause := recover(); cause != nil && cause != (abort{}) {
+			panic(cause)
+		}
+	}()
+	a.require(platform.Deploy(a.files(a.program)))
+	for _, step := range p.Steps {
+		r.BeginStep(step.Name)
+		a.random = plan.Random(step.Seed)
+		a.check = partOf(step.Name)
+		if f := find(step.Name); f.edit != nil {
+			a.push(f)
+		} else {
+			f.request(a)
+			r.Count("step " + f.name)
+		}
+	}
+	a.audit()
+}
+
+func (a *author) has(name string) bool { return slices.Contains(a.plan.Forms, find(name).name) }
+
+func (a *author) forms() []form {
+	return slices.DeleteFunc(slices.Clone(catalog), func(f form) bool {
+		return !slices.Contains(a.plan.Forms, f.name)
+	})
+}
+
+func (a *author) audit() {
+	for _, f := range a.forms() {
+		if f.audit != nil {
+			a.check = partOf(f.name)
+			f.audit(a)
+		}
+	}
+}
+
+func (a *author) require(violation error) {
+	if !a.report.Check(report.Check(a.check), violation) {
+		panic(abort{})
+	}
+}
+
+func (a *author) call(x Exchange) Object {
+	response, err := a.platform.Call(x)
+	a.require(err)
+	return response
+}
+
+// newNumber returns a number for a name, a field or an id. The first version uses lower ones.
+func (a *author) newNumber() int {
+	a.lastNumber++
+	return a.lastNumber
+}
+
+func (a *author) oneIn(times int) bool { return a.random.IntN(times) == 0 }
+
+// sometimes draws a number also if the plan lacks the form, so that later choices stay the same.
+func (a *author) sometimes(name string) bool { return a.oneIn(2) && a.has(name) }
+
+// pick returns one of the items that meet the conditions, or else the zero value.
+func pick[T any](a *author, items []T, conditions ...func(T) bool) (none T) {
+	for _, i := range plan.Random(a.random.Uint64()).Perm(len(items)) {
+		if !slices.ContainsFunc(conditions, func(meets func(T) bool) bool { return !meets(items[i]) }) {
+			return items[i]
+		}
+	}
+	return none
+}

@@ -1,0 +1,125 @@
+package forms
+
+import (
+	"io"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"onebox/operator/report"
+)
+
+// recorder agrees with the model, and refuses the edits that are always risky.
+type recorder struct {
+	lines      []string
+	refusesAll bool
+}
+
+func (r *recorder) Deploy(Files) error                  { return nil }
+func (r *recorder) Rollback() (string, error)           { return "refused", nil }
+func (r *recorder) Restart(time.Time) error             { return nil }
+func (r *recorder) ExpectEffects(map[string]int) error  { return nil }
+func (r *recorder) Settle(condition func() error) error { return condition() }
+
+func (r *recorder) Push(edit string, files Files) (string, error) {
+	r.lines = append(r.lines, toJSON(files))
+	return when(r.refusesAll || find(edit).isRisky, "refused"), nil
+}
+
+func (r *recorder) Call(x Exchange) (Object, error) {
+	r.lines = append(r.lines, x.String(), toJSON(x.want), x.refusal)
+	rows, _ := x.want["rows"].([]Object)
+	return Object{"nextPageToken": when(len(rows) > 0, "more")}, nil
+}
+
+func (r *recorder) execute(p Plan) *report.Report {
+	result := report.New(io.Discard, 0)
+	Execute(p, r, result)
+	return result
+}
+
+func expect(t *testing.T, got any, want string) {
+	t.Helper()
+	if toJSON(got) != want {
+		t.Errorf("got %s, want %s", toJSON(got), want)
+	}
+}
+
+func TestSeedsRepeatAndReachEachStep(t *testing.T) {
+	counts := report.Counts{}
+	for seed := range uint64(80) {
+		var first, second recorder
+		result := first.execute(Draw(seed, Mix{Edits: 6}))
+		second.execute(Draw(seed, Mix{Edits: 6}))
+		if len(result.Findings()) > 0 || !slices.Equal(first.lines, second.lines) {
+			t.Fatalf("seed %d fails or varies: %v", seed, result.Findings())
+		}
+		counts.Add(result.Counts())
+	}
+	for _, f := range catalog {
+		count := counts["step "+f.name] + counts["accepted "+f.name]
+		if f.isStep() && count+counts["refused "+f.name+" (risky)"] == 0 {
+			t.Errorf("no seed reaches %s", f.name)
+		}
+	}
+}
+
+func TestRefusalOfCompatibleEditFails(t *testing.T) {
+	r := recorder{refusesAll: true}
+	result := r.execute(Draw(1, Mix{Edits: 1, Only: []string{"add-method"}}))
+	expect(t, report.Find(result.Findings(), "edits") != nil, "true")
+}
+
+func TestJudgeRejectsOtherResponses(t *testing.T) {
+	success := Exchange{want: Object{"text": "", "response": nil}}
+	refusal := Exchange{refusal: "f2"}
+	expect(t, each([]error{
+		success.Judge(200, Object{"text": ""}),
+		refusal.Judge(409, Object{"detail": "f2 is taken"}),
+		success.Judge(200, Object{}),
+		success.Judge(200, Object{"text": "", "response": Object{}}),
+		refusal.Judge(500, Object{"detail": "f2 is taken"}),
+		refusal.Judge(409, Object{"detail": "taken"}),
+		CompareCounts("notes", map[string]int{"extra": 1}, nil),
+	}, func(err error) bool { return err == nil }), "[true,true,false,false,false,false,false]")
+}
+
+func TestAbsentValueIsInNoRangeAndEqualsNothing(t *testing.T) {
+	at := newField(1, "time", inRow)
+	rows := []row{{}, {1: "1970-01-01T00:00:00Z"}}
+	expect(t, inBound(rows, at, "before", "2060-03-01T00:00:00Z"), `[{"1":"1970-01-01T00:00:00Z"}]`)
+	expect(t, row{}.matches(row{}, []*field{at}), "false")
+	expect(t, row{}.matches(row{2: ""}, []*field{newField(2, "text", inRow)}), "true")
+}
+
+func TestTimerKeepsItsIdentityWhenItsRequestGrows(t *testing.T) {
+	stored := timer{job: &job{Fields: map[int]naming{1: named("a")}},
+		values: map[int]string{1: "ann"}}
+	grown := &job{Fields: map[int]naming{1: named("a"), 2: named("b")}}
+	expect(t, stored.isMeant(grown, map[int]string{1: "ann", 2: "gold"}), "true")
+	expect(t, stored.isMeant(grown, map[int]string{1: "bob"}), "false")
+	a := author{data: data{timers: []*timer{&stored}}}
+	expect(t, orphansTimer(&a, &program{Jobs: []*job{grown}}), "true")
+	grown.Key = []int{1}
+	expect(t, orphansTimer(&a, &program{Jobs: []*job{grown}}), "false")
+}
+
+func TestCalendarMovesSkippedTime(t *testing.T) {
+	first := nextInBerlin(Origin, 2)
+	expect(t, first.In(berlin), `"2060-03-28T03:30:00+02:00"`)
+	expect(t, nextInBerlin(first, 2).In(berlin), `"2060-03-29T02:30:00+02:00"`)
+}
+
+func TestCancelledRunCleansUpNewestFirst(t *testing.T) {
+	a := newAuthor(Plan{Forms: []string{"finally"}})
+	a.report = report.New(io.Discard, 0)
+	a.program.Actions = []action{
+		{Number: 1, Kind: "compensate"}, {Number: 2, Kind: "compensate"}, {Number: 3, Kind: "signal"}}
+	r := &run{name: "r", last: "start"}
+	a.enter(r, 0)
+	clear(a.notes)
+	a.end(r, "ABORTED")
+	expect(t, slices.Sorted(maps.Keys(a.notes["workflows"])),
+		`["r finally","r undoes 1 as number 2","r undoes 2 as number 1"]`)
+}

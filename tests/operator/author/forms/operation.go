@@ -1,0 +1,107 @@
+// Pushes, rollbacks and the passing of time.
+
+package forms
+
+import (
+	"encoding/json"
+	"time"
+
+	"onebox/operator/plan"
+	"onebox/operator/report"
+)
+
+// Origin is the first time of each plan, seven hours before the clocks change in Europe. The model
+// advances by whole hours, and all work is due at half past, so the real duration does not matter.
+var Origin = time.Date(2060, time.March, 27, 18, 0, 0, 0, time.UTC)
+
+const (
+	operation = "operation"
+	halfHour  = 30 * time.Minute
+)
+
+func init() {
+	register("", form{name: operation, isBasic: true})
+	register(operation,
+		form{name: "advance", request: advance, isBasic: true},
+		form{name: "rollback", request: rollback},
+	)
+}
+
+func advance(a *author) {
+	a.now = a.now.Add(plan.Pick[time.Duration](a.random, 1, 1, 2, 3, 5, 26, 49) * time.Hour)
+	a.require(a.platform.Restart(a.now))
+	for _, f := range a.forms() {
+		if f.elapse != nil {
+			f.elapse(a)
+		}
+	}
+	a.audit()
+}
+
+func (a *author) push(f *form) {
+	next := &program{}
+	a.require(json.Unmarshal([]byte(toJSON(a.program)), next))
+	if !f.edit(a, next) {
+		return
+	}
+	isRisky, isAllowed := a.assess(next)
+	if !isAllowed {
+		return
+	}
+	name := f.name
+	if isRisky = isRisky || f.isRisky; isRisky {
+		name += " (risky)"
+	}
+	refusal, err := a.platform.Push(f.name, a.files(next))
+	a.check = "edits"
+	a.require(err)
+	if a.countEdit(name, refusal) {
+		a.earlier = append(a.earlier, a.program)
+		a.program = next
+		a.version = max(a.version, next.Version)
+	} else {
+		a.require(report.Expect(isRisky, "the compatible edit %s is refused: %s", name, refusal))
+	}
+	a.audit()
+}
+
+func rollback(a *author) {
+	last := len(a.earlier) - 1
+	if last < 0 {
+		return
+	}
+	if _, isAllowed := a.assess(a.earlier[last]); !isAllowed {
+		return
+	}
+	refusal, err := a.platform.Rollback()
+	a.require(err)
+	if a.countEdit("rollback (risky)", refusal) {
+		a.program = a.earlier[last]
+		a.earlier = a.earlier[:last]
+	}
+	a.audit()
+}
+
+// assess reports whether a change has a hazard, and whether the plan has the forms of its hazards.
+func (a *author) assess(next *program) (isRisky, isAllowed bool) {
+	for _, f := range catalog {
+		if f.hazard != nil && f.hazard(a, next) {
+			if !a.has(f.name) {
+				return true, false
+			}
+			isRisky = true
+		}
+	}
+	return isRisky, true
+}
+
+func (a *author) countEdit(name, refusal string) (isAccepted bool) {
+	a.report.Count(either(refusal == "", "accepted ", "refused ") + name)
+	return refusal == ""
+}
+
+// raiseVersion gives a program the next version of apply, and returns it.
+func (a *author) raiseVersion(next *program) int {
+	next.Version = a.version + 1
+	return next.Version
+}

@@ -1,0 +1,92 @@
+// The interface to onebox, and the comparison of its responses with the expected ones.
+
+package forms
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"onebox/operator/report"
+)
+
+// Object is a JSON object.
+type Object = map[string]any
+
+// Files has the texts of a project by their paths.
+type Files map[string]string
+
+// Platform runs one service. Each error is a finding.
+type Platform interface {
+	// Deploy starts the first version at the time Origin.
+	Deploy(Files) error
+	// Push and Rollback return an empty refusal if they take effect.
+	Push(edit string, files Files) (refusal string, err error)
+	Rollback() (refusal string, err error)
+	Restart(now time.Time) error
+	// Call returns the response, and the result of Judge.
+	Call(Exchange) (Object, error)
+	// ExpectEffects compares the charges and refunds of the provider.
+	ExpectEffects(map[string]int) error
+	// Settle waits for the end of the background work, and returns the result of the condition.
+	Settle(condition func() error) error
+}
+
+// Exchange is a request with its right response.
+type Exchange struct {
+	Method  string
+	Request Object
+	// IsAudit keeps the request out of the history.
+	IsAudit bool
+
+	// want has the fields of a success that matter. nil stands for an absent field.
+	want Object
+	// refusal is a text that the body of an expected refusal contains.
+	refusal string
+	// judge replaces want and refusal.
+	judge func(status int, body Object) error
+}
+
+func (x Exchange) String() string { return x.Method + " " + toJSON(x.Request) }
+
+// Judge returns an error unless the response is right.
+func (x Exchange) Judge(status int, body Object) error {
+	if x.judge != nil {
+		return x.judge(status, body)
+	}
+	isRight := status == 200
+	for name, value := range x.want {
+		isRight = isRight && toJSON(body[name]) == toJSON(value)
+	}
+	wanted := "200 " + toJSON(x.want)
+	if x.refusal != "" {
+		isRight = status/100 == 4 && strings.Contains(toJSON(body), x.refusal)
+		wanted = "a refusal that names " + x.refusal
+	}
+	return report.Expect(isRight, "%v\ngot:  %d %s\nwant: %s", x, status, toJSON(body), wanted)
+}
+
+// CompareCounts returns an error that lists the differences.
+func CompareCounts(title string, got, want map[string]int) error {
+	all := map[string]int{}
+	maps.Copy(all, got)
+	maps.Copy(all, want)
+	var text string
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if got[name] != want[name] {
+			text += fmt.Sprintf("\n%q: got %d, want %d", name, got[name], want[name])
+		}
+	}
+	return report.Expect(text == "", "the %s differ:%s", title, text)
+}
+
+func toJSON(value any) string {
+	text, err := json.Marshal(value)
+	if err != nil {
+		panic(err)
+	}
+	return string(text)
+}

@@ -1,0 +1,179 @@
+// Reads by the key and by each index: lookups, ranges, and methods without code.
+
+package forms
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"onebox/operator/report"
+)
+
+func init() {
+	register("rows",
+		form{name: "lookup", write: perIndex(writeLookup), request: lookup, weight: 2, isBasic: true},
+		form{name: "range", write: perIndex(writeRange), request: scanRange, weight: 4, isBasic: true},
+		form{name: "declared-read", write: perIndex(writeDeclared), request: readDeclared, weight: 2},
+	)
+	register("range", form{name: "reverse"}, form{name: "pages"})
+}
+
+var pageFields = []string{"uint32 page_size = 10", "string page_token = 11"}
+
+// bounds has the condition of each bound for the order of a value and the bound.
+var bounds = map[string]func(order int) bool{
+	"from":    func(order int) bool { return order >= 0 },
+	"after":   func(order int) bool { return order > 0 },
+	"through": func(order int) bool { return order <= 0 },
+	"before":  func(order int) bool { return order < 0 },
+}
+
+func perIndex(write func(*table, *index, *source)) func(*author, *program, *source) {
+	return perTable(func(t *table, s *source) {
+		for _, x := range t.Indexes {
+			write(t, x, s)
+		}
+	})
+}
+
+func (t *table) reader(verb string, x *index) string {
+	return verb + t.name() + when(x.Number > 0, fmt.Sprint("Index", x.Number))
+}
+
+func (a *author) pickIndex() (*table, *index) {
+	t := pick(a, a.program.Tables)
+	return t, pick(a, t.Indexes)
+}
+
+// selected returns the rows that match a sample in the first fields of an index.
+func (d *data) selected(t *table, x *index, sample row, count int) []row {
+	return slices.DeleteFunc(d.sorted(t, x), func(r row) bool {
+		return !r.matches(sample, t.fieldsOf(x)[:count])
+	})
+}
+
+func writeLookup(t *table, x *index, s *source) {
+	fields := t.fieldsOf(x)
+	s.method(rpc{name: t.reader("Find", x), returns: t.name() + "Page", options: readOnly,
+		request: declareFields(fields, inRow)})
+	s.codef(`query(%s, (reader, request) => {
+  const found = reader.%s.%s(%s);
+  return { rows: %s };
+});`, t.reader("Find", x), t.accessor(), either(x.Number == 0, "get", by(fields)),
+		list(present("request", fields, inRow)),
+		either(x.IsUnique, "found ? [found] : []", "[...found]"))
+}
+
+func lookup(a *author) {
+	t, x := a.pickIndex()
+	sample := a.drawRow(t)
+	a.call(Exchange{Method: t.reader("Find", x), Request: sample.object(t.fieldsOf(x), inRow),
+		want: Object{"rows": t.objects(a.selected(t, x, sample, len(x.Fields)))}})
+}
+
+func writeRange(t *table, x *index, s *source) {
+	fields := t.fieldsOf(x)
+	last := len(fields) - 1
+	request := slices.Concat(declareFields(fields[:last], inRow), pageFields)
+	request = append(request, "bool reverse = 12")
+	for i, bound := range slices.Sorted(maps.Keys(bounds)) {
+		request = append(request,
+			fmt.Sprintf("optional %s %s = %d", fields[last].kind().proto, bound, 13+i))
+	}
+	s.method(rpc{name: t.reader("Scan", x), returns: t.name() + "Page", options: readOnly,
+		request: request})
+	s.codef(`query(%s, (reader, { from, after, through, before, ...request }) => {
+  const scan = reader.%s.%s(%s);
+  return (request.reverse ? scan.reverse() : scan).page(request.pageSize, request.pageToken);
+});`, t.reader("Scan", x), t.accessor(), either(x.Number == 0, "range", by(fields)+"Range"),
+		list(append(present("request", fields[:last], inRow), "{ from, after, through, before }")))
+}
+
+// inBound follows SQL: an absent value is in no range.
+func inBound(rows []row, f *field, bound string, limit any) []row {
+	return slices.DeleteFunc(rows, func(r row) bool {
+		return r.value(f) == nil || !bounds[bound](f.kind().compare(r.value(f), limit))
+	})
+}
+
+func scanRange(a *author) {
+	t, x := a.pickIndex()
+	fields := t.fieldsOf(x)
+	last := len(fields) - 1
+	sample := a.drawRow(t)
+	request := sample.object(fields[:last], inRow)
+	rows := a.selected(t, x, sample, last)
+	lower := pick(a, []string{"from", "after"})
+	upper := pick(a, []string{"through", "before"})
+	for _, bound := range pick(a, [][]string{{lower}, {upper}, {lower, upper}}) {
+		request[bound] = pick(a, fields[last].kind().values)
+		rows = inBound(rows, fields[last], bound, request[bound])
+	}
+	if a.sometimes("reverse") {
+		request["reverse"] = true
+		slices.Reverse(rows)
+	}
+	a.readPages(t.reader("Scan", x), request, t.objects(rows))
+}
+
+// readPages expects full pages, because the rows are small. The last page may be empty.
+func (a *author) readPages(method string, request Object, rows []Object) {
+	size := either(a.sometimes("pages"), 1+a.random.IntN(3), 100)
+	request["pageSize"] = size
+	for {
+		page := rows[:min(size, len(rows))]
+		rows = rows[len(page):]
+		x := Exchange{Method: method, Request: request, want: Object{"rows": page}}
+		token := a.call(x)["nextPageToken"]
+		if token == "" || token == nil {
+			a.require(report.Expect(len(rows) == 0, "%v ends before %s", x, toJSON(rows)))
+			return
+		}
+		a.require(report.Expect(len(page) > 0, "%v has a token after the last row", x))
+		request["pageToken"] = token
+	}
+}
+
+// declaredFields returns the fields by which a declared get or list selects. The manual gives an
+// absent value no place in the order of a list, so a list selects by a field that can be absent.
+func (t *table) declaredFields(x *index) []*field {
+	fields := t.fieldsOf(x)
+	last := len(fields) - 1
+	return either(x.IsUnique || fields[last].canBeAbsent(), fields, fields[:last])
+}
+
+func (x *index) isDescending() bool { return x.Number%2 == 0 }
+
+func writeDeclared(t *table, x *index, s *source) {
+	columns := strings.Join(each(t.fieldsOf(x), (*field).column), "_")
+	target := fmt.Sprintf("table: %q", t.accessor()) + when(x.Number > 0, ` index: "by_`+columns+`"`)
+	m := rpc{name: t.reader("Read", x), returns: t.name(), options: "get: { " + target + " }",
+		request: declareFields(t.declaredFields(x), inRow)}
+	if !x.IsUnique {
+		m.returns += "Page"
+		m.options = "list: { " + target + when(x.isDescending(), " descending: true") + " }"
+		m.request = append(m.request, pageFields...)
+	}
+	s.method(m)
+}
+
+func readDeclared(a *author) {
+	t, x := a.pickIndex()
+	sample := a.drawRow(t)
+	fields := t.declaredFields(x)
+	request := sample.object(fields, inRow)
+	rows := t.objects(a.selected(t, x, sample, len(fields)))
+	if x.isDescending() {
+		slices.Reverse(rows)
+	}
+	switch method := t.reader("Read", x); {
+	case !x.IsUnique:
+		a.readPages(method, request, rows)
+	case len(rows) == 0:
+		a.call(Exchange{Method: method, Request: request, refusal: "NOT_FOUND"})
+	default:
+		a.call(Exchange{Method: method, Request: request, want: rows[0]})
+	}
+}

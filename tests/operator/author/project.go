@@ -1,0 +1,101 @@
+// Deploys the versions of a project with the commands of the manual, and without their flags.
+
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"onebox/operator/author/forms"
+	"onebox/operator/cluster"
+)
+
+func inProject(folder string) cluster.Place {
+	return cluster.Place{Machine: &cluster.Machine{Folder: folder}, Service: folder}
+}
+
+func (e *execution) active() string { return e.deployed[len(e.deployed)-1] }
+
+// writeProject returns a new folder with the files, and with the locks of the active version.
+func (e *execution) writeProject(files forms.Files) (string, error) {
+	e.versions++
+	folder := e.Path(fmt.Sprint("v", e.versions))
+	err := os.MkdirAll(filepath.Join(folder, "src"), 0o755)
+	for name, text := range files {
+		err = cmp.Or(err, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644))
+	}
+	if len(e.deployed) > 0 {
+		locks, _ := filepath.Glob(filepath.Join(e.active(), "*.lock"))
+		for _, lock := range locks {
+			text, readErr := os.ReadFile(lock)
+			copied := filepath.Join(folder, filepath.Base(lock))
+			err = cmp.Or(err, readErr, os.WriteFile(copied, text, 0o644))
+		}
+	}
+	return folder, err
+}
+
+func (e *execution) release(folder string) error {
+	e.deployed = append(e.deployed, folder)
+	place := inProject(folder)
+	place.Binary = filepath.Join(filepath.Dir(e.Binary), "onebox")
+	return e.RunAt(place, "schema release").Err
+}
+
+func (e *execution) Deploy(files forms.Files) error {
+	folder, err := e.writeProject(files)
+	if err != nil {
+		return err
+	}
+	e.narrate("serve %s", filepath.Base(folder))
+	e.Bundle = e.Path("first.onebox")
+	built := e.RunAt(inProject(folder), "build", "--out", e.Bundle)
+	if err := cmp.Or(built.Err, e.release(folder)); err != nil {
+		return err
+	}
+	return e.found()
+}
+
+func (e *execution) Push(edit string, files forms.Files) (refusal string, err error) {
+	folder, err := e.writeProject(files)
+	if err != nil {
+		return "", err
+	}
+	diff := exec.Command("diff", "-rN", "-U1", "-x", "generated", "-x", "*.lock",
+		filepath.Base(e.active()), filepath.Base(folder))
+	diff.Dir = e.Folder
+	changes, _ := diff.Output()
+	e.narrate("\npush %s (%s)\n%s", filepath.Base(folder), edit, indent(string(changes)))
+	if refusal, err = e.attempt(folder, "push"); refusal != "" || err != nil {
+		return refusal, err
+	}
+	return "", e.release(folder)
+}
+
+func (e *execution) Rollback() (refusal string, err error) {
+	e.narrate("\nrollback of %s", filepath.Base(e.active()))
+	if refusal, err = e.attempt(e.active(), "rollback"); refusal == "" && err == nil {
+		e.deployed = e.deployed[:len(e.deployed)-1]
+	}
+	return refusal, err
+}
+
+// attempt tells a refusal with a reason from a panic, a timeout and a silent failure.
+func (e *execution) attempt(folder, verb string) (refusal string, err error) {
+	result := e.RunAt(inProject(folder), verb)
+	e.narrate("  ->\n%s\n", indent(result.Text))
+	var exit *exec.ExitError
+	if errors.As(result.Err, &exit) && exit.ExitCode() == 1 && result.Text != result.Out {
+		return result.Text, nil
+	}
+	return "", result.Err
+}
+
+func indent(text string) string {
+	return "    " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n    ")
+}
