@@ -28,6 +28,8 @@ func init() {
 }
 
 func advance(a *author) {
+	// A call that is under way would miss its deadline.
+	a.require(a.platform.Settle(func() error { return nil }))
 	a.now = a.now.Add(plan.Pick[time.Duration](a.random, 1, 1, 2, 3, 5, 26, 49) * time.Hour)
 	a.require(a.platform.Restart(a.now))
 	for _, f := range a.forms() {

@@ -220,9 +220,10 @@ func cancelRun(a *author) {
 func addAction(pattern action) func(*author, *program) bool {
 	return func(a *author, next *program) bool {
 		added, isAllowed := a.drawAction(a.newNumber())
+		added.Kind = either(isAllowed, added.Kind, "signal")
 		added.IsGuarded = pattern.IsGuarded
 		next.Actions = slices.Insert(next.Actions, a.random.IntN(len(next.Actions)+1), added)
-		return isAllowed
+		return a.has(added.Kind)
 	}
 }
 
