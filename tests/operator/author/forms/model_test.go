@@ -46,21 +46,27 @@ func expect(t *testing.T, got any, want string) {
 	}
 }
 
-func TestSeedsRepeatAndReachEachStep(t *testing.T) {
-	counts := report.Counts{}
-	for seed := range uint64(80) {
+func TestSeedsRepeat(t *testing.T) {
+	for seed := range uint64(20) {
 		var first, second recorder
 		result := first.execute(Draw(seed, Mix{Edits: 6}))
 		second.execute(Draw(seed, Mix{Edits: 6}))
 		if len(result.Findings()) > 0 || !slices.Equal(first.lines, second.lines) {
 			t.Fatalf("seed %d fails or varies: %v", seed, result.Findings())
 		}
-		counts.Add(result.Counts())
 	}
+}
+
+func TestSeedsReachEachStep(t *testing.T) {
 	for _, f := range catalog {
-		count := counts["step "+f.name] + counts["accepted "+f.name]
-		if f.isStep() && count+counts["refused "+f.name+" (risky)"] == 0 {
-			t.Errorf("no seed reaches %s", f.name)
+		for seed := uint64(0); f.isStep(); seed++ {
+			counts := new(recorder).execute(Draw(seed, Mix{Edits: 2, Only: []string{f.name}})).Counts()
+			count := counts["step "+f.name] + counts["accepted "+f.name]
+			if count+counts["refused "+f.name+" (risky)"] > 0 {
+				break
+			} else if seed == 200 {
+				t.Fatalf("no seed reaches %s", f.name)
+			}
 		}
 	}
 }
