@@ -59,8 +59,17 @@ pub(super) fn plan<'s>(
 ) -> Result<Plan, String> {
     let sample = current.sample(SAMPLE_ROWS)?;
     if sample.is_empty() {
-        // No row is valid.
-        return Ok(Plan::default());
+        // No row is valid, so the run leaves no note. But a row that took effect in another reading
+        // must not count as rejected, or it would be mended and sent again.
+        let state = match import.inspect(&[]) {
+            Err(error) if matches!(error.status, Some(403 | 404 | 501)) => None,
+            state => Some(state?).filter(|it| it.marks > 0 && !it.refuses_rows),
+        };
+        let Some(state) = state else { return Ok(Plan::default()) };
+        let notes = Notes::of(&state)?;
+        let evidence =
+            Evidence::collect(source, current, &notes, state.marks, &|rows| import.look_up(rows))?;
+        return Ok(Plan { reread: evidence.comparison.reread, epoch: None });
     }
     let mut run = Run { import, source, current, if_seen, sample };
     for _ in 0..ATTEMPTS_MAX {
