@@ -12,7 +12,10 @@ use crate::decisions::{Doubt, Findings};
 use crate::options::Headers;
 use crate::records::Syntax;
 
-const ANSWERS: &str = "each to read rows by the header above them, or one if this is no header";
+const ANSWERS: &str = "each to read rows by the header above them, or one if the line belongs to a \
+                       title, a summary or the data";
+/// The lines of a summary above a table, as in a bank statement.
+const SUMMARY_LINES_MAX: usize = 10;
 
 pub(super) struct HeaderSurvey {
     choice: Option<Headers>,
@@ -64,7 +67,10 @@ impl HeaderSurvey {
                 if is_clear && self.choice == Some(Headers::Each) {
                     return Some(header);
                 }
-                self.add_row(line.number, &header.cells, is_known);
+                let is_name = |cell: &str| is_known(cell) || self.names.contains(&key_of(cell));
+                if title.len() > SUMMARY_LINES_MAX || values(&header.cells).all(is_name) {
+                    self.add_row(line.number, &header.cells, is_known);
+                }
             }
             if line.values > 1 {
                 self.possible_row.get_or_insert(line.number);
@@ -90,10 +96,11 @@ impl HeaderSurvey {
         self.later_headers.add(line);
     }
 
-    /// Returns true if the line has no number, and shares half of its values with the header, or
-    /// half of the header's names.
+    /// Returns true if the line has no number and no mail address, and shares half of its values
+    /// with the header, or half of the header's names.
     pub(super) fn may_be_header(&self, cells: &StringRecord) -> bool {
-        if values(cells).any(|cell| is_numeric(cell) && !self.names.contains(&key_of(cell))) {
+        let is_data = |cell: &str| is_numeric(cell) || cell.find('@').is_some_and(|at| at > 0);
+        if values(cells).any(|cell| is_data(cell) && !self.names.contains(&key_of(cell))) {
             return false;
         }
         let count = values(cells).count();

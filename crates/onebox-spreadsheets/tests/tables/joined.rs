@@ -40,6 +40,14 @@ fn a_line_that_may_be_a_row_or_a_header_is_named() {
 }
 
 #[test]
+fn a_summary_or_a_row_with_the_names_of_columns_is_no_header() {
+    let statement = "Count,Pin,Opening balance\n1,2,100\n\ncount,pin,paid\n3,4,t";
+    check_warning(statement, "", 1, "skipped as a title");
+    let contacts = open("full_name,tag,sku\na,b,c\nb@example.com,sku,tag", "").unwrap();
+    assert_eq!((contacts.row_count, contacts.warnings.len()), (2, 0));
+}
+
+#[test]
 fn each_line_is_a_row_or_is_counted_as_skipped() {
     let file = "Stock\nMarch\n\ntag,count\na,1\ntag,count\nb,2\nTotal,3\nEnd";
     let table = open(file, "--totals skip --footer 1").unwrap();
