@@ -356,7 +356,7 @@ fn the_check_names_built_ins_that_differ_from_node() {
           src/add_item.ts:10
         warning: a Date lacks getYear() and setYear(); use the full year:
           src/add_item.ts:14
-        warning: in replayed code such as apply, toDateString() and toTimeString() throw, and Date.parse() reads fewer forms than in Node; compute the value in a feature, and record it:
+        warning: in replayed code such as apply, toDateString() and toTimeString() throw; compute the value in a feature, and record it:
           src/add_item.ts:14
         warning: the log can reproduce the values of crypto in a feature or a workflow; they are safe as ids, but draw tokens and keys in the step prepare (see docs/build/logins.md):
           src/add_item.ts:10

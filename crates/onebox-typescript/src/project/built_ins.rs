@@ -19,7 +19,7 @@ const LAST_MATCH: &[&str] = &[
     "RegExp.rightContext",
 ];
 const SHORT_YEARS: &[&str] = &[".getYear()", ".setYear("];
-const DATE_TEXTS: &[&str] = &[".toDateString()", ".toTimeString()", "Date.parse"];
+const DATE_TEXTS: &[&str] = &[".toDateString()", ".toTimeString()"];
 const DRAWS: &[&str] = &[".getRandomValues", ".randomUUID"];
 const REPLAYED_ROLES: &[&str] = &["apply", "compact", "convert", "workflow"];
 
@@ -44,15 +44,15 @@ pub(crate) fn warn_of_built_ins(program: &Program) {
     if program.runtime() == FIRST_RUNTIME {
         warn(
             outline.uses(DATE_TEXTS),
-            "in runtime 1, toDateString() and toTimeString() throw, and Date.parse() reads fewer \
-             forms than in Node; run `onebox build --upgrade-runtime`",
+            "in runtime 1, toDateString() and toTimeString() throw; \
+             run `onebox build --upgrade-runtime`",
         );
         return;
     }
     warn(
         outline.uses_by(REPLAYED_ROLES, DATE_TEXTS),
-        "in replayed code such as apply, toDateString() and toTimeString() throw, and Date.parse() \
-         reads fewer forms than in Node; compute the value in a feature, and record it",
+        "in replayed code such as apply, toDateString() and toTimeString() throw; \
+         compute the value in a feature, and record it",
     );
     warn(
         outline.uses_by(&["feature", "workflow"], DRAWS),
