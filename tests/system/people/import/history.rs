@@ -149,9 +149,9 @@ fn rows_that_took_effect_under_the_wrong_header_are_not_repeated() {
 fn a_row_that_took_effect_is_not_rejected_when_no_row_is_valid() {
     let store = Store::new("import-invalid");
     store.user.write("a.csv", "change\n1.5\n2.5\nx\n");
-    store.check("a.csv", 1, "0 imported earlier, 3 rejected", 0);
+    store.check("a.csv --scale change=0", 1, "0 imported earlier, 3 rejected", 0);
     store.check("a.csv --scale change=1", 1, "2 imported", 40);
-    store.check("a.csv", 1, "0 imported, 2 imported earlier, 1 rejected", 40);
+    store.check("a.csv --scale change=0", 1, "0 imported, 2 imported earlier, 1 rejected", 40);
 }
 
 #[test]
