@@ -4,6 +4,9 @@
 //! The build of a schema and the running service use the same code, so the build reports exactly
 //! the parts that the service ignores. The crate reads only descriptors, and performs no I/O.
 
+mod edition;
 mod options;
 pub mod routes;
 pub mod rules;
+
+pub use edition::Edition;

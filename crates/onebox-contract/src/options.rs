@@ -1,6 +1,6 @@
 //! Reads options by name, because a schema can bring any version of the file that declares them.
 
-use prost_reflect::{DynamicMessage, Value};
+use prost_reflect::{DynamicMessage, ServiceDescriptor, Value};
 
 /// Returns the custom option with this full name.
 pub(crate) fn value<'o>(options: &'o DynamicMessage, name: &str) -> Option<&'o Value> {
@@ -15,6 +15,11 @@ pub(crate) fn message<'o>(options: &'o DynamicMessage, name: &str) -> Option<&'o
 /// Returns a field, if it is set.
 pub(crate) fn member<'m>(message: &'m DynamicMessage, name: &str) -> Option<&'m Value> {
     message.fields().find(|(it, _)| it.name() == name).map(|(_, value)| value)
+}
+
+/// Returns a member of the option `onebox.service`, if it is set.
+pub(crate) fn of_service(service: &ServiceDescriptor, name: &str) -> Option<Value> {
+    member(message(&service.options(), "onebox.service")?, name).cloned()
 }
 
 /// Returns true if a member of a custom option is true.

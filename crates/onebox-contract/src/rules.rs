@@ -22,7 +22,7 @@ use self::check::{Checker, Part};
 pub use self::findings::{Finding, findings};
 use self::mask::Mask;
 use self::plan::Plan;
-use crate::options;
+use crate::{Edition, options};
 use crate::routes::{Binding, Template, field_path};
 
 /// The rules for the requests of one method.
@@ -46,9 +46,10 @@ pub struct Violation {
     pub depends_on_time: bool,
 }
 
-/// Returns true if a service has the option `validate`.
+/// Returns true if a service has the option `validate`, or an edition that implies it.
 pub fn are_enforced(service: &ServiceDescriptor) -> bool {
-    options::flag(&service.options(), "onebox.service", "validate")
+    let stated = options::of_service(service, "validate").and_then(|it| it.as_bool());
+    stated.unwrap_or_else(|| Edition::of(service) >= Edition::E2027)
 }
 
 /// A followed event is already committed, so no rule rejects it.

@@ -44,6 +44,7 @@ pub(crate) use messages::{
     inner_message, is_optional, is_scalar, is_singular, is_time, value_kind,
 };
 pub use migrations::{Origin, equal_indexes};
+pub use onebox_contract::Edition;
 pub use replies::ReplyFields;
 pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;
@@ -55,6 +56,10 @@ pub(crate) use secrets::{contains_newer_field, holds_secrets};
 pub struct Model {
     pub package: String,
     pub service: ServiceDescriptor,
+    pub edition: Edition,
+    /// The first version of `apply` that follows the rules of edition 2027, or `u32::MAX`. It is above
+    /// 1 in an upgraded project, whose earlier versions must still write the same rows.
+    pub edition_since_version: u32,
     /// The oldest and the newest version of `apply` that a build supports.
     pub versions: (u32, u32),
     /// JSON responses contain 64-bit integers as numbers.
@@ -84,6 +89,11 @@ pub struct Model {
 }
 
 impl Model {
+    /// Returns true if the schema has the option `edition`, which release 0.3.0 cannot parse.
+    pub fn names_edition(&self) -> bool {
+        crate::options::service(&self.service).edition != 0
+    }
+
     /// Returns the short name of the service in Rust, for example `inventory`.
     pub fn name(&self) -> String {
         names::service(&self.service)
@@ -272,6 +282,7 @@ fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaE
         return Err(errors);
     };
     let versions = keep(versions(&service), &mut errors).unwrap_or((1, 1));
+    let edition = keep(edition(&service), &mut errors).unwrap_or(Edition::E2026);
     let mut methods = Vec::new();
     for method in service.methods() {
         methods.extend(keep(read_method(method), &mut errors));
@@ -291,9 +302,11 @@ fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaE
     let mut model = Model {
         package,
         service,
+        edition,
+        edition_since_version: if edition >= Edition::E2027 { 1 } else { u32::MAX },
         versions,
         json_numbers: options.json_numbers,
-        has_inline_text: options.inline_text,
+        has_inline_text: options.inline_text.unwrap_or(edition >= Edition::E2027),
         messages,
         enums,
         methods,
@@ -335,6 +348,20 @@ fn package_files(sources: &Sources, package: &str) -> Result<Vec<FileDescriptor>
         }
     }
     Ok(files)
+}
+
+fn edition(service: &ServiceDescriptor) -> Result<Edition, SchemaError> {
+    let stated = crate::options::service(service).edition;
+    let edition = Edition::of(service);
+    if stated == 0 || stated == edition as u32 {
+        return Ok(edition);
+    }
+    let message = format!(
+        "this release of onebox has no edition {stated}; write `edition: {}`, or install a newer \
+         release",
+        Edition::NEWEST as u32
+    );
+    Err(service.option_error(crate::options::SERVICE, message))
 }
 
 fn versions(service: &ServiceDescriptor) -> Result<(u32, u32), SchemaError> {

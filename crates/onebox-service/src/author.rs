@@ -8,6 +8,7 @@
 pub mod added_index;
 pub mod compaction;
 pub(crate) mod context;
+pub(crate) mod edition;
 pub mod feature;
 pub(crate) mod lifetime;
 pub(crate) mod logged_rows;

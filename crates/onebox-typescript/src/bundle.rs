@@ -62,10 +62,11 @@ impl SchemaSource {
 
     fn needs_format_6(&self) -> bool {
         // The search in the text saves most schemas a check.
-        self.files.values().any(|text| text.contains("timer"))
+        self.files.values().any(|text| text.contains("timer") || text.contains("edition"))
             && self.check().is_ok_and(|Checked { model, .. }| {
-                let mut methods = model.imports.iter().chain([&model]).flat_map(|it| &it.methods);
-                methods.any(|method| method.timer_key().is_some())
+                model.imports.iter().chain([&model]).any(|it| {
+                    it.names_edition() || it.methods.iter().any(|it| it.timer_key().is_some())
+                })
             })
     }
 

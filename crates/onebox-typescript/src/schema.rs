@@ -18,7 +18,7 @@ use std::sync::{Mutex, PoisonError};
 
 use onebox::private::ContractRules;
 use onebox_schema::load::Checked;
-use onebox_schema::model::{Hook, Model, Piece};
+use onebox_schema::model::{Edition, Hook, Model, Piece};
 use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
 use onebox_service::personal::PersonalFields;
@@ -36,6 +36,9 @@ use crate::message::shape::{ShapeRef, Shapes};
 /// request. The lists are in the order of `info`.
 pub(crate) struct LoadedSchema {
     pub(crate) info: Schema,
+    pub(crate) edition: Edition,
+    /// See [`Model::edition_since_version`].
+    pub(crate) edition_since_version: u32,
     pub(crate) versions: RangeInclusive<u32>,
     pub(crate) has_json_numbers: bool,
     pub(crate) rules: Option<ContractRules>,
@@ -122,6 +125,8 @@ impl LoadedSchema {
             personal: PersonalFields::of(&info),
             rules: model.has_contract_rules().then(|| ContractRules::of(&info)),
             info,
+            edition: model.edition,
+            edition_since_version: model.edition_since_version,
             versions: model.versions.0..=model.versions.1,
             has_json_numbers: model.json_numbers,
             followed: followed.collect(),

@@ -6,7 +6,7 @@
 //! Reading order: `fields` finds the values with the help of `descriptors` and `encoding`, `sealer`
 //! seals them for one request, `owners` finds their persons, and `rows` guards the tables.
 
-mod descriptors;
+pub(crate) mod descriptors;
 pub(crate) mod encoding;
 pub(crate) mod envelope;
 pub(crate) mod fields;
