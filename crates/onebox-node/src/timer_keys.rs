@@ -156,11 +156,8 @@ fn names_of(layout: &str, request: &MessageDescriptor) -> Option<Vec<String>> {
     let numbers = layout.split(';').next()?.split_terminator(',');
     let fields = numbers.map(|it| request.get_field(it.trim_end_matches('?').parse().ok()?));
     let fields: Vec<FieldDescriptor> = fields.collect::<Option<_>>()?;
-    let is_personal = |field: &FieldDescriptor| {
-        option(&field.options(), "onebox.field").is_some_and(|it| it.has_field_by_name("personal"))
-    };
     let names = fields.iter().map(|field| field.name().to_owned()).collect();
-    (!fields.iter().any(is_personal) && layout_of(fields) == layout).then_some(names)
+    (layout_of(fields) == layout).then_some(names)
 }
 
 fn option(options: &DynamicMessage, name: &str) -> Option<DynamicMessage> {

@@ -98,3 +98,42 @@ fn a_timer_that_catches_up_knows_each_day() {
     let days = "1970-01-02 1970-01-03 1970-01-04";
     await_condition("each day is billed", || shop.notes("default") == days);
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_key_with_a_personal_field_is_sealed_and_finds_the_earlier_timers() {
+    const ADDRESS: &str = "ann@example.com";
+    let (_turn, shop) = (turn(), start("personal-timer-keys"));
+    let fields = "string customer = 1 [(onebox.field).person = true];
+        string email = 3 [(onebox.field).personal = true]; /* more */";
+    shop.project.edit(PROTO, "string customer = 1;", fields);
+    let code = CODE.replace("customer, plan", &format!("customer, email: {ADDRESS:?}, plan"));
+    shop.project.write("src/bills.ts", &code);
+    shop.run("push --unchecked").unwrap();
+    act(&shop, "stays", "join");
+    act(&shop, "leaves", "join");
+
+    let key = r#"{ option (onebox.method).timer = { key: ["customer", "email"] }; }"#;
+    shop.project.edit(PROTO, METHOD, &METHOD.replace(';', key));
+    shop.project.edit(PROTO, "/* more */", "string plan = 2;");
+    shop.run("push --unchecked").unwrap();
+    act(&shop, "stays", "join");
+    act(&shop, "stays", "join");
+    act(&shop, "leaves", "leave");
+    let timers = shop.run("timers").unwrap();
+    assert_eq!(["stays", "gold", "leaves"].map(|it| timers.matches(it).count()), [1, 1, 0]);
+    let mut grep = std::process::Command::new("grep");
+    let found = grep.args(["-rq", ADDRESS]).arg(shop.project.path("data")).status().unwrap();
+    assert_eq!(found.code(), Some(1), "a file has the clear address");
+    act(&shop, "stays", "leave");
+    assert!(!shop.run("timers").unwrap().contains("stays"));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_timer_without_a_key_fails_the_types_and_its_request() {
+    let project = super::Project::of("services/starter", "undeclared-timer");
+    project.edit(SOURCE, "  const item =", "  tx.cancel(AddItem, { name });\n  const item =");
+    check_error(project.run("check"), "give the method option (onebox.method) = { timer:");
+    check_error(project.run("spec"), "name the fields that identify a timer");
+}

@@ -34,7 +34,11 @@ fn method_text(model: &Model, position: usize, method: &Method) -> String {
          const NAME: &'static str = {public_name:?};\n{keys}{codec}}}\n\
          impl onebox_private::Request for {request} {{\n\
          type Method = {name};\n\
-         const NAME: &'static str = {full_name:?};\n{secrets}{timer_key}}}\n",
+         const NAME: &'static str = {full_name:?};\n{secrets}{timer_key}{no_timers}}}\n",
+        no_timers = match model.forbids_timers(method) {
+            true => "const FORBIDS_TIMERS: bool = true;\n",
+            false => "",
+        },
         timer_key = String::from_iter(method.timer_key().map(|numbers| format!(
             "const TIMER_KEY: ::core::option::Option<&'static [u32]> = \
              ::core::option::Option::Some(&{numbers:?});\n"

@@ -1,11 +1,11 @@
 //! Validates the option `timer`.
 //!
-//! Invariant: no erasure changes the key of a timer.
+//! Invariant: a key with personal data names its person, so that the key can be sealed.
 
 use std::collections::BTreeSet;
 
 use super::secrets::first_field;
-use super::{Method, Model, contains_secret, inner_message};
+use super::{Edition, Method, Model, contains_secret, inner_message};
 use crate::declaration::Declaration;
 use crate::{SchemaError, options};
 
@@ -16,6 +16,13 @@ impl Method {
             (options::method(&self.descriptor).timer?.key, self.descriptor.input());
         let fields = key.iter().filter_map(|name| request.get_field_by_name(name));
         Some(fields.map(|field| field.number()).collect())
+    }
+}
+
+impl Model {
+    /// Returns true if `schedule` and `cancel` reject a method, because it lacks the option `timer`.
+    pub fn forbids_timers(&self, method: &Method) -> bool {
+        self.edition >= Edition::E2027 && method.timer_key().is_none()
     }
 }
 
@@ -34,6 +41,9 @@ fn problem_of(method: &Method) -> Option<String> {
             "a timer cannot execute a query, or store secret fields; remove `timer`".into(),
         );
     }
+    let omitted_person = request
+        .fields()
+        .find(|it| options::field(it).person && key.iter().all(|name| name != it.name()));
     key.iter().enumerate().find_map(|(position, name)| {
         let Some(field) = request.get_field_by_name(name) else {
             let names = Vec::from_iter(request.fields().map(|it| it.name().to_owned()));
@@ -45,10 +55,12 @@ fn problem_of(method: &Method) -> Option<String> {
         let inner = inner_message(&field);
         let personal =
             inner.and_then(|it| first_field(&it, |it| it.personal, &mut BTreeSet::new()));
-        if options::field(&field).personal || personal.is_some() {
+        if (options::field(&field).personal || personal.is_some())
+            && let Some(person) = &omitted_person
+        {
             return Some(format!(
-                "`{name}` has personal data, so an erasure would change the key of the timer; use \
-                 the id of the person"
+                "`{name}` has personal data, so the key of the timer needs its person `{}`",
+                person.name()
             ));
         }
         let is_repeated = key[..position].contains(name);

@@ -4,7 +4,8 @@ use super::compile_text;
 
 const VALID: &str = "service S {
       rpc Bill(Q) returns (A) { option (onebox.method) = { timer: { key: ['customer'] } }; } }
-    message Q { string plan = 1; uint64 customer = 7 [(onebox.field) = { public_name: 'client' }];
+    message Q { string plan = 1;
+                uint64 customer = 7 [(onebox.field) = { public_name: 'client' person: true }];
                 A address = 8; }
     message A { string street = 1 [(onebox.field) = { personal: true }]; }";
 
@@ -15,6 +16,19 @@ fn a_key_has_the_numbers_of_its_fields() {
         let line = rust.lines().find(|line| line.starts_with("const TIMER_KEY")).unwrap();
         assert!(line.ends_with(&format!("Some(&{numbers});")), "{line}");
     }
+}
+
+#[test]
+fn only_the_new_edition_demands_a_key() {
+    let undeclared = VALID.replace("timer: { key: ['customer'] }", "");
+    let forbids = |text: &str, edition| {
+        let option = format!("service S {{ option (onebox.service).edition = {edition};");
+        let rust = compile_text(&text.replace("service S {", &option), None).unwrap().rust;
+        rust.contains("const FORBIDS_TIMERS: bool = true")
+    };
+    assert!(forbids(&undeclared, 2027));
+    assert!(!forbids(&undeclared, 2026));
+    assert!(!forbids(VALID, 2027));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use jiff::civil;
 use jiff::tz::TimeZone;
 use prost::Message;
 
-use crate::platform::timer::{Missed, TimerSet};
+use crate::platform::timer::{DECLARE_KEY, Missed, TimerSet};
 use crate::values::failure::or_abort;
 use crate::{Code, Feature, Format, Outcome, Refusal, Request, Spec, Time, Timestamp, Tx, format};
 
@@ -206,6 +206,7 @@ impl Tx<'_> {
         request: &R,
     ) -> Outcome<Timestamp> {
         const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
+        const { assert!(!R::FORBIDS_TIMERS, "{}", DECLARE_KEY) };
         schedule(self, event(after.into(), calendar, missed, request))
     }
 }

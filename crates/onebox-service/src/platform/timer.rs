@@ -6,9 +6,10 @@
 //! contains [`TimerFired`], which removes the rows. The request therefore executes exactly once,
 //! also if the leader fails.
 //!
-//! The *identity* of a timer is its request, reduced to the fields of the declared key. Without a
-//! declaration, it is the whole request. A tenant has at most one timer for each identity, so that
-//! a service can cancel or move a timer without storing an id.
+//! The *identity* of a timer is its request, reduced to the fields of the declared key. Steps of large
+//! work, and timers of edition 2026, need no key, and then have their whole request as the identity.
+//! A tenant has at most one timer for each identity, so that a service can cancel or move a timer
+//! without storing an id.
 
 use std::ops::ControlFlow;
 
@@ -34,6 +35,9 @@ use crate::{
 const TYPE_URL: &str = "type.googleapis.com/";
 /// The start of the message of a timer whose request does not end. [`TimerFailed`] has no reason.
 pub const PARKED: &str = "parked until `timers retry`";
+/// The advice for a timer whose method lacks the option `timer`.
+pub const DECLARE_KEY: &str = "name the fields that identify a timer: give its method `option \
+    (onebox.method) = { timer: { key: ['FIELD'] } };`";
 /// Microseconds until the first retry of a request that failed, and at most between two retries.
 const RETRY_AFTER: Backoff = Backoff { first: 1_000_000, max: 3_600_000_000 };
 /// Microseconds between two retries while this build does not have the method. Another node may
@@ -594,9 +598,9 @@ impl Tx<'_> {
     /// lists it, and can retry it. After any other failure, onebox retries it.
     ///
     /// The timer replaces one with the same key, which the option `timer` of the method declares.
-    /// Without that option, the key is the whole request.
     pub fn schedule<R: Request<Method: Feature>>(&mut self, at: impl Into<Timestamp>, request: &R) {
         const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
+        const { assert!(!R::FORBIDS_TIMERS, "{}", DECLARE_KEY) };
         TimerSet::of(at, request).record(self);
     }
 
@@ -612,6 +616,7 @@ impl Tx<'_> {
         request: &R,
     ) {
         const { assert!(!R::HAS_SECRETS, "the log would store the secret fields of the request") };
+        const { assert!(!R::FORBIDS_TIMERS, "{}", DECLARE_KEY) };
         let every_micros = interval.to_micros();
         assert!(every_micros >= 1_000_000, "the interval of a timer must be at least a second");
         let catches_up = missed == Missed::CatchUp;
@@ -620,6 +625,7 @@ impl Tx<'_> {
 
     /// Cancels the timer with the key of this request. Does nothing if there is none.
     pub fn cancel<R: Request>(&mut self, request: &R) {
+        const { assert!(!R::FORBIDS_TIMERS, "{}", DECLARE_KEY) };
         self.cancel_encoded(AnyRequest::of(request).identity(R::TIMER_KEY));
     }
 

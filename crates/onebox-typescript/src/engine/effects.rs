@@ -8,7 +8,7 @@ use std::rc::Rc;
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
 use onebox_service::calendar::{self, Calendar, WEEKDAYS};
 use onebox_service::message::{MessageSent, ReplyTemplate};
-use onebox_service::timer::{AnyRequest, TimerSet};
+use onebox_service::timer::{AnyRequest, DECLARE_KEY, TimerSet};
 use onebox_service::workflow::untyped::signal;
 use onebox_service::{Address, EventInfo, To, Tx, untyped};
 
@@ -25,6 +25,12 @@ impl Session {
         arguments: &Arguments<'m>,
     ) -> Result<Js<'m>, Stopped> {
         let machine = self.machine();
+        if matches!(operation, Operation::Schedule | Operation::Cancel) {
+            let target = self.target(&arguments[usize::from(operation == Operation::Schedule)])?;
+            if target.forbids_timers {
+                return self.fail(format!("{}: {DECLARE_KEY}", target.request.name));
+            }
+        }
         match operation {
             Operation::Record => drop(self.record(tx, arguments)?),
             Operation::Schedule if arguments[5].kind() != JsKind::Absent => {

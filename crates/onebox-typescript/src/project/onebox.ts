@@ -134,6 +134,12 @@ export interface Reader extends Tables {
   caller(): Caller;
 }
 
+/** A method that lacks the option `timer`. */
+export type NoTimer = {
+  readonly timer: "give the method option (onebox.method) = { timer: { key: ['FIELD'] } }";
+};
+/** A method that a timer can execute. */
+type Timed<T> = Method<T, unknown> & { readonly timer?: "declared" };
 /** `every` repeats a timer. With `catchUp`, it also fires for each time that it has missed. */
 type Repetition = { every?: Duration; catchUp?: boolean };
 export type Weekday = `${"mon" | "tues" | "wednes" | "thurs" | "fri" | "satur" | "sun"}day`;
@@ -159,17 +165,17 @@ export interface Tx extends Reader {
   /** Returns 64 bits. Anybody who can read the log can compute them. */
   random(): bigint;
   /** Executes a request later, exactly once. Replaces a timer with the same key. */
-  schedule<T>(at: Timestamp, method: Method<T, unknown>, request: Input<T>, how?: Repetition): void;
+  schedule<T>(at: Timestamp, method: Timed<T>, request: Input<T>, how?: Repetition): void;
   /** Repeats a request, and returns its first time. Refuses an invalid zone, time or day. */
   scheduleOn<T>(
     after: Timestamp,
     calendar: Calendar,
-    method: Method<T, unknown>,
+    method: Timed<T>,
     request: Input<T>,
     how?: { catchUp?: boolean },
   ): Timestamp;
   /** Cancels the timer with the key of this request. */
-  cancel<T>(method: Method<T, unknown>, request: Input<T>): void;
+  cancel<T>(method: Timed<T>, request: Input<T>): void;
   /** Returns the time for which a timer has planned this request, also after a delay. */
   plannedFor(): Timestamp | undefined;
   /** Sends a message to this service or an imported one. The default is the same tenant. */

@@ -38,9 +38,10 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
             let (descriptor, request) = (&method.descriptor, method.descriptor.input());
             let prepared = crate::schema::prepared::field_of(&request)
                 .map_or_else(String::new, |it| format!(" & onebox.Prepared<{}>", names.field(&it)));
+            let timers = if owner.forbids_timers(method) { " & onebox.NoTimer" } else { "" };
             let _ = writeln!(
                 text,
-                "\n{}export const {} = {:?} as onebox.Method<{}, {}>{prepared};",
+                "\n{}export const {} = {:?} as onebox.Method<{}, {}>{prepared}{timers};",
                 comment(&descriptor.parent_file(), descriptor.path()),
                 names.of(descriptor.full_name()),
                 request.full_name(),

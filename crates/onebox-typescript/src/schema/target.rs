@@ -26,6 +26,8 @@ pub(crate) struct Target {
     pub(crate) method: Option<MethodId>,
     /// As `Request::TIMER_KEY`.
     pub(crate) timer_key: Option<Vec<u32>>,
+    /// As `Request::FORBIDS_TIMERS`.
+    pub(crate) forbids_timers: bool,
     /// The short name of the service, if the request can be a message.
     pub(crate) service: Option<String>,
     /// The received type and the numbers of its fields, if the request can be a reply.
@@ -52,6 +54,7 @@ pub(super) fn load(model: &Model, public: &Model, shapes: &mut Shapes) -> BTreeM
                 response: shapes.of(&method.output()),
                 method: is_own.then_some(MethodId(position)),
                 timer_key: owner.methods[usize::from(position)].timer_key(),
+                forbids_timers: owner.forbids_timers(&owner.methods[usize::from(position)]),
                 service: is_sendable.then(|| short_name(&owner.service)),
                 reply: reply.map(|reply| (shapes.of(&reply.received), reply.numbers)),
                 endpoint: None,
@@ -89,6 +92,7 @@ pub(super) fn load(model: &Model, public: &Model, shapes: &mut Shapes) -> BTreeM
             response,
             method: None,
             timer_key: None,
+            forbids_timers: false,
             service: None,
             reply: None,
             endpoint,

@@ -61,7 +61,10 @@ impl PersonalFields {
             each(&name, &mut request.value)
         };
         match id {
-            TimerSet::ID => edit(bytes, |it: &mut TimerSet| request(it.request.as_mut())),
+            TimerSet::ID => edit(bytes, |it: &mut TimerSet| {
+                request(it.request.as_mut())?;
+                request(it.key.as_deref_mut())
+            }),
             TimerFired::ID => edit(bytes, |it: &mut TimerFired| request(it.request.as_mut())),
             TimerFailed::ID => edit(bytes, |it: &mut TimerFailed| request(it.request.as_mut())),
             TimerRetried::ID => edit(bytes, |it: &mut TimerRetried| request(it.request.as_mut())),
@@ -111,7 +114,8 @@ impl Sealer {
         let fields = self.fields;
         match id {
             TimerSet::ID => edit(clear, |it: &mut TimerSet| {
-                it.request.iter_mut().try_for_each(|request| self.seal_timer(space, request))
+                let mut requests = it.request.iter_mut().chain(it.key.as_deref_mut());
+                requests.try_for_each(|request| self.seal_timer(space, request))
             }),
             MessageSent::ID => edit(clear, |it| self.seal_sent_message(space, it)),
             EndpointCalled::ID => edit(clear, |it| self.seal_call(space, it)),
