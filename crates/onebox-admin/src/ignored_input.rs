@@ -3,7 +3,10 @@
 
 use std::fmt;
 
-use crate::{Declaration, RunsOn, TextFields, legacy};
+use crate::text_fields::is_declared;
+use crate::{
+    CancelSql, Declaration, InjectFault, ListSqlTables, Operation, RunsOn, TextFields, legacy,
+};
 
 /// A part of a request that would have no effect.
 #[derive(Debug, PartialEq, Eq)]
@@ -12,6 +15,10 @@ pub enum IgnoredInput {
     TenantHeader(Option<&'static str>),
     /// The field `tenant` of an operation that reads the header.
     TenantField,
+    /// The header `Idempotency-Key` of a command.
+    IdempotencyKey,
+    /// The field `node` of a fault other than a cut link.
+    NodeOfDiskFault,
     /// A field that the operation lacks.
     UnknownField(String),
     /// A field of another action.
@@ -57,6 +64,41 @@ impl Declaration {
         Ok(())
     }
 
+    /// Returns the ignored input that passes [`Self::check_input`], because a correct script for a
+    /// service of edition 2026 can send it.
+    #[must_use]
+    pub fn tolerated_input(
+        &self,
+        tenant: Option<&str>,
+        idempotency_key: Option<&str>,
+        fields: &TextFields,
+    ) -> Option<IgnoredInput> {
+        // `sql --tenant` of each release sends the header with all its requests.
+        let is_of_sql = [ListSqlTables::NAME, CancelSql::NAME].contains(&self.name);
+        // The header `default` equals an absent one.
+        let is_ignored = |it: &str| it != "default" && !self.is_restricted_to(it, fields);
+        if !is_of_sql && tenant.is_some_and(is_ignored) {
+            return Some(IgnoredInput::TenantHeader(self.tenant_field()));
+        }
+        if idempotency_key.is_some() && self.is_command() {
+            return Some(IgnoredInput::IdempotencyKey);
+        }
+        if self.name == InjectFault::NAME
+            && fields.get("node").is_some_and(|it| !it.is_empty())
+            && fields.get("fault").is_some_and(|it| it.ends_with("Disk"))
+        {
+            return Some(IgnoredInput::NodeOfDiskFault);
+        }
+        let is_lax = self.admin_name().is_some_and(legacy::ignores_unknown_fields);
+        let is_overlooked = |name: &str| match name {
+            _ if self.is_command() || is_declared(self, name) => false,
+            "node" => self.parser_overlooks(name),
+            _ => is_lax,
+        };
+        let unknown = fields.iter().find(|(name, text)| !text.is_empty() && is_overlooked(name));
+        unknown.map(|(name, _)| IgnoredInput::UnknownField(name.clone()))
+    }
+
     /// Returns true if a request with this tenant in its header concerns only that tenant.
     #[must_use]
     pub fn is_restricted_to(&self, tenant: &str, fields: &TextFields) -> bool {
@@ -95,6 +137,14 @@ impl fmt::Display for IgnoredInput {
             IgnoredInput::TenantField => {
                 write!(out, "unknown field tenant: {HEADER} selects the tenant")
             }
+            IgnoredInput::IdempotencyKey => out.write_str(
+                "the header Idempotency-Key has no effect on an operation; remove it, and check \
+                 the state before a retry",
+            ),
+            IgnoredInput::NodeOfDiskFault => out.write_str(
+                "field node: a disk fault affects the node that receives the request; remove the \
+                 field, and send the request to that node",
+            ),
             IgnoredInput::UnknownField(name) => {
                 write!(out, "unknown field {name:.40}: this operation does not read it; remove it")
             }
@@ -109,15 +159,41 @@ impl std::error::Error for IgnoredInput {}
 
 #[cfg(test)]
 mod tests {
-    use super::IgnoredInput::{OtherAction, TenantField, TenantHeader, UnknownField};
+    use super::IgnoredInput::{
+        NodeOfDiskFault, OtherAction, TenantField, TenantHeader, UnknownField,
+    };
     use super::*;
     use crate::OPERATIONS;
 
-    fn check(name: &str, tenant: Option<&str>, query: &str) -> Option<IgnoredInput> {
-        let operation = OPERATIONS.iter().find(|it| it.name == name).unwrap();
+    fn request(name: &str, query: &str) -> (&'static Declaration, TextFields) {
+        let operation = OPERATIONS.iter().copied().find(|it| it.name == name).unwrap();
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         let fields: TextFields = pairs.map(|it| (it.0.to_owned(), it.1.to_owned())).collect();
+        (operation, fields)
+    }
+
+    fn check(name: &str, tenant: Option<&str>, query: &str) -> Option<IgnoredInput> {
+        let (operation, fields) = request(name, query);
         operation.check_input(tenant, &fields).err()
+    }
+
+    #[test]
+    fn input_that_only_edition_2026_accepts_is_found() {
+        for (name, tenant, key, query, expected) in [
+            ("GetCluster", Some("a"), None, "", Some(TenantHeader(None))),
+            ("GetCluster", Some("default"), Some("k"), "", None),
+            ("GetCluster", None, None, "node=1", Some(UnknownField("node".into()))),
+            ("ListSqlTables", Some("a"), None, "", None),
+            ("ListRows", Some("a"), None, "table=t&where.id=1&node=1&limit=", None),
+            ("ListRows", None, None, "limit=5", Some(UnknownField("limit".into()))),
+            ("CreateApiKey", None, Some("k"), "", Some(IgnoredInput::IdempotencyKey)),
+            ("InjectFault", None, None, "fault=cutLink&node=1", None),
+            ("InjectFault", None, None, "fault=slowDisk&node=1", Some(NodeOfDiskFault)),
+        ] {
+            let (operation, fields) = request(name, query);
+            assert_eq!(operation.check_input(tenant, &fields), Ok(()), "{name} {query}");
+            assert_eq!(operation.tolerated_input(tenant, key, &fields), expected, "{name} {query}");
+        }
     }
 
     #[test]

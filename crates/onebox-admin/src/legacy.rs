@@ -1,4 +1,5 @@
-//! The routes that keep the laxer rules of earlier releases.
+//! The routes that keep the laxer rules of earlier releases. Except in edition 2026, the gateway
+//! refuses the ignored input that passes here.
 
 use crate::{
     CancelSql, ChangeQuota, CreateTenant, Declaration, Operation, StartRecording, TextFields,

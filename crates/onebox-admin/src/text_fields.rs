@@ -68,18 +68,20 @@ fn key_of<'f>(field: &'f str, map: &str) -> Option<&'f str> {
     field.strip_prefix(map)?.strip_prefix('.')
 }
 
+/// Returns true for the name of a field of the request, or of an entry in one of its maps.
+pub(crate) fn is_declared(operation: &Declaration, name: &str) -> bool {
+    let is_entry = |it: &Field| matches!(it.kind, Kind::Map(_)) && key_of(name, it.name).is_some();
+    operation.request.fields.iter().any(|field| field.name == name || is_entry(field))
+}
+
 fn check_names(operation: &Declaration, given: &TextFields) -> Result<(), String> {
     if !operation.is_command() && operation.admin_name().is_some_and(legacy::ignores_unknown_fields)
     {
         return Ok(());
     }
     let fields = operation.request.fields;
-    let is_known = |name: &str| {
-        let is_entry =
-            |it: &Field| matches!(it.kind, Kind::Map(_)) && key_of(name, it.name).is_some();
-        // A node adds `node` when it forwards an operation.
-        name == "node" || fields.iter().any(|field| field.name == name || is_entry(field))
-    };
+    // A node adds `node` when it forwards an operation.
+    let is_known = |name: &str| name == "node" || is_declared(operation, name);
     let unknown = given.iter().find(|(name, text)| !is_known(name) && !text.is_empty());
     let Some((unknown, _)) = unknown else { return Ok(()) };
     let names = Vec::from_iter(fields.iter().map(|field| field.name)).join(", ");

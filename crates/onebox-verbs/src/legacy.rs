@@ -1,5 +1,7 @@
 //! The former subcommands of `cluster`, which `--help` hides, and the conversion of format 1.
 
+pub(crate) mod guesses;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;

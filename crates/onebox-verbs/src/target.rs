@@ -12,6 +12,7 @@ use onebox_node::Settings;
 use onebox_node::admin::{Address, Operator, UrlAccess, client_address};
 
 use super::context::Context;
+use super::legacy::guesses;
 use super::values;
 
 /// The peer address of the first node of `cluster local`.
@@ -73,6 +74,11 @@ impl Target {
         values::token(self.token.as_deref())
     }
 
+    /// Returns false for the token of `ONEBOX_TOKEN`, which is meant for all commands.
+    pub(crate) fn has_token_flag(&self) -> bool {
+        self.token.is_some() && self.token != std::env::var("ONEBOX_TOKEN").ok()
+    }
+
     /// Returns the first value of `--at`, or else `ONEBOX_URL`.
     pub(crate) fn named(&self) -> Result<Option<String>, String> {
         match (self.at.first(), default_url()) {
@@ -105,7 +111,13 @@ impl Target {
         context: &Context<'_>,
         default: &str,
     ) -> Result<Address, String> {
-        self.parse(context, self.named()?.as_deref().unwrap_or(default))
+        let address = self.parse(context, self.named()?.as_deref().unwrap_or(default))?;
+        let is_direct = !self.at.is_empty() && !address.is_relayed();
+        // A verb for TypeScript can need the token to fetch its service from the cluster.
+        let is_ignored = is_direct && self.has_token_flag() && !context.service.logs_rows();
+        let situation = "at a peer address or a data directory";
+        guesses::refuse_ignored(context.schema(), &[("--token", is_ignored)], situation)?;
+        Ok(address)
     }
 
     /// Parses an address for the admin client. A URL gets the token.

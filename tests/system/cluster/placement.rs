@@ -235,7 +235,7 @@ fn copies_events_and_erasures_work_when_no_node_has_everything() {
     assert_eq!(items(&admin("events")["events"]).len(), 3);
     cluster.run("pause");
     await_condition("the console has the pause and the plan", || {
-        let shown = admin("cluster");
+        let shown = connection.succeed(&Request::get("/onebox/v1/admin/cluster"));
         items(&shown["problems"]).iter().any(|it| it["kind"] == "paused")
             && items(&shown["plan"]["nodes"]).len() == 3
     });

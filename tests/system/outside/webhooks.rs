@@ -236,7 +236,12 @@ fn the_verb_signs_in_each_scheme_and_openapi_names_the_headers() {
     let post = |words: &[&str]| verb(&server, &[&["webhook", "send"][..], words].concat());
     let body = r#"{"type": "paid", "data": {"shop": "default"}}"#;
     for method in ["ReceiveDispute", "ReceivePayout", "ReceiveSponsorship"] {
-        assert_eq!(post(&[method, body, "--id", "1", "--event", "paid"]).unwrap(), "{}\n");
+        let mut sent = post(&[method, body, "--id", "1", "--event", "paid"]);
+        if method != "ReceiveSponsorship" {
+            assert!(sent.unwrap_err().contains("--event has no effect"));
+            sent = post(&[method, body, "--id", "1"]);
+        }
+        assert_eq!(sent.unwrap(), "{}\n");
         assert!(post(&[method, body, "--id", "1"]).unwrap().contains("took effect earlier"));
     }
     assert_eq!(number(&read(&server, "default", "/v1/counters/paid")["value"]), 2);

@@ -120,6 +120,9 @@ fn a_tenant_or_an_option_without_an_effect_is_refused() {
         (Request::get("/onebox/v1/admin/rows?table=products&tenant=trial"), "Onebox-Tenant"),
         (Request::get("/onebox/v1/admin/changes?key=01"), "its table"),
         (post("consumers/in:discard", json!({ "offset": 7 })), "unknown field offset"),
+        (Request::get("/onebox/v1/admin/rows?table=products&limit=1"), "unknown field limit"),
+        (Request::get("/onebox/v1/usage").with("Onebox-Tenant", "trial"), "does not restrict"),
+        (post("admin/keys", json!({ "name": "a" })).keyed("k"), "Idempotency-Key"),
     ] {
         let reply = node.connect().request(&request);
         assert!(reply.status == 400 && text(&reply.json()["detail"]).contains(words), "{reply}");
@@ -133,9 +136,20 @@ fn a_tenant_or_an_option_without_an_effect_is_refused() {
         ("function list --tenant trial", "--tenant does not"),
         ("imports --json forget a", "remove --json"),
         ("messages --json return --missing", "remove --json"),
+        ("sql .tables --separator ;", "--separator has no effect"),
+        ("repair --list --allow-other-values", "--allow-other-values has no effect"),
     ] {
         let error = verb(line).unwrap_err();
         assert!(error.contains(words), "{line}: {error}");
     }
+    let data = folder.join("data").display().to_string();
+    for words in [
+        &["spec", "--text", "--plain"][..],
+        &["spec", "--markdown", "--jobs", "1"],
+        &["timers", "--token", "unused", "--at", data.as_str()],
+    ] {
+        assert!(run(words).unwrap_err().contains("has no effect"), "{words:?}");
+    }
+    verb("sql .tables --tenant trial").unwrap();
     assert!(!verb("tenant quota trial --tenant trial").unwrap().contains("bytes: 100\n"));
 }

@@ -1,13 +1,14 @@
 //! The basic routes of the platform: health, the creation of tenants, and the outcome of a request.
 
 use http::StatusCode;
-use onebox_admin::{NewTenant, TenantName};
+use onebox_admin::{CreateTenant, NewTenant, Operation, TenantName, TextFields};
 use onebox_service::BadRequest;
 use onebox_service::identifiers::check_tenant_name;
 
 use crate::backend::trace_context::span_id;
 use crate::backend::{Health, RequestOutcome};
 use crate::bounds::limits::REQUEST_ID_CHARS_MAX;
+use crate::platform_routes::admin::check_input;
 use crate::protocols::json::{self, RoutedRequest, parse_json};
 use crate::request::permissions::check_admin;
 use crate::request::problem::{Problem, json_string};
@@ -37,8 +38,7 @@ pub(crate) fn ready(health: &Health) -> Content {
     Content { status, bytes }
 }
 
-/// Handles `POST /onebox/v1/tenants`. It ignores the idempotency key: a retry returns
-/// ALREADY_EXISTS.
+/// Handles `POST /onebox/v1/tenants`. A retry returns ALREADY_EXISTS.
 pub(crate) async fn create_tenant(
     gateway: &Gateway,
     mut request: RoutedRequest<'_>,
@@ -53,6 +53,7 @@ pub(crate) async fn create_tenant(
     let NewTenant { name, partition } =
         parse_new_tenant(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
     drop(body);
+    check_input(gateway, CreateTenant::DECLARATION, &request.parts.headers, &TextFields::new())?;
     let permit = gateway.acquire_call()?;
     let timeout = time_until(deadline)?;
     let answer =

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use http::{StatusCode, header};
-use onebox_admin::{Declaration, to_text};
+use onebox_admin::{Declaration, TextFields, to_text};
 use onebox_service::delivery::{DeliveryCommand, DeliveryResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -60,9 +60,11 @@ impl<'r> TenantRequest<'r> {
         let parts = request.parts;
         let request = TenantRequest::read(gateway, request, Permission::of(operation)).await?;
         // The handler of an operation with fields parses the body, and refuses unknown ones.
-        if operation.request.fields.is_empty() {
-            check_input(operation, &parts.headers, &to_text(&request.json::<Value>()?))?;
-        }
+        let fields = match operation.request.fields {
+            [] => to_text(&request.json::<Value>()?),
+            [..] => TextFields::new(),
+        };
+        check_input(gateway, operation, &parts.headers, &fields)?;
         Ok(request)
     }
 

@@ -2,7 +2,8 @@
 
 use http::StatusCode;
 use onebox_admin::{
-    ChangeQuota, NewQuota, Operation, Quota, QuotaChange, TenantUsage, UsageReport, to_text,
+    ChangeQuota, GetUsage, NewQuota, Operation, Quota, QuotaChange, TenantUsage, TextFields,
+    UsageReport, to_text,
 };
 use onebox_service::Refusal;
 use onebox_service::identifiers::check_tenant_name;
@@ -22,6 +23,7 @@ pub(crate) async fn report(
 ) -> Result<Reply, Box<Problem>> {
     let headers = gateway.parse_headers(&request.parts.headers)?;
     check_admin(&gateway.authenticate(&request.parts.headers)?)?;
+    check_input(gateway, GetUsage::DECLARATION, &request.parts.headers, &TextFields::new())?;
     let after = match request.parts.uri.query().map(|query| query.strip_prefix("after=")) {
         None => None,
         Some(Some(name)) if name.is_empty() || check_tenant_name(name).is_ok() => Some(name),
@@ -47,7 +49,7 @@ pub(crate) async fn change_quota(
     let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
     let change: QuotaChange =
         parse_json(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
-    check_input(ChangeQuota::DECLARATION, &request.parts.headers, &to_text(&change))?;
+    check_input(gateway, ChangeQuota::DECLARATION, &request.parts.headers, &to_text(&change))?;
     let QuotaChange { tenant, quota, reset } = change;
     let NewQuota { requests_per_second, bytes, keys, subscriptions, messages } = quota;
     let quota = usage::Quota { requests_per_second, bytes, keys, subscriptions, messages };

@@ -87,7 +87,8 @@ impl Address {
         pinned
     }
 
-    pub(super) fn is_relayed(&self) -> bool {
+    /// Returns true for a URL, which is the only address that receives a token.
+    pub fn is_relayed(&self) -> bool {
         matches!(self.0, Route::Relayed { .. })
     }
 }

@@ -19,6 +19,7 @@ use serde_json::json;
 use self::output::{Format, Rows};
 use crate::admin_api::{decode, encode};
 use crate::context::Context;
+use crate::legacy::guesses;
 use crate::process::runtime;
 use crate::target::TenantTarget;
 use crate::terminal::print;
@@ -47,8 +48,9 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "json")]
     csv: bool,
     /// The separator of CSV: a comma, or a semicolon, which also selects decimal commas
-    #[arg(long, value_name = "CHAR", default_value = ",", value_parser = [",", ";"], hide_possible_values = true)]
-    separator: String,
+    /// [default: ,]
+    #[arg(long, value_name = "CHAR", value_parser = [",", ";"], hide_possible_values = true)]
+    separator: Option<String>,
     /// Cancels a query after this time, at most 5m [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     timeout: Option<Duration>,
@@ -72,15 +74,20 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Args { csv: true, .. } => Format::Csv,
         Args { .. } => Format::Table,
     };
+    let script = match &arguments.query {
+        Some(query) => Some(query.clone()),
+        None if std::io::stdin().is_terminal() => None,
+        None => Some(read_script()?),
+    };
+    let may_print_csv = arguments.csv || script.as_ref().is_none_or(|it| it.contains(".mode"));
+    let ignored = [("--separator", arguments.separator.is_some() && !may_print_csv)];
+    guesses::refuse_ignored(context.schema(), &ignored, "without --csv")?;
     let (node, runtime) = (&arguments.target.node, runtime()?);
     let mut session =
         Session { arguments, client: node.client(context)?, token: node.token()?, format };
-    match &arguments.query {
-        Some(query) => erased::block_on(&runtime, session.run_script(query)),
-        None if std::io::stdin().is_terminal() => {
-            erased::block_on(&runtime, prompt::run(&mut session, context.schema().name))
-        }
-        None => erased::block_on(&runtime, session.run_script(&read_script()?)),
+    match &script {
+        Some(script) => erased::block_on(&runtime, session.run_script(script)),
+        None => erased::block_on(&runtime, prompt::run(&mut session, context.schema().name)),
     }?;
     Ok(ExitCode::SUCCESS)
 }
@@ -123,7 +130,7 @@ impl Session<'_> {
             [".help"] => print(HELP)?,
             [".tables" | ".schema"] => {
                 let tables = self.send(ListSqlTables, Empty {}).await?.tables;
-                Rows::of_tables(&tables).print(self.format, &self.arguments.separator)?;
+                Rows::of_tables(&tables).print(self.format, self.separator())?;
             }
             [".mode", "table"] => self.format = Format::Table,
             [".mode", "json"] => self.format = Format::Json,
@@ -131,7 +138,7 @@ impl Session<'_> {
             [word, ..] if word.starts_with('.') => {
                 return Err(format!("{:?} is not a command; .help lists them", command.trim()));
             }
-            _ => self.query(command).await?.print(self.format, &self.arguments.separator)?,
+            _ => self.query(command).await?.print(self.format, self.separator())?,
         }
         Ok(())
     }
@@ -142,6 +149,10 @@ impl Session<'_> {
         let query = SqlQuery { query: query.into(), timeout, stale, ..SqlQuery::default() };
         let SqlResult { columns, rows, .. } = self.send(QuerySql, query).await?;
         Ok(Rows { columns, rows })
+    }
+
+    fn separator(&self) -> &str {
+        self.arguments.separator.as_deref().unwrap_or(",")
     }
 
     fn timeout(&self) -> Duration {

@@ -23,6 +23,7 @@ use onebox_spec::{Catalogue, Modes, Runner, SpecResult, coverage, page, text};
 
 use crate::context::Context;
 use crate::develop::function::read_module;
+use crate::legacy::guesses;
 use crate::terminal::{escaped, print, print_coloured};
 
 /// Runs the specs of the service
@@ -75,6 +76,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let runs_none = arguments.text || arguments.markdown;
+    let has_no_threads = runs_none || arguments.trace || arguments.against.is_some();
+    let ignored = [
+        ("--jobs", arguments.jobs.is_some() && has_no_threads),
+        ("--plain", arguments.plain && (has_no_threads || arguments.bench)),
+    ];
+    guesses::refuse_ignored(context.schema(), &ignored, "in this mode of `spec`")?;
     let service = &context.service;
     let catalogue = Catalogue::new(service.schema());
     let mut specs = select_specs(service, &catalogue, arguments)?;

@@ -9,10 +9,11 @@ use onebox_input::webhook_template::{Place, places};
 use onebox_node::{
     WebhookDraft, WebhookSettings, WebhookSigner, erased, webhook_headers, webhook_needs_secret,
 };
-use onebox_service::webhook::WebhookInfo;
+use onebox_service::webhook::{Algorithm, WebhookInfo};
 
 use super::call::find_method;
 use crate::context::Context;
+use crate::legacy::guesses;
 use crate::process::logging::print_error;
 use crate::process::runtime;
 use crate::target::TenantTarget;
@@ -53,9 +54,9 @@ struct TestWebhook {
     /// The sender's id of the webhook [default: the id in the body, or else a new id]
     #[arg(long)]
     id: Option<String>,
-    /// GitHub's type of event
-    #[arg(long, value_name = "TYPE", default_value = "ping")]
-    event: String,
+    /// GitHub's type of event [default: ping]
+    #[arg(long, value_name = "TYPE")]
+    event: Option<String>,
     /// A further header, such as Shopify's topic
     #[arg(long, value_name = "NAME:VALUE")]
     header: Vec<String>,
@@ -78,6 +79,17 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let webhook = context.service.webhook(method).ok_or_else(no_webhook)?;
     let tenant = target.tenant.as_deref().unwrap_or("default");
     let signs_url = places(webhook.signature.content).contains(&Place::Url);
+    let has_key_pair =
+        matches!(webhook.signature.algorithm, Algorithm::EcdsaP256Sha256 | Algorithm::RsaSha256);
+    let ignored = [
+        ("--secret", test.secret.is_some() && !webhook_needs_secret(webhook)),
+        ("--event", test.event.is_some() && !webhook_headers(webhook).contains(&GITHUB_EVENT)),
+        ("--private-key", test.private_key.is_some() && !has_key_pair),
+        ("--base-url", test.base_url.is_some() && !signs_url),
+        ("--token", target.node.has_token_flag()),
+    ];
+    let situation = format!("in the scheme of {}", test.method);
+    guesses::refuse_ignored(context.schema(), &ignored, &situation)?;
     let base_url = if signs_url { test.read_base_url(context, tenant)? } else { String::new() };
     let base_url = base_url.trim_end_matches('/');
     let path = context.schema().info(method).routes[0].path;
@@ -120,7 +132,7 @@ impl TestWebhook {
         let mut draft = WebhookDraft { url, headers: http::HeaderMap::new(), body };
         draft.set_header("Content-Type", "application/json")?;
         if webhook_headers(webhook).contains(&GITHUB_EVENT) {
-            draft.set_header(GITHUB_EVENT, &self.event)?;
+            draft.set_header(GITHUB_EVENT, self.event.as_deref().unwrap_or("ping"))?;
         }
         for header in &self.header {
             let (name, value) = header.split_once(':').ok_or("write --header as NAME:VALUE")?;

@@ -10,6 +10,7 @@ use onebox_admin::{ListRepairs, NewRepair, RepairQuery, RepairResult, RunRepair}
 
 use crate::admin_api::AdminApi;
 use crate::context::Context;
+use crate::legacy::guesses;
 use crate::target::TenantTarget;
 use crate::terminal::{Form, is_confirmed};
 use crate::values;
@@ -65,6 +66,8 @@ pub(crate) fn run(
     arguments: &Args,
     bundler: Option<Bundler>,
 ) -> Result<ExitCode, String> {
+    let ignored = [("--allow-other-values", arguments.allow_other_values && arguments.list)];
+    guesses::refuse_ignored(context.schema(), &ignored, "with --list")?;
     let api = AdminApi::new(context, &arguments.target)?;
     let Some(file) = &arguments.file else {
         return list(&api, arguments.form).map(|()| ExitCode::SUCCESS);

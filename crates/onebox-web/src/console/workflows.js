@@ -36,7 +36,9 @@ const failure = ({ refusal, reason }) => refusal ? [shown(refusal), note(shown(r
 
 /** @param {{ tenant?: string, state?: string, from?: string, run?: string }} parameters */
 export async function render({ tenant, state = "", from, run }) {
-  const found = await operate(run ? "GetRun" : "ListRuns", { tenant, state, from, run });
+  const found = run
+    ? await operate("GetRun", { tenant, run })
+    : await operate("ListRuns", { tenant, state, from });
   const states = Object.keys(TONES).map(name => [name, capitalized(name)]);
   return [
     toolbar(input("tenant", "Tenant", "default"), input("run", "Run", "id"),
