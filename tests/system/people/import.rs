@@ -74,17 +74,24 @@ fn rows_are_mended_in_the_rejected_file_or_in_the_original() {
     user.write("a.rejected.csv", &rejected.replace("ten", "10"));
     check("a.rejected.csv", 0, "a.csv: 2 imported", 9);
     user.write("a.csv", "change;\n100;\n-3;\n5,0;\n10;\n-3;\n");
-    check("a.csv", 0, "1 imported, 4 imported earlier", 109);
-    check("a.csv --key change", 1, "without --key", 109);
-    check("- < a.csv", 1, "--name", 109);
+    check("a.csv", 1, "--if-unsure continue; nothing was sent", 9);
+    check("a.csv --if-unsure continue", 1, "--if-seen continue accepts this", 9);
+    check(
+        "a.csv --if-unsure continue --if-seen continue",
+        0,
+        "1 imported, 4 imported earlier",
+        109,
+    );
+    check("a.csv --key change --if-unsure continue --if-seen continue", 1, "without --key", 109);
+    check("- --if-unsure continue < a.csv", 1, "--name", 109);
     user.check("imports", 0, "a.csv  5");
     user.check("imports forget a.csv", 0, "forgot 5 rows");
-    check("a.csv", 0, "5 imported", 218);
+    check("a.csv --if-unsure continue", 0, "5 imported", 218);
 
     user.write("b", "{\"id\": 1, \"change\": 2}\n");
     check("b --key id", 0, "1 imported", 220);
     user.write("b", "id,change\n1,3\n2,3\n");
-    check("b --key id", 1, "line 2: the row has changed", 223);
+    check("b --key id --if-seen continue", 1, "line 2: the row has changed", 223);
     let metrics = server.connect().request(&Request::get("/metrics")).body;
     assert!(
         String::from_utf8_lossy(&metrics).contains("import_rows_total{outcome=\"repeated\"} 4")
@@ -134,16 +141,16 @@ fn an_import_moves_and_is_restored_with_its_tenant_and_ends_with_an_erasure() {
     user.check("tenant move acme --to-partition 1", 0, "");
     user.check("backup --to backup", 0, "");
     user.write("a.csv", "sku\nA\nB\nC\n");
-    let strict = format!("{import} --if-seen stop");
-    user.check(&strict, 1, "1 more rows");
-    user.check(import, 0, "1 imported, 2 imported earlier");
+    let longer = format!("{import} --if-seen continue");
+    user.check(import, 1, "1 more rows");
+    user.check(&longer, 0, "1 imported, 2 imported earlier");
     user.check("tenant erase acme --yes --rows-only", 0, "");
     user.check(import, 1, "stopped at line 2");
     user.check("imports --tenant acme", 1, "erased");
     user.check("restore --from backup --data restored", 0, "");
     let restored = Server::start(&folder.join("restored"), &[]);
-    User::at(&restored, &folder).check(&strict, 1, "1 more rows");
-    User::at(&restored, &folder).check(import, 0, "1 imported, 2 imported earlier");
+    User::at(&restored, &folder).check(import, 1, "1 more rows");
+    User::at(&restored, &folder).check(&longer, 0, "1 imported, 2 imported earlier");
 }
 
 #[test]
@@ -284,6 +291,10 @@ fn the_survey_names_an_option_that_then_repeats_no_row() {
     let split = format!("{import} --list skus=comma");
     let requests = user.check(&format!("{split} --dry-run"), 0, r#"C,D -> ["C","D"]"#);
     assert!(requests.starts_with(r#"{"skus":["A/B"]}"#), "the survey is on stdout: {requests}");
-    user.check(import, 0, "warning: line 3, column \"skus\": \"C,D\" is read as one item");
+    let warning = "warning: line 3, column \"skus\": \"C,D\" is read as one item";
+    user.check(import, 1, warning);
+    user.check(&format!("{split} --sheet 1"), 1, "--sheet has no effect");
+    user.check("imports", 0, "none");
+    user.check(&format!("{import} --if-unsure continue"), 0, warning);
     user.check(&split, 1, "nothing was sent");
 }

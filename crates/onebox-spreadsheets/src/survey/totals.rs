@@ -56,6 +56,8 @@ pub(super) struct TotalsSurvey<'s> {
     /// The rows of data that may be totals, up to [`OTHER_ROWS_MAX`].
     labelled: Vec<u64>,
     footer: Option<Footer>,
+    /// The union of [`shape_of`] for the first values of the rows of data.
+    shapes: u8,
     found: OtherRows,
 }
 
@@ -65,6 +67,8 @@ struct Footer {
     /// The columns with a value in each row above that line. Only a row with all of them shows that
     /// the table continues.
     filled: Vec<usize>,
+    /// One of the rows differs from the data in more than its empty cells.
+    is_likely: bool,
 }
 
 /// The sums of a column, for each of the two decimal marks.
@@ -127,6 +131,7 @@ impl<'s> TotalsSurvey<'s> {
                 .collect(),
             labelled: Vec::new(),
             footer: None,
+            shapes: 0,
             found: OtherRows::default(),
         })
     }
@@ -186,8 +191,17 @@ impl<'s> TotalsSurvey<'s> {
                 has_gap && (is_alone || (is_sum && self.rows > 1) || values().any(has_label));
             self.footer.take_if(|footer| footer.filled.iter().all(|it| !cell(*it).is_empty()));
             if self.footer.is_none() && (is_odd || (has_gap && self.lacks_name_or_numbers(row))) {
-                self.footer = Some(Footer { line: row.line, filled: self.filled.clone() });
+                self.footer =
+                    Some(Footer { line: row.line, filled: self.filled.clone(), is_likely: false });
             }
+            let shape = shape_of(first);
+            if let Some(footer) = &mut self.footer {
+                let lacks_name = footer.filled.first().is_some_and(|it| cell(*it).is_empty());
+                let is_bare = is_alone && footer.filled.len() > 2 && first.contains(' ');
+                let is_unlike = self.rows > 1 && ((self.shapes & shape) == 0 || is_bare);
+                footer.is_likely |= lacks_name || is_unlike || values().any(has_label);
+            }
+            self.shapes |= shape;
             if !is_odd && (has_gap || self.rows == 0) {
                 self.filled.retain(|column| !cell(*column).is_empty());
             }
@@ -225,9 +239,14 @@ impl<'s> TotalsSurvey<'s> {
                 lines(&self.labelled)
             ));
         }
-        if let Some(Footer { line, .. }) = self.footer.as_ref().filter(|_| self.rows_left > 0) {
-            let text = format!("line {line} is read as data, but may begin a footer");
-            findings.doubts.push(Doubt::new(text, "--footer", "with the number of its rows, or 0"));
+        if let Some(footer) = self.footer.as_ref().filter(|_| self.rows_left > 0) {
+            let text = format!("line {} is read as data, but may begin a footer", footer.line);
+            let doubt = Doubt::new(text, "--footer", "with the number of its rows, or 0");
+            // Empty cells in the last rows are too common to stop an import.
+            match footer.is_likely {
+                true => findings.doubts.push(doubt),
+                false => findings.notes.push(doubt.to_string()),
+            }
         }
         self.found
     }
@@ -260,6 +279,12 @@ fn value_of(cell: &str, given: &Conventions) -> [f64; 2] {
     let sign = if amount.is_negative { -1.0 } else { 1.0 };
     let with = |mark| Number::parse(amount.digits, mark)?.float().parse::<f64>().ok();
     [Mark::Point, Mark::Comma].map(|mark| sign * with(mark).unwrap_or(0.0))
+}
+
+/// Returns one of four bits, which distinguish `Oslo`, `A-17`, `Printed by Ann` and `Page 1`.
+fn shape_of(cell: &str) -> u8 {
+    let has_digit = cell.bytes().any(|byte| byte.is_ascii_digit());
+    1 << (2 * u8::from(cell.contains(' ')) + u8::from(has_digit))
 }
 
 fn rows_before(footer: &str, rows: &mut Rows) -> Result<u64, String> {

@@ -144,3 +144,18 @@ fn a_footer_begins_at_its_first_remark() {
         assert_eq!(open(format!("{file}\nc,z,5"), "").unwrap().warnings, [""; 0]);
     }
 }
+
+#[test]
+fn empty_cells_alone_are_no_footer() {
+    for file in [
+        "sku,count\na-1,10\na-2,20\na-3,",
+        "full_name,tag\nAnn Lee,new\nBob,\nCy Young,",
+        "tag,sku,count\na,x,10\nb,y,20\nc,z,\nd,,",
+    ] {
+        let table = open(file, "").unwrap();
+        assert_eq!(table.warnings, [""; 0], "{file}");
+        assert!(table.notes.concat().contains("--footer"), "{file}");
+    }
+    check_warning("sku,count\na-1,10\na-2,20\nProvisional,", "", 4, "--footer");
+    check_warning("full_name,tag,count\nAnn Lee,a,1\nBo Li,b,2\nNot final,,", "", 4, "--footer");
+}

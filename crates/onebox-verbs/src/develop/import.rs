@@ -29,6 +29,7 @@ use super::call::{INTERRUPTED, PERSONAL_WARNING, find_method};
 use super::row_calls::{self, ImportName};
 use crate::admin_api::AdminApi;
 use crate::context::Context;
+use crate::legacy::guesses;
 use crate::process::logging::print_error;
 use crate::target::TenantTarget;
 use crate::terminal::Form;
@@ -49,9 +50,12 @@ pub(crate) struct Args {
     #[arg(long, value_name = "COLUMN")]
     key: Option<String>,
     /// Action if an import has seen this name with another file or other options, or these rows
-    /// under another name [default: ask in a terminal; else warn, or stop at changed values]
+    /// under another name [default: ask in a terminal; else stop]
     #[arg(long, value_name = "ACTION")]
     if_seen: Option<IfSeen>,
+    /// Action if a cell or a row may be misread, and no other option decides [default: stop]
+    #[arg(long, value_name = "ACTION")]
+    if_unsure: Option<IfUnsure>,
     /// Checks all rows against the schema, prints the first requests, and sends nothing
     #[arg(long)]
     dry_run: bool,
@@ -64,6 +68,12 @@ pub(crate) struct Args {
     form: Form,
     #[command(flatten)]
     target: TenantTarget,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum IfUnsure {
+    Stop,
+    Continue,
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
@@ -80,11 +90,25 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let options = Options { key: arguments.key.clone(), ..arguments.flags.options() };
     let mut source =
         Source::copy(&arguments.file, &*context.service, method, options).map_err(unsent)?;
-    let mut conversion = source.open(&mut ask).map_err(unsent)?;
+    let may_guess = match arguments.if_unsure {
+        Some(choice) => choice == IfUnsure::Continue,
+        None => guesses::are_tolerated(context.schema()),
+    };
+    let mut conversion = source.open(&mut |it: &Question| ask(it, may_guess)).map_err(unsent)?;
     let table = &conversion.table;
+    // Rejected rows are never a workbook, but take the options of their original.
+    if table.import.is_none() {
+        let ignored = arguments.flags.of_other_files(source.options.sheet.is_some());
+        guesses::refuse_ignored(context.schema(), &ignored, "on this kind of file")?;
+    }
     table.overview.iter().for_each(|line| print_error(line));
     table.notes.iter().for_each(|note| print_error(&format!("note: {note}")));
     table.warnings.iter().for_each(|warning| print_error(&format!("warning: {warning}")));
+    if !may_guess && !table.warnings.is_empty() {
+        let advice = "the file is ambiguous; follow the warnings above, or accept this reading \
+                      with --if-unsure continue";
+        return Err(unsent(advice.to_owned()));
+    }
     if source.has_personal_fields() {
         print_error(match arguments.key {
             None => PERSONAL_WARNING,
@@ -121,11 +145,12 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     Ok(exit)
 }
 
-fn ask(Question { doubt, option, answers, is_optional }: &Question) -> Option<String> {
+fn ask(question: &Question, may_guess: bool) -> Option<String> {
+    let Question { doubt, option, answers, is_optional } = question;
     if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
         return None;
     }
-    let default = if *is_optional { "continue without it" } else { "stop" };
+    let default = if *is_optional && may_guess { "continue without it" } else { "stop" };
     print_error(&format!(
         "{doubt}\nadd {option} {answers}\ntype its value, or press Enter to {default}:"
     ));

@@ -43,7 +43,7 @@ impl Store {
 fn changed_options_stop_a_run_and_then_apply_only_to_the_other_rows() {
     let store = Store::new("import-options");
     store.user.write("a.csv", "change\n10\n10\n12.5\n");
-    store.check("a.csv", 1, "2 imported", 20);
+    store.check("a.csv --if-unsure continue", 1, "2 imported", 20);
     store.check("a.csv --scale change=2", 1, "read without --scale change=2", 20);
     store.check("a.rejected.csv --scale change=2 --if-seen stop", 1, "options have changed", 20);
     store.user.write("a.csv", "change\n10\n10\n12.5\n13.5\n");
@@ -51,7 +51,9 @@ fn changed_options_stop_a_run_and_then_apply_only_to_the_other_rows() {
     store.user.write("a.csv", "change\n12.5\n10\n10\n10\n");
     store.check("a.csv --scale change=2 --if-seen continue", 0, "2 imported, 2 imported", 2_270);
     store.check("a.rejected.csv --scale change=2", 1, "an equal one took effect", 2_270);
-    for options in ["", " --scale change=2", " --scale change=3 --if-seen continue"] {
+    for options in
+        [" --if-unsure continue", " --scale change=2", " --scale change=3 --if-seen continue"]
+    {
         store.check(&format!("a.csv{options}"), 0, "0 imported, 4 imported earlier", 2_270);
     }
     store.user.write("a.csv", "count\n10\n");
@@ -79,7 +81,9 @@ fn another_file_under_an_old_name_and_a_renamed_copy_are_noticed() {
     store.check("a.csv --if-seen stop", 1, "1 more rows", 3);
     store.user.write("a.csv", "change\n1\n4\n");
     store.check("a.csv --if-seen stop", 1, "lacks 1 of the imported rows, and repeats 1", 3);
-    store.check("a.csv", 0, "warning: this is another file", 7);
+    store.check("a.csv", 1, "this is another file", 3);
+    store.check("a.csv --if-seen continue", 0, "warning: this is another file", 7);
+    store.check("a.csv --name copy", 1, "--name \"a.csv\"", 7);
     store.check("a.csv --name b --scale change=2 --if-seen stop", 1, "--name \"a.csv\"", 7);
 
     store.user.write("keyed", "id,change\n1,10\n2,x\n");
@@ -110,7 +114,12 @@ fn files_with_keys_can_have_other_columns_under_one_name() {
     store.user.write("a.csv", "id,change\n1,1\n2,2\n");
     store.check("a.csv --key id", 0, "2 imported", 3);
     store.user.write("a.csv", "id,change,remark\n2,2,x\n3,4,y\n");
-    store.check("a.csv --key id --ignore remark", 0, "1 imported, 1 imported earlier", 7);
+    store.check(
+        "a.csv --key id --ignore remark --if-seen continue",
+        0,
+        "1 imported, 1 imported earlier",
+        7,
+    );
 }
 
 #[test]
@@ -120,14 +129,15 @@ fn files_without_keys_can_gain_columns_under_one_name() {
     store.check("a.csv", 0, "2 imported", 3);
     store.user.write("a.csv", "change,net\n2,20\n4,40\n");
     store.check("a.csv --ignore change --map net=change", 1, "took effect with other values", 3);
-    store.check("a.csv --ignore net", 0, "warning: this is another file", 7);
+    store.check("a.csv --ignore net --if-seen continue", 0, "warning: this is another file", 7);
 
     let scaled = "a.csv --ignore net --scale change=1";
     store.user.write("a.csv", "change,net\n1.5,0\n2.5,0\n");
     store.check(scaled, 1, "match no row now", 7);
     store.check(&format!("{scaled} --if-seen continue"), 0, "2 imported", 47);
     store.user.write("a.csv", "change,net\n3.5,0\n4.5,0\n");
-    store.check(scaled, 0, "warning: this is another file", 127);
+    store.check(scaled, 1, "this is another file", 47);
+    store.check(&format!("{scaled} --if-seen continue"), 0, "warning: this is another file", 127);
 }
 
 /// The first run leaves the marks and the reading that release 0.3.0 left for the joined file.

@@ -39,7 +39,7 @@ class Dialect:
 MYSQL = [("#\\\\a", "#", "\\N"), ("#", "#", "two\\\nlines"), ("#", "#", "a\\\tb")]
 POSTGRES = [("#\\\\a", "#", "\\N"), ("#", "#", "two\\nlines"), ('"#"', "#", "a\\tb")]
 POLISH = [("# Częstochowa", "#", "dziękuję za pamięć"), ("# Gdańsk", "#", "więcej")]
-ACCEPT = "--if-seen continue"
+ACCEPT = "--if-seen continue --if-unsure continue"
 DIALECTS = [
     Dialect("postgres", POSTGRES, "\t"),
     Dialect("postgres-named", POSTGRES, "\t", new_options="--dialect postgres"),
@@ -48,7 +48,7 @@ DIALECTS = [
     Dialect("nulls", [("#", "#", "NULL"), ("#", "#", '"NULL"')], new_options="--null NULL"),
     Dialect("pandas", [("#", "#.0", "NaN"), ("#", "#.0", "")], new_options="--dialect pandas"),
     Dialect("spreadsheet", [('="#"', "#", "ä"), ("#", "#", '"a\r\nb"')], "\t", "utf-16"),
-    Dialect("central-european", POLISH, ";", "cp1250", new_options=f"--encoding cp1250 {ACCEPT}"),
+    Dialect("central-european", POLISH, ";", "cp1250", new_options="--encoding cp1250"),
     Dialect("bank", [("#", "#,00", "Gebühr"), ("#", "#,00 €", "")], ";", "cp1252", "--scale 4=0"),
     Dialect("shop", [("#", "#", "'0123"), ("#", "$#", "x")], options="--scale amount=0"),
     Dialect("sql", [("'=#", "#", "'+1"), ("#", "#", "")], new_options="--dialect onebox"),
@@ -93,7 +93,8 @@ class Ledger:
         """Imports the first rows, and returns the number of those that took effect."""
         (self.folder / job.name).write_bytes(job.text(rows).encode(job.dialect.encoding))
         options = job.dialect.options.split() + (["--key", "id"] if job.has_key else [])
-        options += [] if is_old else job.dialect.new_options.split()
+        # The files grow between the runs, and their cells are ambiguous on purpose.
+        options += [] if is_old else f"{job.dialect.new_options} {ACCEPT}".split()
         summary = self.run("import", "Transfer", job.name, "--json", *options, may_fail=is_old)
         return int(json.loads(summary)["imported"])
 

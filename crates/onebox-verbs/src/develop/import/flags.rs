@@ -35,7 +35,7 @@ pub(super) struct ReadingFlags {
     #[arg(long, value_name = "NAME")]
     encoding: Option<String>,
     /// Rules for quotes, escapes and missing values: csv, plain, postgres, postgres-csv, mysql,
-    /// mysql-csv, mysql-batch, pandas, spreadsheet or onebox [default: CSV, with warnings]
+    /// mysql-csv, mysql-batch, pandas, spreadsheet or onebox [default: CSV]
     #[arg(long, value_name = "NAME")]
     dialect: Option<String>,
     /// Text that stands for no value, also in fields of text; '' states that there is no other
@@ -55,7 +55,7 @@ pub(super) struct ReadingFlags {
     /// Name or number of the sheet in a workbook [default: the only visible one with values]
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
-    /// Action for rows that look like totals or remarks: skip or keep [default: reject them]
+    /// Action for rows that look like totals or remarks: skip or keep [default: ask, or stop]
     #[arg(long, value_name = "ACTION")]
     totals: Option<String>,
     /// Skips this many last rows
@@ -75,6 +75,15 @@ pub(super) struct ReadingFlags {
 }
 
 impl ReadingFlags {
+    /// Pairs flags with true if they are given, but belong to the other kind of file.
+    pub(super) fn of_other_files(&self, is_workbook: bool) -> [(&'static str, bool); 3] {
+        [
+            ("--sheet", self.sheet.is_some() && !is_workbook),
+            ("--encoding", self.encoding.is_some() && is_workbook),
+            ("--separator", self.separator.is_some() && is_workbook),
+        ]
+    }
+
     /// Returns the options, without a key.
     pub(super) fn options(&self) -> Options {
         // The name of a column can contain a comma itself.

@@ -126,7 +126,7 @@ impl Run<'_, '_> {
             })?,
         };
         if let Some(doubt) = evidence.doubt(&reading, file, notes.file) {
-            doubt.settle(self.if_seen)?;
+            doubt.settle(self.if_seen, self.source.schema())?;
             if let Doubt::Incomparable { contrast, .. } = &doubt {
                 notes.accepted = Some(hash(contrast));
             }
@@ -135,7 +135,7 @@ impl Run<'_, '_> {
             && file.is_some()
             && let Some(original) = self.find_original(&reading)?
         {
-            Doubt::Copy { original }.settle(self.if_seen)?;
+            Doubt::Copy { original }.settle(self.if_seen, self.source.schema())?;
         }
         let reread = evidence.comparison.reread;
         if !state.keeps_notes {

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::io::IsTerminal;
 
+use onebox_service::Schema;
+
+use crate::legacy::guesses;
 use crate::process::logging::print_error;
 use crate::terminal::grouped;
 
@@ -50,7 +53,7 @@ pub(super) enum Doubt {
 
 impl Doubt {
     /// Returns an error unless the run continues.
-    pub(super) fn settle(&self, choice: Option<IfSeen>) -> Result<(), String> {
+    pub(super) fn settle(&self, choice: Option<IfSeen>, schema: &Schema) -> Result<(), String> {
         let is_asked =
             choice.is_none() && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         if is_asked {
@@ -61,7 +64,7 @@ impl Doubt {
                 _ => Err("it was not confirmed".to_owned()),
             };
         }
-        if choice.unwrap_or(self.default_choice()) == IfSeen::Stop {
+        if choice.unwrap_or(self.default_choice(schema)) == IfSeen::Stop {
             return Err(format!("{self}; --if-seen continue accepts this"));
         }
         print_error(&format!("warning: {self}"));
@@ -74,8 +77,11 @@ impl Doubt {
         Ok(())
     }
 
-    /// Scripts rely on the documented rule that only the name connects the files of an import.
-    fn default_choice(&self) -> IfSeen {
+    /// Scripts of edition 2026 rely on the rule that only the name connects the files of an import.
+    fn default_choice(&self, schema: &Schema) -> IfSeen {
+        if !guesses::are_tolerated(schema) {
+            return IfSeen::Stop;
+        }
         match self {
             Doubt::Reread { .. } | Doubt::Incomparable { .. } | Doubt::OtherSheet => IfSeen::Stop,
             Doubt::OtherOptions { .. }
