@@ -177,10 +177,10 @@ fn lines_can_be_inserted_into_a_file_of_calls_and_a_named_stream() {
     user.check("imports forget calls", 0, "forgot 5 rows");
     send(&[1], file, 0, 99);
 
-    // Without a name, nothing outlasts the idempotency keys.
+    // Without a name, a moved line would take effect again.
     user.check("imports forget calls", 0, "forgot 1 row");
-    send(&[2], "call --file calls", 0, 101);
-    send(&[2], "call --file calls", 0, 101);
+    send(&[2], "call --file calls", 1, 99);
+    send(&[2], "call --file calls --key k", 1, 99);
     user.check("imports", 0, "none");
 }
 
@@ -273,7 +273,9 @@ fn only_calls_with_the_name_of_an_import_need_a_role() {
         user.check(&format!("import AddProducts {role} --if-seen stop {token}"), code, expected);
         let foreign = format!("import AddProducts {role} --if-seen stop --tenant other {token}");
         user.check(&foreign, 1, if role == "clerk" { denied } else { "token" });
-        for (form, code) in [("--file calls", 0), ("--stream", 0), ("--stream --name a", code)] {
+        for (form, code) in
+            [("--file calls --name b", code), ("--stream", 0), ("--stream --name a", code)]
+        {
             let request = json!({"skus": [format!("{role}-{}", form.len())]});
             user.write("calls", &format!("AddProducts {request}\n"));
             user.check(&format!("call {form} {token} < calls"), code, "");

@@ -85,7 +85,7 @@ fn call_reaches_a_method_without_a_route_once() {
     let call = |words: &str| project.run_at(&server, &format!("call {words}"));
     for _ in 0..2 {
         assert_eq!(call("AddItem {\n\"name\":\"Fig\"} --key k").unwrap(), "{\"item\":\"1\"}\n");
-        assert_eq!(call("--file calls").unwrap(), "{\"item\":\"2\"}\n");
+        assert_eq!(call("--file calls --name calls").unwrap(), "{\"item\":\"2\"}\n");
     }
     check_error(call(r#"AddItem {"name":"Fig"}"#), "the service refused AddItem");
 }

@@ -28,7 +28,7 @@ fn each_line_of_each_file_takes_effect_once() {
         (|by| change(location, product, by), || stock(&mut server.connect(), location));
     let send = |name: &str, bytes: Vec<u8>| {
         fs::write(folder.join(name), bytes).unwrap();
-        run_at(&server, &["call", "--file", folder.join(name).to_str().unwrap()])
+        run_at(&server, &["call", "--file", folder.join(name).to_str().unwrap(), "--name", name])
     };
     let error =
         send("a", [line("5.0"), "\n".repeat(35), line("true")].concat().into()).unwrap_err();
@@ -41,18 +41,21 @@ fn each_line_of_each_file_takes_effect_once() {
     // This sends the keys of e124071.
     let old = folder.join("old");
     fs::write(&old, [line("1"), line("-1")].concat()).unwrap();
-    run_at(&server, &["call", "--file", old.to_str().unwrap(), "--key", "line"]).unwrap();
+    run_at(&server, &["call", "--file", old.to_str().unwrap(), "--key", "line", "--name", "c"])
+        .unwrap();
     send("old", line("1").into()).unwrap();
     for bytes in as_editors_save(&text) {
         send("a", bytes).unwrap();
         assert_eq!(on_hand(), 2);
     }
+    send("a", format!("# a comment\n{text}").into()).unwrap();
+    assert_eq!(on_hand(), 2);
     let (reader, mut writer) = std::io::pipe().unwrap();
     writer.write_all(line("7").as_bytes()).unwrap();
     drop(writer);
     succeed(
         command(&[("ONEBOX_URL", &server.url())])
-            .args(["call", "--file", "/dev/stdin"])
+            .args(["call", "--file", "/dev/stdin", "--name", "pipe"])
             .stdin(reader),
     );
     send("after-a-pipe", line("7").into()).unwrap();

@@ -147,6 +147,11 @@ impl Running {
     pub(super) fn send_requests(&self, file: &Path) -> Result<(), String> {
         let mut call = Command::new(&self.binary);
         call.args(["call", "--at", &self.address, "--file"]).arg(file).stdout(Stdio::null());
+        // A service that is built with e124071 lacks the flag.
+        let help = Command::new(&self.binary).args(["call", "--help"]).output();
+        if help.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("--name")) {
+            call.args(["--name", "preset"]);
+        }
         // The command has printed its error.
         call.status().map(drop).map_err(|error| format!("cannot send the requests: {error}"))
     }

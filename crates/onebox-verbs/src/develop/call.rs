@@ -18,6 +18,7 @@ use self::request::Request;
 use super::row_calls::ImportName;
 use crate::admin_api::AdminApi;
 use crate::context::Context;
+use crate::legacy::guesses;
 use crate::target::TenantTarget;
 use crate::terminal::print;
 use crate::values;
@@ -42,9 +43,7 @@ pub(crate) struct Args {
     /// The request
     #[arg(value_name = "JSON", default_value = "{}")]
     request: String,
-    /// File with a method and a request on each line; a line that took effect has no effect for a
-    /// day when a file of the same name is sent again; to insert or remove lines between runs, give
-    /// --name from the first run on
+    /// File with a method and a request on each line; lines that write need --name
     #[arg(long, conflicts_with = "method", value_parser = values::path())]
     file: Option<PathBuf>,
     /// Sends the lines of standard input in batches; the format is that of --file
@@ -58,7 +57,7 @@ pub(crate) struct Args {
     key: Option<String>,
     /// Name of an import, within which each line of --file or --stream takes effect once, without a
     /// time limit
-    #[arg(long, conflicts_with_all = ["method", "key"])]
+    #[arg(long, conflicts_with = "method")]
     name: Option<String>,
     /// Waits for the end of a workflow's run; exits with 1 if the run has failed
     #[arg(long, conflicts_with_all = ["file", "stream"])]
@@ -80,9 +79,16 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let (key, connect) = (arguments.key.as_deref(), || AdminApi::new(context, &arguments.target));
     if let Some(path) = &arguments.file {
         let parse = |method: &str, json: &str| parse(service, &codec, method, json);
-        return file::read(path, (key, arguments.name.as_deref()), parse)?.send(&connect()?);
+        let calls = file::read(path, (key, arguments.name.as_deref()), parse)?;
+        if calls.depends_on_line_numbers() {
+            guesses::refuse(context.schema(), file::advise_name(path))?;
+        }
+        return calls.send(&connect()?);
     }
     let Some(method) = &arguments.method else {
+        if key.is_some() && arguments.name.is_some() {
+            return Err("--key has no effect on a stream with --name; remove it".to_owned());
+        }
         let name = arguments.name.as_deref().map(ImportName::new).transpose()?;
         let import = name.map(|name| stream::Import::new(name, Arc::clone(&context.service)));
         let api = connect()?;

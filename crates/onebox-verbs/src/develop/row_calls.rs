@@ -72,7 +72,7 @@ impl ImportName {
         }
     }
 
-    /// Returns a line of a stream. Only the request may need escapes, and it has them already.
+    /// Returns a line of a stream. The request and the key have their escapes already.
     pub(super) fn call(&self, (method, request): (&str, &str), row: &str, key: &str) -> String {
         let before_key = if key.is_empty() { "" } else { "\",\"idempotencyKey\":\"" };
         let call =

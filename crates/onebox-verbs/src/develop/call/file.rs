@@ -72,7 +72,22 @@ pub(super) fn read(
     Ok(CallFile { import, lines })
 }
 
+/// With the name of the file as `--name`, the lines keep the keys of a run without that flag.
+pub(super) fn advise_name(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    format!(
+        "without --name, an inserted line makes the later lines of {} take effect again; give new \
+         calls a new --name, or continue an earlier run with --name {name:?} before you move a line",
+        path.display()
+    )
+}
+
 impl CallFile {
+    /// Returns true if a write would take effect again in another line.
+    pub(super) fn depends_on_line_numbers(&self) -> bool {
+        self.import.is_none() && self.lines.iter().any(|line| line.call.is_write)
+    }
+
     pub(super) fn send(mut self, api: &AdminApi) -> Result<ExitCode, String> {
         let mut repeated = 0;
         for line in &self.lines {
@@ -87,7 +102,7 @@ impl CallFile {
         if repeated > 0 {
             print_error(&format!(
                 "{repeated} of the lines took effect earlier, and had no effect now; a new --name \
-                 or --key sends them again"
+                 without --key sends them again"
             ));
         }
         Ok(ExitCode::SUCCESS)
@@ -104,7 +119,9 @@ impl Line {
     ) -> Result<HttpResponse, String> {
         let (Call { request, is_write, .. }, mut attempt) = (&self.call, 1);
         while let Some(name) = import.as_ref().filter(|_| *is_write) {
-            let call = name.call((&self.method, &self.json), &self.row, &self.key(attempt));
+            let quoted = serde_json::Value::from(self.key(attempt)).to_string();
+            let key = &quoted[1..quoted.len() - 1];
+            let call = name.call((&self.method, &self.json), &self.row, key);
             match row_calls::send(api, &[&call])?.remove(0) {
                 Ok(success) => return response_of(&success),
                 Err(failure) if failure.is_temporary() => return Err(failure.describe_stall()),
