@@ -94,7 +94,7 @@ impl fmt::Display for NoMatchingField {
         write!(
             out,
             "no field matches: the input has {given}, but {request} has {declared}; declare the \
-             sender's fields in the request"
+             sender's fields in that message"
         )
     }
 }

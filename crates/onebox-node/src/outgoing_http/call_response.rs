@@ -4,13 +4,15 @@
 //! means.
 
 use std::cell::LazyCell;
+use std::sync::Once;
 
 use http::{HeaderMap, StatusCode};
-use onebox_gateway::{keep_declared, parse_foreign_json};
+use onebox_gateway::{NoMatchingField, keep_declared, match_json_fields, parse_foreign_json};
 use onebox_replica::capabilities::deliveries::dispatcher::{Advice, Answer};
+use onebox_service::Edition;
 use onebox_service::outside_call::HttpCall;
 use prost::Message;
-use prost_reflect::{DynamicMessage, MessageDescriptor};
+use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor};
 use serde_json::Value;
 
 use super::reason;
@@ -38,6 +40,7 @@ impl CallResponse {
         &self,
         call: &HttpCall,
         returns: &MessageDescriptor,
+        edition: impl Fn() -> Edition,
         error: impl Fn() -> Option<MessageDescriptor>,
     ) -> Answer {
         let json = LazyCell::new(|| parse_foreign_json(&self.body).unwrap_or_default());
@@ -47,7 +50,7 @@ impl CallResponse {
         let body = match (self.status, condition) {
             (_, Some(condition)) => Err(format!("({condition})")),
             (StatusCode::NO_CONTENT, None) => Ok(Vec::new()),
-            (status, None) if status.is_success() => self.success(returns),
+            (status, None) if status.is_success() => self.success(returns, edition),
             // Such a body often quotes a part of the token.
             (StatusCode::UNAUTHORIZED, None) => Err("(check the setting endpoint_tokens)".into()),
             (status, None) if status.is_redirection() => Err("(redirects are not followed)".into()),
@@ -70,13 +73,21 @@ impl CallResponse {
         }
     }
 
-    fn success(&self, returns: &MessageDescriptor) -> Result<Vec<u8>, String> {
+    fn success(
+        &self,
+        returns: &MessageDescriptor,
+        edition: impl Fn() -> Edition,
+    ) -> Result<Vec<u8>, String> {
         if returns.fields().len() == 0 {
             return Ok(Vec::new());
         }
         self.check_size()?;
         let response = parse_foreign_json(&self.body).map_err(|error| error.to_string());
-        let response = response.and_then(|json| encoded(self.without_secrets(json), returns));
+        let response = response.and_then(|json| {
+            let json = self.without_secrets(json);
+            check_fields(&json, returns, edition).map_err(|error| error.to_string())?;
+            encoded(json, returns)
+        });
         response.map_err(|error| format!("the body is no {}: {error}", returns.name()))
     }
 
@@ -132,6 +143,38 @@ fn has_value(json: &Value, path: &str, expected: &str) -> bool {
         Value::String(text) => text == expected,
         other => expected.parse().is_ok_and(|expected: Value| expected == *other),
     }
+}
+
+/// Refuses an object that has only undeclared fields, because it would become an empty message.
+fn check_fields(
+    json: &Value,
+    returns: &MessageDescriptor,
+    edition: impl Fn() -> Edition,
+) -> Result<(), NoMatchingField> {
+    static WARNING: Once = Once::new();
+    match match_json_fields(returns, json) {
+        Err(_) if may_be_empty(returns) => Ok(()),
+        Err(_) if edition() == Edition::E2026 => {
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    returns = returns.name(),
+                    "the response of an outside call has no declared field, and is read as empty; \
+                     see docs/reference/editions.md"
+                );
+            });
+            Ok(())
+        }
+        result => result,
+    }
+}
+
+/// Returns true if the schema states that each field can be absent. A list cannot be `optional`, so
+/// the other fields decide.
+fn may_be_empty(message: &MessageDescriptor) -> bool {
+    // An `optional` field has a oneof of its own.
+    let is_optional = |field: FieldDescriptor| field.field_descriptor_proto().oneof_index.is_some();
+    message.fields().any(is_optional)
+        && message.fields().filter(|it| !it.is_list() && !it.is_map()).all(is_optional)
 }
 
 fn encoded(json: Value, returns: &MessageDescriptor) -> Result<Vec<u8>, String> {

@@ -33,6 +33,12 @@ fn an_invalid_value_matters_only_in_a_declared_field() {
     for broken in [r#"{"id": "ch", "memo": "cut"#, r#"{"id": "ch"} {}"#, "OK"] {
         assert_eq!(result(&[broken.as_bytes()])["refusal"], "UNKNOWN", "{broken}");
     }
+    let wrapped = result(&[br#"{"data": {"id": "ch"}}"#]);
+    assert_eq!(wrapped["refusal"], "UNKNOWN");
+    assert!(text(&wrapped["reason"]).contains(r#""data", but Charge has id"#), "{wrapped}");
+    for empty in ["{}", r#"{"id": null, "data": 1}"#] {
+        assert_ne!(result(&[empty.as_bytes()])["refusal"], "UNKNOWN", "{empty}");
+    }
 }
 
 #[test]
