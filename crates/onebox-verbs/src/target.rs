@@ -75,7 +75,7 @@ impl Target {
     }
 
     /// Returns false for the token of `ONEBOX_TOKEN`, which is meant for all commands.
-    pub(crate) fn has_token_flag(&self) -> bool {
+    fn has_token_flag(&self) -> bool {
         self.token.is_some() && self.token != std::env::var("ONEBOX_TOKEN").ok()
     }
 

@@ -86,7 +86,6 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         ("--event", test.event.is_some() && !webhook_headers(webhook).contains(&GITHUB_EVENT)),
         ("--private-key", test.private_key.is_some() && !has_key_pair),
         ("--base-url", test.base_url.is_some() && !signs_url),
-        ("--token", target.node.has_token_flag()),
     ];
     let situation = format!("in the scheme of {}", test.method);
     guesses::refuse_ignored(context.schema(), &ignored, &situation)?;

@@ -32,4 +32,9 @@ fn a_file_of_calls_keeps_its_lines_through_the_activation() {
     assert_eq!(send("call --name calls --file", "calls", &calls).unwrap(), responses);
     send("call --name calls --file", "calls", &(add(902) + &calls)).unwrap();
     assert!(import().unwrap().contains("1 imported"));
+
+    // Edition 2026 only warns of an ignored flag, an ambiguous cell, and another file.
+    let other = |verb: &str| send(verb, "books.csv", "ISBN,Pages\n903,12.00\n");
+    assert!(other("import AddBook --if-unsure stop").unwrap_err().contains("nothing was sent"));
+    assert!(other("import AddBook --sheet 1").unwrap().contains("1 imported, 0"));
 }
