@@ -77,7 +77,8 @@ pub(super) fn advise_name(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     format!(
         "without --name, an inserted line makes the later lines of {} take effect again; give new \
-         calls a new --name, or continue an earlier run with --name {name:?} before you move a line",
+         calls a new --name, or continue an earlier run with --name {name:?} before you move \
+         a line",
         path.display()
     )
 }
