@@ -4,6 +4,8 @@
 //! store nothing: all positions are in the log.
 
 #[cfg(feature = "kafka")]
+mod acknowledged;
+#[cfg(feature = "kafka")]
 mod clients;
 #[cfg(feature = "kafka")]
 mod connection;

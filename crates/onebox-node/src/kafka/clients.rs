@@ -13,6 +13,7 @@ use onebox_service::kafka::FetchedRecords;
 use prost_reflect::DescriptorPool;
 use rdkafka::ClientConfig;
 
+use super::acknowledged::Acknowledged;
 use super::reader::Reader;
 use super::records::Decoder;
 use super::writer::Writer;
@@ -32,6 +33,7 @@ pub(super) struct Clients {
     descriptors: PerSchema<DescriptorPool>,
     /// By topic.
     writers: Idle<Writer>,
+    acknowledged: Acknowledged,
     /// By consumer and topic.
     readers: Idle<Reader>,
 }
@@ -43,6 +45,7 @@ impl Clients {
             config: connection::config(settings)?,
             descriptors: PerSchema::default(),
             writers: Idle(Mutex::default()),
+            acknowledged: Acknowledged::default(),
             readers: Idle(Mutex::default()),
         });
         let weak = Arc::downgrade(&clients);
@@ -61,7 +64,7 @@ impl Clients {
 
 impl Brokers for Clients {
     fn produce(&self, batch: &Produce) -> Result<(), Failure> {
-        let Produce { topic, records, .. } = batch;
+        let Produce { topic, series, records, .. } = batch;
         let failed = |failure: Failure| {
             let first = records.first().map(|(_, event)| event.position()).unwrap_or_default();
             let error = format!("cannot write the event {first} to {topic}: {}", failure.error);
@@ -73,9 +76,21 @@ impl Brokers for Clients {
                 Writer::open(&self.config, topic, &self.settings.compression).map_err(failed)?
             }
         };
-        let counts = batch.partition_counts(writer.count_partitions(batch).map_err(failed)?);
+        let partitions = writer.count_partitions(batch).map_err(failed)?;
+        let counts = batch.partition_counts(partitions);
         if let Ok(counts) = &counts {
-            writer.write(batch, counts).map_err(failed)?;
+            let mut offsets = self.acknowledged.get(series);
+            let written = writer.write(batch, counts).map_err(failed)?;
+            if let Some(partition) = offsets.advance(&written, partitions) {
+                tracing::warn!(
+                    %topic,
+                    partition,
+                    %series,
+                    "the topic has lost acknowledged events, because it was truncated or created \
+                     again; if its readers lack them, write them again with `subscription seek`"
+                );
+            }
+            self.acknowledged.put(series, offsets);
         }
         self.writers.put(topic, writer);
         counts.map(drop)

@@ -12,8 +12,9 @@ use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, ConsumerContext};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{DeliveryResult, ProducerContext};
-use rdkafka::{ClientConfig, ClientContext, Offset, Statistics, TopicPartitionList};
+use rdkafka::{ClientConfig, ClientContext, Message, Offset, Statistics, TopicPartitionList};
 
+use super::acknowledged::WrittenRecord;
 use crate::machine::mutex::lock;
 use crate::settings::kafka::KafkaSettings;
 
@@ -134,7 +135,7 @@ pub(super) struct Reports {
     /// By partition.
     pub(super) ends: Mutex<BTreeMap<u32, End>>,
     /// The results of written records.
-    pub(super) deliveries: Mutex<Vec<Result<(), KafkaError>>>,
+    pub(super) deliveries: Mutex<Vec<Result<WrittenRecord, KafkaError>>>,
 }
 
 impl Reports {
@@ -178,6 +179,10 @@ impl ProducerContext for Reports {
     type DeliveryOpaque = ();
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
-        lock(&self.deliveries).push(result.as_ref().map(|_| ()).map_err(|it| it.0.clone()));
+        let written = result.as_ref().map(|it| WrittenRecord {
+            partition: it.partition().cast_unsigned(),
+            offset: it.offset(),
+        });
+        lock(&self.deliveries).push(written.map_err(|it| it.0.clone()));
     }
 }

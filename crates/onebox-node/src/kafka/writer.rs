@@ -14,6 +14,7 @@ use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use tokio::runtime::Handle;
 
+use super::acknowledged::WrittenRecord;
 use super::connection::{BROKER_TIMEOUT, Reports, count_partitions, failure};
 use super::records::{CONTENT_TYPE, SERIES, STRUCTURED_JSON};
 use crate::machine::mutex::lock;
@@ -79,7 +80,11 @@ impl Writer {
     }
 
     /// Returns after all in-sync replicas have all records. After an error, drop the writer.
-    pub(super) fn write(&self, batch: &Produce, partition_counts: &[u32]) -> Result<(), Failure> {
+    pub(super) fn write(
+        &self,
+        batch: &Produce,
+        partition_counts: &[u32],
+    ) -> Result<Vec<WrittenRecord>, Failure> {
         let Produce { topic, series, records, .. } = batch;
         for ((key, event), count) in records.iter().zip(partition_counts) {
             // The Java client selects the same partition for a key.
@@ -92,8 +97,9 @@ impl Writer {
                 .send(record.partition(partition.cast_signed()))
                 .map_err(|(error, _)| self.explain_write(batch, &error))?;
         }
-        let (started, mut written) = (Instant::now(), 0);
-        while written < records.len() {
+        let started = Instant::now();
+        let mut written = Vec::new();
+        while written.len() < records.len() {
             if started.elapsed() > WRITE_TIMEOUT {
                 return Err(self.explain("the brokers have not acknowledged it".to_owned()));
             }
@@ -103,11 +109,10 @@ impl Writer {
                 std::thread::sleep(POLL_INTERVAL);
             }
             for result in results {
-                result.map_err(|error| self.explain_write(batch, &error))?;
-                written += 1;
+                written.push(result.map_err(|error| self.explain_write(batch, &error))?);
             }
         }
-        Ok(())
+        Ok(written)
     }
 
     fn explain_write(&self, batch: &Produce, error: &KafkaError) -> Failure {

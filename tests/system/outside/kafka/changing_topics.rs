@@ -289,6 +289,7 @@ fn a_subscription_continues_in_a_smaller_topic(case @ Case { topic, .. }: &Case<
     topic.recreate(1);
     KEYS.iter().for_each(|key| count(&node, key));
     await_costly("the new events arrive", || keys_of(topic, 0).len() == KEYS.len());
+    node.await_line("the topic has lost acknowledged events");
 }
 
 fn a_consumer_reads_added_partitions(case @ Case { topic, .. }: &Case<'_>) {

@@ -14,7 +14,7 @@ use onebox_service::delivery::{
 };
 use onebox_service::delivery_rows::{DeliveryRow, LastError, activate, deactivate};
 use onebox_service::mutant::mutant;
-use onebox_service::ordering::OpenValue;
+use onebox_service::ordering::{OpenValue, OrderingField};
 use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, TenantId, format};
 
 use super::open_values::{OpenValues, stored_values};
@@ -54,10 +54,9 @@ pub(crate) fn execute(
         }
         // A client repeats its request after a lost response.
         SubscriptionAction::Create(new) if has_same_settings(&row, &new) => {
-            match row.order_by == new.order_by {
-                true => row,
-                // A new build has added the field to further events, which changes their values.
-                false => restart(space, scope, Subscription { order_by: new.order_by, ..row })?,
+            match new.order_by.filter(|field| row.order_by.as_ref() != Some(field)) {
+                Some(field) => change_field(space, scope, row, field, last_event)?,
+                None => row,
             }
         }
         SubscriptionAction::Create(_) => {
@@ -192,6 +191,23 @@ fn create(
     Ok(restart(space, scope, Subscription { name: scope.name.to_owned(), ..new })?)
 }
 
+/// Follows a build that has added the ordering field to further events, which changes their values.
+fn change_field(
+    space: &mut dyn KeyspaceMut,
+    scope: Scope<'_>,
+    mut row: Subscription,
+    field: OrderingField,
+    last_event: u64,
+) -> Result<Subscription, Fault> {
+    if row.topic().is_none() || format::active(space)? < Format::V6 {
+        return restart(space, scope, Subscription { order_by: Some(field), ..row });
+    }
+    // A recorded event may be in the topic already. It must repeat in the same series and
+    // partition, or a consumer would execute it twice.
+    let has_changed = row.order_by.get_or_insert_default().add_places(field, last_event + 1);
+    if has_changed { end_lease(space, scope, row) } else { Ok(row) }
+}
+
 /// Lets all values continue at the position of the row.
 fn restart(
     space: &mut dyn KeyspaceMut,
@@ -204,6 +220,9 @@ fn restart(
         row.series = scope.next_epoch(row.epoch);
         row.partitioning = None;
         row.oversized_event.clear();
+        for place in row.order_by.iter_mut().flat_map(|field| &mut field.places) {
+            place.since = 0;
+        }
     }
     OpenValues::at(row.position.clone()).replace(space, scope, &mut row)?;
     end_lease(space, scope, row)

@@ -23,7 +23,7 @@ use crate::service::{Cells, Replay};
 const UINT64: i32 = 4;
 
 fn field(numbers: &[u32], kind: i32) -> OrderingField {
-    let place = FieldPlace { event: String::new(), numbers: numbers.to_vec(), kind };
+    let place = FieldPlace { event: String::new(), numbers: numbers.to_vec(), kind, since: 0 };
     OrderingField { name: "value".to_owned(), places: vec![place] }
 }
 
@@ -153,6 +153,37 @@ fn a_reset_of_log_time_and_new_places_of_the_field_end_the_leases() {
     let next = act(harness, "work", create(0, field(&[2], UINT64))).unwrap();
     assert!(pull(harness, epoch, &[7]).sequences.is_empty(), "the page has the old values");
     assert_eq!(pull(harness, next, &[7]).sequences, [1]);
+}
+
+#[test]
+fn new_places_of_the_field_keep_the_series_of_a_topic_and_the_keys_of_recorded_events() {
+    let harness = &mut Harness::new(Limits::default());
+    let mut run = |action| {
+        let command = DeliveryCommand::subscription("out", action);
+        execute(harness, &command).unwrap().subscriptions.remove(0)
+    };
+    let with_places = |places| {
+        SubscriptionAction::Create(Subscription {
+            url: "kafka:counts".to_owned(),
+            order_by: Some(OrderingField { name: "value".to_owned(), places }),
+            ..Subscription::default()
+        })
+    };
+    // The tenant has no events, so 1 is the sequence of its next one.
+    let keys = |row: &Subscription| {
+        [0, 1].map(|sequence| {
+            let data = 7_u64.encode_to_vec().into();
+            let event = CommittedEvent { sequence, data, ..CommittedEvent::default() };
+            row.order_by.as_ref().unwrap().value_of(&event)
+        })
+    };
+    let first = run(with_places(Vec::new()));
+    let second = run(with_places(field(&[1], UINT64).places));
+    assert_eq!(second.series, first.series);
+    assert!(second.epoch > first.epoch);
+    assert_eq!(keys(&second), ["", "7"]);
+    assert_eq!(run(with_places(field(&[1], UINT64).places)), second);
+    assert_eq!(keys(&run(SubscriptionAction::Seek(String::new()))), ["7", "7"]);
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub struct OrderingField {
     /// The name, or a path like `customer.id`.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The types of events that have the field.
+    /// The types of events that have the field. A later place of a type replaces an earlier one.
     #[prost(message, repeated, tag = "2")]
     pub places: Vec<FieldPlace>,
 }
@@ -40,6 +40,9 @@ pub struct FieldPlace {
     /// The `google.protobuf.FieldDescriptorProto.Type` of the last field.
     #[prost(int32, tag = "3")]
     pub kind: i32,
+    /// With a topic: the sequence of the first event to which the place applies. Needs format 6.
+    #[prost(uint64, tag = "4")]
+    pub since: u64,
 }
 
 impl OrderingField {
@@ -67,6 +70,19 @@ impl OrderingField {
         Ok(OrderingField { name: name.to_owned(), places })
     }
 
+    /// Adds the places in which `new` differs, for the events from the sequence `since` on. Returns
+    /// false if there is none.
+    pub fn add_places(&mut self, new: OrderingField, since: u64) -> bool {
+        let count = self.places.len();
+        for place in new.places {
+            let old = self.places.iter().rfind(|old| old.event == place.event);
+            if old.is_none_or(|old| old.numbers != place.numbers || old.kind != place.kind) {
+                self.places.push(FieldPlace { since, ..place });
+            }
+        }
+        self.places.len() > count
+    }
+
     /// Returns the full names of the subscribed events in which the field is not read.
     #[must_use]
     pub fn events_without_it(&self, schema: &Schema, types: &[String]) -> Vec<String> {
@@ -82,7 +98,8 @@ impl OrderingField {
     /// and an erasure must not change it.
     #[must_use]
     pub fn value_of(&self, event: &CommittedEvent) -> String {
-        let place = self.places.iter().find(|place| place.event.as_bytes() == &event.name[..]);
+        let mut places = self.places.iter().filter(|place| place.since <= event.sequence);
+        let place = places.rfind(|place| place.event.as_bytes() == &event.name[..]);
         let Some(FieldPlace { numbers, kind, .. }) = place else { return String::new() };
         let inner = |message, number: &u32| field_bytes(message, *number).unwrap_or_default();
         let shown = numbers.iter().fold(&event.data[..], inner);
@@ -137,7 +154,7 @@ fn find_place(
     match kind {
         Type::Message | Type::Group => Err(unsuitable("a message")),
         Type::Float | Type::Double => Err(unsuitable("a floating-point number")),
-        _ => Ok(Some(FieldPlace { event: event.to_owned(), numbers, kind: kind.into() })),
+        _ => Ok(Some(FieldPlace { event: event.to_owned(), numbers, kind: kind.into(), since: 0 })),
     }
 }
 

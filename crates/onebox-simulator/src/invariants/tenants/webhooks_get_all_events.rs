@@ -29,7 +29,12 @@ pub(crate) fn add_ordering_field(event: u64, data: &mut Vec<u8>) {
 }
 
 pub(crate) fn ordering_field() -> OrderingField {
-    let place = FieldPlace { event: FOLLOWED_EVENT.into(), numbers: vec![FIELD.0], kind: FIELD.1 };
+    let place = FieldPlace {
+        event: FOLLOWED_EVENT.into(),
+        numbers: vec![FIELD.0],
+        kind: FIELD.1,
+        since: 0,
+    };
     OrderingField { name: "value".to_owned(), places: vec![place] }
 }
 
