@@ -8,3 +8,4 @@ pub mod client_ids;
 mod jwt;
 pub(crate) mod oidc;
 pub(crate) mod sender_certificates;
+mod shared_callers;

@@ -201,6 +201,8 @@ declare_settings! {
         jwt_admins: Vec<String> = Vec::new(),
         /// further issuers of JWTs, each a table with a name and the settings jwt_*
         issuers: Vec<IssuerSettings> = Vec::new(),
+        /// names under which an API key and a JWT are the same caller on purpose; * for all
+        shared_callers: Vec<String> = Vec::new(),
         /// public client with which the console logs in at jwt_issuer
         oidc_client_id: String = String::new(),
         /// scopes that the console requests, separated by spaces

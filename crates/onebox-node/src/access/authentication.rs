@@ -5,10 +5,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use onebox_gateway::{Access, GatewaySettings, Page};
 use onebox_replica::capabilities::api_keys::ApiKey;
-use onebox_service::{ANONYMOUS, Caller, Code, Refusal};
+use onebox_service::{ANONYMOUS, Caller, Code, Edition, Refusal, Schema, Service};
 
 use crate::access::jwt::Issuers;
 use crate::access::oidc;
+use crate::access::shared_callers::SharedCallers;
+use crate::machine::per_schema::PerSchema;
 
 /// The beginning of every API key.
 const API_KEY_PREFIX: &str = "ob_";
@@ -17,6 +19,8 @@ const API_KEY_PREFIX: &str = "ob_";
 pub struct Authentication {
     mode: Mode,
     jwt: Option<Issuers>,
+    shared_callers: SharedCallers,
+    edition: PerSchema<Edition>,
     login_pages: [Page; 2],
 }
 
@@ -45,7 +49,13 @@ impl Authentication {
             _ => Mode::Required,
         };
         let jwt = Issuers::new(settings.all_issuers())?;
-        Ok(Authentication { mode, jwt, login_pages: oidc::login_pages(settings) })
+        Ok(Authentication {
+            mode,
+            jwt,
+            shared_callers: SharedCallers::new(settings.shared_callers.clone()),
+            edition: PerSchema::default(),
+            login_pages: oidc::login_pages(settings),
+        })
     }
 
     /// Returns the public pages that the console needs for a login.
@@ -54,7 +64,21 @@ impl Authentication {
     }
 
     /// Returns what a token allows.
-    pub fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
+    pub fn authenticate(
+        &self,
+        token: Option<&str>,
+        keys: &[ApiKey],
+        service: &dyn Service,
+    ) -> Result<Access, Refusal> {
+        let access = self.check(token, keys)?;
+        if self.mode != Mode::None && token.is_some() && !is_api_key(token) {
+            let edition = || self.edition.get(service.schema(), Schema::edition);
+            self.shared_callers.check(&access, keys, edition)?;
+        }
+        Ok(access)
+    }
+
+    fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
         let Some(token) = token.filter(|_| self.mode != Mode::None) else {
             return match self.mode {
                 Mode::None | Mode::Optional => {

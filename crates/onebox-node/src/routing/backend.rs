@@ -96,7 +96,11 @@ impl Backend for NodeBackend {
 
     fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {
         let keys = token.and_then(|_| self.partitions.first().api_keys());
-        let access = self.authentication.check(token, keys.as_deref().unwrap_or_default());
+        // Outdated keys admit nobody, but they still reserve their names against a JWT.
+        let is_jwt = token.is_some() && !authentication::is_api_key(token);
+        let keys = keys.or_else(|| is_jwt.then(|| self.partitions.first().newest_api_keys().1));
+        let known = keys.as_deref().unwrap_or_default();
+        let access = self.authentication.authenticate(token, known, &**self.partitions.service());
         access.map_err(|refusal| {
             if authentication::is_api_key(token)
                 && (keys.is_none() || !self.partitions.health().ready)

@@ -1,0 +1,91 @@
+//! Refuses a JWT whose caller has the name of an API key.
+//!
+//! Rows, runs and idempotency keys store only the name of a caller. A user who signs up as `shop`
+//! would therefore own the data of the key `shop`.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use onebox_gateway::Access;
+use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
+use onebox_service::{Code, Edition, Refusal};
+
+use crate::machine::mutex::lock;
+
+pub(super) struct SharedCallers {
+    /// The setting `gateway.shared_callers`.
+    allowed: Vec<String>,
+    /// The names that have caused a warning.
+    reported: Mutex<BTreeSet<String>>,
+}
+
+impl SharedCallers {
+    pub(super) fn new(allowed: Vec<String>) -> SharedCallers {
+        SharedCallers { allowed, reported: Mutex::default() }
+    }
+
+    /// Checks the caller of a valid JWT. An expired key counts, because it still owns its rows.
+    pub(super) fn check(
+        &self,
+        Access { caller, tenants }: &Access,
+        keys: &[ApiKey],
+        edition: impl FnOnce() -> Edition,
+    ) -> Result<(), Refusal> {
+        let name = &caller.name;
+        let shares_tenant = |key: &ApiKey| {
+            tenants.is_empty()
+                || key.tenants.is_empty()
+                || key.tenants.iter().any(|it| tenants.contains(it))
+        };
+        if self.allowed.iter().any(|it| it == name || it == "*")
+            || !keys.iter().any(|key| key.name == *name && shares_tenant(key))
+        {
+            return Ok(());
+        }
+        let problem = format!(
+            "the caller {name:?} of a JWT has the name of an API key; if both are one caller, add \
+             the name to gateway.shared_callers"
+        );
+        if edition() >= Edition::E2027 {
+            return Err(Refusal::platform(Code::Unauthenticated, problem));
+        }
+        let mut reported = lock(&self.reported);
+        if reported.len() < API_KEYS_MAX && reported.insert(name.clone()) {
+            tracing::warn!("{problem}; edition 2027 refuses it, see docs/reference/editions.md");
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onebox_service::Caller;
+
+    use super::*;
+
+    #[test]
+    fn a_jwt_shares_the_name_of_a_key_of_its_tenant_only_on_purpose() {
+        let list = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
+        let keys = [("shop", "acme"), ("operator", "")].map(|(name, tenants)| ApiKey {
+            name: name.to_owned(),
+            tenants: list(tenants),
+            ..ApiKey::default()
+        });
+        for (name, tenants, allowed, is_accepted) in [
+            ("ann", "acme", "", true),
+            ("shop", "other", "", true),
+            ("shop", "other acme", "", false),
+            ("shop", "", "", false),
+            ("operator", "other", "shop", false),
+            ("shop", "acme", "shop", true),
+            ("shop", "acme", "*", true),
+        ] {
+            let caller = Caller { name: name.to_owned(), roles: Vec::new(), has_all_roles: false };
+            let access = Access { caller, tenants: list(tenants) };
+            let shared = SharedCallers::new(list(allowed));
+            let result = shared.check(&access, &keys, || Edition::E2027);
+            assert_eq!(result.is_ok(), is_accepted, "{name} in {tenants:?} with {allowed:?}");
+            assert!(shared.check(&access, &keys, || Edition::E2026).is_ok());
+        }
+    }
+}
