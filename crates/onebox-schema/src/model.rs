@@ -25,6 +25,7 @@ mod migrations;
 pub(crate) mod names;
 mod personal;
 mod prepared;
+mod published_fields;
 mod refusals;
 mod replies;
 mod retired;

@@ -61,11 +61,14 @@ impl SchemaSource {
     }
 
     fn needs_format_6(&self) -> bool {
-        // The search in the text saves most schemas a check.
-        self.files.values().any(|text| text.contains("timer") || text.contains("edition"))
+        // The search in the text saves some schemas a check.
+        let words = ["timer", "edition", "fields", "hidden"];
+        self.files.values().any(|text| words.iter().any(|word| text.contains(*word)))
             && self.check().is_ok_and(|Checked { model, .. }| {
                 model.imports.iter().chain([&model]).any(|it| {
-                    it.names_edition() || it.methods.iter().any(|it| it.timer_key().is_some())
+                    it.names_edition()
+                        || it.methods.iter().any(|it| it.timer_key().is_some())
+                        || it.methods.iter().any(|it| it.names_published_fields())
                 })
             })
     }

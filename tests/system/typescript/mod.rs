@@ -11,6 +11,7 @@ mod library;
 mod load;
 mod logins;
 mod lookups;
+mod method_options;
 mod migrated_persons;
 mod migrations;
 mod nodes;

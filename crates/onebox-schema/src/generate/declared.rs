@@ -82,7 +82,13 @@ fn key_text(declared: &Declared<'_>) -> String {
 }
 
 /// Returns the expression that converts `row` to an item.
-fn item_text(model: &Model, Declared { item, table, .. }: &Declared<'_>) -> String {
+fn item_text(model: &Model, Declared { item, table, options, .. }: &Declared<'_>) -> String {
+    if !options.hidden.is_empty() {
+        let unset = options.hidden.iter().map(|name| {
+            format!("row.{} = ::core::default::Default::default(); ", names::field(name))
+        });
+        return format!("{{ let mut row = row; {}row }}", String::from_iter(unset));
+    }
     if *item == table.row {
         return "row".to_owned();
     }

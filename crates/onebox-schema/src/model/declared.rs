@@ -5,7 +5,7 @@
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use super::{KeyField, Method, Model, Table, is_optional, is_singular};
+use super::{KeyField, Method, Model, Table, is_optional, is_singular, published_fields};
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::options::{self, MethodOptions, ReadOptions};
@@ -27,8 +27,11 @@ pub struct Declared<'m> {
 
 pub(crate) fn check(model: &Model) -> Result<(), Vec<SchemaError>> {
     let errors = Vec::from_iter(model.methods.iter().filter_map(|method| {
-        let message =
-            format!("method {}: {}", method.descriptor.name(), read(model, method).err()?);
+        let problem = match read(model, method) {
+            Ok(declared) => published_fields::problem(model.edition, &declared?)?,
+            Err(problem) => problem,
+        };
+        let message = format!("method {}: {problem}", method.descriptor.name());
         Some(method.descriptor.option_error(options::METHOD, message))
     }));
     if errors.is_empty() { Ok(()) } else { Err(errors) }

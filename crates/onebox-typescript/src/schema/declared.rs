@@ -18,6 +18,7 @@ pub(crate) struct Declared {
     /// The names of fields.
     selected: Vec<String>,
     owner: Option<String>,
+    hidden: Vec<String>,
     item: ShapeRef,
     /// `None` if the response is the item.
     item_field: Option<String>,
@@ -38,6 +39,7 @@ impl Declared {
             direction: declared.is_list.then_some(direction),
             selected: declared.selected.iter().map(|field| field.name.clone()).collect(),
             owner: Some(declared.options.owner).filter(|name| !name.is_empty()),
+            hidden: declared.options.hidden,
             item: shapes.of(&declared.item),
             item_field: declared.item_field.map(|field| field.name().to_owned()),
         })
@@ -64,6 +66,9 @@ impl Declared {
             value.pack(&shape.fields[shape.position(name)].kind, &mut key);
         }
         let item = |mut row: Message| {
+            for name in &self.hidden {
+                row[shape.position(name)] = Value::Absent;
+            }
             Vec::from_iter(
                 self.item
                     .fields
