@@ -9,9 +9,11 @@ use onebox_service::keyspace::unpack_first as next;
 use onebox_service::service::TableInfo;
 use prost_reflect::prost_types::Timestamp;
 use prost_reflect::{
-    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value,
+    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage,
+    SerializeOptions, Value,
 };
 
+use crate::legacy;
 use crate::struct_numbers::restore_integers;
 
 /// The column with the name of the tenant.
@@ -63,6 +65,8 @@ pub struct Column {
     pub name: String,
     /// The type.
     pub kind: ColumnType,
+    /// The column has JSON, whose messages include the fields with default values.
+    pub has_defaults: bool,
     pub(crate) is_key: bool,
 }
 
@@ -82,10 +86,13 @@ impl Layout {
         let mut fields: Vec<FieldDescriptor> = message.fields().collect();
         fields.sort_by_key(FieldDescriptor::number);
         let mut taken = RESERVED_COLUMNS.map(str::to_owned).to_vec();
+        let omits_defaults = legacy::omits_defaults(&message);
         let column = |field: FieldDescriptor| {
             let is_key = info.key.iter().any(|key| key.name == field.name());
             let name = free_name(field.name(), field.number(), &mut taken);
-            Column { name, kind: type_of(&field, is_key), field, is_key }
+            let kind = type_of(&field, is_key);
+            let has_defaults = kind == ColumnType::Json && !omits_defaults;
+            Column { name, kind, field, has_defaults, is_key }
         };
         Layout { info, columns: fields.into_iter().map(column).collect(), message }
     }
@@ -210,7 +217,7 @@ impl Column {
                     (true, false) => Cell::Text(format!("{}s {}ns", time.seconds, time.nanos)),
                 }
             }
-            Value::Message(_) | Value::List(_) | Value::Map(_) => json(row, field),
+            Value::Message(_) | Value::List(_) | Value::Map(_) => json(row, self),
         }
     }
 }
@@ -237,10 +244,12 @@ pub(crate) fn write_sortable(time: Timestamp, text: &mut String) -> &str {
 }
 
 /// Returns the JSON value of a field, or NULL if it has none, like a time after the year 9999.
-fn json(row: &DynamicMessage, field: &FieldDescriptor) -> Cell {
+fn json(row: &DynamicMessage, Column { field, has_defaults, .. }: &Column) -> Cell {
     let mut alone = DynamicMessage::new(row.descriptor());
     alone.set_field(field, row.get_field(field).into_owned());
-    let Ok(mut whole) = serde_json::to_value(&alone) else { return Cell::Null };
+    let options = SerializeOptions::new().skip_default_fields(!*has_defaults);
+    let whole = alone.serialize_with_options(serde_json::value::Serializer, &options);
+    let Ok(mut whole) = whole else { return Cell::Null };
     restore_integers(&row.descriptor(), &mut whole);
     let empty = || if field.is_list() { serde_json::json!([]) } else { serde_json::json!({}) };
     Cell::Json(whole.get_mut(field.json_name()).map_or_else(empty, serde_json::Value::take))

@@ -1,6 +1,7 @@
 //! Queries return what SQLite returns for ordinary tables, use indexes, and stay within their limits.
 
 mod by_value;
+mod defaults;
 mod indexes;
 mod joins;
 mod sales;

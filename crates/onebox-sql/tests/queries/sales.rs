@@ -20,13 +20,15 @@ static TABLES: [TableInfo; 1] = [TableInfo {
     added_indexes: &[],
     ..THINGS
 }];
-static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    let folders = ["tests/queries", "../onebox-schema/proto"];
-    let folders = folders.map(|it| format!("{}/{it}", env!("CARGO_MANIFEST_DIR")));
-    protox::Compiler::new(folders).unwrap().open_file("sales.proto").unwrap().descriptor_pool()
-});
+static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| compile("sales.proto"));
 static ENGINE: LazyLock<Engine> =
     LazyLock::new(|| Engine::new(&TABLES, POOL.encode_to_vec().leak()));
+
+pub(crate) fn compile(file: &str) -> DescriptorPool {
+    let folders = ["tests/queries", "../onebox-schema/proto"];
+    let folders = folders.map(|it| format!("{}/{it}", env!("CARGO_MANIFEST_DIR")));
+    protox::Compiler::new(folders).unwrap().open_file(file).unwrap().descriptor_pool()
+}
 
 pub(crate) struct Sales {
     pub(crate) store: Things,
