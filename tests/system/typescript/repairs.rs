@@ -18,6 +18,11 @@ export default (tx: Tx) => {
   tx.record(ItemAdded, { item: tx.newId(), name: "Zenobia", labels });
 };"##;
 
+const ADD: &str = r##"import { ItemAdded } from "#schema";
+export default (tx) => {
+  tx.record(ItemAdded, { item: tx.newId(), name: "Eleonore" });
+};"##;
+
 #[test]
 #[ignore = "needs esbuild; run tests/all"]
 fn a_function_repairs_once_with_sealed_values_across_a_failover() {
@@ -70,4 +75,16 @@ fn a_function_repairs_once_with_sealed_values_across_a_failover() {
     assert_eq!(names(nodes.server(1)), ["Annabel!", "Balthasar!", "Zenobia", "Casimir"]);
     assert_ne!(files_with(&project.0.join("node-0"), &["shout.ts"]), "");
     assert_eq!(files_with(&project.0.join("node-0"), &["Zenobia", "Casimir"]), "");
+
+    // A request draws an id between the preview and the confirmation.
+    project.write("add.ts", ADD);
+    let [next, skipping] = ["", " --skip-ids"].map(|flag| {
+        let preview = run(&nodes, 1, &format!("add.ts --dry-run --json{flag}")).unwrap();
+        format!("add.ts --plan {}", text(&preview.parse::<Value>().unwrap()["plan"]))
+    });
+    addresses.send(1, &add("Dorothea"));
+    check_error(run(&nodes, 1, &next), "add --skip-ids");
+    run(&nodes, 2, &skipping).unwrap();
+    addresses.send(1, &add("Ferdinand"));
+    assert_eq!(names(nodes.server(1))[4..], ["Dorothea", "Eleonore", "Ferdinand"]);
 }

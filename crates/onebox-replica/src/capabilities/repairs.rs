@@ -84,7 +84,7 @@ pub struct RecordRepair {
     /// The effects of the preview.
     #[prost(message, required, tag = "4")]
     pub expected: Expectation,
-    /// The tenant's last id, if a function has drawn the following ones.
+    /// The id after which a function has drawn its ids. The tenant's counter must not exceed it.
     #[prost(uint64, optional, tag = "5")]
     pub last_id: Option<u64>,
 }
@@ -149,6 +149,13 @@ pub fn outdated() -> Refusal {
     let message = "the events or rows differ from the preview, so nothing was recorded; preview \
                    the repair again (see docs/operate/repairs.md#rows-that-keep-changing)";
     Refusal::platform(Code::Aborted, message)
+}
+
+/// Like [`outdated`], for a function that draws ids.
+#[must_use]
+pub fn outdated_with_ids() -> Refusal {
+    let advice = "if requests keep drawing the ids of its function, add --skip-ids";
+    Refusal::platform(Code::Aborted, format!("{}; {advice}", outdated().message))
 }
 
 impl Command for RecordRepair {
@@ -241,9 +248,10 @@ impl RecordRepair {
         );
         writer.rows_used += recorded.rows_used();
         match effects {
-            Ok(it) if it.meet(&self.expected) && self.last_id.is_none_or(|id| id == last_id) => {
-                Ok(recorded)
+            Ok(_) if self.last_id.is_some_and(|id| id < last_id) => {
+                Err(CommandError::Refused(outdated_with_ids()))
             }
+            Ok(it) if it.meet(&self.expected) => Ok(recorded),
             Ok(_) => Err(CommandError::Refused(outdated())),
             Err(failure) => Err(CommandError::Refused(repair::refusal_of(failure)?)),
         }

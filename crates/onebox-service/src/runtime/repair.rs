@@ -81,20 +81,23 @@ pub fn record(
     Ok(Effects { rows: changes.into_rows(), new_id: (highest > last_id_before).then_some(highest) })
 }
 
-/// Runs a one-off function with the code of a pushed service, and returns its events. The caller
-/// must undo the writes.
+/// Runs a one-off function with the code of a pushed service, and returns its events. Its new ids
+/// follow `last_id`. The caller must undo the writes.
 ///
 /// # Errors
 /// The service is not pushed, or the function has failed.
 pub fn events_of_function(
     service: &dyn Service,
     function: pushed::Script<'_>,
+    last_id: u64,
     space: &mut dyn KeyspaceMut,
     context: &Context<'_>,
 ) -> Result<Vec<RepairEvent>, Failure> {
     let pushed = service.pushed().ok_or_else(|| {
         invalid("only a service in TypeScript runs a function; use a file of events".to_owned())
     })?;
+    let counter = keyspace::key(context.tenant, PLATFORM_TABLE, ID_COUNTER, &());
+    space.put(&counter, &last_id.to_be_bytes())?;
     let mut recorded = RecordedEvents::default();
     run_work(service, space, context, &mut recorded, |tx| {
         pushed.run_once(function, tx).map_err(Failure::Refused)

@@ -38,6 +38,9 @@ pub(crate) struct Args {
     /// Records the previewed events even if their rows have other values by then
     #[arg(long)]
     allow_other_values: bool,
+    /// Lets tx.newId() skip the ids that requests may draw before the confirmation
+    #[arg(long, conflicts_with = "list")]
+    skip_ids: bool,
     /// Lists the recorded repairs, with their callers and reasons
     #[arg(long, conflicts_with_all = ["file", "reason", "name", "Confirmation"])]
     list: bool,
@@ -90,6 +93,7 @@ fn read(file: &Path, arguments: &Args, bundler: Option<Bundler>) -> Result<NewRe
         name: arguments.name.clone().unwrap_or_else(own_name),
         reason: arguments.reason.clone().unwrap_or_default(),
         allow_other_values: arguments.allow_other_values,
+        skip_ids: arguments.skip_ids.then_some(true),
         ..NewRepair::default()
     };
     if !file.extension().is_some_and(|it| ["ts", "mts", "js", "mjs"].iter().any(|end| it == *end)) {

@@ -1,11 +1,12 @@
 //! Runs a repair on a view, and compares the result with the plan of an earlier preview.
 //!
 //! A plan is `TIME-EVENTS-VALUES`. A function receives the same time and random numbers in both
-//! runs, so it records other events only if it reads other rows.
+//! runs, so it records other events only if it reads other rows. With `skip_ids`, the plan ends
+//! with the last skipped id, so that the function also receives the same ids.
 
 use onebox_admin::{NewRepair, RepairResult, RepairedRow};
 use onebox_replica::Limits;
-use onebox_replica::capabilities::repairs::{RecordRepair, Repair, outdated};
+use onebox_replica::capabilities::repairs::{RecordRepair, Repair, outdated, outdated_with_ids};
 use onebox_service::execute::RecordedEvents;
 use onebox_service::personal::PersonalFields;
 use onebox_service::pushed::{Script, active_schema};
@@ -26,6 +27,8 @@ use crate::admin_api::{MessageFormat, invalid, rejected, unreadable};
 /// The distance between the two times at which `apply` runs. It changes a time of any precision up
 /// to minutes.
 const LATER_MICROS: u64 = 61_001_001;
+/// The ids that `skip_ids` leaves to requests. They count towards the budget `new_ids_max`.
+const SKIPPED_IDS: u64 = 40_000;
 
 pub(super) struct Preview {
     pub(super) frozen: Frozen,
@@ -48,6 +51,7 @@ struct Plan {
     /// Also covers the tenant, the name, and the outline of the effects.
     events: u64,
     values: u64,
+    last_skipped_id: Option<u64>,
 }
 
 /// A preview with the facts that it has read from its view.
@@ -80,7 +84,12 @@ impl Plan {
     fn parse(text: &str) -> Outcome<Option<Plan>> {
         match Vec::from_iter(text.split('-').map(|part| u64::from_str_radix(part, 16)))[..] {
             _ if text.is_empty() => Ok(None),
-            [Ok(time), Ok(events), Ok(values)] => Ok(Some(Plan { time, events, values })),
+            [Ok(time), Ok(events), Ok(values)] => {
+                Ok(Some(Plan { time, events, values, last_skipped_id: None }))
+            }
+            [Ok(time), Ok(events), Ok(values), Ok(id)] => {
+                Ok(Some(Plan { time, events, values, last_skipped_id: Some(id) }))
+            }
             _ => Err(invalid("the plan is invalid; copy it from a preview")),
         }
     }
@@ -94,6 +103,10 @@ impl Trial<'_> {
         if has_function && !new.events.is_empty() {
             return Err(invalid("use either the field events or the field script"));
         }
+        let skips_ids = new.skip_ids == Some(true);
+        if skips_ids && !has_function {
+            return Err(invalid("a file of events draws no ids; remove --skip-ids"));
+        }
         let mut events = if has_function { Vec::new() } else { self.events_of_file()? };
         let repair = Repair {
             name: new.name.clone(),
@@ -106,22 +119,31 @@ impl Trial<'_> {
             return Ok(Step::Repeat(stored));
         }
         let time = shown.map_or(self.context.now.0, |plan| plan.time);
+        let drawn = repair::last_id(view, self.tenant()).map_err(unreadable)?;
+        let ahead = drawn.saturating_add(SKIPPED_IDS);
+        let last_skipped_id = shown.map_or(skips_ids.then_some(ahead), |plan| plan.last_skipped_id);
+        let last_id = last_skipped_id.map_or(drawn, |id| id.clamp(drawn, ahead));
         if has_function {
-            events = self.events_of_function(time)?;
+            events = self.events_of_function(time, last_id)?;
         }
         let (effects, mut expected) = self.effects(&events)?;
         let outline = format!("{tenant} {} {}", new.name, expected.outline);
-        let plan =
-            Plan { time, events: hash(&outline, &events), values: expected.values.unwrap_or(0) };
+        let plan = Plan {
+            time,
+            events: hash(&outline, &events),
+            values: expected.values.unwrap_or(0),
+            last_skipped_id,
+        };
         let Some(shown) = shown else {
             return self.show(plan, &events, &effects, &expected).map(Step::Show);
         };
+        let draws_ids = has_function && effects.new_id.is_some();
         if shown.events != plan.events {
-            return Err(outdated());
+            let may_skip = draws_ids && last_skipped_id.is_none();
+            return Err(if may_skip { outdated_with_ids() } else { outdated() });
         }
         expected.values = (!new.allow_other_values).then_some(shown.values);
-        let last_id = repair::last_id(view, self.tenant()).map_err(unreadable)?;
-        let last_id = (has_function && effects.new_id.is_some()).then_some(last_id);
+        let last_id = draws_ids.then_some(last_id);
         Ok(Step::Record(RecordRepair { tenant: tenant.clone(), repair, events, expected, last_id }))
     }
 
@@ -141,14 +163,14 @@ impl Trial<'_> {
     }
 
     /// A function may read as much as a query, because it does not run on the writer.
-    fn events_of_function(&self, time: u64) -> Outcome<Vec<RepairEvent>> {
+    fn events_of_function(&self, time: u64, last_id: u64) -> Outcome<Vec<RepairEvent>> {
         let Preview { frozen: Frozen { handle, view, .. }, new, limits, .. } = self.preview;
         let Budget { rows_read_max, scan_steps_max, .. } = limits.query_budget;
         let budget = Budget { rows_read_max, scan_steps_max, ..limits.budget };
         let context = Context { now: Time(time), seed: time, budget, ..self.context };
         let function = Script { text: &new.script, source_map: &new.source_map };
         let mut rows = Overlay::new(view.clone());
-        repair::events_of_function(&**handle.service(), function, &mut rows, &context)
+        repair::events_of_function(&**handle.service(), function, last_id, &mut rows, &context)
             .map_err(refusal)
     }
 
@@ -183,9 +205,10 @@ impl Trial<'_> {
             Ok(onebox_admin::RepairEvent { r#type: message.name().to_owned(), data })
         });
         let rows = effects.rows.iter().zip(&expected.timed);
+        let skipped = plan.last_skipped_id.map(|id| format!("-{id:x}")).unwrap_or_default();
         Ok(RepairResult {
             recorded: None,
-            plan: format!("{:x}-{:x}-{:x}", plan.time, plan.events, plan.values),
+            plan: format!("{:x}-{:x}-{:x}{skipped}", plan.time, plan.events, plan.values),
             events: events.collect::<Outcome<_>>()?,
             rows: rows.map(|(row, timed)| self.show_row(row, timed)).collect::<Outcome<_>>()?,
         })
