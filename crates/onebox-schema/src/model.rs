@@ -16,7 +16,7 @@ pub mod calls;
 pub mod contract_rules;
 pub mod declared;
 mod events;
-mod functions;
+pub mod functions;
 mod hooks;
 mod imports;
 mod key_fields;

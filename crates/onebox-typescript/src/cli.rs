@@ -11,6 +11,7 @@ use std::sync::Arc;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 use onebox::Workload;
 use onebox::generic_server::{self, Cluster, check_project, print_line};
+use onebox_schema::model::functions;
 use onebox_service::Service;
 
 use self::migration::{AsPushed, MigrationFlags, active_version};
@@ -256,6 +257,10 @@ fn open() -> Result<Project, String> {
 
 fn warn_of_ignored_rules(version: &Version) {
     for warning in onebox_schema::model::contract_rules::warnings(version.schema().descriptors) {
+        eprintln!("warning: {warning}");
+    }
+    let schema = version.schema();
+    for warning in functions::warnings_for_typescript(schema.descriptors, schema.service) {
         eprintln!("warning: {warning}");
     }
 }

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::Project;
 use super::pushes::PROTO;
 use super::staging::add;
+use super::{Project, check_error};
 use crate::setup::client::Request;
 
 #[test]
@@ -22,4 +22,18 @@ fn a_hidden_field_stays_unset() {
     server.connect().succeed(&add("Apple"));
     let item = server.connect().succeed(&Request::get("/v1/items/1"));
     assert_eq!(item, json!({ "id": "1", "name": "" }));
+}
+
+#[test]
+#[ignore = "needs esbuild; run tests/all"]
+fn the_option_function_is_reported_and_a_module_is_refused() {
+    let project = Project::of("services/starter", "function-option");
+    project.edit(PROTO, "read_only: true", "read_only: true function: { has_builtin: true }");
+    let proto = std::fs::read_to_string(project.path(PROTO)).unwrap();
+    let line = proto.lines().position(|it| it.contains("has_builtin")).unwrap() + 1;
+    let server = project.serve(&[], &[]);
+    let log = server.log();
+    assert!(log.contains(&format!("{PROTO}:{line}: only a Rust service runs")), "{log}");
+    project.write("empty.wasm", "\0asm\x01\0\0\0");
+    check_error(project.run_at(&server, "function push empty.wasm"), "needs a service in Rust");
 }

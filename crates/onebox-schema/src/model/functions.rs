@@ -1,5 +1,7 @@
 //! Validates the options `function` and `limits` of methods.
 
+use prost_reflect::DescriptorPool;
+
 use super::{Method, Model};
 use crate::declaration::Declaration;
 use crate::{SchemaError, options};
@@ -17,6 +19,17 @@ pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
             errors.push(method.descriptor.option_error(options::METHOD, message));
         }
     }
+}
+
+/// Returns a warning for each option `function` of the service with this full name. The option is
+/// no error, because a build in Rust can share the schema.
+pub fn warnings_for_typescript(descriptors: &[u8], service: &str) -> Vec<SchemaError> {
+    let pool = DescriptorPool::decode(descriptors).expect("the build has encoded the descriptors");
+    let Some(service) = pool.get_service_by_name(service) else { return Vec::new() };
+    let message = "only a Rust service runs WebAssembly, so this method always runs its code in \
+                   TypeScript; remove `function`, unless a Rust build shares the schema";
+    let methods = service.methods().filter(|method| options::method(method).function.is_some());
+    methods.map(|method| method.option_error(options::METHOD, message)).collect()
 }
 
 fn check_limits(Method { limits, function, .. }: &Method) -> Result<(), String> {

@@ -95,7 +95,8 @@ pub fn is_compiling(refusal: &Refusal) -> bool {
 pub fn runtime(schema: &Schema) -> Result<&'static dyn Runtime, String> {
     let function = schema.methods.iter().find_map(|method| method.function).ok_or_else(|| {
         format!(
-            "no method of {} has the option `function`; see docs/build/functions.md",
+            "{} cannot run WebAssembly, which needs a service in Rust and a method with the option \
+             `function`; see docs/build/functions.md",
             schema.name
         )
     })?;
