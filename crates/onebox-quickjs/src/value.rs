@@ -225,6 +225,18 @@ impl<'m> Value<'m> {
         }
     }
 
+    /// Returns true if an object has or inherits a property, even one that is `undefined`.
+    pub fn has(&self, name: Name) -> Result<bool, Stopped> {
+        let machine = self.machine;
+        // SAFETY: The value and the name belong to the context.
+        let found = unsafe {
+            machine.within_time(|| {
+                js::JS_HasProperty(machine.context(), self.raw, machine.names[name.0])
+            })?
+        };
+        machine.check(found >= 0).map(|()| found > 0)
+    }
+
     /// Defines a property.
     #[inline]
     pub fn set(&self, name: Name, value: Value<'m>) -> Result<(), Stopped> {

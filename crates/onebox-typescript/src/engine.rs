@@ -17,6 +17,7 @@ pub(crate) mod one_off;
 pub(crate) mod operation;
 mod prepare;
 pub(crate) mod program;
+mod row_writes;
 pub(crate) mod rules;
 mod secrets;
 pub(crate) mod session;

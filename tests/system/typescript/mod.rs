@@ -31,6 +31,7 @@ mod staging;
 mod tallies;
 mod timers;
 mod version_changes;
+mod whole_rows;
 
 use std::fs;
 use std::path::{Path, PathBuf};

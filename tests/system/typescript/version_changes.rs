@@ -327,6 +327,8 @@ fn code_that_copies_a_message_must_follow_a_rename_on_either_side() {
     check_error(project.run("check"), "this message has the field as text");
     rename(3, "summary");
     check_error(project.run("check"), "this message has the field as summary");
-    project.edit("src/notes.ts", "put(event)", "put({ ...event, summary: event.words })");
+    project.edit("src/notes.ts", "put(event)", "put({ ...rows.notes.get(event.id)!, ...event })");
+    check_error(project.run("check"), "src/notes.ts:2: put keeps the stored value of the renamed");
+    project.edit("src/notes.ts", "...event", "...event, summary: event.words");
     project.run("check").unwrap();
 }

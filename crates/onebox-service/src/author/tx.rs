@@ -564,6 +564,29 @@ impl<'a> Rows<'a> {
         table::put(self, row);
     }
 
+    /// Changes the row with this key: `rows.update_row(&id, |item: &mut Item| item.count += 1)`.
+    ///
+    /// # Panics
+    /// Panics if the row does not exist, if `change` alters its key, and where [`Rows::put`] does.
+    pub fn update_row<R: Row>(&mut self, key: &impl Key, change: impl FnOnce(&mut R)) {
+        let Some(mut row) = table::Table::<R>::new(&*self).get(key) else {
+            panic!("table {} has no row to update with this key; insert it with put()", R::NAME)
+        };
+        let key_of = |row: &R| {
+            let mut packed = Vec::with_capacity(24);
+            row.pack_key(&mut packed);
+            packed
+        };
+        let old_key = key_of(&row);
+        change(&mut row);
+        assert!(
+            key_of(&row) == old_key,
+            "an update cannot change the key of table {}; delete the row, and put a new one",
+            R::NAME
+        );
+        self.put(&row);
+    }
+
     /// Deletes the row with this key and its index entries. Does nothing if the row does not exist.
     pub fn delete<R: Row>(&mut self, key: &impl Key) {
         table::delete::<R>(self, key);

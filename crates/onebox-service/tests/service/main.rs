@@ -17,4 +17,5 @@ mod steps;
 mod structs;
 mod tables;
 mod timers;
+mod updates;
 mod workflows;

@@ -99,8 +99,10 @@ impl Session {
                 || cannot("read rows"),
                 |read| self.read_table(read, operation, arguments),
             ),
-            (Put | Delete, Scope::Apply(rows)) => self.write_table(rows, operation, arguments),
-            (Put | Delete, _) => cannot("write rows; write them in the apply of an event"),
+            (Put | Update | Delete, Scope::Apply(rows)) => {
+                self.write_table(rows, operation, arguments)
+            }
+            (Put | Update | Delete, _) => cannot("write rows; write them in the apply of an event"),
             (Load, _) => self.load_module(&arguments[0]),
             (Intl, scope) => {
                 let action = "use time zones or locales, because their data changes; compute the \

@@ -61,7 +61,7 @@ impl TableScript for Rules {
             for (position, id) in (0..).zip(&old.successors) {
                 let row = rows.item(position)?;
                 if row.kind() != JsKind::Absent {
-                    new.insert(*id, session.encode(&schema.table(*id).layout.row, &row)?);
+                    new.insert(*id, session.converted_row(old, schema.table(*id), &row)?);
                 }
             }
             Ok(new)
@@ -77,7 +77,7 @@ impl TableScript for Rules {
                 Some(row) => session.decode(&schema.table(*id).layout.row, row),
                 None => Ok(machine.undefined()),
             }))?;
-            session.encode(&old.layout.row, &session.run_conversion(Entry::Restore, table, &rows)?)
+            session.converted_row(old, old, &session.run_conversion(Entry::Restore, table, &rows)?)
         })
     }
 

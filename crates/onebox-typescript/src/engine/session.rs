@@ -14,6 +14,7 @@ use super::flow::FlowState;
 use super::host::Scope;
 use super::operation::{self, Entry, Operation};
 use super::program::Program;
+use super::row_writes::AbsentFields;
 use super::stack;
 use super::tables::Scans;
 use crate::limits::DRY_RUN_STEPS_MAX;
@@ -37,6 +38,7 @@ pub(crate) struct Session {
     pub(super) has_read_version: Cell<bool>,
     /// True in a workload, which refuses for the imported services.
     pub(crate) plays_others: Cell<bool>,
+    pub(super) absent_fields: AbsentFields,
     pub(super) scans: RefCell<Scans>,
     pub(super) flow: RefCell<FlowState>,
 }
@@ -51,6 +53,7 @@ impl Session {
             refusal: Cell::default(),
             has_read_version: Cell::default(),
             plays_others: Cell::default(),
+            absent_fields: AbsentFields::default(),
             scans: RefCell::default(),
             flow: RefCell::default(),
         })
@@ -131,6 +134,7 @@ impl Session {
         for (_, ids) in shape.fields.iter().zip(event).filter(|(field, _)| field.is_new_id) {
             ids.items().iter().for_each(|id| untyped::note_new_id(rows, id.integer() as u64));
         }
+        self.absent_fields.clear();
         let arguments = [&self.number(position), &self.to_script(shape, event)?];
         self.enter(Entry::Apply, arguments, &mut Scope::Apply(rows)).map(drop)
     }

@@ -84,18 +84,16 @@ impl Session {
         let (table, _) = self.index(arguments)?;
         // A scan reads ahead, and would return old rows. Rust rejects such code at compile time.
         self.scans.borrow_mut().open.remove(&table.info.id);
-        if operation == Operation::Put {
-            let row =
-                self.item(&table.layout.row.name, &Kind::Message(table.layout.row), &arguments[2])?;
-            untyped::put(
-                rows,
-                table,
-                &table.layout.all_keys(row.fields()),
-                &table.layout.row.encode(row.fields()),
-            );
-        } else {
+        if operation == Operation::Delete {
             untyped::delete(rows, table, &self.whole_key(arguments)?);
+            return Ok(self.machine().undefined());
         }
+        let row = if operation == Operation::Put {
+            self.whole_row(table, &arguments[2], || rows.version())?
+        } else {
+            self.updated_row(rows, table, arguments)?
+        };
+        untyped::put(rows, table, &table.layout.all_keys(&row), &table.layout.row.encode(&row));
         Ok(self.machine().undefined())
     }
 
@@ -163,7 +161,7 @@ impl Session {
         Ok(scan)
     }
 
-    fn whole_key<'m>(&'m self, arguments: &Arguments<'m>) -> Result<Vec<u8>, Stopped> {
+    pub(super) fn whole_key<'m>(&'m self, arguments: &Arguments<'m>) -> Result<Vec<u8>, Stopped> {
         let (table, index) = self.index(arguments)?;
         let count = table.layout.keys[index as usize].len() as u32;
         self.pack((table, index), 0, (0..count).map(|position| arguments[2].item(position)))

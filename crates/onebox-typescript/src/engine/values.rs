@@ -39,6 +39,7 @@ impl Session {
             let converted = match field.label {
                 Label::Optional | Label::Oneof(_) if matches!(value, Value::Absent) => {
                     if !field.is_inherited {
+                        self.absent_fields.insert(field);
                         continue;
                     }
                     machine.undefined()
@@ -113,6 +114,11 @@ impl Session {
         value: &Js<'m>,
     ) -> Result<Value, Stopped> {
         self.read(name, |reading| reading.item(kind, value))
+    }
+
+    /// Returns true if an object has a value for a field, even if it is the default.
+    pub(super) fn sets<'m>(&'m self, object: &Js<'m>, field: &Field) -> Result<bool, Stopped> {
+        Ok(Reading { session: self, depth: 0, bytes: 0 }.property(object, field)?.is_some())
     }
 
     pub(crate) fn text<'m>(&'m self, value: &Js<'m>) -> Result<String, Stopped> {

@@ -1,7 +1,7 @@
 // The API of onebox for a service. Each build writes this file. Do not edit.
 
 import "./outside.js";
-import type { $OtherNames, $Reads, $Writes } from "./schema.ts";
+import type { $HasWholeRows, $OtherNames, $Reads, $Writes } from "./schema.ts";
 
 declare const types: unique symbol;
 type Constant<Kind, T, Response = unknown> = string & { readonly [types]: [Kind, T, Response] };
@@ -49,6 +49,18 @@ type Copied<Fields> = [keyof Fields] extends [never]
 /** An object that omits a field like `constructor` inherits a function of that name. */
 type Inherited<Field> = (typeof Object.prototype)[Field & keyof typeof Object.prototype];
 
+/** A row that the code writes. It names every field, and an absent one as `undefined`. */
+export type WholeRow<Row> = $HasWholeRows extends true
+  ? Copied<Renamed<Row>> & AllFields<Row>
+  : Input<Row>;
+type AllFields<Row> = { [Field in keyof Row]: Partly<Row[Field]> };
+type WholeRows<Rows> = $HasWholeRows extends true
+  ? { [Table in keyof Rows]: WholeRow<NonNullable<Rows[Table]>> | undefined }
+  : Input<Rows>;
+type Changes<Row, Given> = object & {
+  [Field in keyof Given]: Field extends keyof Row ? Partly<Row[Field]> : never;
+};
+
 /** Rejects a returned object with a field that the message lacks. */
 type Exactly<Given, T> = Given & { [Field in Exclude<keyof Given, keyof T>]: never };
 
@@ -82,8 +94,13 @@ export type Range<T> = { from?: T; after?: T; through?: T; before?: T };
 
 export interface Writes<Row, Key extends unknown[]> {
   /** Inserts a row, or replaces the whole row with the same key. */
-  put(row: Input<Row>): void;
+  put(row: WholeRow<Row>): void;
   delete(...key: Key): void;
+}
+
+export interface Updates<Row, Key extends unknown[]> {
+  /** Changes the named fields of a row, which must exist. `undefined` makes a field absent. */
+  update<Given>(...values: [...key: Key, changes: Changes<Row, Given>]): void;
 }
 
 export interface Caller {
@@ -108,9 +125,9 @@ export type Rows = Tables & $Writes;
 /** Both directions must depend only on their argument, and keep the key and the indexed fields. */
 export interface Conversion<Row, NewRows> {
   /** Returns at most one row for each new table, by the name of the table. */
-  convert(row: Row): Input<NewRows>;
+  convert(row: Row): WholeRows<NewRows>;
   /** Returns the old row, for `migrate back`. There is at least one new row. */
-  restore(rows: NewRows): Input<Row>;
+  restore(rows: NewRows): WholeRow<Row>;
 }
 
 /** The compacted stream of one tenant, while a rule runs. */

@@ -120,8 +120,8 @@ fn entry(files: impl Iterator<Item = String>) -> String {
     )
 }
 
-pub(crate) fn check_types(folder: &Path) -> Result<(), String> {
-    run(folder, "tsc", &["--noEmit", "--project", "tsconfig.json"], "").map(drop)
+pub(super) fn run_tsc(folder: &Path, settings: &str) -> io::Result<()> {
+    run(folder, "tsc", &["--noEmit", "--project", settings], "").map(drop).map_err(io::Error::other)
 }
 
 fn run(folder: &Path, tool: &str, arguments: &[&str], input: &str) -> Result<String, String> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use onebox_schema::model::well_known::Form;
-use onebox_schema::model::{KeyField, Model, Table};
+use onebox_schema::model::{Edition, KeyField, Model, Table};
 use onebox_schema::public_names::PublicName;
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
@@ -33,6 +33,8 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
         model.package
     );
     let names = Names(identifiers::of_declarations(model));
+    let has_whole_rows = model.edition >= Edition::E2027;
+    let whole = if has_whole_rows { stored_messages(model) } else { Vec::new() };
     for owner in [model].into_iter().chain(&model.imports) {
         for method in &owner.methods {
             let (descriptor, request) = (&method.descriptor, method.descriptor.input());
@@ -50,13 +52,14 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
             );
         }
         let objects = owner.messages.iter().filter(|it| Form::of(it) != Form::OnlyField);
-        text.extend(objects.map(|message| names.message(owner, message)));
+        text.extend(objects.map(|message| names.message(owner, message, &whole)));
         for values in &owner.enums {
             let union =
                 Vec::from_iter(values.values().map(|it| format!("{:?}", it.name()))).join(" | ");
             let _ = writeln!(text, "\nexport type {} = {union};", names.of(values.full_name()));
         }
     }
+    let _ = writeln!(text, "\nexport type $HasWholeRows = {has_whole_rows};");
     let (reads, writes): (String, String) = model.tables.iter().map(|it| names.table(it)).unzip();
     Ok(text
         + &format!(
@@ -66,9 +69,23 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
         ))
 }
 
+/// Returns the messages that `apply` can pass to `put`: events, rows, and the messages inside them.
+fn stored_messages(model: &Model) -> Vec<MessageDescriptor> {
+    let mut left = Vec::from_iter(model.events.iter().map(|it| it.message.clone()));
+    left.extend(model.tables.iter().map(|it| it.row.clone()));
+    let mut stored = Vec::new();
+    while let Some(message) = left.pop() {
+        if !stored.contains(&message) {
+            left.extend(message.fields().filter_map(|it| it.kind().as_message().cloned()));
+            stored.push(message);
+        }
+    }
+    stored
+}
+
 /// Lists the names that stand for the same field after a rename. Code can pass one message as
 /// another, and would then drop a field that only one of them has renamed.
-fn other_names(model: &Model) -> String {
+pub(super) fn other_names(model: &Model) -> String {
     let mut synonyms = BTreeMap::<String, BTreeSet<String>>::new();
     let messages = model.imports.iter().chain([model]).flat_map(|it| &it.messages);
     for field in messages.flat_map(MessageDescriptor::fields) {
@@ -103,12 +120,22 @@ impl Names {
         }
     }
 
-    fn message(&self, owner: &Model, message: &MessageDescriptor) -> String {
+    fn message(
+        &self,
+        owner: &Model,
+        message: &MessageDescriptor,
+        whole: &[MessageDescriptor],
+    ) -> String {
         let (name, file) = (self.of(message.full_name()), message.parent_file());
         let fields = String::from_iter(message.fields().map(|field| {
-            let mark = if field.supports_presence() { "?" } else { "" };
+            // With `?`, an object that forgets the field would pass as a whole row.
+            let (mark, absent) = match (field.supports_presence(), whole.contains(message)) {
+                (false, _) => ("", ""),
+                (true, false) => ("?", ""),
+                (true, true) => ("", " | undefined"),
+            };
             format!(
-                "  {}{}{mark}: {};\n",
+                "  {}{}{mark}: {}{absent};\n",
                 comment(&file, field.path()),
                 identifiers::property(field.name()),
                 self.field(&field)
@@ -198,8 +225,12 @@ impl Names {
             };
             format!("    {}(...key: [{}]): {result};\n", accessor.name, arguments.join(", "))
         }));
-        let writes =
-            format!("  {name}: onebox.Writes<{row}, [{}]>;\n", labels(&table.key).join(", "));
+        let types = format!("<{row}, [{}]>", labels(&table.key).join(", "));
+        let writes = if accessors(table).iter().any(|it| it.name == "update") {
+            format!("  {name}: onebox.Writes{types};\n")
+        } else {
+            format!("  {name}: onebox.Writes{types} & onebox.Updates{types};\n")
+        };
         (format!("  {name}: {{\n{reads}  }};\n"), writes)
     }
 }

@@ -66,6 +66,10 @@ schema?.tables.forEach(([name, accessors], position) => {
   /** @type {Record<string, Code>} */
   const table = {
     put: (row) => host.Put(position, 0, row),
+    update(...key) {
+      const changes = key.pop();
+      host.Update(position, 0, key, changes, Object.keys(changes ?? {}));
+    },
     delete: (...key) => host.Delete(position, 0, key),
   };
   for (const it of accessors) table[it[0]] = accessor(position, it);

@@ -1,0 +1,37 @@
+//! Checks the types of a project, and warns of the code that the types of edition 2027 reject.
+
+use std::io;
+use std::path::Path;
+
+use onebox_schema::model::{Edition, Model};
+
+use super::trial_types::{Diagnostic, diagnose, read_model};
+use super::{renames, tools, types};
+
+pub(crate) fn check_types(folder: &Path) -> io::Result<()> {
+    let mut model = read_model(folder)?;
+    if model.edition >= Edition::E2027 {
+        tools::run_tsc(folder, "tsconfig.json")?;
+    } else {
+        model.edition = Edition::E2027;
+        check_older_edition(folder, &model)?;
+    }
+    renames::check(folder, &model)
+}
+
+/// The newer types are stricter, so code that satisfies them needs no second run of tsc.
+fn check_older_edition(folder: &Path, upgraded: &Model) -> io::Result<()> {
+    let strict = diagnose(folder, &types::text(upgraded).map_err(io::Error::other)?);
+    if strict.as_ref().is_ok_and(Vec::is_empty) {
+        return Ok(());
+    }
+    tools::run_tsc(folder, "tsconfig.json")?;
+    for Diagnostic { file, line, message, .. } in strict.unwrap_or_default() {
+        eprintln!(
+            "warning: {file}:{line}: an omitted field is cleared, so edition 2027 needs whole \
+             rows: {}; see docs/reference/editions.md",
+            message.trim_end_matches('.')
+        );
+    }
+    Ok(())
+}
