@@ -23,15 +23,17 @@ feature(ReceiveSettlement, (tx, { reference }) => {
   return {};
 });
 
-apply(SeatHeld, (rows, seat) => rows.bookings.put(seat));
+apply(SeatHeld, (rows, seat) => {
+  rows.bookings.put({ ...seat, settlements: 0, isConfirmed: undefined });
+});
 
 apply(DebitSettled, (rows, { reference }) => {
   const booking = rows.bookings.get(reference)!;
-  rows.bookings.put({ ...booking, settlements: booking.settlements + 1 });
+  rows.bookings.update(reference, { settlements: booking.settlements + 1 });
 });
 
 apply(BookingEnded, (rows, { reference, isConfirmed }) => {
-  rows.bookings.put({ ...rows.bookings.get(reference), isConfirmed });
+  rows.bookings.update(reference, { isConfirmed });
 });
 
 const reference = "a";

@@ -21,13 +21,13 @@ feature(AnnotateDispute, (tx, { id, metadata }) => {
 });
 
 apply(DisputeReported, (rows, { dispute, isClosed }) => {
-  const earlier = rows.disputes.get(dispute?.id ?? "");
+  const earlier = rows.disputes.get(dispute!.id);
   const notices = (earlier?.notices ?? 0) + 1;
-  rows.disputes.put({ ...dispute, notices, isClosed: earlier?.isClosed || isClosed });
+  rows.disputes.put({ ...dispute!, notices, isClosed: earlier?.isClosed || isClosed });
 });
 
 apply(DisputeAnnotated, (rows, { id, metadata }) => {
-  rows.disputes.put({ ...rows.disputes.get(id), metadata });
+  rows.disputes.update(id, { metadata });
 });
 
 specs(ReceiveDispute, (spec) => {

@@ -17,11 +17,12 @@ feature(ChargeReplied, (tx, { payment, response, refusal, reason }) => {
   return {};
 });
 
-apply(PaymentBegun, (rows, { payment, amount }) => rows.payments.put({ id: payment, amount }));
+apply(PaymentBegun, (rows, { payment, amount }) => {
+  rows.payments.put({ id: payment, amount, done: false, charge: "", refusal: "", reason: "" });
+});
 
 apply(PaymentEnded, (rows, { payment, ...result }) => {
-  const row = rows.payments.get(payment);
-  if (row) rows.payments.put({ ...row, ...result, done: true });
+  if (rows.payments.get(payment)) rows.payments.update(payment, { ...result, done: true });
 });
 
 specs(Pay, (spec) => {

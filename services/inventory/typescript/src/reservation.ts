@@ -13,5 +13,5 @@ export function openReservation(tables: Tables, reservation: bigint): Reservatio
 export function closeReservation(rows: Rows, reservation: bigint) {
   const row = openReservation(rows, reservation);
   balance.addReserved(rows, row.items, -1n);
-  rows.reservations.put({ ...row, items: [], closed: true });
+  rows.reservations.update(reservation, { items: [], closed: true });
 }

@@ -28,7 +28,9 @@ feature(OpenAccounts, (tx, { accounts }) => {
   return { opened };
 });
 
-apply(AccountOpened, (rows, event) => rows.accounts.put(event));
+apply(AccountOpened, (rows, event) => {
+  rows.accounts.put({ ...event, balance: 0n, held: 0n, lines: 0n });
+});
 
 query(GetBalances, (reader, { accounts }) => ({
   balances: accounts.map((id) => ({ ...account(reader, id), account: id })),

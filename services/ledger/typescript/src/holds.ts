@@ -41,20 +41,20 @@ function end(tx: Tx, { id }: TransferRecord): object {
 
 apply(Held, (rows, event) => {
   hold(rows, event.from, event.amount);
-  rows.transfers.put({ ...event, at: rows.now(), held: event.amount });
+  rows.transfers.put({ ...event, at: rows.now(), held: event.amount, posted: 0n });
 });
 
 apply(HoldPosted, (rows, { id, amount }) => {
   const transfer = pending(rows, id);
   hold(rows, transfer.from, -transfer.held);
   moveAmount(rows, transfer, amount);
-  rows.transfers.put({ ...transfer, held: 0n, posted: amount });
+  rows.transfers.update(id, { held: 0n, posted: amount });
 });
 
 apply(HoldEnded, (rows, { id }) => {
   const transfer = pending(rows, id);
   hold(rows, transfer.from, -transfer.held);
-  rows.transfers.put({ ...transfer, held: 0n });
+  rows.transfers.update(id, { held: 0n });
 });
 
 function hold(rows: Rows, id: string, amount: bigint): void {

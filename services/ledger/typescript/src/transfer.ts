@@ -67,9 +67,10 @@ function repeated(earlier: TransferRecord, request: TransferRequest): Timestamp 
 
 apply(Transferred, (rows, event) => {
   if (event.at !== undefined) throw new Error("only the Rust ledger imports transfers");
-  moveAmount(rows, event, event.amount);
-  event.at = rows.now();
-  rows.transfers.put(event);
+  const { id, from, to, amount, note } = event;
+  moveAmount(rows, event, amount);
+  const at = rows.now();
+  rows.transfers.put({ id, from, to, amount, note, at, until: undefined, held: 0n, posted: 0n });
 });
 
 export function moveAmount(rows: Rows, transfer: Transferred, amount: bigint): void {
@@ -81,6 +82,15 @@ function book(rows: Rows, id: string, { id: transfer, note }: Transferred, chang
   const row = account(rows, id);
   const balance = (row.balance += change);
   const number = (row.lines += 1n);
-  rows.lines.put({ account: id, number, at: rows.now(), transfer, change, balance, note });
+  rows.lines.put({
+    account: id,
+    number,
+    at: rows.now(),
+    transfer,
+    change,
+    balance,
+    note,
+    bookedAfter: undefined,
+  });
   rows.accounts.put(row);
 }

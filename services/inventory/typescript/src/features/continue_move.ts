@@ -39,7 +39,7 @@ apply(MoveAdvanced, (rows, { progress }) => {
     const moved = rows.balances.range(location, { after, through }).toArray();
     balance.changeParent(rows, moved, from, to);
   }
-  rows.locationMoves.put(progress ?? {});
+  rows.locationMoves.put(progress!);
 });
 
 /** Returns the progress after the next products. Records LocationMoved after the last ones. */

@@ -43,8 +43,7 @@ apply(LocationMoved, (rows, { location, oldParent, newParent }) => {
   if (!moving.running(rows)) {
     balance.changeParent(rows, rows.balances.byLocation(location).toArray(), oldParent, newParent);
   }
-  const { id, name } = rows.locations.get(location)!;
-  rows.locations.put({ id, name, parent: newParent });
+  rows.locations.update(location, { parent: newParent });
 });
 
 /** Refuses to put a location on this level if a part of its subtree would be too deep. */

@@ -57,7 +57,7 @@ feature(Reserve, (tx, request) => {
 
 apply(Reserved, (rows, { reservation, code, items }) => {
   balance.addReserved(rows, items, 1n);
-  rows.reservations.put({ id: reservation, code, items });
+  rows.reservations.put({ id: reservation, code, items, closed: false });
 });
 
 /** Returns what the script of the tenant receives. */
