@@ -117,6 +117,7 @@ impl LocalReplica {
             limits,
             node: NodeId(7),
             seed: 7,
+            random_key: [7; 32],
             segment_bytes: SEGMENT_BYTES,
             cache_bytes: 256 << 20,
             flush_bytes_target: flush_bytes,

@@ -45,6 +45,7 @@ fuzz_target!(|data: &[u8]| {
         limits: Limits::default(),
         node,
         seed: 1,
+        random_key: [1; 32],
         segment_bytes: 1 << 20,
         cache_bytes: 1 << 17,
         flush_bytes_target: 1 << 20,

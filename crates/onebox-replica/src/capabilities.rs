@@ -24,6 +24,7 @@ pub mod moves;
 pub mod persons;
 pub mod placement;
 pub(crate) mod quotas;
+pub(crate) mod random_key;
 pub mod recovery;
 pub mod repairs;
 pub(crate) mod seam;
@@ -145,6 +146,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         Migrate => record.apply::<onebox_service::migration::step::Action>(entry),
         Function => record.apply::<FunctionCommand>(entry),
         Repair => record.apply::<repairs::Repair>(entry),
+        SetRandomKey => record.apply::<random_key::RandomKey>(entry),
         SetQuota => record.apply::<Quota>(entry),
         SkipTenantIds => record.apply::<crate::tenants::ids::SkippedIds>(entry),
         Removal => record.apply::<erasure::removal::RemovalChange>(entry),

@@ -107,6 +107,8 @@ pub struct Replica {
     clock: LogClock,
     /// Each entry's seed is derived from the seed of the previous entry.
     entry_seed: u64,
+    /// See [`ReplicaConfig::random_key`](open::ReplicaConfig::random_key).
+    random_key: [u8; 32],
     peers: Peers,
     /// The tick and the leader for which the watchdog has heartbeats.
     heartbeats_of: (u64, Option<(PeerId, Term)>),

@@ -32,7 +32,7 @@ NUMBERED = {
         13:RowChanges 14:bytes 15:0 16:12 17:Quota 18:RemovalChange 19:RemovedRange 20:RowChanges
         21:Batch 22:Step 23:FunctionCommand 24:4 25:0 26:ForgetImport 27:AdoptedRow 28:Growth
         29:ForgetErased 30:BegunArchive 31:Recovered 32:Unconfirmed 33:SkippedIds 34:Roster
-        35:NoteImport 36:PersonErased 37:UnlistedKeys 38:Sealing 45:Repair""",
+        35:NoteImport 36:PersonErased 37:UnlistedKeys 38:Sealing 45:Repair 46:RandomKey""",
     "row": """0:8 1:64 2:bytes 3:bytes 4:0 5:Timer 6:bytes 7:bytes 8:Outbox 9:OutboxCount 10:MessageSent
         11:Receipt 12:Inbox 13:Source 14:Subscription 15:ParkedEvent 16:8 17:32 18:0 19:0 20:0 21:8
         22:4 23:8 24:8 25:0 26:ApiKey 27:8 28:0 29:8 30:12 31:0 32:Quota 33:bytes 36:0 37:1 38:ErasedName
@@ -41,7 +41,7 @@ NUMBERED = {
         61:JournalEntry 62:OpenRun 63:CallQueue 64:EndpointCalled 65:DueCall 68:OpenValue 70:Consumer
         71:ParkedRecord 72:SeriesMark 73:Growth 74:Serving 75:NewData 76:BegunArchive 77:Recovered
         78:Unconfirmed 79:SkippedIds 80:Roster 81:Epoch 82:bytes 83:NewImports 84:8 85:8 86:Sealing 87:0
-        88:8 95:Repair 96:Repair""",
+        88:8 95:Repair 96:Repair 97:32""",
     "event": """1:TimerSet 2:TimerCancelled 3:TimerFired 4:TimerFailed 5:TimerRetried 6:ScriptInstalled
         10:MessageSent 11:DeliveryRefused 12:CanvasWritten 13:CanvasWiped 14:CanvasProtected
         15:WorkflowAdvanced 16:WorkflowExpired 17:EndpointCalled 18:PersonErased""",

@@ -330,6 +330,7 @@ pub fn replica_config(
         limits: settings.limits(),
         node,
         seed,
+        random_key: identity::entropy()?,
         segment_bytes: settings.segment_bytes,
         cache_bytes: settings.cache_bytes_in(usable_memory()) / partitions as usize,
         // With 0, an empty memtable would be due for a flush, too.

@@ -104,6 +104,8 @@ pub enum RecordKind {
     /// Records events without a feature. `request` is an encoded
     /// [`Repair`](crate::capabilities::repairs::Repair).
     Repair = 45,
+    /// Sets the key of the random values of `crypto`. `request` is an encoded `RandomKey`.
+    SetRandomKey = 46,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -169,6 +171,7 @@ impl RecordKind {
             Roster | NoteImport => Properties { format: Format::V5, ..plain },
             Unconfirmed => Properties { format: Format::V5, ..plain },
             Recover | BeginArchive => Properties { format: Format::V5, ..plain },
+            SetRandomKey => Properties { format: Format::V6, ..plain },
         }
     }
 

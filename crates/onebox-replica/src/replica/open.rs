@@ -47,8 +47,10 @@ pub struct ReplicaConfig {
     pub limits: Limits,
     /// The identity of this node, as stored on its disk.
     pub node: NodeId,
-    /// The source of all randomness.
+    /// The source of all randomness, except for `random_key`.
     pub seed: u64,
+    /// Secret bytes. A leader logs them as the key of `crypto` if its partition has none.
+    pub random_key: [u8; 32],
     /// The size of a log segment, in bytes.
     pub segment_bytes: u64,
     /// The size of the checkpoint's cache, in bytes.
@@ -124,6 +126,7 @@ impl Replica {
             limits,
             node,
             seed,
+            random_key,
             segment_bytes,
             cache_bytes,
             flush_bytes_target,
@@ -247,6 +250,7 @@ impl Replica {
             view,
             clock: LogClock::after(checkpoint.applied.time),
             entry_seed: seed,
+            random_key,
             peers: Peers::default(),
             heartbeats_of: (0, None),
             comparison,

@@ -24,6 +24,7 @@ use super::effect::{AppliedEntry, Effects};
 use super::leader::{Leader, SealedEntry, after_undo};
 use super::reads::HeldResponse;
 use super::{Replica, Role, STOPPED};
+use crate::capabilities::random_key;
 use crate::capabilities::timers::firing;
 use crate::capabilities::unconfirmed::{self, Logging, UnconfirmedCalls};
 use crate::consensus::{CommittedEntry, CommittedPayload};
@@ -260,7 +261,8 @@ impl Replica {
         }
         let time = self.log_time(clock);
         self.clock.seen(time);
-        self.begin_entry_at(time)
+        self.begin_entry_at(time)?;
+        random_key::log_if_missing(&mut self.executor.entry(), &self.random_key)
     }
 
     /// Begins an entry with this log time. The open entry must be empty.

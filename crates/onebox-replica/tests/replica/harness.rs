@@ -222,6 +222,7 @@ impl Harness {
             limits,
             node: member.node,
             seed: 9,
+            random_key: [9; 32],
             segment_bytes,
             cache_bytes: 1 << 20,
             flush_bytes_target: flush_bytes,

@@ -1,10 +1,11 @@
-//! Random bytes for ids, with at most 64 secret bits, that a replay of the request draws again.
+//! Random bytes that no caller can guess, and that a replay of the request draws again.
 //!
 //! One result of [`Tx::random`] reveals all others of its request. These bytes therefore also depend
-//! on the tenant's hash key, which no response contains. A tenant lacks that key in its first entry.
+//! on two keys that no response contains. The partition's key has 256 bits, and exists from format 6
+//! on. The tenant's hash key has 64 secret bits, and is missing in the tenant's first entry.
 
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
-use crate::storage::row_numbers::TENANT_ROW;
+use crate::storage::row_numbers::{RANDOM_KEY, TENANT_ROW};
 use crate::values::failure::or_abort;
 use crate::{Entropy, Read, TenantId, Tx};
 
@@ -26,11 +27,16 @@ pub fn draw_entropy(tx: &mut Tx<'_>) -> Entropy {
 }
 
 pub(super) fn seed(tx: &Tx<'_>, drawn: &[u8]) -> [u8; 32] {
-    let row =
-        or_abort(tx.keyspace().get(&keyspace::key(tx.tenant(), PLATFORM_TABLE, TENANT_ROW, &())));
+    let read = |tenant: TenantId, number: u32| {
+        or_abort(tx.keyspace().get(&keyspace::key(tenant, PLATFORM_TABLE, number, &())))
+    };
+    let row = read(tx.tenant(), TENANT_ROW);
     let key = row.as_ref().map(|row| &row[..HASH_KEY_BYTES]);
     // A spec must have the same result in each tenant.
     let key =
         key.filter(|it| **it != derive_hash_key(SECRET_OF_SPECS, tx.tenant())).unwrap_or_default();
-    blake3::derive_key("onebox entropy of a request, version 1", &[key, drawn].concat())
+    let of_partition = read(TenantId::PLATFORM, RANDOM_KEY);
+    let of_partition: &[u8] = of_partition.as_deref().unwrap_or_default();
+    let material = [of_partition, key, drawn].concat();
+    blake3::derive_key("onebox entropy of a request, version 1", &material)
 }

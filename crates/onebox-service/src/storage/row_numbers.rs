@@ -191,4 +191,6 @@ row_numbers! {
     UNLISTED_KEY = 87;
     /// The addresses of the keys of erased persons, numbered from 1.
     OBSOLETE_KEY = 88;
+    /// The key of the random values of `crypto`.
+    RANDOM_KEY = 97;
 }

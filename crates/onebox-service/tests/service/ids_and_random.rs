@@ -1,6 +1,8 @@
 //! New ids and random numbers.
 
-use onebox_service::{Failure, Outcome, Read, Tx};
+use onebox_service::keyspace::{self, PLATFORM_TABLE};
+use onebox_service::row_numbers::RANDOM_KEY;
+use onebox_service::{Failure, KeyspaceMut, Outcome, Read, TenantId, Tx, untyped};
 
 use crate::fixture::{TestKeyspace, UNLIMITED, context, replay, run, run_ok, with_new_ids};
 
@@ -123,4 +125,19 @@ fn random_numbers_depend_only_on_the_seed() {
         .flat_map(|seed| draw(seed).chunks(8).map(<[u8]>::to_vec).collect::<Vec<_>>())
         .collect();
     assert_eq!(numbers.len(), 400, "every call and every seed returns a different number");
+}
+
+#[test]
+fn the_first_entropy_of_a_tenant_depends_on_the_key_of_its_partition() {
+    let draw = |key: [u8; 32]| {
+        let mut rows = TestKeyspace::default();
+        let row = keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, RANDOM_KEY, &());
+        rows.put(&row, &key).unwrap();
+        let ran = run(&mut rows, &context(UNLIMITED), |tx| {
+            Ok(untyped::draw_entropy(tx).bytes::<16>().to_vec())
+        });
+        ran.outcome.unwrap()
+    };
+    assert_eq!(draw([1; 32]), draw([1; 32]));
+    assert_ne!(draw([1; 32]), draw([2; 32]));
 }

@@ -369,6 +369,7 @@ impl Machine {
             limits: plan.limits,
             node: self.node,
             seed: self.random.next_u64(),
+            random_key: [1; 32],
             segment_bytes: plan.segment_bytes,
             cache_bytes: plan.cache_bytes,
             flush_bytes_target: plan.flush_bytes,

@@ -262,6 +262,7 @@ pub(crate) fn config() -> ReplicaConfig {
         limits: Limits::default(),
         node: LOG.node,
         seed: 1,
+        random_key: [1; 32],
         segment_bytes: LOG.segment_bytes,
         cache_bytes: 1 << 20,
         flush_bytes_target: 8 << 10,
