@@ -127,6 +127,10 @@ impl RecordedEvents {
     /// Adds the events and costs of a nested transaction.
     pub(crate) fn append(&mut self, nested: &RecordedEvents) {
         nested.iter().for_each(|(id, event)| self.push_encoded(id, event));
+        self.add_costs(nested);
+    }
+
+    pub(crate) fn add_costs(&mut self, nested: &RecordedEvents) {
         self.script_steps += nested.script_steps;
         self.fuel += nested.fuel;
         self.dry_run_cost += nested.dry_run_cost;

@@ -414,6 +414,12 @@ impl<'a> Tx<'a> {
         (self.access.meter, self.ids, self.random_calls) = (access.meter, ids, random_calls);
     }
 
+    /// Counts the budget and the random numbers of a fork whose rows and events are undone.
+    pub(crate) fn pay_for(&mut self, undone: ForkProgress) {
+        self.access.meter = undone.access.meter;
+        self.random_calls = undone.random_calls;
+    }
+
     /// Records an event and applies it immediately. Later reads of this request see the new rows.
     ///
     /// # Panics

@@ -3,6 +3,8 @@
 //! Invariant: a commit repeats every write in its order. The row hash of the request is then the
 //! one that a follower computes from the events.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
 use crate::author::context::RecordedEvents;
 use crate::runtime::prefetch::Overlay;
 use crate::storage::keyspace::EachRow;
@@ -13,6 +15,37 @@ struct Buffered<'a> {
     below: &'a dyn Keyspace,
     rows: Overlay<'a>,
     writes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+impl Tx<'_> {
+    /// Runs `work`, and undoes its events, timers, messages and new ids if it fails. The feature can
+    /// then continue. Undone work still uses the budget of the request.
+    ///
+    /// # Errors
+    /// Returns the error of `work`.
+    pub fn attempt<T, E>(
+        &mut self,
+        work: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let caller = self.caller();
+        let mut undone = None;
+        let result = run(self, caller, |mut trial| {
+            // A dry run around the attempt must see that the budget is exceeded.
+            let failure = match catch_unwind(AssertUnwindSafe(|| work(&mut trial))) {
+                Ok(Ok(value)) => return Ok((trial, value)),
+                Ok(Err(error)) => Ok(error),
+                Err(unwinding) => Err(unwinding),
+            };
+            let recorded = std::mem::take(&mut *trial.recorded);
+            undone = Some((recorded, trial.into_progress()));
+            Err(failure)
+        });
+        if let Some((recorded, progress)) = undone {
+            self.recorded.add_costs(&recorded);
+            self.pay_for(progress);
+        }
+        result.map_err(|failure| failure.unwrap_or_else(|unwinding| resume_unwind(unwinding)))
+    }
 }
 
 /// Runs `work` with a transaction of this caller. Its events and rows become part of `tx` only if

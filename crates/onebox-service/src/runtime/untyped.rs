@@ -229,3 +229,8 @@ macro_rules! platform_rows {
     )*};
 }
 platform_rows!(Tx, Reader, Rows);
+
+/// Returns the number of events of a transaction, including those of timers, messages and calls.
+pub fn event_count(tx: &Tx<'_>) -> usize {
+    tx.recorded.iter().len()
+}

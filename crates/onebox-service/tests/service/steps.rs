@@ -1,4 +1,4 @@
-//! Dry runs, and steps that fit the budget.
+//! Dry runs, attempts, and steps that fit the budget.
 
 use onebox_service::{Budget, Failure, Tx};
 
@@ -53,4 +53,36 @@ fn tables_can_be_named_step_and_dry_run() {
     }
     impl Tables for Tx<'_> {}
     run_ok(&mut TestKeyspace::default(), |tx| assert_eq!((tx.step(), tx.dry_run()), (1, 2)));
+}
+
+#[test]
+fn only_a_successful_attempt_leaves_events_and_rows() {
+    let recorded = run_ok(&mut TestKeyspace::default(), |tx| {
+        let failed: Result<(), u8> = tx.attempt(|tx| {
+            tx.record(put([item(1, "one", "a", 0)]));
+            tx.new_id();
+            Err(7)
+        });
+        assert_eq!(failed, Err(7));
+        let kept: Result<usize, u8> = tx.attempt(|tx| {
+            tx.record(put([item(2, "two", "a", 0)]));
+            Ok(items(tx).all().count())
+        });
+        assert_eq!(kept, Ok(1));
+        assert!(items(tx).get(&2u64).is_some());
+    });
+    assert_eq!(recorded.iter().len(), 1);
+}
+
+#[test]
+fn failed_attempts_use_the_budget_of_their_step() {
+    let budget = Budget { rows_read_max: 20, ..UNLIMITED };
+    let ran = run(&mut TestKeyspace::default(), &context(budget), |tx| {
+        let count = tx.run_within_budget(100, |tx, count| {
+            let fails = |id: &u64| tx.attempt(|tx| items(tx).get(id).ok_or(())).is_err();
+            (0..count as u64).filter(fails).count()
+        });
+        Ok(vec![count as u8])
+    });
+    assert_eq!(ran.outcome, Ok(vec![12]));
 }
