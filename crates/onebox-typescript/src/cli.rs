@@ -267,7 +267,10 @@ fn warn_of_ignored_rules(version: &Version) {
 
 fn check(Project { folder, version }: &Project) -> Result<(), String> {
     folder.as_deref().map_or(Ok(()), |it| crate::project::check_globals(it, &version.program))?;
-    project::warn_of_built_ins(&version.program);
+    let findings = project::check_built_ins(&version.program);
+    if !findings.is_empty() {
+        return Err(findings.join("\n"));
+    }
     folder.as_deref().map_or(Ok(()), check_types).map_err(|error| error.to_string())?;
     let count = check_project(&(Arc::clone(version) as _), folder.as_deref())?;
     print_line(&format!("{count} specs passed"))

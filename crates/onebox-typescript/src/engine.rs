@@ -6,7 +6,9 @@
 //! `flow`. `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
 //! `globals` has the parts of the web platform, and `legacy` runs `apply` without them.
 //! `prepare` runs the steps around a feature, and `secrets` hashes and signs for them.
+//! `catches` handles the refusals that a feature catches.
 
+mod catches;
 mod effects;
 mod flow;
 mod globals;

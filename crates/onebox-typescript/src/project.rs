@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs};
 
-pub(crate) use self::built_ins::warn_of_built_ins;
+pub(crate) use self::built_ins::check_built_ins;
 pub(crate) use self::inputs::inputs;
 pub(crate) use self::missing_globals::check_globals;
 pub(crate) use self::runtime_lock::upgrade_runtime;

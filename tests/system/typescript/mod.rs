@@ -5,6 +5,7 @@ mod encoding;
 mod engine;
 mod erased_person;
 mod intl;
+mod javascript;
 mod kafka;
 mod later_versions;
 mod library;

@@ -69,7 +69,7 @@ pub(super) fn use_first_runtime(project: &Project) {
     project.write("schema.lock", &lock.replace("# This project began with runtime 2.\n", ""));
 }
 
-fn project(name: &str) -> Project {
+pub(super) fn project(name: &str) -> Project {
     let project = Project::of("services/starter", name);
     for file in ["schema.lock", "runtime.lock", "src/list_items.ts", "src/workload.ts"] {
         fs::remove_file(project.path(file)).unwrap();
@@ -80,7 +80,7 @@ fn project(name: &str) -> Project {
 }
 
 /// Returns the value of an expression, or its error without the place.
-fn evaluate(server: &Server, code: &str) -> String {
+pub(super) fn evaluate(server: &Server, code: &str) -> String {
     let reply = server.connect().request(&Request::post("/run", &json!({ "code": code }))).json();
     let found = reply["text"].as_str().unwrap_or_else(|| text(&reply["detail"]));
     found.rsplit("changed nothing: ").next().unwrap().split(", at src").next().unwrap().to_owned()
@@ -342,6 +342,7 @@ feature(Run, (tx, request) => {
 apply(Stored, () => {
   console.log(day(), new Date().getYear());
 });
+globalThis.launch = Date.parse("2030-1-31");
 "##;
 
 #[test]
@@ -351,18 +352,18 @@ fn the_check_names_built_ins_that_differ_from_node() {
     project.write(SOURCE, BUILT_INS);
     let ran = project.command(&[]).arg("check").output().unwrap();
     expect![[r#"
-        warning: RegExp.$1 and the like are undefined; use the result of exec():
-          src/add_item.ts:7
-          src/add_item.ts:10
-        warning: a Date lacks getYear() and setYear(); use the full year:
+        warning: in replayed code such as apply, toDateString(), toTimeString(), getYear() and setYear() throw; see docs/reference/editions.md:
           src/add_item.ts:14
-        warning: in replayed code such as apply, toDateString() and toTimeString() throw; compute the value in a feature, and record it:
-          src/add_item.ts:14
+        warning: at the top level, this use of Date differs from Node; move it into a function; see docs/reference/editions.md:
+          src/add_item.ts:16
         warning: the log can reproduce the values of crypto in a feature or a workflow; they are safe as ids, but draw tokens and keys in the step prepare (see docs/build/logins.md):
           src/add_item.ts:10
           src/add_item.ts:11
+        onebox: RegExp.$1 and the like are undefined; use the result of exec():
+          src/add_item.ts:7
+          src/add_item.ts:10
     "#]].assert_eq(&String::from_utf8_lossy(&ran.stderr));
-    assert!(ran.status.success());
+    assert!(!ran.status.success());
 }
 
 /// Evaluates an expression with the `text` of an order: in `apply`, which notes the value, and then

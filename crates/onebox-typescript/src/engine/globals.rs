@@ -28,6 +28,7 @@ const MODULES: &[(&str, &str)] = &[
     ("intl_options", include_str!("globals/intl_options.js")),
     ("intl_patterns", include_str!("globals/intl_patterns.js")),
     ("intl_phrases", include_str!("globals/intl_phrases.js")),
+    ("node_dates", include_str!("globals/node_dates.js")),
     ("prepare", include_str!("globals/prepare.js")),
     ("url", include_str!("globals/url.js")),
     ("written_dates", include_str!("globals/written_dates.js")),

@@ -9,7 +9,7 @@ use onebox::Random;
 use onebox::workflow::Flow;
 use onebox_quickjs::{Stopped, Value as Js};
 use onebox_service::{
-    Caller, Code, Compactor, Entropy, Read, Reader, Refusal, Rows, Signer, Time, Tx,
+    Caller, Code, Compactor, Entropy, Read, Reader, Refusal, Rows, Signer, Time, Tx, untyped,
 };
 
 use super::operation::Operation;
@@ -47,22 +47,6 @@ impl Scope<'_, '_> {
             | Scope::Compaction(_)
             | Scope::Workflow(_)
             | Scope::Workload(_) => None,
-        }
-    }
-
-    /// Returns true if stored data relies on the same results from this code in a later release.
-    fn is_replayed(&self) -> bool {
-        match self {
-            Scope::TopLevel
-            | Scope::Apply(_)
-            | Scope::Conversion
-            | Scope::Compaction(_)
-            | Scope::Workflow(_) => true,
-            Scope::Feature(_)
-            | Scope::Query(_)
-            | Scope::Prepare(..)
-            | Scope::Finish(_)
-            | Scope::Workload(_) => false,
         }
     }
 
@@ -109,7 +93,12 @@ impl Session {
                               value in a feature, and record it in the event";
                 self.look_up(scope, &arguments[0])?.map_or_else(|| cannot(action), Ok)
             }
-            (IsReplayed, scope) => Ok(machine.boolean(scope.is_replayed())),
+            (DateRules, scope) => self.date_rules(scope),
+            // The script cannot catch this failure, because a replay of the event would lack it.
+            (RejectDate, Scope::Apply(_)) => {
+                cannot("parse this form of a date in edition 2026; record toISOString()")
+            }
+            (RejectDate, _) => Ok(machine.undefined()),
             (ConvertText, _) => self.convert_text(arguments),
             // `crypto.js` throws an error instead, which the script can catch.
             (RandomBytes, Scope::TopLevel) => Ok(machine.undefined()),
@@ -127,6 +116,14 @@ impl Session {
             (DecodeToken, _) => self.decode_token(arguments),
             (DryRun, Scope::Feature(tx)) => self.dry_run(tx, &arguments[0]),
             (DryRun, _) => cannot("start a dry run"),
+            (Attempt, Scope::Feature(tx)) => self.attempt(tx, &arguments[0]),
+            (Attempt, _) => cannot("start an attempt"),
+            // A run of edition 2026 keeps the events before a caught refusal.
+            (EventCount, Scope::Feature(tx)) if !self.is_legacy_run.get() => {
+                Ok(self.number(untyped::event_count(tx)))
+            }
+            (EventCount, _) => Ok(self.number(0)),
+            (KeepRefusal, _) => self.keep_refusal(arguments),
             (FindScript | RunScript | InstallScript, Scope::Feature(tx)) => {
                 self.use_hook(tx, operation, arguments)
             }

@@ -2,17 +2,30 @@
 //!
 //! They get engines of their own, because libraries test for globals when they load.
 
+mod dates;
+
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use onebox_quickjs::Stopped;
+use onebox_schema::model::Edition;
 use onebox_service::{Read, Rows};
 
+use super::catches;
 use super::program::{Globals, Program};
 use super::session::Session;
 use crate::message::Value;
 use crate::runtimes::FIRST_RUNTIME;
 
 impl Program {
+    /// Returns the text to compile. In edition 2026, a caught refusal keeps its events.
+    pub(super) fn executed_script(&self) -> Cow<'_, str> {
+        if self.schema.edition == Edition::E2026 || self.globals != Globals::Present {
+            return Cow::Borrowed(&self.script);
+        }
+        catches::watch(&self.script, &self.source_map)
+    }
+
     /// Returns the program for the version of these rows, unless it is this one.
     pub(super) fn older_for(&self, rows: &Rows<'_>) -> Option<&Arc<Program>> {
         let is_old = |version| self.runtimes.of_version(version) == FIRST_RUNTIME;

@@ -20,8 +20,8 @@ functions! {
     /// A function of the host.
     Operation:
     Get Scan Next Page IsComplete Put Update Delete EncodeToken DecodeToken
-    Load Intl ConvertText RandomBytes Secrets IsReplayed
-    DryRun FindScript RunScript InstallScript
+    Load Intl ConvertText RandomBytes Secrets DateRules RejectDate
+    DryRun Attempt EventCount KeepRefusal FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
     ContinueWith Group
@@ -34,7 +34,7 @@ functions! {
     /// A function of the runtime.
     Entry:
     Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf PreparedStep
-    Convert Restore Compact
+    Convert Restore Compact DateDifferences
     Retention Begin Advance Work Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

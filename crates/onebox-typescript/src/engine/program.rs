@@ -149,7 +149,7 @@ impl Program {
     fn start(self: &Arc<Self>, parts: usize) -> Result<(Rc<Session>, Vec<String>), String> {
         let script = self.bytecode.get_or_init(|| {
             let compiler = Machine::new([].into_iter(), START);
-            compiler.compile(SCRIPT_FILE, &self.script).map_err(|it| {
+            compiler.compile(SCRIPT_FILE, &self.executed_script()).map_err(|it| {
                 stack::describe(&compiler.take_stop(it), compiler.limits(), &self.source_map)
             })
         });
@@ -205,6 +205,7 @@ fn runtime(parts: usize, globals: Globals, has_rules: bool) -> &'static Bytecode
                     include_str!("runtime/globals.js"),
                     include_str!("runtime/values.js"),
                     include_str!("runtime/like_node.js"),
+                    include_str!("runtime/catches.js"),
                     include_str!("runtime/corrected_dates.js")
                 )
             }

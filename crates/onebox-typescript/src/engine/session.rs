@@ -33,7 +33,7 @@ pub(crate) struct Session {
     /// `None` only during the drop.
     machine: Option<Machine>,
     is_borrowed: bool,
-    /// The refusal with which the last call has ended.
+    /// The refusal with which the last call has ended, or that its `catch` could not undo.
     pub(super) refusal: Cell<Option<Refusal>>,
     pub(super) has_read_version: Cell<bool>,
     /// True in a workload, which refuses for the imported services.
@@ -98,7 +98,8 @@ impl Session {
                 Operation::ConvertText => self.convert_text(arguments),
                 Operation::Load => self.load_module(&arguments[0]),
                 // Any scope can call a helper.
-                Operation::IsReplayed => Ok(self.machine().boolean(true)),
+                Operation::DateRules => self.date_rules(&Scope::TopLevel),
+                Operation::EventCount | Operation::RejectDate => Ok(self.number(0)),
                 _ => self.fail("a value of a message cannot call onebox"),
             }
         })
@@ -147,11 +148,13 @@ impl Session {
     ) -> Result<Js<'m>, Stopped> {
         // A scan reads ahead, so it must not cross the border of the dry run.
         let scans = std::mem::take(&mut self.scans.borrow_mut().open);
+        let caught = self.refusal.take();
         let fits = tx.run_and_discard(|trial| {
             let run = || self.enter(Entry::Work, [work], &mut Scope::Feature(trial)).map(drop);
             self.machine().try_within(DRY_RUN_STEPS_MAX, run)
         });
         self.scans.borrow_mut().open = scans;
+        self.refusal.set(caught);
         Ok(self.machine().boolean(fits.unwrap_or(Ok(false))?))
     }
 

@@ -19,7 +19,7 @@ use crate::schema::table::Table;
 #[derive(Default)]
 pub(super) struct Scans {
     pub(super) open: BTreeMap<u32, BTreeMap<u64, untyped::Scan>>,
-    count: u64,
+    pub(super) count: u64,
 }
 
 impl Session {

@@ -1,8 +1,9 @@
-//! Warns of the built-ins that do not behave as in Node.
-//!
-//! Invariant: no finding fails the check, because released projects have passed it with such code.
+//! Names the lines that do not behave as in Node, or that differ between the editions.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use onebox_schema::model::Edition;
 
 use super::missing_globals::{Position, locator};
 use super::outline::Outline;
@@ -18,45 +19,94 @@ const LAST_MATCH: &[&str] = &[
     "RegExp.leftContext",
     "RegExp.rightContext",
 ];
-const SHORT_YEARS: &[&str] = &[".getYear()", ".setYear("];
-const DATE_TEXTS: &[&str] = &[".toDateString()", ".toTimeString()"];
+const FAILING_DATES: &[&str] = &[".getYear()", ".setYear(", ".toDateString()", ".toTimeString()"];
 const DRAWS: &[&str] = &[".getRandomValues", ".randomUUID"];
 const REPLAYED_ROLES: &[&str] = &["apply", "compact", "convert", "workflow"];
+const SEE_EDITIONS: &str = "see docs/reference/editions.md";
 
-pub(crate) fn warn_of_built_ins(program: &Program) {
+/// Files, and lines from 1.
+type Places = BTreeSet<(String, u32)>;
+
+/// Prints the warnings, and returns the findings that fail the check.
+pub(crate) fn check_built_ins(program: &Arc<Program>) -> Vec<String> {
     // A bundle from another tool can lack its source map.
-    let Ok(to_source) = locator(&program.source_map) else { return };
-    let warn = |uses: Vec<Position>, problem: &str| {
-        let places = uses.into_iter().filter_map(&to_source);
-        let places = BTreeSet::from_iter(places.map(|(file, (line, _))| (file, line + 1)));
-        if !places.is_empty() {
-            let lines = places.iter().map(|(file, line)| format!("\n  {file}:{line}"));
-            eprintln!("warning: {problem}:{}", String::from_iter(lines));
-        }
+    let Ok(to_source) = locator(&program.source_map) else { return Vec::new() };
+    let places = |uses: Vec<Position>| {
+        let found = uses.into_iter().filter_map(&to_source);
+        Places::from_iter(found.map(|(file, (line, _))| (file, line + 1)))
     };
+    let is_own = |at: Position| to_source(at).is_some_and(|(file, _)| !is_library(&file));
     let outline = Outline::of(&program.script);
+    let has_globals = program.runtime() != FIRST_RUNTIME;
+
+    let last_match = "RegExp.$1 and the like are undefined; use the result of exec()";
+    let (rejected, tolerated): (Vec<_>, Vec<_>) =
+        outline.uses(LAST_MATCH).into_iter().partition(|at| has_globals && is_own(*at));
+    let mut errors = Vec::from_iter(describe(&places(rejected), last_match));
+    warn(&places(tolerated), last_match);
     warn(
-        outline.uses(LAST_MATCH),
-        "RegExp.$1 and the like are undefined; use the result of exec()",
+        &places(outline.uses(&["Atomics.waitAsync("])),
+        "Atomics.waitAsync() is missing; use flow.sleep()",
     );
-    warn(outline.uses(SHORT_YEARS), "a Date lacks getYear() and setYear(); use the full year");
-    warn(outline.uses(&["Atomics.waitAsync("]), "Atomics.waitAsync() is missing; use flow.sleep()");
-    if program.runtime() == FIRST_RUNTIME {
+    warn_of_dates(program, &outline, &places);
+    if has_globals {
         warn(
-            outline.uses(DATE_TEXTS),
-            "in runtime 1, toDateString() and toTimeString() throw; \
-             run `onebox build --upgrade-runtime`",
+            &places(outline.uses_by(&["feature", "workflow"], DRAWS)),
+            "the log can reproduce the values of crypto in a feature or a workflow; they are safe \
+             as ids, but draw tokens and keys in the step prepare (see docs/build/logins.md)",
         );
-        return;
     }
-    warn(
-        outline.uses_by(REPLAYED_ROLES, DATE_TEXTS),
-        "in replayed code such as apply, toDateString() and toTimeString() throw; \
-         compute the value in a feature, and record it",
-    );
-    warn(
-        outline.uses_by(&["feature", "workflow"], DRAWS),
-        "the log can reproduce the values of crypto in a feature or a workflow; they are safe as \
-         ids, but draw tokens and keys in the step prepare (see docs/build/logins.md)",
-    );
+
+    let changes = places(outline.changes_for_apply(&is_own));
+    let shared = "a feature changes a variable that apply uses, so a replay would write other \
+                  rows; put the value into the event";
+    if program.schema.edition == Edition::E2026 {
+        warn(&changes, &format!("{shared}; {SEE_EDITIONS}"));
+        let caught = "if this catch receives a refusal, the events of its try block stay, and \
+                      edition 2027 refuses the request; use tx.attempt";
+        warn(&places(outline.catches_after_events()), &format!("{caught}; {SEE_EDITIONS}"));
+    } else {
+        errors.extend(describe(&changes, shared));
+    }
+    errors
+}
+
+fn warn_of_dates(
+    program: &Arc<Program>,
+    outline: &Outline<'_>,
+    places: &dyn Fn(Vec<Position>) -> Places,
+) {
+    let failure = "toDateString(), toTimeString(), getYear() and setYear() throw";
+    if program.runtime() == FIRST_RUNTIME {
+        let problem = format!("in runtime 1, {failure}; run `onebox build --upgrade-runtime`");
+        warn(&places(outline.uses(FAILING_DATES)), &problem);
+    } else if program.schema.edition_since_version > 1 {
+        let (roles, code) = match program.schema.edition {
+            Edition::E2026 => (REPLAYED_ROLES, "replayed code such as apply"),
+            Edition::E2027 => (&["convert"][..], "a conversion of an upgraded project"),
+        };
+        let problem = format!("in {code}, {failure}; {SEE_EDITIONS}");
+        warn(&places(outline.uses_by(roles, FAILING_DATES)), &problem);
+        let problem =
+            "at the top level, this use of Date differs from Node; move it into a function";
+        warn(
+            &program.date_differences().unwrap_or_default(),
+            &format!("{problem}; {SEE_EDITIONS}"),
+        );
+    }
+}
+
+fn is_library(file: &str) -> bool {
+    file.contains("node_modules/")
+}
+
+fn warn(places: &Places, problem: &str) {
+    if let Some(text) = describe(places, problem) {
+        eprintln!("warning: {text}");
+    }
+}
+
+fn describe(places: &Places, problem: &str) -> Option<String> {
+    let lines = places.iter().map(|(file, line)| format!("\n  {file}:{line}"));
+    (!places.is_empty()).then(|| format!("{problem}:{}", String::from_iter(lines)))
 }

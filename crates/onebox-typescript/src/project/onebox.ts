@@ -206,6 +206,8 @@ export interface Tx extends Reader {
   isPersonErased(id: bigint | number | string | Uint8Array): boolean;
   /** Executes the next step of large work soon after this request. */
   continueWith<T>(method: Method<T, unknown>, request: Input<T>): void;
+  /** Runs `work`. If it throws, undoes its events, timers and messages, and throws the error. */
+  attempt<T>(work: (tx: Tx) => T): T;
   /** Discards the events of `work`. Returns `undefined` if it is too large for this request. */
   runAndDiscard<T>(work: (tx: Tx) => T): { value: T } | undefined;
   /** Halves `itemsMax` until a dry run of `work` fits, and then runs it. */
@@ -429,7 +431,7 @@ interface Api {
   /** Ends the request, and undoes its events. */
   refuse<T>(type: Refusal<T>, fields: Input<T>): never;
   refuse(code: Code, message: string): never;
-  /** Describes a `refuse()` or a `FlowError`, and throws other errors. Earlier events stay. */
+  /** Describes a `refuse()` or a `FlowError`, and throws other errors. */
   asRefusal(error: unknown): Refused;
   isFlowError(error: unknown): error is FlowError;
   specs<T, R>(method: Method<T, R>, list: (spec: (name: string) => Given<T, R>) => Spec[]): void;

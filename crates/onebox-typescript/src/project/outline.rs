@@ -1,7 +1,9 @@
 //! Finds the lines of a script that use a built-in, directly or through other declarations.
 //!
 //! It relies on the output of esbuild: a statement of the top level is indented by two spaces, and
-//! no local name hides its name. The result is an estimate, so it must only cause warnings.
+//! no local name hides its name. The result is an estimate, so an error needs a narrow pattern.
+
+mod shared_state;
 
 use std::collections::BTreeSet;
 

@@ -129,6 +129,20 @@ const tx = {
   erasePerson: (id) => host.ErasePerson(personOf(id)),
   isPersonErased: (id) => host.IsPersonErased(personOf(id)),
   continueWith: (method, request) => host.ContinueWith(host.Now(), method, request),
+  attempt(work) {
+    /** @type {{ value?: Foreign, error?: unknown }} */
+    const result = {};
+    host.Attempt(() => {
+      try {
+        result.value = work(tx);
+      } catch (error) {
+        result.error = error;
+      }
+      return "value" in result;
+    });
+    if ("error" in result) throw result.error;
+    return result.value;
+  },
   runAndDiscard(work) {
     const result = dryRun(work);
     if (result?.refusal) throw result.refusal;

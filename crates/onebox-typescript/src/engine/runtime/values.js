@@ -27,7 +27,8 @@ root.ToJson = (whole) => {
 };
 
 api.time = (date) => {
-  const millis = new Date(date ?? NaN).getTime();
+  // `Date` would guess the meaning of "01-02-03 12:00".
+  const millis = typeof date === "string" ? parseReleasedDate(date) : +new Date(date ?? NaN);
   const text = typeof date === "string" ? date.trim() : "";
   // `Date` turns February 30 into a day of March, and drops the digits after the milliseconds.
   const [day] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];

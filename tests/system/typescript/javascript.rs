@@ -1,0 +1,113 @@
+//! Dates, caught refusals and shared variables, in both editions.
+
+use super::runtimes::{evaluate, project};
+use super::shop::SOURCE;
+use super::{Project, check_error};
+
+/// `store` appends a text to the note, and `inApply` appends the value of an expression.
+const CODE: &str = r##"// @ts-nocheck
+import { apply, asRefusal, feature, refuse } from "#onebox";
+import { Run, Stored } from "#schema";
+feature(Run, (tx, { code }) => {
+  const note = () => tx.notes.get(1)?.text ?? "";
+  const inApply = (text) => (tx.record(Stored, { inner: { text } }), note());
+  const store = (text) => inApply(JSON.stringify(text));
+  const no = () => refuse("ABORTED", "no");
+  const caught = (work) => { try { work(); } catch {} return note(); };
+  const rethrown = (work) => { try { work(); } catch (error) { throw error; } };
+  const template = `
+    try {
+    } catch {
+  `;
+  const names = { tx, note, inApply, store, no, caught, rethrown, template };
+  return { text: `${new Function(...Object.keys(names), `return ${code}`)(...Object.values(names))}` };
+});
+apply(Stored, (rows, { inner }) => {
+  const text = (rows.notes.get(1)?.text ?? "") + new Function(`return ${inner.text}`)();
+  rows.notes.put({ id: 1, text });
+});
+"##;
+
+const SHARED: &str = r##"// @ts-nocheck
+import { apply, feature, refuse } from "#onebox";
+import { Run, Stored } from "#schema";
+let last = "", calls = 0;
+const seen = [], cache = new Map(), rates = new Map();
+const counter = { count: 0, raise() { this.count++; } };
+const addRate = (name) => rates.set(name, 1);
+const euro = addRate("EUR");
+const lengthOf = (text) => cache.get(text) ?? cache.set(text, text.length).get(text);
+function remember(code) { seen.push(code); }
+function regret(tx) { tx.record(Stored, {}); refuse("ABORTED", "last = 1"); }
+feature(Run, (tx, { code }) => {
+  last = code;
+  counter.raise();
+  remember(code, calls++, euro, lengthOf(code), last === code);
+  try { regret(tx); } catch {}
+  try { tx.attempt(regret); } catch {}
+  return {};
+});
+apply(Stored, (rows) => {
+  rows.notes.put({ id: 1, text: [last, seen, counter.count, rates.size, lengthOf("")].join() });
+});
+"##;
+
+fn project_of(edition: u32, name: &str, code: &str) -> Project {
+    let project = project(&format!("{name}-{edition}"));
+    project.edit("starter.proto", "newest_version: 1", &format!("edition: {edition}"));
+    project.write(SOURCE, code);
+    project
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
+    let project = project_of(2027, "javascript", CODE);
+    let server = project.serve(&[], &[]);
+    let check =
+        |code: &str, expected: &str| assert_eq!(evaluate(&server, code), expected, "{code}");
+    let advice = "no (the catch at src/add_item.ts:9 cannot undo the events of its try block; use \
+                  tx.attempt there)";
+    check("caught(() => no(store('x')))", advice);
+    check("tx.attempt(() => caught(() => no(store('x'))))", advice);
+    check("rethrown(() => no(store('x')))", "no");
+    check("store('a'), caught(no)", "a");
+    check("caught(() => tx.attempt(() => rethrown(() => no(store('x')))))", "a");
+    check("caught(() => tx.runAndDiscard(() => rethrown(() => no(store('x')))))", "a");
+    check("tx.attempt(() => store('b')), note()", "ab");
+    check("template.includes('onebox')", "false");
+    check("inApply(`String(new Date('1.2.30')).slice(0, 15)`)", "abWed Jan 02 2030");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn edition_2026_keeps_its_caught_events_and_the_dates_of_its_apply() {
+    let project = project_of(2026, "javascript", CODE);
+    let server = project.serve(&[], &[]);
+    let check =
+        |code: &str, expected: &str| assert_eq!(evaluate(&server, code), expected, "{code}");
+    check("caught(() => no(store('x')))", "x");
+    check("['1.2.30', 'room 1', '2030-1-31'].map(Date.parse)", "NaN,NaN,1896048000000");
+    check(
+        "inApply(`[Date.parse('2030-1-31'), typeof new Date().getYear, new Date(0)]`)",
+        "xNaN,undefined,Thu, 01 Jan 1970 00:00:00 GMT",
+    );
+    let error = evaluate(&server, "Date.parse('2030-1-31'), inApply(`Date.parse('2030-1-31')`)");
+    assert!(error.contains("apply cannot parse this form of a date"), "{error}");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_check_names_a_variable_that_a_feature_changes_for_apply() {
+    let lines = ":\n  src/add_item.ts:10\n  src/add_item.ts:13\n  src/add_item.ts:14\n";
+    let new = project_of(2027, "shared", SHARED);
+    check_error(new.run("check"), &format!("put the value into the event{lines}"));
+
+    let old = project_of(2026, "shared", SHARED);
+    let ran = old.command(&[]).arg("check").output().unwrap();
+    let warnings = String::from_utf8(ran.stderr).unwrap();
+    assert!(ran.status.success(), "{warnings}");
+    assert!(warnings.contains(&format!("{lines}warning: if this catch")), "{warnings}");
+    assert!(warnings.contains("editions.md:\n  src/add_item.ts:16\n"), "{warnings}");
+    assert!(!warnings.contains("src/add_item.ts:17"), "{warnings}");
+}
