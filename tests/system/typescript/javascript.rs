@@ -44,7 +44,7 @@ feature(Run, (tx, { code }) => {
   counter.raise();
   remember(code, calls++, euro, lengthOf(code), last === code);
   try { regret(tx); } catch {}
-  try { tx.attempt(regret); } catch {}
+  try { tx.runOrUndo(regret); } catch {}
   return {};
 });
 apply(Stored, (rows) => {
@@ -67,14 +67,15 @@ fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
     let check =
         |code: &str, expected: &str| assert_eq!(evaluate(&server, code), expected, "{code}");
     let advice = "no (the catch at src/add_item.ts:9 cannot undo the events of its try block; use \
-                  tx.attempt there)";
+                  tx.runOrUndo there)";
     check("caught(() => no(store('x')))", advice);
-    check("tx.attempt(() => caught(() => no(store('x'))))", advice);
+    check("tx.runOrUndo(() => caught(() => no(store('x'))))", advice);
     check("rethrown(() => no(store('x')))", "no");
     check("store('a'), caught(no)", "a");
-    check("caught(() => tx.attempt(() => rethrown(() => no(store('x')))))", "a");
+    check("caught(() => tx.runOrUndo(() => rethrown(() => no(store('x')))))", "a");
     check("caught(() => tx.runAndDiscard(() => rethrown(() => no(store('x')))))", "a");
-    check("tx.attempt(() => store('b')), note()", "ab");
+    check("tx.runOrUndo(() => store('b')), note()", "ab");
+    check("new Date(0)", "Thu Jan 01 1970 00:00:00 GMT+0000 (Coordinated Universal Time)");
     check("template.includes('onebox')", "false");
     check("inApply(`String(new Date('1.2.30')).slice(0, 15)`)", "abWed Jan 02 2030");
 }
@@ -87,6 +88,7 @@ fn edition_2026_keeps_its_caught_events_and_the_dates_of_its_apply() {
     let check =
         |code: &str, expected: &str| assert_eq!(evaluate(&server, code), expected, "{code}");
     check("caught(() => no(store('x')))", "x");
+    check("new Date(0)", "Thu, 01 Jan 1970 00:00:00 GMT");
     check("['1.2.30', 'room 1', '2030-1-31'].map(Date.parse)", "NaN,NaN,1896048000000");
     check(
         "inApply(`[Date.parse('2030-1-31'), typeof new Date().getYear, new Date(0)]`)",

@@ -23,7 +23,7 @@ impl Tx<'_> {
     ///
     /// # Errors
     /// Returns the error of `work`.
-    pub fn attempt<T, E>(
+    pub fn run_or_undo<T, E>(
         &mut self,
         work: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<T, E> {

@@ -58,13 +58,13 @@ fn tables_can_be_named_step_and_dry_run() {
 #[test]
 fn only_a_successful_attempt_leaves_events_and_rows() {
     let recorded = run_ok(&mut TestKeyspace::default(), |tx| {
-        let failed: Result<(), u8> = tx.attempt(|tx| {
+        let failed: Result<(), u8> = tx.run_or_undo(|tx| {
             tx.record(put([item(1, "one", "a", 0)]));
             tx.new_id();
             Err(7)
         });
         assert_eq!(failed, Err(7));
-        let kept: Result<usize, u8> = tx.attempt(|tx| {
+        let kept: Result<usize, u8> = tx.run_or_undo(|tx| {
             tx.record(put([item(2, "two", "a", 0)]));
             Ok(items(tx).all().count())
         });
@@ -79,7 +79,7 @@ fn failed_attempts_use_the_budget_of_their_step() {
     let budget = Budget { rows_read_max: 20, ..UNLIMITED };
     let ran = run(&mut TestKeyspace::default(), &context(budget), |tx| {
         let count = tx.run_within_budget(100, |tx, count| {
-            let fails = |id: &u64| tx.attempt(|tx| items(tx).get(id).ok_or(())).is_err();
+            let fails = |id: &u64| tx.run_or_undo(|tx| items(tx).get(id).ok_or(())).is_err();
             (0..count as u64).filter(fails).count()
         });
         Ok(vec![count as u8])

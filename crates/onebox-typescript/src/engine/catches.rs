@@ -1,6 +1,6 @@
 //! Keeps a caught refusal from leaving half of its work behind.
 //!
-//! `tx.attempt` undoes that work. A plain `catch` cannot, so the refusal still ends the request if
+//! `tx.runOrUndo` undoes that work. A plain `catch` cannot, so the refusal ends the request if
 //! the `try` block has recorded an event. Each `try` and `catch` therefore begins with a call of
 //! `runtime/catches.js`. Invariant: the added code moves no statement, so the source map stays valid.
 
@@ -65,7 +65,7 @@ impl Session {
         let earlier = self.refusal.take();
         let last_scan = self.scans.borrow().count;
         let result =
-            tx.attempt(|trial| match self.enter(Entry::Work, [work], &mut Scope::Feature(trial)) {
+            tx.run_or_undo(|trial| match self.enter(Entry::Work, [work], &mut Scope::Feature(trial)) {
                 Ok(returned) if returned.kind() == JsKind::Boolean(true) => Ok(()),
                 ended => Err(ended.err()),
             });
@@ -88,7 +88,7 @@ impl Session {
     ) -> Result<Js<'m>, Stopped> {
         let mut refusal = self.refusal_of(name, detail)?;
         refusal.message = format!(
-            "{} (the catch at {} cannot undo the events of its try block; use tx.attempt there)",
+            "{} (the catch at {} cannot undo the events of its try block; use tx.runOrUndo there)",
             refusal.message,
             self.text(place)?
         );

@@ -63,7 +63,7 @@ pub(crate) fn check_built_ins(program: &Arc<Program>) -> Vec<String> {
     if program.schema.edition == Edition::E2026 {
         warn(&changes, &format!("{shared}; {SEE_EDITIONS}"));
         let caught = "if this catch receives a refusal, the events of its try block stay, and \
-                      edition 2027 refuses the request; use tx.attempt";
+                      edition 2027 refuses the request; use tx.runOrUndo";
         warn(&places(outline.catches_after_events()), &format!("{caught}; {SEE_EDITIONS}"));
     } else {
         errors.extend(describe(&changes, shared));

@@ -207,7 +207,7 @@ export interface Tx extends Reader {
   /** Executes the next step of large work soon after this request. */
   continueWith<T>(method: Method<T, unknown>, request: Input<T>): void;
   /** Runs `work`. If it throws, undoes its events, timers and messages, and throws the error. */
-  attempt<T>(work: (tx: Tx) => T): T;
+  runOrUndo<T>(work: (tx: Tx) => T): T;
   /** Discards the events of `work`. Returns `undefined` if it is too large for this request. */
   runAndDiscard<T>(work: (tx: Tx) => T): { value: T } | undefined;
   /** Halves `itemsMax` until a dry run of `work` fits, and then runs it. */

@@ -21,7 +21,9 @@ function keepsDifference() {
 function correctFormat(name, format) {
   const { [name]: released, toUTCString } = dates;
   dates[name] = function () {
-    if (keepsDifference()) return released.call(this);
+    // A feature of edition 2026 may look up a key that `apply` has built from `toString()`.
+    const isKept = keepsDifference() || (name === "toString" && host.DateRules() !== "node");
+    if (isKept) return released.call(this);
     const text = toUTCString.call(this);
     if (text === "Invalid Date") return text;
     const [weekday, day, month, year, time] = text.split(/,? /);

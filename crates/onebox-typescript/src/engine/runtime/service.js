@@ -129,7 +129,7 @@ const tx = {
   erasePerson: (id) => host.ErasePerson(personOf(id)),
   isPersonErased: (id) => host.IsPersonErased(personOf(id)),
   continueWith: (method, request) => host.ContinueWith(host.Now(), method, request),
-  attempt(work) {
+  runOrUndo(work) {
     /** @type {{ value?: Foreign, error?: unknown }} */
     const result = {};
     host.Attempt(() => {

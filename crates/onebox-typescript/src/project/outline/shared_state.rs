@@ -22,7 +22,7 @@ const EFFECTS: &[&str] = &[
     ".installScript(",
 ];
 /// These blocks undo their own events, or belong to a workflow.
-const UNDOING: &[&str] = &[".attempt(", ".runAndDiscard(", ".transact(", "await "];
+const UNDOING: &[&str] = &[".runOrUndo(", ".runAndDiscard(", ".transact(", "await "];
 const CHANGING_METHODS: &str = "clear|delete|fill|pop|push|reverse|shift|splice|unshift";
 const COLLECTIONS: &[&str] = &["new Map(", "new Set("];
 const FILLS_OF_CACHES: [&str; 3] = [".set(", " ??= ", " ||= "];
