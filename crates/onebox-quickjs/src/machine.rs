@@ -331,6 +331,19 @@ impl Machine {
         }
     }
 
+    /// Unwinds if the host has unwound with such a payload. The machine can continue then.
+    pub fn unwind_if(&self, accepts: fn(&(dyn Any + Send)) -> bool) {
+        if self.is_abandoned() {
+            return;
+        }
+        let is_accepted =
+            |stop: &mut Stop| matches!(&stop.cause, Cause::Unwound(it) if accepts(&**it));
+        let stop = self.shared.stop.borrow_mut().take_if(is_accepted);
+        if let Some(Stop { cause: Cause::Unwound(payload), .. }) = stop {
+            resume_unwind(payload);
+        }
+    }
+
     /// Runs the reactions of settled promises, until none is left. Fails with an `Error` that no
     /// handler has received. Other rejections can get their handlers later.
     pub fn run_jobs<'m>(&'m self, host: &mut Host<'_, 'm>) -> Result<(), Stopped> {

@@ -544,6 +544,18 @@ impl<'c> Comparison<'c> {
                     old_index.fields.join(", ")
                 )));
             }
+            for number in numbers(old_row, &old_index.fields).into_iter().flatten() {
+                let field = &new_row.fields[&number];
+                let label = &old_row.fields[&number].label;
+                if field.label != *label {
+                    return Err(fail(format!(
+                        "`{}` changed from {label} to {}, but an index of table `{name}` stores an \
+                         absent value and a default differently; restore the field, or declare a \
+                         new table with a new id",
+                        field.name, field.label
+                    )));
+                }
+            }
         }
         Ok(())
     }

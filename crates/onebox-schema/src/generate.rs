@@ -51,7 +51,7 @@ pub(crate) fn module(
     text.push_str(&sendable::text(model));
     text.push_str(&sendable::replies_text(model));
     text.push_str(&calls::text(model, public));
-    text.push_str(&tables::text(model));
+    text.push_str(&tables::text(model, public));
     text.push_str(&declared::text(model));
     text.push_str(&workflows::text(model));
     text.push_str(&functions::text(model));

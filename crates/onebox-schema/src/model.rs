@@ -35,7 +35,7 @@ mod rust_names;
 mod secrets;
 pub(crate) mod services;
 mod shared_types;
-mod tables;
+pub(crate) mod tables;
 mod timers;
 pub mod webhooks;
 pub mod well_known;
@@ -215,6 +215,15 @@ impl Index {
         })
     }
 
+    pub fn has_optional_field(&self) -> bool {
+        self.fields.iter().any(|field| field.is_optional)
+    }
+
+    /// Returns true if a row can lack one of the fields.
+    pub fn can_be_absent(&self) -> bool {
+        self.fields.iter().any(|field| field.is_optional || field.kind == KeyKind::Time)
+    }
+
     /// Returns false if the last field is personal, and thus has no order.
     pub fn has_ranges(&self) -> bool {
         self.fields.last().is_some_and(|field| !field.is_personal)
@@ -225,7 +234,10 @@ impl Index {
 #[derive(Clone)]
 pub struct KeyField {
     pub name: String,
+    pub number: u32,
     pub kind: KeyKind,
+    /// The field is declared `optional`. A time can be absent without that.
+    pub is_optional: bool,
     pub is_personal: bool,
 }
 

@@ -95,7 +95,10 @@ fn table_shape(lock: &Lock, table: &LockedTable) -> String {
 fn numbers(lock: &Lock, table: &LockedTable, names: &[String]) -> String {
     let fields = &lock.messages[&table.row].fields;
     let number = |name: &String| fields.iter().find(|(_, field)| field.name == *name);
-    Vec::from_iter(names.iter().filter_map(number).map(|(number, _)| number.to_string())).join("+")
+    let words = names.iter().filter_map(number).map(|(number, field)| {
+        format!("{number}{}", if field.label == "optional" { "?" } else { "" })
+    });
+    Vec::from_iter(words).join("+")
 }
 
 fn parts_of(lock: &Lock, open_version: u32) -> Parts {

@@ -10,6 +10,7 @@ use protox::file::{File, FileResolver};
 
 use crate::{Compiled, SchemaErrors, compile, compile_sources};
 
+mod absent;
 mod calls;
 mod compatibility;
 mod compatibility_of_calls;

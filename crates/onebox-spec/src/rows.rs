@@ -1,9 +1,11 @@
 //! Computes the keys of the rows in a spec. The keys equal those of the generated code.
 
+use onebox_service::key_fields::{KeyFields, NULL, has_null};
 use onebox_service::keyspace::pack_onto;
 use onebox_service::spec::GivenRow;
+use onebox_service::table::Absence;
 use onebox_service::{FieldInfo, TableInfo, Timestamp};
-use prost_reflect::{DynamicMessage, Value};
+use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 
 use crate::catalogue::{Catalogue, decode};
 
@@ -14,18 +16,26 @@ pub(crate) fn given_row(
     bytes: Vec<u8>,
 ) -> Result<GivenRow, String> {
     let row = decode(catalogue.message(table.row), &bytes)?;
-    let key = pack(&row, table.key);
+    let key = pack(&row, table.key, Absence::Never);
     let index_keys = table.indexes.iter().map(|index| {
-        [&pack(&row, index.fields)[..], if index.unique { &[] } else { &key[..] }].concat()
+        let fields = pack(&row, index.fields, index.absence);
+        [&fields[..], if index.unique && !has_null(&fields) { &[] } else { &key[..] }].concat()
     });
     let index_keys = index_keys.collect();
     Ok(GivenRow { table: table.id, message: table.row, bytes, key, index_keys })
 }
 
-fn pack(row: &DynamicMessage, fields: &[FieldInfo]) -> Vec<u8> {
+fn pack(row: &DynamicMessage, fields: &[FieldInfo], absence: Absence) -> Vec<u8> {
+    let has_nulls =
+        !matches!(absence, Absence::Never | Absence::NullSince { version: u32::MAX, .. });
     let mut key = Vec::new();
     for field in fields {
-        match &*row.get_field_by_name(field.name).expect("a row has the fields of its keys") {
+        let declared = row.descriptor().get_field_by_name(field.name);
+        let declared = declared.expect("a row has the fields of its keys");
+        let is_null = has_nulls && declared.supports_presence() && !row.has_field(&declared);
+        match &*row.get_field(&declared) {
+            Value::Message(_) if is_null => key.extend_from_slice(Timestamp::ABSENT),
+            _ if is_null => key.push(NULL),
             Value::Bool(value) => pack_onto(value, &mut key),
             Value::I32(value) | Value::EnumNumber(value) => pack_onto(value, &mut key),
             Value::I64(value) => pack_onto(value, &mut key),

@@ -119,7 +119,7 @@ struct Reads<'r> {
     query: &'r Query<'r>,
     /// The rows and events that the cursors have passed to SQLite.
     rows: Cell<u64>,
-    /// An index stores an absent time as 1970, but SQL sorts NULL before all times. A sorted scan
+    /// Edition 2026 stores an absent time as 1970, but SQL sorts NULL first. A sorted scan
     /// that meets such a time clears this flag and fails. SQLite then sorts in a second execution.
     trusts_time_order: Cell<bool>,
     /// The tables and positions of text columns that the query compares with numbers. '1' and '01'

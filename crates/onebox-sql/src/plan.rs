@@ -56,6 +56,8 @@ pub(crate) struct IndexColumn {
     pub(crate) has_ranges: bool,
     /// The index sorts the column as SQL does.
     pub(crate) has_order: bool,
+    /// Several rows with NULL in this column can be equal in all columns of the index.
+    pub(crate) has_ties: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -119,6 +121,9 @@ fn direction(
 ) -> Option<Direction> {
     let terms = order.iter().filter(|(column, _)| fixed.iter().all(|it| it.column != *column));
     let (_, direction) = *terms.clone().next()?;
+    if free.iter().any(|it| it.has_ties) && terms.clone().count() > free.len() {
+        return None;
+    }
     // Terms after the last column have no effect, because the columns are unique.
     let mut pairs = terms.zip(free);
     pairs.all(|(term, of)| of.has_order && *term == (of.column, direction)).then_some(direction)

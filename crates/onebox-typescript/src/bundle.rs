@@ -10,6 +10,7 @@ use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
 use onebox_schema::SchemaErrors;
 use onebox_schema::load::Checked;
+use onebox_schema::model::Model;
 use onebox_service::function::registry::BUNDLE_BYTES_MAX;
 use onebox_service::function::services::{FORMAT_5_MAGIC, FORMAT_6_MAGIC};
 use prost::Message;
@@ -59,27 +60,18 @@ impl SchemaSource {
     pub(crate) fn check(&self) -> Result<Checked, SchemaErrors> {
         Checked::of_texts(self.files.clone(), &self.main, self.lock.as_deref())
     }
+}
 
-    fn needs_format_6(&self) -> bool {
-        // The search in the text saves some schemas a check.
-        let words = ["timer", "edition", "fields", "hidden"];
-        self.files.values().any(|text| words.iter().any(|word| text.contains(*word)))
-            && self.check().is_ok_and(|Checked { model, .. }| {
-                model.imports.iter().chain([&model]).any(|it| {
-                    it.names_edition()
-                        || it.methods.iter().any(|it| it.timer_key().is_some())
-                        || it.methods.iter().any(|it| it.names_published_fields())
-                })
-            })
-    }
+fn needs_format_6(model: &Model) -> bool {
+    model.names_edition()
+        || model.methods.iter().any(|it| it.timer_key().is_some() || it.names_published_fields())
+        || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.has_optional_field())
+        || model.imports.iter().any(needs_format_6)
+}
 
-    fn needs_format_5(&self) -> bool {
-        self.check().is_ok_and(|checked| {
-            let mut indexes = checked.model.tables.iter().flat_map(|table| &table.indexes);
-            indexes.any(|index| index.unique && index.since_version > 1)
-                || checked.model.has_personal_fields()
-        })
-    }
+fn needs_format_5(model: &Model) -> bool {
+    let mut indexes = model.tables.iter().flat_map(|table| &table.indexes);
+    indexes.any(|index| index.unique && index.since_version > 1) || model.has_personal_fields()
 }
 
 impl Bundle {
@@ -99,9 +91,10 @@ impl Bundle {
 
     /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
     fn magic(&self) -> &'static [u8] {
-        if self.schema.needs_format_6() {
+        let model = self.schema.check().ok().map(|checked| checked.model);
+        if model.as_ref().is_some_and(needs_format_6) {
             FORMAT_6_MAGIC
-        } else if self.runtimes.is_empty() && !self.schema.needs_format_5() {
+        } else if self.runtimes.is_empty() && !model.as_ref().is_some_and(needs_format_5) {
             MAGIC
         } else {
             FORMAT_5_MAGIC

@@ -10,8 +10,9 @@ pub(crate) mod shape;
 mod wire;
 
 use onebox::private::{MaskPaths, pack};
+use onebox_service::key_fields::{KeyFields, NULL};
 
-use self::shape::{Kind, Shape};
+use self::shape::{Field, Kind, Shape};
 
 /// The values of a message, in the order of [`Shape::fields`].
 pub(crate) type Message = Vec<Value>;
@@ -105,6 +106,15 @@ impl Value {
         Value::List(entries)
     }
 
+    /// Appends the value to the key of an index, in which it can be absent.
+    pub(crate) fn pack_or_null(&self, field: &Field, key: &mut Vec<u8>) {
+        if matches!(self, Value::Absent) && field.has_presence() {
+            key.extend_from_slice(field.kind.absent_key());
+        } else {
+            self.pack(&field.kind, key);
+        }
+    }
+
     /// Appends the value to a key.
     pub(crate) fn pack(&self, kind: &Kind, key: &mut Vec<u8>) {
         match (kind, i64::try_from(self.integer())) {
@@ -116,6 +126,13 @@ impl Value {
             (_, Ok(signed)) => pack(&signed, key),
             (_, Err(_)) => pack(&(self.integer() as u64), key),
         }
+    }
+}
+
+impl Kind {
+    /// Returns the encoding of an absent value in the key of an index.
+    pub(crate) fn absent_key(&self) -> &'static [u8] {
+        if matches!(self, Kind::Time(_)) { onebox::Timestamp::ABSENT } else { &[NULL] }
     }
 }
 

@@ -85,7 +85,7 @@ fn faulty_scripts_are_refused_and_disturb_nothing_else() {
         rounds: INTERNAL the code of AddItem failed; the request changed nothing: ItemAdded.item is 9007199254740992, which is no exact integer, at src/add_item.ts:17, called from src/add_item.ts:29
         wraps: INTERNAL the code of AddItem failed; the request changed nothing: ItemAdded.item is outside of the range from 0 to 18446744073709551615, at src/add_item.ts:18, called from src/add_item.ts:29
         writes: INTERNAL the code of AddItem failed; the request changed nothing: a feature cannot write rows; write them in the apply of an event, at src/add_item.ts:19, called from src/add_item.ts:29
-        hides: INTERNAL the code of AddItem failed; the request changed nothing: unique index 1 of table items already contains another row with these values; the feature must refuse such a request, at src/add_item.ts:31, called from src/add_item.ts:20, called from src/add_item.ts:29
+        hides: ALREADY_EXISTS table items already has a row with the same name; use another value
         scans: INTERNAL the code of AddItem failed; the request changed nothing: table items has changed during a scan; call toArray() before the loop, at src/add_item.ts:21, called from src/add_item.ts:29
         forgets: INTERNAL the code of AddItem failed; the request changed nothing: only a workflow can use async functions and promises, at src/add_item.ts:22, called from src/add_item.ts:29
         chains: RESOURCE_EXHAUSTED the code exceeds the limit of 524288 bytes of stack

@@ -101,7 +101,7 @@ fn check_uniqueness(node: &Server) {
             let members = [member(8), with(9, field, member(holder)[field].clone())];
             let careless = post("/save", &json!({ "members": members, "isCareless": true }));
             let statuses = [save(members), careless].map(|request| status(node, &request));
-            assert_eq!(statuses, [409, 500], "{field} of {holder}");
+            assert_eq!(statuses, [409, 409], "{field} of {holder}");
         }
     }
     assert_eq!(status(node, &find(8)), 404);

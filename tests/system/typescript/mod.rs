@@ -1,5 +1,6 @@
 //! Services in TypeScript, on the generic server.
 
+mod absent;
 mod contracts;
 mod encoding;
 mod engine;

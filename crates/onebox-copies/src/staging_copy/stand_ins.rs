@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use foundationdb_tuple::unpack;
 use onebox_replica::log::row_hashes::HashKey;
-use onebox_service::key_fields::elements;
+use onebox_service::key_fields::{NULL, elements};
 use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::personal::{self, PersonalFields};
 use onebox_service::timer::AnyRequest;
@@ -112,7 +112,7 @@ impl StandIns {
         let mut personal = marks.reduce(|one, other| one | other)?;
         let mut fields = Vec::new();
         for element in elements(stored) {
-            if personal & 1 == 0 {
+            if personal & 1 == 0 || element == [NULL] {
                 fields.extend(element);
             } else if let Ok(text) = unpack::<String>(element) {
                 keyspace::pack_onto(&self.token(text.as_bytes()), &mut fields);

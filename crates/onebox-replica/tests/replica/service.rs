@@ -30,6 +30,8 @@ pub(crate) const SEND: MethodId = MethodId(8);
 pub(crate) const REFUSED: &str = "refused";
 /// `Set` refuses a key with this beginning like the platform, with the code whose name follows.
 pub(crate) const WITH_CODE: &str = "code ";
+/// `Set` refuses this key like a unique index.
+pub(crate) const TAKEN: &str = "value taken";
 /// `Set` panics at requests with this key.
 pub(crate) const PANICS: &str = "panics";
 /// `Set` records another value for this key with [`Replay::DecidesWrongly`].
@@ -331,6 +333,9 @@ fn set(tx: &mut Tx<'_>, request: Request) -> Outcome<()> {
             kind: "cells.v1.NotAllowed",
             ..Refusal::platform(Code::FailedPrecondition, "not allowed")
         });
+    }
+    if request.key == TAKEN {
+        return refuse(onebox_service::Reason::ValueTaken.refusal("as requested"));
     }
     let name = request.key.strip_prefix(WITH_CODE);
     if let Some(code) = Code::ALL.into_iter().find(|code| name == Some(code.name())) {

@@ -1,6 +1,6 @@
 //! Generates the queries of the methods with the option `get` or `list`.
 
-use super::tables::{field_value, tuple};
+use super::tables::{field_value, indexed_value, tuple};
 use crate::model::declared::{self, Declared};
 use crate::model::{Model, names};
 
@@ -62,7 +62,7 @@ fn get_text(declared: &Declared<'_>, item: &str) -> String {
 
 fn list_text(declared: &Declared<'_>, item: &str) -> String {
     let scan = match declared.selected {
-        [] => format!("range::<u64>({}, &|_| {{}}, &(..))", declared.index),
+        [] => format!("starting_with({}, &())", declared.index),
         _ => format!("starting_with({}, &{})", declared.index, key_text(declared)),
     };
     format!(
@@ -77,6 +77,7 @@ fn list_text(declared: &Declared<'_>, item: &str) -> String {
 fn key_text(declared: &Declared<'_>) -> String {
     tuple(declared.selected.iter().map(|field| match field.name == declared.options.owner {
         true => "owner".to_owned(),
+        false if declared.has_absent_values => indexed_value("request", field),
         false => field_value("request", field),
     }))
 }

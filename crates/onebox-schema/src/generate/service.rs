@@ -384,29 +384,43 @@ fn method_info(method: &Method, function: &str) -> String {
     )
 }
 
-fn table_info(table: &Table, row_type: &str) -> String {
+/// Returns the constant `INDEXES` of a row. `table` has the public names.
+pub(super) fn index_infos(table: &Table, version: u32) -> String {
     let index = |index: &Index| {
+        let absence = match index.former_times() {
+            times if version > 1 && !times.is_empty() => {
+                format!("NullSince {{ version: {version}, times: &{times:?} }}")
+            }
+            _ if index.can_be_absent() => "Null".to_owned(),
+            _ => "Never".to_owned(),
+        };
         format!(
-            "onebox_private::IndexInfo {{ name: {:?}, fields: &[{}], unique: {}, personal: {} }},",
+            "onebox_private::IndexInfo {{ name: {:?}, fields: &[{}], unique: {}, personal: {}, \
+             absence: onebox_private::Absence::{absence} }},",
             index.name,
             field_infos(&index.fields),
             index.has_unique_entries(),
             index.personal_elements()
         )
     };
+    let infos = String::from_iter(table.indexes.iter().map(index));
+    format!("const INDEXES: &'static [onebox_private::IndexInfo] = &[{infos}];\n")
+}
+
+fn table_info(table: &Table, row_type: &str) -> String {
     let row = format!("<{row_type} as onebox_private::Row>");
     let (added_indexes, lifetime) = match table.is_canvas {
         true => ("&[]".to_owned(), "onebox_private::Lifetime::UNLIMITED".to_owned()),
         false => (format!("{row}::ADDED_INDEXES"), format!("{row}::LIFETIME")),
     };
     format!(
-        "onebox_private::TableInfo {{ id: {}, name: {:?}, row: {:?}, key: &[{}], indexes: &[{}], \
+        "onebox_private::TableInfo {{ id: {}, name: {:?}, row: {:?}, key: &[{}], indexes: {}, \
          added_indexes: {added_indexes}, lifetime: {lifetime}, is_canvas: {} }},\n",
         table.id,
         table.name,
         table.row.full_name(),
         field_infos(&table.key),
-        table.indexes.iter().map(index).collect::<String>(),
+        if table.is_canvas { "&[]".to_owned() } else { format!("{row}::INDEXES") },
         table.is_canvas,
     )
 }

@@ -2,18 +2,18 @@
 
 use std::fmt::Write;
 
-use crate::model::{Index, KeyField, KeyKind, Model, Table, equal_indexes, names};
+use crate::model::{Edition, Index, KeyField, KeyKind, Model, Table, equal_indexes, names};
 
 /// Returns the generated code of all tables.
-pub(crate) fn text(model: &Model) -> String {
+pub(crate) fn text(model: &Model, public: &Model) -> String {
     let mut text = String::new();
     let mut methods = String::new();
-    for table in &model.tables {
+    for (table, public) in model.tables.iter().zip(&public.tables) {
         if table.is_canvas {
             text.push_str(&canvas_text(model, table));
             continue;
         }
-        text.push_str(&row_text(model, table));
+        text.push_str(&row_text(model, table, public));
         text.push_str(&accessor_text(model, table));
         let accessor = model.rust_accessor(table);
         let _ = writeln!(
@@ -47,10 +47,10 @@ fn canvas_text(model: &Model, Table { id, public_name, row, .. }: &Table) -> Str
     )
 }
 
-fn row_text(model: &Model, table: &Table) -> String {
+fn row_text(model: &Model, table: &Table, public: &Table) -> String {
     let mut indexes = String::new();
     for (position, index) in table.indexes.iter().enumerate() {
-        let packed = field_values(&index.fields);
+        let packed = tuple(index.fields.iter().map(|field| indexed_value("self", field)));
         let _ = writeln!(
             indexes,
             "each({}, {}, onebox_private::packed(&{packed}));",
@@ -63,7 +63,7 @@ fn row_text(model: &Model, table: &Table) -> String {
          const TABLE: u32 = {id};\n\
          const NAME: &'static str = {name:?};\n\
          const INDEXED: bool = {indexed};\n\
-         {added}{personal_indexes}{lifetime}{codec}\
+         {infos}{added}{personal_indexes}{lifetime}{codec}{absent_key}\
          fn pack_key(&self, out: &mut ::std::vec::Vec<u8>) {{ onebox_private::pack(&{key}, out); \
          }}\n\
          fn pack_indexes(&self, each: &mut dyn ::core::ops::FnMut(u32, bool, ::std::vec::Vec<u8>)) \
@@ -72,11 +72,36 @@ fn row_text(model: &Model, table: &Table) -> String {
         id = table.id,
         name = table.public_name,
         indexed = !table.indexes.is_empty(),
+        infos = super::service::index_infos(public, model.edition_since_version),
+        absent_key = absent_key_text(model, table, public),
         added = added_indexes_text(table),
         personal_indexes = personal_indexes_text(table),
         codec = super::codecs::functions_text(model, "row", &table.row),
         lifetime = lifetime_text(model, table),
         key = field_values(&table.key),
+    )
+}
+
+fn absent_key_text(model: &Model, table: &Table, public: &Table) -> String {
+    let mut checks = String::new();
+    for (field, public) in table.key.iter().zip(&public.key) {
+        if field.kind == KeyKind::Time && model.edition >= Edition::E2027 {
+            let _ = writeln!(
+                checks,
+                "if self.{}.is_none() {{ return ::core::option::Option::Some(\
+                 onebox_private::AbsentKey {{ field: {:?}, since_version: {} }}); }}",
+                names::field(&field.name),
+                public.name,
+                model.edition_since_version
+            );
+        }
+    }
+    if checks.is_empty() {
+        return checks;
+    }
+    format!(
+        "fn absent_key(&self) -> ::core::option::Option<onebox_private::AbsentKey> \
+         {{\n{checks}::core::option::Option::None\n}}\n"
     )
 }
 
@@ -300,6 +325,18 @@ pub(super) fn field_value(message: &str, field: &KeyField) -> String {
         | KeyKind::Bool
         | KeyKind::Enumeration => member,
         KeyKind::Time => format!("{member}.unwrap_or_default()"),
+    }
+}
+
+/// Like [`field_value`], but an `Option` if the field can be absent.
+pub(super) fn indexed_value(message: &str, field: &KeyField) -> String {
+    let member = format!("{message}.{}", names::field(&field.name));
+    if field.is_optional && matches!(field.kind, KeyKind::Text | KeyKind::Bytes) {
+        format!("{member}.as_deref()")
+    } else if field.kind == KeyKind::Time {
+        member
+    } else {
+        field_value(message, field)
     }
 }
 

@@ -47,6 +47,7 @@ pub fn warnings(descriptors: &[u8]) -> Vec<SchemaError> {
         SchemaError { file, line, message }
     }));
     all.extend(service.iter().flat_map(super::published_fields::warnings));
+    all.extend(service.iter().flat_map(crate::legacy::absent_times::warnings));
     all.sort_by_key(|warning| (warning.file.clone(), warning.line));
     all
 }

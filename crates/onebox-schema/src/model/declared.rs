@@ -5,7 +5,7 @@
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use super::{KeyField, Method, Model, Table, is_optional, is_singular, published_fields};
+use super::{Edition, KeyField, Method, Model, Table, is_optional, is_singular, published_fields};
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::options::{self, MethodOptions, ReadOptions};
@@ -19,6 +19,8 @@ pub struct Declared<'m> {
     pub index: usize,
     /// The first fields of the index, whose values the request and the caller provide.
     pub selected: &'m [KeyField],
+    /// An absent value selects no row. Otherwise an absent time stands for 1970-01-01.
+    pub has_absent_values: bool,
     /// The row, or a message with some of its fields.
     pub item: MessageDescriptor,
     /// The field of the response with the items. `None` if the response is the item.
@@ -95,7 +97,18 @@ pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>
     if item != table.row {
         item.fields().try_for_each(|field| check_like_row(&field, table))?;
     }
-    Ok(Some(Declared { is_list, options, table, index, selected, item, item_field }))
+    let has_absent_values =
+        model.edition >= Edition::E2027 || fields.iter().any(|it| it.is_optional);
+    Ok(Some(Declared {
+        is_list,
+        options,
+        table,
+        index,
+        selected,
+        has_absent_values,
+        item,
+        item_field,
+    }))
 }
 
 fn find_table<'m>(model: &'m Model, name: &str) -> Result<&'m Table, String> {

@@ -114,6 +114,12 @@ fn read_one(
         );
     }
     let key = key_fields(row, &options.key, "key")?;
+    if let Some(KeyField { name, .. }) = key.iter().find(|field| field.is_optional) {
+        return Err(format!(
+            "the key contains `{name}`, which is optional; remove `optional`, or put the field \
+             into an index"
+        ));
+    }
     let mut indexes: Vec<Index> = Vec::new();
     for index in options.index {
         if index.fields.is_empty() {
@@ -222,10 +228,10 @@ fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField
             known.join(", ")
         ));
     };
-    if !is_singular(&field) || is_optional(&field) {
+    if !is_singular(&field) {
         return Err(format!(
-            "the {what} contains `{name}`, which is repeated, optional, a map or in a oneof; use \
-             only fields that always have exactly one value"
+            "the {what} contains `{name}`, which is repeated, a map or in a oneof; use only single \
+             fields outside of a oneof"
         ));
     }
     let kind = match field.kind() {
@@ -246,5 +252,11 @@ fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField
             ));
         }
     };
-    Ok(KeyField { name: name.to_owned(), kind, is_personal: options::field(&field).personal })
+    Ok(KeyField {
+        name: name.to_owned(),
+        number: field.number(),
+        kind,
+        is_optional: is_optional(&field),
+        is_personal: options::field(&field).personal,
+    })
 }

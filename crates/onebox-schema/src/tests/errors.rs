@@ -194,29 +194,29 @@ fn keys_and_indexes() {
     check_table(
         "{ id: 1 name: \"rows\" key: [\"parts\"] }",
         expect![[r#"
-        shop.proto:4: table of Row: the key contains `parts`, which is repeated, optional, a
-        map or in a oneof; use only fields that always have exactly one value
+        shop.proto:4: table of Row: the key contains `parts`, which is repeated, a map or in
+        a oneof; use only single fields outside of a oneof
     "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"rank\"] }",
         expect![[r#"
-        shop.proto:4: table of Row: the key contains `rank`, which is repeated, optional, a
-        map or in a oneof; use only fields that always have exactly one value
+        shop.proto:4: table of Row: the key contains `rank`, which is optional; remove
+        `optional`, or put the field into an index
     "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"tags\"] }",
         expect![[r#"
-        shop.proto:4: table of Row: the key contains `tags`, which is repeated, optional, a
-        map or in a oneof; use only fields that always have exactly one value
+        shop.proto:4: table of Row: the key contains `tags`, which is repeated, a map or in a
+        oneof; use only single fields outside of a oneof
     "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"left\"] }",
         expect![[r#"
-        shop.proto:4: table of Row: the key contains `left`, which is repeated, optional, a
-        map or in a oneof; use only fields that always have exactly one value
+        shop.proto:4: table of Row: the key contains `left`, which is repeated, a map or in a
+        oneof; use only single fields outside of a oneof
     "#]],
     );
     check_table(

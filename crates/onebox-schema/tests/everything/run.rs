@@ -633,6 +633,7 @@ fn schema_description() {
                             ],
                             unique: true,
                             personal: 0,
+                            absence: Never,
                         },
                         IndexInfo {
                             name: "by_colour_big",
@@ -646,6 +647,7 @@ fn schema_description() {
                             ],
                             unique: false,
                             personal: 0,
+                            absence: Never,
                         },
                         IndexInfo {
                             name: "by_raw",
@@ -656,6 +658,7 @@ fn schema_description() {
                             ],
                             unique: false,
                             personal: 0,
+                            absence: Never,
                         },
                         IndexInfo {
                             name: "by_name",
@@ -666,6 +669,7 @@ fn schema_description() {
                             ],
                             unique: false,
                             personal: 0,
+                            absence: Never,
                         },
                     ],
                     added_indexes: [
@@ -726,6 +730,15 @@ fn schema_description() {
                             ],
                             unique: false,
                             personal: 0,
+                            absence: NullSince {
+                                version: 4294967295,
+                                times: [
+                                    (
+                                        1,
+                                        3,
+                                    ),
+                                ],
+                            },
                         },
                         IndexInfo {
                             name: "by_from",
@@ -736,6 +749,15 @@ fn schema_description() {
                             ],
                             unique: false,
                             personal: 0,
+                            absence: NullSince {
+                                version: 4294967295,
+                                times: [
+                                    (
+                                        0,
+                                        3,
+                                    ),
+                                ],
+                            },
                         },
                     ],
                     added_indexes: [],

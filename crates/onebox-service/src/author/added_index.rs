@@ -12,13 +12,15 @@ use std::panic::{RefUnwindSafe, resume_unwind};
 
 use prost::Message;
 
+use crate::author::table::{Entry, Index, legacy};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{FILL_NEXT_ROW, FILL_NEXT_TENANT};
 use crate::storage::version;
 use crate::values::failure::Abort;
 use crate::{
-    Code, Fault, FaultKind, Keyspace, KeyspaceMut, Read, Refusal, Row, Schema, TableInfo, TenantId,
+    Code, Fault, FaultKind, IndexInfo, Keyspace, KeyspaceMut, Read, Refusal, Row, Schema,
+    TableInfo, TenantId,
 };
 
 /// An index with a `since_version`. Older rows may have equal values, so the keys of its entries
@@ -31,6 +33,7 @@ pub struct AddedIndex {
     /// The version of `apply` that adds the index.
     pub since_version: u32,
     pub(crate) is_unique: bool,
+    info: Option<&'static IndexInfo>,
     indexed_fields: &'static IndexedFields,
 }
 
@@ -121,6 +124,15 @@ impl AddedIndex {
         since_version: u32,
     ) -> AddedIndex {
         AddedIndex::new((R::TABLE, R::NAME), (number, name), since_version, &indexed_fields::<R>)
+            .among(R::INDEXES)
+    }
+
+    /// Takes the form of absent values from the description of the table's indexes.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn among(self, indexes: &'static [IndexInfo]) -> AddedIndex {
+        let at = self.number as usize - 1;
+        AddedIndex { info: if at < indexes.len() { Some(&indexes[at]) } else { None }, ..self }
     }
 
     /// Describes an index of a table whose rows have no Rust type.
@@ -138,6 +150,7 @@ impl AddedIndex {
             name,
             since_version,
             is_unique: false,
+            info: None,
             indexed_fields,
         }
     }
@@ -178,10 +191,25 @@ impl AddedIndex {
             rows.push((primary, (self.indexed_fields)(row, self.number)));
             ControlFlow::Continue(())
         })?;
-        let index = keyspace::key(tenant, self.table, self.number, &());
+        let version = version::active(space)?;
         for (primary, fields) in &rows {
             let fields = fields.as_ref().map_err(|error| self.corruption(error))?;
-            space.put(&[&index[..], fields, primary].concat(), primary)?;
+            let index = Index {
+                table: self.table,
+                number: self.number,
+                personal: 0,
+                added: None,
+                info: self.info,
+            };
+            let key = |entry: Entry| keyspace::join(tenant, self.table, self.number, &entry.fields);
+            let entry = Entry::new(index, false, fields.clone(), primary);
+            let (entry, other) = legacy::forms(index, entry, primary, version);
+            if let Some(other) = other
+                && space.get(&key(other))?.is_some()
+            {
+                continue;
+            }
+            space.put(&key(entry), primary)?;
         }
         if let Some(primary) = next {
             space.put(&position, &primary)?;

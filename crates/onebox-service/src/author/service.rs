@@ -509,6 +509,8 @@ pub struct IndexInfo {
     pub unique: bool,
     /// Bit `n` is set if element `n` of the encoded fields is personal. A time has two elements.
     pub personal: u32,
+    /// The stored form of absent values.
+    pub absence: crate::table::Absence,
 }
 
 /// A field of a key or an index.

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `(tenant, table, 0, primary key...)` | the encoded row |
 //! | `(tenant, table, n, indexed fields...)` for a unique index that was not added later | the encoded primary key |
-//! | `(tenant, table, n, indexed fields..., primary key...)` for other indexes | the encoded primary key |
+//! | `(tenant, table, n, indexed fields..., primary key...)` for other indexes, and if a field is absent | the encoded primary key |
 
 use std::collections::VecDeque;
 use std::marker::PhantomData;
@@ -16,16 +16,21 @@ use std::ops::{Bound, ControlFlow, RangeBounds};
 use foundationdb_tuple::TuplePack;
 use prost::Message;
 
+pub use self::absence::{Absence, AbsentKey, lacks_field};
 pub(crate) use self::index::Index;
+use self::legacy::FormerTimes;
 pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
 pub use self::spellings::{INDEX_LOADING, PERSONS_PER_VALUE_MAX};
 use self::spellings::{Speller, Spellings};
-use crate::storage::key_fields::KeyFields;
+use crate::author::tx::abort_with;
+use crate::storage::key_fields::{KeyFields, NULL, elements, has_null};
 use crate::storage::keyspace::{self, Bytes, Direction};
-use crate::{AddedIndex, Lifetime, Read, Rows};
+use crate::{AddedIndex, IndexInfo, Lifetime, Read, Reason, Rows};
 
+mod absence;
 mod index;
 pub mod inspection;
+pub(crate) mod legacy;
 mod page;
 mod spellings;
 
@@ -46,6 +51,9 @@ pub trait Row: Message + Default {
     const NAME: &'static str;
     /// True if the table has indexes. Without indexes, a write does not need to read the old row.
     const INDEXED: bool;
+    /// See [`TableInfo::indexes`](crate::TableInfo::indexes).
+    #[doc(hidden)]
+    const INDEXES: &'static [IndexInfo] = &[];
     /// The indexes that have a `since_version`.
     const ADDED_INDEXES: &'static [AddedIndex] = &[];
     /// The number of each index with personal fields, and its
@@ -59,6 +67,10 @@ pub trait Row: Message + Default {
     /// Calls `each` for every index. The arguments are the number of the index (starting at 1),
     /// true for a unique index, and the encoding of the indexed fields of this row.
     fn pack_indexes(&self, each: &mut dyn FnMut(u32, bool, Vec<u8>));
+    #[doc(hidden)]
+    fn absent_key(&self) -> Option<AbsentKey> {
+        None
+    }
     #[doc(hidden)]
     fn write_row(&self, out: &mut Vec<u8>) {
         self.encode_raw(out);
@@ -113,7 +125,7 @@ impl<'t, R: Row> Table<'t, R> {
 
     /// Iterates over the rows whose first fields in index number `index` have the values that
     /// `prefix` encodes, and whose next field is in `range`. The rows are sorted by the fields of
-    /// the index.
+    /// the index. An absent value is in no range, not even in `..`.
     pub fn range<K: Key>(
         &self,
         index: u32,
@@ -129,7 +141,10 @@ impl<'t, R: Row> Table<'t, R> {
             }
             key
         };
-        Scan::between(self.read, index, bound(None).len(), keys_of_range(range, bound))
+        let prefix_bytes = bound(None).len();
+        let mut scan = Scan::between(self.read, index, prefix_bytes, keys_of_range(range, bound));
+        scan.cursor.require_next_field(self.read, Index::of_row::<R>(index), prefix_bytes);
+        scan
     }
 
     /// Returns true if index number `index` contains all rows of the tenant, and can be read.
@@ -228,6 +243,7 @@ pub(crate) struct Cursor {
     is_last_page: bool,
     /// Only an index with personal fields has them.
     spellings: Option<Box<Spellings>>,
+    former_times: Option<FormerTimes>,
 }
 
 impl Cursor {
@@ -236,10 +252,18 @@ impl Cursor {
         read: &dyn Read,
         index: Index,
         prefix_bytes: usize,
-        (from, to): (Vec<u8>, Vec<u8>),
+        (from, mut to): (Vec<u8>, Vec<u8>),
     ) -> Cursor {
         if let Some(added) = index.added {
             added.require_complete(read);
+        }
+        let mut former_times = None;
+        if index.can_be_absent() {
+            let selected = fields_of(&from[..prefix_bytes]);
+            former_times = FormerTimes::of(read, index, elements(selected).count());
+            if has_null(selected) {
+                to.clone_from(&from);
+            }
         }
         let space = if index.personal == 0 { None } else { read.lend_keyspace() };
         let speller = space.map(|space| Speller::new(read, space, index));
@@ -253,6 +277,26 @@ impl Cursor {
             page: VecDeque::new(),
             next_page_rows: SCAN_PAGE_FIRST,
             is_last_page: false,
+            former_times,
+        }
+    }
+
+    /// Omits the rows in which the field after the prefix is absent, for a range of that field.
+    #[inline]
+    pub(crate) fn require_next_field(
+        &mut self,
+        read: &dyn Read,
+        index: Index,
+        prefix_bytes: usize,
+    ) {
+        if !index.can_be_absent() {
+            return;
+        }
+        let prefix = &self.from[..prefix_bytes];
+        self.former_times = FormerTimes::of(read, index, elements(fields_of(prefix)).count() + 1);
+        let first_value = [prefix, &[NULL + 1]].concat();
+        if self.from < first_value {
+            self.from = if first_value <= self.to { first_value } else { self.to.clone() };
         }
     }
 
@@ -295,6 +339,14 @@ impl Cursor {
     }
 
     fn scan(&self, read: &dyn Read, each: &mut keyspace::EachRow<'_>) {
+        let Some(times) = self.former_times else { return self.scan_entries(read, each) };
+        self.scan_entries(read, &mut |key, primary| match times.hides(read, key, primary) {
+            true => ControlFlow::Continue(()),
+            false => each(key, primary),
+        });
+    }
+
+    fn scan_entries(&self, read: &dyn Read, each: &mut keyspace::EachRow<'_>) {
         if let Some(spellings) = &self.spellings {
             return spellings.scan(read, self.direction, (&self.from, &self.to), each);
         }
@@ -333,66 +385,90 @@ impl Cursor {
     }
 }
 
+fn fields_of(key: &[u8]) -> &[u8] {
+    keyspace::split(key).expect("the key has a head").fields
+}
+
 /// Writes a row and updates its index entries.
 pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
     R::LIFETIME.check_write(R::NAME, rows);
+    if let Some(absent) = row.absent_key() {
+        absent.check(R::NAME, rows);
+    }
     if R::INDEXED {
         let mut primary = Vec::with_capacity(24);
         row.pack_key(&mut primary);
         let old = read_row::<R>(rows, &|out| out.extend_from_slice(&primary));
         let stale = old.as_ref().map(|old| entries(rows, old, &primary)).unwrap_or_default();
         let fresh = entries(rows, row, &primary);
-        admit_entries(rows, (Index::of_row::<R>, R::NAME), &primary, &stale, &fresh);
-        replace_entries(rows, (R::TABLE, R::NAME), &primary, &stale, &fresh);
+        let indexes = Indexes { table: R::NAME, infos: R::INDEXES, find: Index::of_row::<R> };
+        indexes.replace_entries(rows, &primary, stale, fresh);
     }
     rows.put_message(row);
 }
 
-/// Checks the entries that a new request adds to [guarded](Index::is_guarded) indexes.
-#[inline]
-pub(crate) fn admit_entries(
-    rows: &Rows<'_>,
-    (index_of, table): (impl Fn(u32) -> Index, &str),
-    primary: &[u8],
-    stale: &[Entry],
-    fresh: &[Entry],
-) {
-    for entry in fresh {
-        let index = index_of(entry.index);
-        let is_checked = index.is_guarded() && rows.is_of_new_request() && !stale.contains(entry);
-        if is_checked && !index.admit(rows, entry, primary) {
-            duplicate(entry.index, table);
+/// The indexes of a typed or an untyped table.
+pub(crate) struct Indexes<F> {
+    /// The public name.
+    pub(crate) table: &'static str,
+    pub(crate) infos: &'static [IndexInfo],
+    /// Returns the index with a number.
+    pub(crate) find: F,
+}
+
+impl<F: Fn(u32) -> Index> Indexes<F> {
+    /// Replaces the index entries of the row with this primary key.
+    #[inline]
+    pub(crate) fn replace_entries(
+        &self,
+        rows: &mut Rows<'_>,
+        primary: &[u8],
+        mut stale: Vec<Entry>,
+        mut fresh: Vec<Entry>,
+    ) {
+        let find = &self.find;
+        if legacy::concerns(self.infos) {
+            let convert = |it: Entry| legacy::stale(rows, find(it.index), it, primary);
+            stale = stale.into_iter().map(convert).collect();
+            let convert = |it: Entry| legacy::fresh(rows, find(it.index), it, primary);
+            fresh = fresh.into_iter().map(convert).collect();
+        }
+        for entry in &fresh {
+            let index = find(entry.index);
+            let is_checked =
+                index.is_guarded() && rows.is_of_new_request() && !stale.contains(entry);
+            if is_checked && !index.admit(rows, entry, primary) {
+                duplicate(rows, index, self.table);
+            }
+        }
+        let table = find(0).table;
+        for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
+            rows.delete_raw(table, entry.index, &entry.fields);
+        }
+        for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
+            let taken = entry.unique
+                && rows
+                    .get(table, entry.index, &|out| out.extend_from_slice(&entry.fields))
+                    .is_some();
+            if taken {
+                duplicate(rows, find(entry.index), self.table);
+            }
+            rows.put_raw(table, entry.index, &entry.fields, primary);
         }
     }
 }
 
-fn duplicate(index: u32, table: &str) -> ! {
-    panic!(
-        "unique index {index} of table {table} already contains another row with these values; the \
-         feature must refuse such a request"
-    )
-}
-
-/// Replaces the index entries of the row with this primary key.
-#[inline]
-pub(crate) fn replace_entries(
-    rows: &mut Rows<'_>,
-    (table, name): (u32, &str),
-    primary: &[u8],
-    stale: &[Entry],
-    fresh: &[Entry],
-) {
-    for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
-        rows.delete_raw(table, entry.index, &entry.fields);
-    }
-    for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
-        let taken = entry.unique
-            && rows.get(table, entry.index, &|out| out.extend_from_slice(&entry.fields)).is_some();
-        if taken {
-            duplicate(entry.index, name);
-        }
-        rows.put_raw(table, entry.index, &entry.fields, primary);
-    }
+/// Refuses a new request, and panics for a committed event. The text omits the values, because they
+/// can be personal.
+#[cold]
+fn duplicate(rows: &Rows<'_>, index: Index, table: &str) -> ! {
+    let fields = match index.info {
+        Some(info) => Vec::from_iter(info.fields.iter().map(|field| field.name)).join(" and "),
+        None => format!("values in index {}", index.number),
+    };
+    let problem = format!("table {table} already has a row with the same {fields}");
+    assert!(rows.is_of_new_request(), "{problem}, and the index is unique");
+    abort_with(Reason::ValueTaken.refusal(format!("{problem}; use another value")))
 }
 
 /// Deletes a row and its index entries. Does nothing if the row does not exist.
@@ -404,9 +480,9 @@ pub(crate) fn delete<R: Row>(rows: &mut Rows<'_>, key: &impl Key) {
         let Some(old) = rows.get(R::TABLE, 0, &|out| out.extend_from_slice(&primary)) else {
             return;
         };
-        for entry in entries(rows, &decode::<R>(&old), &primary) {
-            rows.delete_raw(R::TABLE, entry.index, &entry.fields);
-        }
+        let stale = entries(rows, &decode::<R>(&old), &primary);
+        let indexes = Indexes { table: R::NAME, infos: R::INDEXES, find: Index::of_row::<R> };
+        indexes.replace_entries(rows, &primary, stale, Vec::new());
     }
     rows.delete_raw(R::TABLE, 0, &primary);
 }
@@ -421,11 +497,12 @@ pub(crate) struct Entry {
 
 impl Entry {
     #[inline]
-    pub(crate) fn new(index: u32, unique: bool, mut fields: Vec<u8>, primary: &[u8]) -> Entry {
+    pub(crate) fn new(index: Index, unique: bool, mut fields: Vec<u8>, primary: &[u8]) -> Entry {
+        let unique = unique && !(index.can_be_absent() && has_null(&fields));
         if !unique {
             fields.extend_from_slice(primary);
         }
-        Entry { index, unique, fields }
+        Entry { index: index.number, unique, fields }
     }
 }
 
@@ -448,7 +525,8 @@ fn entries<R: Row>(read: &dyn Read, row: &R, primary: &[u8]) -> Vec<Entry> {
 fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8]) -> Vec<Entry> {
     let mut entries = Vec::new();
     row.pack_indexes(&mut |index, unique, fields| {
-        if Index::of_row::<R>(index).added.is_some_and(|added| version() < added.since_version) {
+        let index = Index::of_row::<R>(index);
+        if index.added.is_some_and(|added| version() < added.since_version) {
             return;
         }
         entries.push(Entry::new(index, unique, fields, primary));

@@ -563,9 +563,10 @@ impl<'a> Rows<'a> {
 
     /// Inserts a row or replaces the row with the same key, and updates its index entries.
     ///
+    /// If another row has the same values in a unique index, a new request gets ALREADY_EXISTS.
+    ///
     /// # Panics
-    /// Panics if another row has the same values in a unique index. The feature must check this and
-    /// refuse the request.
+    /// If a committed event violates a unique index, or if a time of the key is absent.
     pub fn put<R: Row>(&mut self, row: &R) {
         table::put(self, row);
     }

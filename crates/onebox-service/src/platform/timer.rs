@@ -28,7 +28,7 @@ pub use crate::storage::row_numbers::{DUE, TIMER};
 use crate::values::failure::or_abort;
 use crate::{
     Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Format, Keyspace, Outcome,
-    Read, Refusal, TenantId, Time, Timestamp, format,
+    Read, Reason, Refusal, TenantId, Time, Timestamp, format,
 };
 
 /// The prefix of type names in `google.protobuf.Any`.
@@ -447,6 +447,8 @@ impl Timer {
         // Unlike a message, a timer has no sender that could react to an exceeded limit.
         let is_failure = refusal.kind.is_empty()
             && matches!(refusal.code, Code::Internal | Code::ResourceExhausted);
+        // The feature has not chosen the refusal of a unique index, so no period may be skipped.
+        let is_failure = is_failure || Reason::ValueTaken.explains(refusal);
         let is_refused = !is_failure && !refusal.is_temporary();
         let (due, planned) = if is_refused
             && self.repeats()

@@ -6,13 +6,12 @@ use std::ops::RangeBounds;
 use std::panic::resume_unwind;
 
 pub use super::unguessable::{SECRET_OF_SPECS, derive_hash_key, draw_entropy};
-use crate::author::table::{
-    Cursor, Entry, Index, admit_entries, keys_of_range, replace_entries, row_of_entry,
-};
+use crate::author::table::{AbsentKey, Cursor, Entry, Index, Indexes, keys_of_range, row_of_entry};
 use crate::platform::message::MessageSent;
 use crate::platform::outside_call::{EndpointCalled, record_call};
 use crate::platform::timer::AnyRequest;
 use crate::storage::keyspace::{self, Direction};
+pub use crate::values::failure::is_value_taken;
 use crate::values::failure::{Abort, or_abort};
 use crate::{
     Bytes, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource, Rows,
@@ -29,6 +28,9 @@ pub trait Table {
 
     /// Returns the keys of a stored row.
     fn keys(&self, row: &[u8]) -> RowKeys;
+
+    /// Returns a time of the primary key that a row lacks.
+    fn absent_key(&self, row: &[u8]) -> Option<AbsentKey>;
 }
 
 /// Returns the row with these fields in the primary key (index 0) or in a unique index.
@@ -42,11 +44,13 @@ pub fn get(read: &dyn Read, table: &TableInfo, index: u32, fields: &[u8]) -> Opt
 pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
     let (info, primary) = (table.info(), &keys[0]);
     info.lifetime.check_write(info.name, rows);
+    if let Some(absent) = table.absent_key(row) {
+        absent.check(info.name, rows);
+    }
     if !info.indexes.is_empty() {
         let stale = stored_entries(rows, table, primary).unwrap_or_default();
         let fresh = entries(rows, info, keys);
-        admit_entries(rows, (|it| Index::of(info, it), info.name), primary, &stale, &fresh);
-        replace_entries(rows, (info.id, info.name), primary, &stale, &fresh);
+        indexes(info).replace_entries(rows, primary, stale, fresh);
     }
     rows.put_raw(info.id, 0, primary, row);
 }
@@ -57,7 +61,7 @@ pub fn delete(rows: &mut Rows<'_>, table: &dyn Table, primary: &[u8]) {
     info.lifetime.check_write(info.name, rows);
     if !info.indexes.is_empty() {
         let Some(stale) = stored_entries(rows, table, primary) else { return };
-        replace_entries(rows, (info.id, info.name), primary, &stale, &[]);
+        indexes(info).replace_entries(rows, primary, stale, Vec::new());
     }
     rows.delete_raw(info.id, 0, primary);
 }
@@ -65,6 +69,10 @@ pub fn delete(rows: &mut Rows<'_>, table: &dyn Table, primary: &[u8]) {
 /// Like [`crate::Table::is_complete`].
 pub fn is_complete(read: &dyn Read, table: &TableInfo, index: u32) -> bool {
     Index::of(table, index).is_complete(read)
+}
+
+fn indexes(table: &TableInfo) -> Indexes<impl Fn(u32) -> Index> {
+    Indexes { table: table.name, infos: table.indexes, find: move |it| Index::of(table, it) }
 }
 
 fn stored_entries(read: &dyn Read, table: &dyn Table, primary: &[u8]) -> Option<Vec<Entry>> {
@@ -87,7 +95,7 @@ pub(crate) fn entries_of_version(
 
 fn entry(table: &TableInfo, keys: &RowKeys, index: u32) -> Entry {
     let unique = index == 0 || table.indexes[index as usize - 1].unique;
-    Entry::new(index, unique, keys[index as usize].clone(), &keys[0])
+    Entry::new(Index::of(table, index), unique, keys[index as usize].clone(), &keys[0])
 }
 
 /// Like [`crate::Scan`].
@@ -121,6 +129,12 @@ impl Scan {
         Scan { table, index, cursor, prefix_bytes: prefix.len() }
     }
 
+    /// Omits the rows in which the field after the prefix is absent, like [`crate::Table::range`].
+    pub fn require_next_field(&mut self, read: &dyn Read) {
+        let index = Index::of(self.table.info(), self.index);
+        self.cursor.require_next_field(read, index, self.prefix_bytes);
+    }
+
     /// Returns the next row.
     pub fn next(&mut self, read: &dyn Read) -> Option<Bytes> {
         self.cursor.next(read)
@@ -138,8 +152,9 @@ impl Scan {
     }
 
     fn key_of(&self, read: &dyn Read, row: &[u8]) -> Vec<u8> {
-        let fields = entry(self.table.info(), &self.table.keys(row), self.index).fields;
-        keyspace::join(read.tenant(), self.table.info().id, self.index, &fields)
+        let info = self.table.info();
+        let keys = self.table.keys(row);
+        Index::of(info, self.index).key_of(read, entry(info, &keys, self.index), &keys[0])
     }
 }
 

@@ -3,8 +3,14 @@
 
 use crate::Timestamp;
 
+/// The element that stands for an absent value. It sorts before all others.
+pub const NULL: u8 = 0x00;
+
 /// A field of a key, or a tuple of such fields.
 pub trait KeyFields {
+    /// The encoding of an absent field. It has as many elements as a value.
+    const ABSENT: &'static [u8] = &[NULL];
+
     /// Appends the encoding.
     fn append_to(&self, out: &mut Vec<u8>);
 }
@@ -63,7 +69,19 @@ impl KeyFields for &str {
     }
 }
 
+impl<T: KeyFields> KeyFields for Option<T> {
+    #[inline]
+    fn append_to(&self, out: &mut Vec<u8>) {
+        match self {
+            Some(value) => value.append_to(out),
+            None => out.extend_from_slice(T::ABSENT),
+        }
+    }
+}
+
 impl KeyFields for Timestamp {
+    const ABSENT: &'static [u8] = &[NULL; 2];
+
     fn append_to(&self, out: &mut Vec<u8>) {
         (self.seconds, self.nanos).append_to(out);
     }
@@ -133,12 +151,17 @@ pub fn elements(mut fields: &[u8]) -> impl Iterator<Item = &[u8]> {
             0x01 | 0x02 => (2..fields.len())
                 .find(|end| fields[end - 1] == 0 && fields[*end] != 0xff)
                 .unwrap_or(fields.len()),
-            // False and true.
-            0x26 | 0x27 => 1,
+            // Absent, false and true.
+            NULL | 0x26 | 0x27 => 1,
             _ => fields.len(),
         };
         fields.split_off(..length.min(fields.len()))
     })
+}
+
+/// Returns true if one of the encoded fields is absent.
+pub fn has_null(fields: &[u8]) -> bool {
+    elements(fields).any(|element| element == [NULL])
 }
 
 /// Returns the position of the first zero.

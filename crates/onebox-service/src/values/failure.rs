@@ -6,7 +6,7 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use crate::{Fault, Refusal};
+use crate::{Fault, Outcome, Reason, Refusal};
 
 /// The reason why a request failed. A failed request has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +29,24 @@ impl From<Fault> for Failure {
 /// Calls `run` and converts a panic into a failure.
 pub(crate) fn guarded<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|payload| Err(failure_of(payload)))
+}
+
+/// Returns true if the payload of an unwinding is the refusal of a unique index.
+pub fn is_value_taken(payload: &(dyn Any + Send)) -> bool {
+    value_taken(payload).is_some()
+}
+
+/// Calls `run`, and returns the refusal of a unique index like a refusal by `run` itself.
+pub(crate) fn catch_value_taken<T>(run: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|payload| {
+        let refusal = value_taken(&*payload).cloned();
+        Err(refusal.unwrap_or_else(|| resume_unwind(payload)))
+    })
+}
+
+fn value_taken(payload: &(dyn Any + Send)) -> Option<&Refusal> {
+    let Abort::Refused(refusal) = payload.downcast_ref::<Abort>()? else { return None };
+    Reason::ValueTaken.explains(refusal).then_some(refusal)
 }
 
 fn failure_of(payload: Box<dyn Any + Send>) -> Failure {

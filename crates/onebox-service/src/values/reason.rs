@@ -65,6 +65,8 @@ reasons! {
     KeyTooLong = 13, "KEY_TOO_LONG", InvalidArgument;
     /// The import refuses this row and all further ones.
     ImportStopped = 14, "IMPORT_STOPPED", FailedPrecondition;
+    /// Another row has the same values in a unique index.
+    ValueTaken = 15, "VALUE_TAKEN", AlreadyExists;
     /// The node has yet to load an index on a personal field.
     IndexLoading = 20, "INDEX_LOADING", Unavailable;
     /// A restore may have swapped the idempotency keys of a run's calls.

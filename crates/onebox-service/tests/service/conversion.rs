@@ -5,17 +5,23 @@ use std::ops::RangeInclusive;
 
 use foundationdb_tuple::pack;
 use onebox_service::execute::{apply, with_reader};
+use onebox_service::key_fields::KeyFields;
 use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, TenantProgress};
 use onebox_service::migration::step::{self, Action, Quantum};
 use onebox_service::migration::{Conversion, Origin, Source};
+use onebox_service::table::Absence;
 use onebox_service::{
-    BadRequest, Convert, EventId, Lifetime, MethodId, NewRows, Outcome, Read, Reader, Row, Rows,
-    Schema, Service, Spec, Table, TableInfo, TenantId, Time, Tx,
+    BadRequest, Convert, EventId, IndexInfo, Lifetime, MethodId, NewRows, Outcome, Read, Reader,
+    Row, Rows, Schema, Service, Spec, Table, TableInfo, TenantId, Time, Timestamp, Tx,
 };
 
 use crate::fixture::{SCHEMA, TestKeyspace, UNLIMITED, context};
 
-/// A row of the old table 1, or of the new table 2. The index is the remainder by 7.
+const INDEX: IndexInfo =
+    IndexInfo { name: "", fields: &[], unique: false, personal: 0, absence: Absence::Never };
+
+/// A row of the old table 1, or of the new table 2. The first index is the remainder by 7. The
+/// second one has a time that is always absent, and that version 1 writes as 1970.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Number<const TABLE: u32>(#[prost(uint32, tag = "1")] u32);
 
@@ -23,6 +29,10 @@ impl<const TABLE: u32> Row for Number<TABLE> {
     const TABLE: u32 = TABLE;
     const NAME: &'static str = "numbers";
     const INDEXED: bool = true;
+    const INDEXES: &'static [IndexInfo] = &[
+        INDEX,
+        IndexInfo { absence: Absence::NullSince { version: 2, times: &[(0, 2)] }, ..INDEX },
+    ];
     const LIFETIME: Lifetime = match TABLE {
         1 => Lifetime {
             origin: Origin::Empty,
@@ -31,7 +41,7 @@ impl<const TABLE: u32> Row for Number<TABLE> {
             is_dropped: false,
         },
         _ => Lifetime {
-            origin: Origin::Converted(Source::of::<Self>(2, 1, &[1])),
+            origin: Origin::Converted(Source::of::<Self>(2, 1, &[1, 2])),
             ..Lifetime::UNLIMITED
         },
     };
@@ -40,6 +50,7 @@ impl<const TABLE: u32> Row for Number<TABLE> {
     }
     fn pack_indexes(&self, each: &mut dyn FnMut(u32, bool, Vec<u8>)) {
         each(1, false, pack(&(self.0 % 7)));
+        each(2, false, Timestamp::ABSENT.to_vec());
     }
 }
 
@@ -58,7 +69,7 @@ pub(crate) const fn info<R: Row>() -> TableInfo {
         name: R::NAME,
         row: "",
         key: &[],
-        indexes: &[],
+        indexes: R::INDEXES,
         added_indexes: &[],
         lifetime: R::LIFETIME,
         is_canvas: false,
@@ -133,6 +144,10 @@ fn check_scans(space: &TestKeyspace, exists: fn(&u32) -> bool) {
         assert_eq!(scanned, Ok([numbers.clone(), numbers.iter().rev().copied().collect()]));
         numbers.sort_by_key(|number| number % 7);
     }
+    let entries = with_reader(&Numbers, space, &context(UNLIMITED), |reader| {
+        Table::<Number<2>>::new(reader).starting_with(2, &()).count()
+    });
+    assert_eq!(entries, Ok(numbers.len()), "each row has one form of its absent time");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests on an in-memory keyspace: tables and indexes, budgets, ids and random numbers, and panics
 //! and refusals of the service's code.
 
+mod absent;
 mod calendars;
 mod conversion;
 mod failures;

@@ -1,6 +1,6 @@
 //! Scans, indexes and their order.
 
-use onebox_service::{Failure, Time};
+use onebox_service::{Failure, Reason, Time};
 
 use crate::fixture::{
     BY_CODE, BY_GROUP, Item, TestKeyspace, UNLIMITED, context, delete, item, items, put, replay,
@@ -144,7 +144,7 @@ fn writes_and_deletes_update_the_index_entries() {
 }
 
 #[test]
-fn a_duplicate_in_a_unique_index_is_a_bug() {
+fn a_duplicate_in_a_unique_index_refuses_a_request_and_fails_a_committed_event() {
     let mut keyspace = TestKeyspace::default();
     run_ok(&mut keyspace, |tx| tx.record(put([item(1, "one", "a", 1)])));
     run_ok(&mut keyspace, |tx| tx.record(put([item(1, "one", "b", 2)])));
@@ -152,9 +152,11 @@ fn a_duplicate_in_a_unique_index_is_a_bug() {
         tx.record(put([item(2, "one", "a", 1)]));
         Ok(Vec::new())
     });
-    let message = "unique index 1 of table items already contains another row with these values; \
-                   the feature must refuse such a request";
-    assert_eq!(ran.outcome, Err(Failure::Bug(message.to_owned())));
+    let problem = "table items already has a row with the same values in index 1";
+    let refusal = Reason::ValueTaken.refusal(format!("{problem}; use another value"));
+    assert_eq!(ran.outcome, Err(Failure::Refused(refusal)));
+    let bug = format!("event Changed (id 5): {problem}, and the index is unique");
+    assert_eq!(replay(&ran.recorded, &mut keyspace.clone()), Err(Failure::Bug(bug)));
     run_ok(&mut keyspace, |tx| tx.record(put([item(1, "", "a", 1), item(2, "one", "a", 1)])));
 }
 

@@ -71,8 +71,13 @@ impl Table for EventTable<'_> {
     }
 
     fn indexes(&self) -> Outcome<Vec<Index>> {
-        let columns =
-            vec![IndexColumn { column: 0, has_equality: true, has_ranges: true, has_order: true }];
+        let columns = vec![IndexColumn {
+            column: 0,
+            has_equality: true,
+            has_ranges: true,
+            has_order: true,
+            has_ties: false,
+        }];
         Ok(vec![Index {
             number: 0,
             name: "key",

@@ -3,6 +3,7 @@
 //! Invariant: the range contains every row that SQLite would accept. A value of an unexpected type
 //! therefore does not narrow the range.
 
+use onebox_service::key_fields::NULL;
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
 use prost_reflect::Kind;
 use prost_reflect::prost_types::Timestamp;
@@ -52,7 +53,9 @@ impl KeyRange {
         if plan.is_lookup {
             return KeyRange::One(prefix);
         }
-        let from = from.unwrap_or_else(|| prefix.clone());
+        // Absent values sort first, and are in no range.
+        let first: &[u8] = if to.is_some() { &[NULL + 1] } else { &[] };
+        let from = from.unwrap_or_else(|| [&prefix[..], first].concat());
         KeyRange::between(from, to.unwrap_or_else(|| end_of_prefix(prefix)))
     }
 }

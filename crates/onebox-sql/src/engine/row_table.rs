@@ -4,6 +4,7 @@
 
 use onebox_service::keyspace::pack_head;
 use onebox_service::migration::Origin;
+use onebox_service::table::Absence;
 use onebox_service::{Code, FieldInfo, Outcome, Refusal, TableInfo, added_index};
 use prost_reflect::{DescriptorPool, Kind};
 
@@ -111,6 +112,8 @@ impl RowTable<'_> {
     }
 
     fn index(&self, number: u32, name: &'static str) -> Index {
+        let info = number.checked_sub(1).map(|at| &self.schema.info.indexes[at as usize]);
+        let has_ties = info.is_some_and(|it| it.unique && it.absence == Absence::Null);
         let columns = self.schema.columns_of(number).map(|column| {
             // A key sorts an enum by its number, and SQL by its name.
             let has_ranges = !matches!(self.schema.fields[column].kind, Kind::Enum(_));
@@ -123,6 +126,7 @@ impl RowTable<'_> {
                 has_equality: !is_coerced && !is_hidden,
                 has_ranges,
                 has_order: has_ranges && is_trusted,
+                has_ties,
             }
         });
         let row_cost = if number == 0 { 1.0 } else { INDEXED_ROW_COST };

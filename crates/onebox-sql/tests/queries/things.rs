@@ -25,6 +25,7 @@ macro_rules! index {
             name: $name,
             unique: $unique,
             personal: 0,
+            absence: onebox_service::table::Absence::Never,
             fields: &[$(FieldInfo { name: $field }),+],
         }
     };

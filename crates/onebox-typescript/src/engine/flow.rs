@@ -133,6 +133,8 @@ impl Session {
                 let result = untyped::transact(flow, &self.text(first)?, |tx| {
                     let returned = self.enter(Entry::Work, [second], &mut Scope::Feature(tx));
                     self.close_scans();
+                    // A unique index refuses only this step.
+                    machine.unwind_if(onebox_service::untyped::is_value_taken);
                     // The engine keeps the reason of the stop.
                     returned
                         .and_then(|it| self.outcome(shape.as_deref(), &it))

@@ -155,6 +155,9 @@ impl Session {
         let prefix = self.pack((table, index), 0, values.items()?)?;
         let mut scan =
             untyped::Scan::new(read, (table, index), &prefix, &(bound(0)?, bound(2)?), direction);
+        if range.item(4)?.kind() == JsKind::Boolean(true) {
+            scan.require_next_field(read);
+        }
         if let Some(row) = self.optional(after, |_, row| self.encode(&table.layout.row, row))? {
             scan.skip_past(read, &row);
         }
@@ -177,7 +180,12 @@ impl Session {
         let mut key = Vec::with_capacity(32);
         for (position, value) in table.layout.keys[index as usize][first..].iter().zip(values) {
             let field = &table.layout.row.fields[*position];
-            self.item(&field.name, &field.kind, &value?)?.pack(&field.kind, &mut key);
+            let value = value?;
+            if index > 0 && field.has_presence() && value.kind() == JsKind::Absent {
+                key.extend_from_slice(field.kind.absent_key());
+            } else {
+                self.item(&field.name, &field.kind, &value)?.pack(&field.kind, &mut key);
+            }
         }
         Ok(key)
     }

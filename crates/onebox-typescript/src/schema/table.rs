@@ -1,8 +1,9 @@
 //! A table of a loaded schema: its keys, and the lookups that a script has for it.
 
 use onebox_schema::load::lookups;
-use onebox_schema::model::{self, KeyField, Model};
+use onebox_schema::model::{self, KeyField, KeyKind, Model};
 use onebox_service::migration::{Conversion, Origin, Source};
+use onebox_service::table::{Absence, AbsentKey, lacks_field};
 use onebox_service::untyped::{self, RowKeys};
 use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
 
@@ -22,6 +23,8 @@ pub(crate) struct Table {
     pub(crate) row_name: String,
     /// The ids of the tables that are converted from this one.
     pub(crate) successors: Vec<u32>,
+    /// The times of the primary key, with their field numbers.
+    key_times: Vec<(u32, AbsentKey)>,
 }
 
 #[derive(Clone)]
@@ -60,8 +63,11 @@ pub(super) fn load(
             |fields: &[KeyField]| fields.iter().map(|it| row.position(&it.name)).collect();
         Layout { row, keys: key_fields(table).map(positions).collect() }
     }));
-    let infos =
-        &*Vec::from_iter(public.tables.iter().zip(&layouts).map(|it| info(public, it))).leak();
+    let since_version = model.edition_since_version;
+    let infos = &*Vec::from_iter(
+        public.tables.iter().zip(&layouts).map(|it| info(public, it, since_version)),
+    )
+    .leak();
     let tables = model.tables.iter().zip(infos).zip(layouts).map(|((table, info), layout)| Table {
         info,
         name: camel_case(&table.name),
@@ -70,6 +76,7 @@ pub(super) fn load(
         index_versions: table.indexes.iter().map(|it| it.since_version).collect(),
         row_name: table.row.full_name().to_owned(),
         successors: model.converted_from(table).map(|it| it.id).collect(),
+        key_times: key_times(table, info, since_version),
     });
     (infos, tables.collect())
 }
@@ -111,7 +118,28 @@ pub(crate) fn accessors(table: &model::Table) -> Vec<Accessor> {
     all
 }
 
-fn info(model: &Model, (table, layout): (&model::Table, &Layout)) -> TableInfo {
+fn key_times(table: &model::Table, info: &TableInfo, since_version: u32) -> Vec<(u32, AbsentKey)> {
+    let times = table.key.iter().zip(info.key).filter(|(field, _)| field.kind == KeyKind::Time);
+    times
+        .map(|(own, public)| (own.number, AbsentKey { field: public.name, since_version }))
+        .collect()
+}
+
+fn absence(index: &model::Index, version: u32) -> Absence {
+    match index.former_times() {
+        times if version > 1 && !times.is_empty() => {
+            Absence::NullSince { version, times: times.leak() }
+        }
+        _ if index.can_be_absent() => Absence::Null,
+        _ => Absence::Never,
+    }
+}
+
+fn info(
+    model: &Model,
+    (table, layout): (&model::Table, &Layout),
+    edition_since_version: u32,
+) -> TableInfo {
     let fields = |fields: &[KeyField]| {
         &*Vec::from_iter(fields.iter().map(|it| FieldInfo { name: leak(&it.name) })).leak()
     };
@@ -120,7 +148,9 @@ fn info(model: &Model, (table, layout): (&model::Table, &Layout)) -> TableInfo {
         fields: fields(&it.fields),
         unique: it.has_unique_entries(),
         personal: it.personal_elements(),
+        absence: absence(it, edition_since_version),
     };
+    let indexes = &*Vec::from_iter(table.indexes.iter().map(index)).leak();
     let (name, layout) = (leak(&table.name), layout.clone());
     let indexed = &*Box::leak(Box::new(move |row: &[u8], number: u32| {
         Ok(layout.key(&layout.row.decode(row)?, number as usize))
@@ -128,7 +158,8 @@ fn info(model: &Model, (table, layout): (&model::Table, &Layout)) -> TableInfo {
     let added = (1..).zip(&table.indexes).filter(|(_, index)| index.since_version > 1);
     let added = added.map(|(number, it)| {
         let added =
-            AddedIndex::new((table.id, name), (number, leak(&it.name)), it.since_version, indexed);
+            AddedIndex::new((table.id, name), (number, leak(&it.name)), it.since_version, indexed)
+                .among(indexes);
         if it.unique { added.unique() } else { added }
     });
     TableInfo {
@@ -136,7 +167,7 @@ fn info(model: &Model, (table, layout): (&model::Table, &Layout)) -> TableInfo {
         name,
         row: leak(table.row.full_name()),
         key: fields(&table.key),
-        indexes: Vec::from_iter(table.indexes.iter().map(index)).leak(),
+        indexes,
         added_indexes: Vec::from_iter(added).leak(),
         lifetime: lifetime(model, table),
         is_canvas: false,
@@ -167,7 +198,12 @@ impl Layout {
 
     fn key(&self, row: &[Value], index: usize) -> Vec<u8> {
         let mut key = Vec::with_capacity(32);
-        self.keys[index].iter().for_each(|at| row[*at].pack(&self.row.fields[*at].kind, &mut key));
+        for &at in &self.keys[index] {
+            match index {
+                0 => row[at].pack(&self.row.fields[at].kind, &mut key),
+                _ => row[at].pack_or_null(&self.row.fields[at], &mut key),
+            }
+        }
         key
     }
 }
@@ -186,5 +222,9 @@ impl untyped::Table for Table {
 
     fn keys(&self, row: &[u8]) -> RowKeys {
         self.layout.all_keys(&self.decode(row))
+    }
+
+    fn absent_key(&self, row: &[u8]) -> Option<AbsentKey> {
+        self.key_times.iter().find(|(number, _)| lacks_field(row, *number)).map(|it| it.1)
     }
 }

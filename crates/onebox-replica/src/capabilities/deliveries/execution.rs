@@ -403,6 +403,10 @@ pub(super) fn execute_incoming(
         })) if has_hit_limit || incoming.origin != Origin::Sent => {
             return refuse(Code::Internal, format!("the code for {name} failed: {message}"));
         }
+        // The feature has not chosen this refusal, and no sender would receive it.
+        Err(Failure::Refused(it)) if Reason::ValueTaken.explains(&it) && !incoming.has_reply => {
+            return refuse(Code::Internal, format!("the code for {name} failed: {}", it.message));
+        }
         Err(Failure::Refused(refusal)) if refusal.is_temporary() => {
             return refuse(refusal.code, refusal.message);
         }

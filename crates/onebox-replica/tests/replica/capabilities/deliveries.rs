@@ -17,7 +17,7 @@ use prost::Message;
 use crate::capabilities::time_reset;
 use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, SECOND, call, touch};
-use crate::service::{Cells, PANICS, REFUSED, Replay, Request, SEND, WITH_CODE};
+use crate::service::{Cells, PANICS, REFUSED, Replay, Request, SEND, TAKEN, WITH_CODE};
 
 pub(crate) fn execute(
     harness: &mut Harness,
@@ -104,6 +104,16 @@ fn timers_and_messages_retry_the_same_refusals() {
         let timer = harness.timers().remove(0);
         assert_eq!((timer.code, timer.due > 0), (code as i32, is_temporary));
     }
+}
+
+#[test]
+fn a_unique_index_drops_no_timer_and_no_message_without_a_reply() {
+    let harness = &mut Harness::new(Limits::default());
+    assert_eq!(deliver(harness, after(0), &[TAKEN]), Err(Code::Internal));
+    schedule(harness, TAKEN, SECOND, 0, false);
+    pass(harness, SECOND);
+    let timer = harness.timers().remove(0);
+    assert_eq!((timer.code, timer.due > 0), (Code::AlreadyExists as i32, true));
 }
 
 #[test]

@@ -9,19 +9,23 @@
 
 use std::ops::ControlFlow;
 
+use super::legacy::{self, FormerTimes};
 use super::spellings::Speller;
-use super::{Cursor, Entry, Row};
+use super::{Absence, Cursor, Entry, Row};
+use crate::storage::key_fields::{elements, has_null};
 use crate::storage::keyspace::{self, Bytes};
-use crate::{AddedIndex, Read, Rows, TableInfo};
+use crate::{AddedIndex, IndexInfo, Read, Rows, TableInfo};
 
 /// An index, or the primary key with the number 0.
 #[derive(Clone, Copy)]
 pub(crate) struct Index {
     pub(crate) table: u32,
     pub(crate) number: u32,
-    /// See [`IndexInfo::personal`](crate::IndexInfo::personal).
+    /// See [`IndexInfo::personal`].
     pub(crate) personal: u32,
     pub(crate) added: Option<&'static AddedIndex>,
+    /// `None` for the primary key, and for a [`Row`] that is not generated.
+    pub(crate) info: Option<&'static IndexInfo>,
 }
 
 impl Index {
@@ -29,14 +33,35 @@ impl Index {
     pub(crate) fn of_row<R: Row>(number: u32) -> Index {
         let personal = R::PERSONAL_INDEXES.iter().find(|it| it.0 == number).map_or(0, |it| it.1);
         let added = R::ADDED_INDEXES.iter().find(|added| added.number == number);
-        Index { table: R::TABLE, number, personal, added }
+        let info = number.checked_sub(1).and_then(|at| R::INDEXES.get(at as usize));
+        Index { table: R::TABLE, number, personal, added, info }
     }
 
     #[inline]
     pub(crate) fn of(table: &TableInfo, number: u32) -> Index {
         let info = number.checked_sub(1).and_then(|at| table.indexes.get(at as usize));
         let added = table.added_indexes.iter().find(|added| added.number == number);
-        Index { table: table.id, number, personal: info.map_or(0, |it| it.personal), added }
+        Index { table: table.id, number, personal: info.map_or(0, |it| it.personal), added, info }
+    }
+
+    #[inline]
+    pub(super) fn absence(self) -> Absence {
+        self.info.map_or(Absence::Never, |info| info.absence)
+    }
+
+    #[inline]
+    pub(super) fn can_be_absent(self) -> bool {
+        !matches!(self.absence(), Absence::Never)
+    }
+
+    /// Returns the key at which a scan finds the entry of a row.
+    pub(crate) fn key_of(self, read: &dyn Read, mut entry: Entry, primary: &[u8]) -> Vec<u8> {
+        if matches!(self.absence(), Absence::NullSince { .. }) {
+            entry = legacy::stored_form(self, entry, primary, read.version(), |fields| {
+                read.get(self.table, self.number, &|out| out.extend_from_slice(fields))
+            });
+        }
+        keyspace::join(read.tenant(), self.table, self.number, &entry.fields)
     }
 
     /// Returns true if the index contains all rows of the tenant, and can be read.
@@ -47,7 +72,8 @@ impl Index {
     /// Returns the value of the first entry with these fields.
     #[inline]
     pub(crate) fn first(self, read: &dyn Read, fields: &dyn Fn(&mut Vec<u8>)) -> Option<Bytes> {
-        if self.personal == 0 && self.added.is_none() {
+        let has_former = self.can_be_absent() && FormerTimes::of(read, self, usize::MAX).is_some();
+        if self.personal == 0 && self.added.is_none() && !has_former {
             return read.get(self.table, self.number, fields);
         }
         let mut from = keyspace::join(read.tenant(), self.table, self.number, &[]);
@@ -90,12 +116,20 @@ impl Index {
     }
 
     /// Returns the primary keys of up to `max` entries that begin with one of these stored fields.
+    /// No row holds an absent value.
     pub(super) fn holders(self, read: &dyn Read, spellings: &[Vec<u8>], max: usize) -> Vec<Bytes> {
         let mut holders = Vec::new();
         for fields in spellings {
+            let times = match self.can_be_absent() {
+                true if has_null(fields) => continue,
+                true => FormerTimes::of(read, self, elements(fields).count()),
+                false => None,
+            };
             let from = keyspace::join(read.tenant(), self.table, self.number, fields);
-            read.scan(&from, &keyspace::end_of_prefix(from.clone()), &mut |_, primary| {
-                holders.push(Bytes::from(primary));
+            read.scan(&from, &keyspace::end_of_prefix(from.clone()), &mut |key, primary| {
+                if times.is_none_or(|times| !times.hides(read, key, primary)) {
+                    holders.push(Bytes::from(primary));
+                }
                 if holders.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             });
             if holders.len() == max {

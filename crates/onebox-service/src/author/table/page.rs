@@ -12,7 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Cursor, Row, Scan, decode, row_of_entry};
+use super::{Cursor, Entry, Index, Row, Scan, decode, row_of_entry};
 use crate::storage::keyspace::{self, Bytes};
 use crate::{Code, Outcome, Read, Refusal};
 
@@ -109,18 +109,17 @@ impl<R: Row> Scan<'_, R> {
     /// Returns the key of a row in the scanned index.
     fn key_of(&self, row: &R) -> Vec<u8> {
         self.cursor.assert_rows_have_positions();
-        let mut key = keyspace::join(self.read.tenant(), R::TABLE, self.cursor.index, &[]);
-        let mut is_unique = false;
-        row.pack_indexes(&mut |index, unique, fields| {
-            if index == self.cursor.index {
-                key.extend(fields);
-                is_unique = unique;
+        let index = Index::of_row::<R>(self.cursor.index);
+        let mut primary = Vec::new();
+        row.pack_key(&mut primary);
+        // The primary key has no other fields.
+        let mut entry = Entry::new(index, false, Vec::new(), &primary);
+        row.pack_indexes(&mut |number, unique, fields| {
+            if number == index.number {
+                entry = Entry::new(index, unique, fields, &primary);
             }
         });
-        if !is_unique {
-            row.pack_key(&mut key);
-        }
-        key
+        index.key_of(self.read, entry, &primary)
     }
 }
 

@@ -237,8 +237,13 @@ impl<'s, 't> Session<'s, 't> {
         }
         self.cursors.resize_with(self.cursors.len().max(free + 1), || None);
         let prefix_bytes = from.len() - own_bytes;
+        // A bound with a value, unlike 0x00 and 0xff, makes the scan a range of the next field.
+        let is_range = matches!(from.get(prefix_bytes).or(to.get(prefix_bytes)), Some(0x01..=0xfe));
         let range = (from.clone(), to.max(from));
-        let cursor = Cursor::new(self.read(), Index::of(info, index), prefix_bytes, range);
+        let mut cursor = Cursor::new(self.read(), Index::of(info, index), prefix_bytes, range);
+        if is_range {
+            cursor.require_next_field(self.read(), Index::of(info, index), prefix_bytes);
+        }
         let cursor = self.cursors[free].insert(cursor);
         if direction == Direction::Backward {
             cursor.reverse();

@@ -14,12 +14,13 @@ use super::code::MigrationCode;
 use super::progress::{Phase, TenantProgress};
 use super::step::{Page, Quantum};
 use crate::author::lifetime::{NewRows, Origin, Source};
+use crate::author::table::{Index, legacy};
 use crate::keyspace::Direction;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, KeyParts, PLATFORM_TABLE};
 use crate::storage::row_numbers::OUTDATED_ROW;
 use crate::storage::token_map::TokenSource;
-use crate::values::failure::Abort;
+use crate::values::failure::{Abort, or_abort};
 use crate::{
     Budget, Bytes, Code, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal, TableInfo, TenantId,
 };
@@ -91,9 +92,24 @@ impl<'p, S: Deref<Target: Keyspace>> Converting<'p, S> {
 
     /// Returns a row and its index entries.
     fn stored(&self, table: u32, row: &[u8]) -> Stored {
+        self.stored_like(table, row, None)
+    }
+
+    /// Each entry takes the form that it has in `source`, or else in the table itself.
+    fn stored_like(&self, table: u32, row: &[u8], source: Option<Source>) -> Stored {
+        let version = self.code.migration.version;
         let (primary, entries) = self.code.entries(table, row);
         let mut stored = vec![(self.key(table, 0, &primary), row.to_vec())];
         for entry in entries {
+            let index = Index::of(self.code.table(table), entry.index);
+            let entry = legacy::stored_form(index, entry, &primary, version, |fields| {
+                let parts = KeyParts { tenant: self.tenant, table, index: index.number, fields };
+                let key = match source {
+                    Some(source) => self.old_key(parts, source),
+                    None => self.key(table, index.number, fields),
+                };
+                or_abort(self.space.get(&key))
+            });
             stored.push((self.key(table, entry.index, &entry.fields), primary.clone()));
         }
         stored
@@ -105,7 +121,7 @@ impl<'p, S: Deref<Target: Keyspace>> Converting<'p, S> {
         let (old, mut stored) = (self.stored(table, row), Vec::new());
         for (target, source) in self.targets().filter(|(_, source)| source.table == table) {
             let Some(row) = new.0.remove(&target.id) else { continue };
-            for (key, value) in self.stored(target.id, &row) {
+            for (key, value) in self.stored_like(target.id, &row, Some(source)) {
                 let old_key = self.old_key(keyspace::split(&key).expect("it is a key"), source);
                 assert!(
                     old.iter().any(|(key, _)| *key == old_key),

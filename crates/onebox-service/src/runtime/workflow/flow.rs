@@ -21,8 +21,10 @@ use crate::platform::message::{MessageSent, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, EndpointRequest, record_call};
 use crate::platform::timer::TimerSet;
 use crate::runtime::nested;
+use crate::values::failure::catch_value_taken;
 use crate::{
-    Apply, Caller, Duration, Event, Outcome, Read, Request, Sendable, Time, Timestamp, To, Tx,
+    Apply, Caller, Duration, Event, Outcome, Read, Reason, Refusal, Request, Sendable, Time,
+    Timestamp, To, Tx,
 };
 
 /// A request that [`Flow::call`] accepts. The compiler infers `Via`.
@@ -229,10 +231,11 @@ impl<'a> Flow<'a> {
             self.take_step(
                 Entry::new(EntryKind::Transaction, name),
                 |tx, _, step| match nested::run(tx, self.caller, |mut tx| {
-                    work(&mut tx).map(|result| (tx, result))
+                    catch_value_taken(|| work(&mut tx)).map(|result| (tx, result))
                 }) {
                     Ok(result) => step.data = result,
                     Err(refusal) if refusal.is_temporary() => stop(refusal),
+                    Err(refusal) if may_be_erased_value(tx, &refusal) => stop(refusal),
                     Err(refusal) => {
                         let error = FlowError::from(refusal);
                         let scrubbed = tx.with_sealer(|sealer, _| Ok(sealer.scrub(&error.reason)));
@@ -421,4 +424,10 @@ impl Drop for Sleep<'_, '_> {
 
 fn call_entry(name: &str, request: &impl Message) -> Entry {
     Entry { data: request.encode_to_vec(), ..Entry::new(EntryKind::Call, name) }
+}
+
+/// Erased values are empty, and can collide in a unique index. The run then repeats with stand-ins.
+fn may_be_erased_value(tx: &Tx<'_>, refusal: &Refusal) -> bool {
+    Reason::ValueTaken.explains(refusal)
+        && tx.with_sealer(|sealer, _| Ok(sealer.is_journal_erased)) == Some(true)
 }

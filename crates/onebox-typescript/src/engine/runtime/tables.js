@@ -57,7 +57,7 @@ function accessor(table, [, kind, index, count]) {
       throw new Error(`a range has from, after, through and before, but no ${name}`);
     }
     values.length = count;
-    return new Scan(table, index, values, [from, after, through, before]);
+    return new Scan(table, index, values, [from, after, through, before, kind === "Range"]);
   };
 }
 
