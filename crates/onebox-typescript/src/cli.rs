@@ -246,9 +246,7 @@ fn open() -> Result<Project, String> {
     warn_of_ignored_rules(&project.version);
     let program = &project.version.program;
     let (_, missing) = program.test_session()?;
-    if program.has_workflows() && program.uses_finally() {
-        eprintln!("warning: a cancelled run skips its `finally` blocks; use flow.compensate");
-    }
+    project::warn_of_legacy_workflows(program);
     if !missing.is_empty() {
         eprintln!("warning: the code lacks {}", missing.join(", "));
     }
@@ -267,7 +265,8 @@ fn warn_of_ignored_rules(version: &Version) {
 
 fn check(Project { folder, version }: &Project) -> Result<(), String> {
     folder.as_deref().map_or(Ok(()), |it| crate::project::check_globals(it, &version.program))?;
-    let findings = project::check_built_ins(&version.program);
+    let mut findings = project::check_built_ins(&version.program);
+    findings.extend(project::error_of_workflows(&version.program));
     if !findings.is_empty() {
         return Err(findings.join("\n"));
     }

@@ -3,20 +3,24 @@
 //! Invariant: the bundle depends on no path outside of the project, and a file is written only if
 //! its content changes. The nodes of a local cluster build at the same time.
 
+mod async_functions;
 mod built_ins;
 mod identifiers;
 mod inputs;
 mod missing_globals;
+mod outer_variables;
 mod outline;
 mod put_findings;
 mod renames;
 mod runtime_lock;
+mod tokens;
 mod tools;
 mod trial_types;
 mod type_check;
 mod types;
 mod unit_tests;
 pub(crate) mod whole_rows;
+mod workflows;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,6 +33,7 @@ pub(crate) use self::missing_globals::check_globals;
 pub(crate) use self::runtime_lock::upgrade_runtime;
 pub(crate) use self::tools::bundle_function;
 pub(crate) use self::type_check::check_types;
+pub(crate) use self::workflows::{error_of_workflows, warn_of_legacy_workflows};
 use crate::bundle::{Bundle, SchemaSource};
 use crate::engine::program::Program;
 use crate::schema::LoadedSchema;
@@ -100,7 +105,7 @@ fn build(folder: &Path) -> Result<Bundle, String> {
         onebox_input::text::read(path).map_err(unreadable(path))?;
     }
     let files = unit_tests::service_files(folder, &sources)?;
-    let (script, source_map) = tools::bundle(folder, files.into_iter())?;
+    let (script, source_map) = tools::bundle(folder, files.into_iter(), loaded)?;
     let read =
         |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
     let web =

@@ -25,6 +25,7 @@ mod provider_webhooks;
 mod pushes;
 mod repairs;
 mod restored_persons;
+mod run_editions;
 mod runs;
 mod runtimes;
 mod shop;

@@ -107,6 +107,10 @@ pub struct Run {
     /// The time of the restore after which an operator has accepted these keys, in microseconds.
     #[prost(uint64, tag = "21")]
     pub accepted_restore: u64,
+    /// The edition of the TypeScript code that began the journal, whose rules the run keeps. It is 0
+    /// for edition 2026 and for Rust. Another value needs format 6, like the bundle that writes it.
+    #[prost(uint32, tag = "22")]
+    pub edition: u32,
 }
 
 /// The kind of an entry. An *input* comes from outside, and a *step* from the function.

@@ -11,6 +11,7 @@ use std::task::Poll;
 
 use onebox::workflow::{Flow, FlowError, FlowResult};
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
+use onebox_schema::model::Edition;
 use onebox_service::journal::Entry as JournalEntry;
 use onebox_service::workflow::untyped::{self, Definition, Execution, Lookups};
 use onebox_service::{Time, To};
@@ -46,6 +47,7 @@ impl Session {
             request: self.schema.info.methods[position].request,
             retention: retention.unwrap_or_else(|stopped| self.unwind(stopped)),
             function: &|flow, start| Rc::clone(self).begin(flow, position, start),
+            clean_up: &|flow| Rc::clone(self).clean_up(flow),
         })
     }
 
@@ -56,12 +58,34 @@ impl Session {
         start: JournalEntry,
     ) -> Execution<'f> {
         self.flow.borrow_mut().lookups = Some(untyped::lookups(flow));
+        let edition = match self.schema.edition {
+            Edition::E2026 => 0,
+            Edition::E2027 => 2027,
+        };
+        self.is_legacy_run.set(untyped::pin_edition(flow, edition) == 0);
         Box::pin(async move {
             let request = self.decode(&self.schema.methods[position].request, &start.data);
             let begun = request.and_then(|it| {
-                self.enter(Entry::Begin, [&self.number(position), &it], &mut Scope::Workflow(flow))
+                let is_legacy = self.machine().boolean(self.is_legacy_run.get());
+                self.enter(
+                    Entry::Begin,
+                    [&self.number(position), &it, &is_legacy],
+                    &mut Scope::Workflow(flow),
+                )
             });
             self.finish(flow, begun.map(drop)).await
+        })
+    }
+
+    /// Runs the `finally` blocks of a cancelled function.
+    fn clean_up<'f>(self: Rc<Self>, flow: &'f Flow<'_>) -> Execution<'f> {
+        Box::pin(async move {
+            if self.is_legacy_run.get() {
+                return Ok(Vec::new());
+            }
+            self.flow.borrow_mut().output = None;
+            let begun = self.enter(Entry::CleanUp, [], &mut Scope::Workflow(flow)).map(drop);
+            self.finish(flow, begun).await
         })
     }
 

@@ -35,7 +35,7 @@ functions! {
     Entry:
     Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf PreparedStep
     Convert Restore Compact DateDifferences
-    Retention Begin Advance Work Undo Repair
+    Retention Begin Advance Work CleanUp Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }
 

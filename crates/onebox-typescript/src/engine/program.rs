@@ -47,7 +47,12 @@ const RUNTIME: [&str; 5] = [
     include_str!("runtime/service.js"),
     include_str!("runtime/tables.js"),
     include_str!("runtime/environment.js"),
-    include_str!("runtime/flow.js"),
+    concat!(
+        include_str!("runtime/flow.js"),
+        include_str!("runtime/flow_promises.js"),
+        include_str!("runtime/flow_finally.js"),
+        include_str!("runtime/flow_legacy.js")
+    ),
     include_str!("runtime/testing.js"),
 ];
 
@@ -135,11 +140,6 @@ impl Program {
 
     pub(crate) fn has_workflows(&self) -> bool {
         self.schema.methods.iter().any(|method| method.role() == "workflow")
-    }
-
-    /// Searches the whole script, because a workflow can call any function.
-    pub(crate) fn uses_finally(&self) -> bool {
-        self.script.split("finally").skip(1).any(|rest| rest.trim_start().starts_with(['{', '(']))
     }
 
     fn start_for_requests(self: &Arc<Self>) -> Result<(Rc<Session>, Vec<String>), String> {

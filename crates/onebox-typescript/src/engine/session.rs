@@ -41,6 +41,8 @@ pub(crate) struct Session {
     pub(super) absent_fields: AbsentFields,
     pub(super) scans: RefCell<Scans>,
     pub(super) flow: RefCell<FlowState>,
+    /// True in the execution of a run that has the rules of edition 2026.
+    pub(super) is_legacy_run: Cell<bool>,
 }
 
 impl Session {
@@ -56,6 +58,7 @@ impl Session {
             absent_fields: AbsentFields::default(),
             scans: RefCell::default(),
             flow: RefCell::default(),
+            is_legacy_run: Cell::default(),
         })
     }
 

@@ -8,8 +8,10 @@ use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_schema::model::Edition;
 
-use super::runtime_lock;
+use super::{async_functions, runtime_lock};
+use crate::schema::LoadedSchema;
 
 const ESBUILD_FLAGS: &[&str] = &[
     "--bundle",
@@ -33,8 +35,17 @@ const SOURCE_MAP: &str = "//# sourceMappingURL=data:application/json;base64,";
 pub(super) fn bundle(
     folder: &Path,
     files: impl Iterator<Item = String>,
+    schema: &LoadedSchema,
 ) -> Result<(String, String), String> {
-    split_source_map(&run(folder, "esbuild", &flags_of(folder), &entry(files))?)
+    let stops_functions = schema.edition >= Edition::E2027
+        && schema.methods.iter().any(|method| method.role() == "workflow");
+    let mut flags = flags_of(folder);
+    flags.extend(stops_functions.then_some(async_functions::ESBUILD_FLAG));
+    let (mut script, map) = split_source_map(&run(folder, "esbuild", &flags, &entry(files))?)?;
+    if stops_functions {
+        script = async_functions::connect(&script).ok_or(async_functions::UNKNOWN_HELPER)?;
+    }
+    Ok((script, map))
 }
 
 /// The first runtime keeps esbuild's `"development"`, because a released `apply` may read it.

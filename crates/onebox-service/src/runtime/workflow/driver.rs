@@ -27,6 +27,8 @@ pub struct Definition<'d> {
     pub retention: Duration,
     /// Begins the function with the first entry of the journal.
     pub function: &'d dyn for<'f> Fn(&'f Flow<'_>, Entry) -> Execution<'f>,
+    /// Takes the last steps of a cancelled function, before the compensations.
+    pub clean_up: &'d dyn for<'f> Fn(&'f Flow<'_>) -> Execution<'f>,
 }
 
 /// Passes all inputs to the function, and records its new steps. `event` has the run and its new
@@ -131,15 +133,19 @@ fn continues(flow: &Flow<'_>) -> bool {
 
 async fn drive(workflow: &Definition<'_>, flow: &Flow<'_>) {
     let function = (workflow.function)(flow, input(flow, &[EntryKind::Start]).await);
-    let error = match first(input(flow, &[EntryKind::Cancel]), function).await {
-        Either::Left(_) => FlowError::new(Code::Aborted.name(), "the run was cancelled"),
-        Either::Right(Err(error)) => error,
+    let end = first(input(flow, &[EntryKind::Cancel]), function).await;
+    match end {
+        Either::Left(_) => {
+            fail(&mut run_of(flow), FlowError::new(Code::Aborted.name(), "the run was cancelled"));
+            // The run ends as cancelled, also after a refused step of its cleanup.
+            drop((workflow.clean_up)(flow).await);
+        }
+        Either::Right(Err(error)) => fail(&mut run_of(flow), error),
         Either::Right(Ok(response)) => {
             run_of(flow).response = response;
             return run_of(flow).set_state(RunState::Completed);
         }
-    };
-    fail(&mut run_of(flow), error);
+    }
     compensate(flow).await;
     run_of(flow).set_state(RunState::Failed);
 }
@@ -190,6 +196,7 @@ fn continued(
         bytes: 0,
         consumed: 0,
         compensations: 0,
+        edition: 0,
         ..run
     });
     event.append(now, Entry { data: request, ..Entry::new(EntryKind::Start, "") });

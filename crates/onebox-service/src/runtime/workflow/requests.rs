@@ -51,7 +51,15 @@ fn definition<W: Workflow>() -> Definition<'static> {
         let run = W::run(flow, data_of(&start));
         Box::pin(async move { Ok(run.await?.encode_to_vec()) })
     }
-    Definition { request: W::Request::NAME, retention: W::RETENTION, function: &function::<W> }
+    fn clean_up<'f>(_: &'f Flow<'_>) -> Execution<'f> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+    Definition {
+        request: W::Request::NAME,
+        retention: W::RETENTION,
+        function: &function::<W>,
+        clean_up: &clean_up,
+    }
 }
 
 /// Like [`start`], with an encoded request.

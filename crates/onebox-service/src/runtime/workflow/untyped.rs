@@ -10,6 +10,7 @@ pub use super::driver::{Definition, Execution};
 use super::error::FlowResult;
 use super::flow::Flow;
 pub use super::lookups::Lookups;
+use super::replay::stop;
 pub use super::requests::{encode_response, resume_run, start_run, visible_run};
 use super::step::check_success;
 use super::wake::Wake;
@@ -17,7 +18,7 @@ use crate::platform::journal::{Entry, EntryKind};
 use crate::platform::message::{MessageSent, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, record_call};
 use crate::platform::timer::AnyRequest;
-use crate::{EventInfo, Outcome, Time, To, Tx};
+use crate::{Code, EventInfo, Outcome, Refusal, Time, To, Tx};
 
 /// Calls a method.
 pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
@@ -69,6 +70,24 @@ pub fn drop_sleep(flow: &Flow<'_>, step: u64) {
 /// Returns the lookups of the run. The journal stores the new ones, which needs format 5.
 pub fn lookups(flow: &Flow<'_>) -> Rc<RefCell<Lookups>> {
     Rc::clone(&flow.replay.borrow().lookups)
+}
+
+/// Returns [`Run::edition`](crate::journal::Run::edition), which a new run takes from the build.
+/// Ends the execution of a run whose edition is newer than the build's.
+pub fn pin_edition(flow: &Flow<'_>, of_build: u32) -> u32 {
+    let mut replay = flow.replay.borrow_mut();
+    if !replay.is_replaying() {
+        replay.event.run.edition = of_build;
+    }
+    let edition = replay.event.run.edition;
+    if edition > of_build {
+        let message = format!(
+            "the run began in edition {edition}, but this build has an earlier edition; push code \
+             of edition {edition} until the run has ended"
+        );
+        stop(Refusal::platform(Code::FailedPrecondition, message));
+    }
+    edition
 }
 
 /// See [`Run::format`](crate::journal::Run::format).

@@ -18,6 +18,11 @@ let hasRacedPromises = false;
 let isContinuing = false;
 /** A run keeps the rules of the format in which it began. */
 let isOfFormat4 = false;
+let isCancelled = false;
+/** A waiting cancellation overrides `continueAs`. @type {Code | undefined} */
+let revokeContinuation;
+/** Counts the calls of `drive`. Only the newest one reports its result. */
+let driveCount = 0;
 
 for (const name of /** @type {const} */ (["race", "any"])) {
   /** @type {Code} */
@@ -42,6 +47,11 @@ class FlowError {
   is(type) {
     return this.refusal === host.PublicName(type);
   }
+}
+
+/** Returns false for a bug, which parks the run. @param {unknown} error */
+function isFailureOfRun(error) {
+  return error instanceof FlowError || error instanceof Refusal;
 }
 
 /** Only the prototype changes, because a real `Error` without a handler parks the run at once. */
@@ -76,6 +86,7 @@ function unwrapped(result) {
 
 class Step {
   isAwaited = false;
+  isCall = false;
   /** The code has accepted that the step fails, or ends after the function. */
   isDetached = false;
   /** @type {string | undefined} */
@@ -90,13 +101,17 @@ class Step {
     this.poll = () => (result ??= this.arrival() < Infinity ? poll() : undefined);
   }
 
-  /** @param {Code} [resolved] @param {Code} [rejected] */
+  /** @param {TrackedPromise} [owner] @returns {Promise<Settled>} */
+  wait(owner) {
+    this.isAwaited = true;
+    const { poll, arrival, isCall } = this;
+    return new NativePromise((settle) => waits.push({ poll, arrival, settle, isCall, owner }));
+  }
+
+  /** `trackPromises` replaces this method. @param {Code} [resolved] @param {Code} [rejected] */
   // oxlint-disable-next-line unicorn/no-thenable -- A promise would begin to wait at once.
   then(resolved, rejected) {
-    this.isAwaited = true;
-    const { poll, arrival } = this;
-    const settled = new Promise((settle) => waits.push({ poll, arrival, settle }));
-    return settled.then(unwrapped).then(resolved, rejected);
+    return untrackedThen(this, resolved, rejected);
   }
 
   /** @param {Code} rejected */
@@ -158,6 +173,7 @@ const flow = {
   call(method, request, how) {
     const step = resultOf(host.Call(method, request, how?.tenant), method);
     step.tenant = how?.tenant;
+    step.isCall = true;
     begunCalls.push(step);
     return step;
   },
@@ -177,10 +193,12 @@ const flow = {
   within(duration, step) {
     checkIsStep(step);
     const sleep = host.Sleep(duration);
-    return race([step, resultOf(sleep)], (winner, result) => {
+    const limited = race([step, resultOf(sleep)], (winner, result) => {
       host.DropSleep(sleep);
       return winner === 0 ? result : DEADLINE;
     });
+    limited.isCall = step.isCall;
+    return limited;
   },
   first(steps) {
     Object.values(steps).forEach(checkIsStep);
@@ -196,9 +214,15 @@ const flow = {
   },
   continueAs(method, request) {
     const begin = () => {
+      if (isCancelled) throw new FlowError(STOPPED);
       host.ContinueAs(method, request);
-      waits = [];
-      return new Promise(() => {});
+      const dropped = waits.splice(0);
+      return new NativePromise((_, reject) => {
+        revokeContinuation = () => {
+          waits.push(...dropped);
+          reject(new FlowError(STOPPED));
+        };
+      });
     };
     if (isOfFormat4) return begin();
     isContinuing = true;
@@ -222,8 +246,7 @@ async function finishCalls(earlier) {
     else if (!hasRacedPromises && !step.poll()) await step.catch(() => {});
   }
   for (const error of host.Rejections()) {
-    const isFailure = error instanceof FlowError || error instanceof Refusal;
-    if (isFailure && !earlier.includes(error)) throw error;
+    if (isFailureOfRun(error) && !earlier.includes(error)) throw error;
   }
 }
 
@@ -235,17 +258,20 @@ function afterReactions() {
   );
 }
 
-/** Runs the function or a compensation. Earlier waits never end. @param {Code} code */
+/** Runs the function, its cancellation or a compensation. @param {Code} code */
 async function drive(code) {
-  waits = [];
+  const number = ++driveCount;
   begunCalls = [];
   isContinuing = false;
   try {
     const earlier = host.Rejections();
     const result = await code();
     if (!isOfFormat4) await finishCalls(earlier);
+    if (unsettled.size > 0) await stopCode();
     host.Complete(result);
   } catch (error) {
+    if (number !== driveCount) return;
+    if (unsettled.size > 0 && isFailureOfRun(error)) await stopCode();
     if (error instanceof Refusal) host.Refuse(error.type, error.detail);
     else if (!(error instanceof FlowError)) crash = [error];
     else if (error.number < 0) host.Refuse(error.refusal, error.reason);
@@ -260,16 +286,26 @@ api.workflow = (method, code, options) => {
   retentions[register("workflow", method, code)] = options?.retention;
 };
 root.Retention = (position) => retentions[position] ?? api.days(7);
-root.Begin = (position, request) => {
+root.Begin = (position, request, isLegacy) => {
   // A refusal would end each open run, and skip its compensations.
   if (!methods[position]) throw new Error("the pushed code does not implement this workflow");
-  isOfFormat4 = host.IsOfFormat4();
+  isOfFormat4 = isLegacy && host.IsOfFormat4();
+  if (!isLegacy) {
+    trackPromises();
+    api.runAsync = runStoppable;
+  }
   if (!isOfFormat4) makeFlowErrorsErrors();
   drive(() => methods[position](flow, request));
 };
-root.Undo = (number) => drive(() => compensations[number](flow));
+root.Undo = (number) => {
+  // Earlier waits never end.
+  waits = [];
+  drive(() => compensations[number](flow));
+};
 root.Advance = () => {
   if (crash) throw crash[0];
+  if (unsettled.size > 0 && (mayHaveLosers || stopCount > 0)) pauseLosers();
+  if (advanceStop()) return true;
   const position = earliest(waits);
   const result = waits[position]?.poll();
   if (result) waits.splice(position, 1)[0].settle(result);

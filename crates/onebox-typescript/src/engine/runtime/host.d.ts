@@ -20,7 +20,11 @@ type Failed = [refusal: string, reason: string, isOutcomeUnknown: boolean, numbe
 type Settled = [value: Foreign] | Failed;
 /** `arrival` returns the entry of the input that would settle `poll`, or Infinity. */
 type Pollable = { poll: () => Settled | undefined; arrival: () => number };
-type Wait = Pollable & { settle: (result: Settled) => void };
+type Wait = Pollable & {
+  settle: (result: Settled) => void;
+  isCall: boolean;
+  owner?: TrackedPromise;
+};
 
 declare const host: Record<string, Code>;
 declare const description: string;

@@ -1,0 +1,51 @@
+//! Passes the async functions of a script to `runtime/flow_finally.js`, which can stop them.
+//!
+//! esbuild writes each async function as a generator inside a call of its helper `__async`. This
+//! module redirects the helper, and marks the `finally` blocks of the generators.
+//!
+//! Invariant: all code keeps its line, so the source map stays valid.
+
+use super::tokens::Tokens;
+
+pub(super) const ESBUILD_FLAG: &str = "--supported:async-await=false";
+pub(super) const UNKNOWN_HELPER: &str = "this version of esbuild writes async functions in a form \
+    that onebox cannot cancel; run `npm install --save-dev esbuild@0.28` in the project";
+
+const BEGIN_FINALLY: &str = " const onebox$block = globalThis.onebox.beginFinally(); try {";
+const END_FINALLY: &str = "} catch (onebox$error) { onebox$block.fail(onebox$error); } \
+    finally { if (onebox$block.end()) return; } ";
+
+/// Returns `None` if the helper has an unknown form.
+pub(super) fn connect(script: &str) -> Option<String> {
+    let tokens = Tokens::of(script);
+    let mut insertions = Vec::from_iter(tokens.all().filter_map(|at| redirection(&tokens, at)));
+    if insertions.is_empty() && tokens.all().any(|at| tokens.has(at, &["var", "__async"])) {
+        return None;
+    }
+    for at in tokens.all().filter(|at| tokens.has(*at, &["finally", "{"])) {
+        let helper =
+            tokens.parents(at).map(|it| tokens.before(it)).find(|it| it.starts_with("__async"));
+        if helper.is_some_and(|it| !it.contains("Generator")) {
+            insertions.push((tokens.bytes(at + 1).end, BEGIN_FINALLY.to_owned()));
+            insertions.push((tokens.bytes(tokens.after(at + 1) - 1).start, END_FINALLY.to_owned()));
+        }
+    }
+    insertions.sort_by_key(|it| it.0);
+    let mut connected = script.to_owned();
+    for (offset, code) in insertions.iter().rev() {
+        connected.insert_str(*offset, code);
+    }
+    Some(connected)
+}
+
+/// Returns the offset and the code of a first statement for `__async = (a, b, c) => {`.
+fn redirection(tokens: &Tokens<'_>, at: usize) -> Option<(usize, String)> {
+    let is_helper = tokens.text(at).trim_end_matches(char::is_numeric) == "__async"
+        && tokens.has(at + 1, &["=", "("])
+        && tokens.has(at + 8, &[")", "=>", "{"]);
+    is_helper.then(|| {
+        let [this, arguments, generator] = [3, 5, 7].map(|it| tokens.text(at + it));
+        let begin = format!("() => {generator}.apply({this}, {arguments})");
+        (tokens.bytes(at + 10).end, format!(" return globalThis.onebox.runAsync({begin});"))
+    })
+}

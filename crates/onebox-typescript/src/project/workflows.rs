@@ -1,0 +1,104 @@
+//! Names the lines of workflows that would not behave as in Node.
+//!
+//! Invariant: a project of edition 2026 gets only warnings.
+
+use std::collections::BTreeSet;
+
+use onebox_schema::model::Edition;
+
+use super::missing_globals::locator;
+use super::outer_variables::lost_changes;
+use super::tokens::Tokens;
+use crate::engine::program::Program;
+
+const LOST_CHANGE: &str = "a function of flow.transact changes an outer variable, and a \
+    replay of the run loses the change";
+const RETURN_THE_VALUE: &str = "Return the value in a message of the schema, and assign it \
+    outside:\n  \
+    total = flow.transact(\"read\", Total, (tx) => ({ value: … })).value;";
+
+/// Returns the error with which the check fails, if any.
+pub(crate) fn error_of_workflows(program: &Program) -> Option<String> {
+    if program.schema.edition < Edition::E2027 || !program.has_workflows() {
+        return None;
+    }
+    let tokens = Tokens::of(&program.script);
+    if let Some(lines) = own_lines(program, &tokens, lost_changes) {
+        return Some(format!("{LOST_CHANGE}:{lines}\n{RETURN_THE_VALUE}"));
+    }
+    let lines = own_lines(program, &tokens, finally_blocks_of_generators)?;
+    Some(format!(
+        "a cancelled run would skip the `finally` block of an async generator:{lines}\n\
+         Move `try` and `finally` around the loop that reads the generator."
+    ))
+}
+
+/// Warns of the code that has another meaning in edition 2027.
+pub(crate) fn warn_of_legacy_workflows(program: &Program) {
+    if program.schema.edition >= Edition::E2027 || !program.has_workflows() {
+        return;
+    }
+    let tokens = Tokens::of(&program.script);
+    let warn = |search: Search, problem: &str| {
+        if let Some(lines) = own_lines(program, &tokens, search) {
+            eprintln!("warning: {problem}:{lines}\n  see docs/reference/editions.md");
+        }
+    };
+    warn(finally_blocks, "in edition 2026, a cancelled run skips its `finally` blocks");
+    warn(races, "in edition 2026, the loser of a race continues, and still consumes a signal");
+    warn(lost_changes, LOST_CHANGE);
+}
+
+/// Returns tokens. Its second argument is false for a token of a library.
+type Search = fn(&Tokens<'_>, &dyn Fn(usize) -> bool) -> Vec<usize>;
+
+/// Lists the results of a search that are in the project's own files.
+fn own_lines(program: &Program, tokens: &Tokens<'_>, search: Search) -> Option<String> {
+    // A bundle from another tool can lack its source map.
+    let to_source = locator(&program.source_map).ok()?;
+    let place = |at: usize| {
+        let (file, (line, _)) = to_source(tokens.position(at))?;
+        (!file.contains("node_modules/")).then_some((file, line + 1))
+    };
+    let found = search(tokens, &|at| place(at).is_some());
+    let places = BTreeSet::from_iter(found.into_iter().filter_map(place));
+    let lines = String::from_iter(places.iter().map(|(file, line)| format!("\n  {file}:{line}")));
+    (!lines.is_empty()).then_some(lines)
+}
+
+/// A cancellation can interrupt only a statement that waits.
+fn finally_blocks(tokens: &Tokens<'_>, _: &dyn Fn(usize) -> bool) -> Vec<usize> {
+    let methods = tokens.all().filter(|at| tokens.has(*at, &["finally", "("]));
+    methods.chain(tokens.all().filter_map(|at| finally_after_wait(tokens, at, "await"))).collect()
+}
+
+fn finally_blocks_of_generators(tokens: &Tokens<'_>, _: &dyn Fn(usize) -> bool) -> Vec<usize> {
+    let is_in_generator = |at: usize| {
+        let mut calls = tokens.parents(at).map(|it| tokens.before(it));
+        calls.find(|it| it.starts_with("__async")).is_some_and(|it| it.contains("Generator"))
+    };
+    // esbuild writes `for await` as `try { for (var iter = __forAwait(…`, whose `finally` block
+    // begins with `try { more && (temp = iter.return)`.
+    let is_of_loop =
+        |at: usize| tokens.text(at + 7) == "__forAwait" || tokens.has(at + 8, &[".", "return"]);
+    let statements = tokens.all().filter(|at| tokens.text(*at) == "try");
+    let written = statements.filter(|at| is_in_generator(*at) && !is_of_loop(*at));
+    written.filter_map(|at| finally_after_wait(tokens, at, "__await")).collect()
+}
+
+/// Returns the `finally` of the statement at a token, if the code before it has this word.
+fn finally_after_wait(tokens: &Tokens<'_>, at: usize, wait: &str) -> Option<usize> {
+    if !tokens.has(at, &["try", "{"]) {
+        return None;
+    }
+    let mut end = at + 1;
+    while matches!(tokens.text(end), "{" | "catch" | "(") {
+        end = tokens.after(end);
+    }
+    (tokens.text(end) == "finally" && (at..end).any(|it| tokens.text(it) == wait)).then_some(end)
+}
+
+fn races(tokens: &Tokens<'_>, _: &dyn Fn(usize) -> bool) -> Vec<usize> {
+    let uses = tokens.all().filter(|at| tokens.has(*at, &["Promise", "."]));
+    uses.filter(|at| matches!(tokens.text(at + 2), "race" | "any")).collect()
+}

@@ -1,0 +1,95 @@
+//! Cancellations, races and transactions of workflows in both editions.
+
+use super::check_error;
+use super::pushes::PROTO;
+use super::shop::{SOURCE, Shop};
+use crate::turn;
+
+const CASES: &str = include_str!("run_editions.js");
+
+/// The check must name exactly the lines with a comment.
+const TRANSACTIONS: &str = r#"
+    let last = "", count = 0;
+    const state = { lines: [{ done: false }], price: { add: (it) => it } };
+    const seen = new Set();
+    const mark = (line) => { line.done = true; }; // lost
+    const fill = (list) => { list.push(1); };
+    function named() { count++; } // lost
+    flow.transact("named", named);
+    flow.transact(`inline ${count / 2}`, (tx) => {
+      last = "assigned"; // lost
+      [last] = ["pattern"]; // lost
+      state.lines[0].done ||= true; // lost
+      state.lines.push({ done: true }); // lost
+      delete state.price; // lost
+      Object.assign(state, {}); // lost
+      [1].forEach((it) => seen.add(it)); // lost
+      for (const line of state.lines) line.done = true; // lost
+      state.lines.forEach((it) => { it.done = true; }); // lost
+      mark(state.lines[0]);
+      let { kind = "count = 1" } = {}, own = [...state.lines].sort();
+      kind += state.price.add(count) + Object.values(state).sort();
+      [{}].forEach((it) => { it.text = kind; });
+      fill(own);
+      tx.record(Noted, { text: last });
+    });
+    last = "outside";
+    return {};"#;
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn new_runs_clean_up_and_pause_losers_and_waiting_runs_keep_their_rules() {
+    let _turn = turn();
+    let shop = Shop::start("run-editions", &format!("{CASES} return {{ text: \"done\" }};"));
+    let warnings = shop.project.command(&[]).arg("build").output().unwrap().stderr;
+    let warnings = String::from_utf8(warnings).unwrap();
+    for problem in ["skips its `finally` blocks", "still consumes a signal"] {
+        assert!(warnings.contains(&format!("{problem}:\n  {SOURCE}:")), "{warnings}");
+    }
+    let [cancelled, raced] = ["nested", "losers"].map(|kind| shop.order(kind));
+    shop.decide(&raced, &["reject"]);
+
+    shop.project.run("build --out old.bundle").unwrap();
+    // The verb ends with the check, which the shop fails because it has no types.
+    drop(shop.project.run("upgrade"));
+    assert!(std::fs::read_to_string(shop.project.path(PROTO)).unwrap().contains("edition: 2027"));
+    shop.run("workflows check").unwrap();
+    shop.run("push --unchecked").unwrap();
+    shop.decide(&raced, &["approve", "cancel"]);
+    assert_eq!(shop.result(&raced), "ABORTED");
+    shop.decide(&cancelled, &["cancel"]);
+    assert_eq!(shop.result(&cancelled), "ABORTED");
+    assert_eq!(shop.notes("default"), "stolen undone");
+
+    for line in CASES.lines().filter_map(|it| it.strip_prefix("  // ")) {
+        let parts = Vec::from_iter(line.split('|').map(str::trim));
+        let [kind, inputs, notes, result] = parts[..] else { panic!("{line} is no case") };
+        let earlier = shop.notes("default").len();
+        let run = shop.order(kind);
+        shop.decide(&run, &Vec::from_iter(inputs.split_whitespace()));
+        assert_eq!(shop.result(&run), result, "{kind}");
+        assert_eq!(shop.notes("default")[earlier..].trim(), notes, "{kind}");
+    }
+
+    shop.order("nested");
+    let mut old = shop.project.command(&[("ONEBOX_SERVICE", "old.bundle")]);
+    old.args(["workflows", "check", "--at", &shop.server.url()]);
+    check_error(super::run(&mut old), "the run began in edition 2027");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_check_names_lost_changes_and_skipped_blocks() {
+    let _turn = turn();
+    let project = Shop::project("lost-changes", TRANSACTIONS);
+    project.edit(PROTO, "Shop {", "Shop { option (onebox.service) = { edition: 2027 };");
+    let source = std::fs::read_to_string(project.path(SOURCE)).unwrap();
+    let lost = source.lines().zip(1..).filter(|(line, _)| line.ends_with("// lost"));
+    let lines = String::from_iter(lost.map(|(_, number)| format!("\n  {SOURCE}:{number}")));
+    check_error(project.run("check"), &format!("loses the change:{lines}\nReturn the value"));
+
+    let generator =
+        "async function* all() { try { await flow.sleep(1n); } finally { flow.now(); } }";
+    project.edit(SOURCE, TRANSACTIONS, generator);
+    check_error(project.run("check"), &format!("async generator:\n  {SOURCE}:"));
+}
