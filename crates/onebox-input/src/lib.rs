@@ -7,6 +7,7 @@
 
 pub mod error_tags;
 pub mod path;
+pub mod schema_lock;
 pub mod text;
 mod values;
 pub mod webhook_template;

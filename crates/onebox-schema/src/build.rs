@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io, process};
 
 use crate::legacy::full_lock;
+use crate::lock::edition::check_lock_files;
 use crate::model::contract_rules;
-use crate::{Compiled, SchemaError, SchemaErrors, compile, generate};
+use crate::{Compiled, SchemaError, SchemaErrors, compile, generate, upgrade};
 
 /// File name of the lock, in the folder of the proto file.
 pub(crate) const LOCK_NAME: &str = "schema.lock";
@@ -76,6 +77,11 @@ fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
     for warning in contract_rules::warnings(&compiled.descriptors) {
         println!("cargo::warning={warning}");
     }
+    if let Some(warning) = upgrade::reminder(&compiled.descriptors) {
+        println!("cargo::warning={warning}");
+    }
+    let witness = out.join(format!("onebox.{}.locked", compiled.package));
+    check_lock_files(&lock_path, &compiled.lock, &witness)?;
     if lock.as_deref() != Some(&compiled.lock) {
         let warning = check_outdated(&lock_path, lock.is_some(), in_ci())?;
         write(&lock_path, compiled.lock.as_bytes())?;
@@ -106,7 +112,7 @@ fn in_ci() -> bool {
     env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"))
 }
 
-fn read_lock(path: &Path) -> Result<Option<String>, SchemaError> {
+pub(crate) fn read_lock(path: &Path) -> Result<Option<String>, SchemaError> {
     match onebox_input::text::read(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -134,7 +140,7 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), SchemaError> {
     fs::write(path, bytes).map_err(|error| failed("write", path, &error))
 }
 
-fn failed(operation: &str, path: &Path, error: &io::Error) -> SchemaError {
+pub(crate) fn failed(operation: &str, path: &Path, error: &io::Error) -> SchemaError {
     SchemaError::of_file(path.display(), format!("cannot {operation} the file: {error}"))
 }
 

@@ -12,6 +12,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use onebox_input::schema_lock;
+
 use crate::legacy::first_format;
 use crate::load::Checked;
 use crate::lock::{Lock, LockFile};
@@ -35,6 +37,8 @@ mod source;
 mod stored_parts;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod upgrade;
 
 pub use build::{build, build_with_imports};
 
@@ -159,6 +163,7 @@ fn compile_sources(
     name: &str,
     lock: Option<&str>,
 ) -> Result<Compiled, SchemaErrors> {
+    let fingerprints = schema_lock::fingerprints(lock.unwrap_or_default());
     let Checked { sources, copies, model, public, mut descriptors, locked, lock } =
         Checked::new(resolver, name, lock)?;
     if let Some(release) = &locked.release {
@@ -166,6 +171,7 @@ fn compile_sources(
     }
     descriptors.extend(stored_parts::encoded(&locked, public.versions.0));
     let rust = generate::module(&model, &public, &copies, locked.built.draft)?;
+    let lock = schema_lock::with_fingerprints(&lock, &fingerprints);
     Ok(Compiled { package: model.package.clone(), rust, lock, descriptors, files: sources.files })
 }
 
@@ -178,6 +184,7 @@ fn next_lock(public: &Model, committed: Option<&str>) -> Result<(LockFile, Strin
         return Ok((first, text));
     };
     let old = LockFile::parse(committed, public)?;
+    lock::edition::check(&old.built, public)?;
     let next = old.after_build(current);
     let errors = compatibility::check(old.protected(), old.protected(), &next.built, public);
     if !errors.is_empty() {

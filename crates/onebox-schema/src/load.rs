@@ -8,6 +8,7 @@ use protox::file::{File, FileResolver};
 use crate::declaration::Declaration;
 pub use crate::generate::sendable::sendable_methods;
 pub use crate::generate::tables::{Lookup, lookups};
+pub use crate::lock::edition::check_lock_files;
 use crate::lock::{Lock, LockFile};
 use crate::model::{self, Model, Origin, Table};
 use crate::source::own_requests::{self, RequestCopy};
@@ -24,7 +25,7 @@ pub struct Checked {
     /// The encoded descriptors of `public`.
     pub descriptors: Vec<u8>,
     pub(crate) locked: LockFile,
-    /// The contents of `schema.lock` for this schema.
+    /// The contents of `schema.lock` for this schema, without the fingerprints of `apply`.
     pub lock: String,
 }
 
@@ -36,13 +37,15 @@ impl Checked {
     ) -> Result<Checked, SchemaErrors> {
         let mut sources = source::read(resolver, name)?;
         let copies = own_requests::add(&mut sources)?;
-        let model = model::read(&sources).map_err(SchemaErrors::new)?;
+        let mut model = model::read(&sources).map_err(SchemaErrors::new)?;
         model::workflows::check(&model).map_err(SchemaErrors::new)?;
         model::webhooks::check(&model).map_err(SchemaErrors::new)?;
         model::declared::check(&model).map_err(SchemaErrors::new)?;
-        let (public, descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
+        let (mut public, descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
         model::contract_rules::check(&public).map_err(SchemaErrors::new)?;
         let (locked, lock) = next_lock(&public, lock)?;
+        model.edition_since_version = locked.built.edition_since_version.unwrap_or(u32::MAX);
+        public.edition_since_version = model.edition_since_version;
         Ok(Checked { sources, copies, model, public, descriptors, locked, lock })
     }
 
@@ -87,7 +90,7 @@ impl Checked {
     }
 }
 
-struct Texts(BTreeMap<String, String>);
+pub(crate) struct Texts(pub(crate) BTreeMap<String, String>);
 
 impl FileResolver for Texts {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {

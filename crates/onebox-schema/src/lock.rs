@@ -8,6 +8,7 @@
 //! version 2
 //! draft 1
 //! released 1
+//! edition 2027 since_version 1
 //! newest_version 2
 //! service inventory.v1.Inventory
 //! event 7 Reserved
@@ -37,15 +38,17 @@
 //! removed_name Reserved price
 //! ```
 //!
-//! The last lines describe the last release, if it differs from the schema: see [`file`].
+//! The last lines describe the last release, if it differs from the schema: see [`file`]. Only the
+//! fingerprints of `apply` follow them, which `onebox_input::schema_lock` reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::model::{KeyField, Method, Model, Retirable, is_optional, names, shape, type_text};
+use crate::model::{Edition, KeyField, Method, Model, Retirable, is_optional, names, shape, type_text};
 use crate::options;
 
+pub(crate) mod edition;
 pub(crate) mod file;
 mod text;
 
@@ -59,6 +62,10 @@ pub(crate) struct Lock {
     pub(crate) draft: u32,
     /// The newest version of `apply` in the last release. `None` before the first release.
     pub(crate) released: Option<u32>,
+    /// The first version of `apply` in edition 2027. `None` in edition 2026.
+    pub(crate) edition_since_version: Option<u32>,
+    /// In edition 2027, the first version in JavaScript runtime 2, if that version is above 1.
+    pub(crate) runtime_since_version: Option<u32>,
     /// The newest version of `apply`. `onebox schema release` reads it.
     pub(crate) newest_version: u32,
     /// The full name of the service. Empty in a lock of the first format.
@@ -234,6 +241,7 @@ impl Lock {
     pub(crate) fn from_model(model: &Model) -> Lock {
         let mut lock = Lock {
             draft: 1,
+            edition_since_version: (model.edition >= Edition::E2027).then_some(1),
             newest_version: model.versions.1,
             service: model.service.full_name().to_owned(),
             json_numbers: model.json_numbers,

@@ -51,7 +51,7 @@ pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;
 pub(crate) use rules::{contains_rules, holds_rules};
 pub use secrets::contains_secret;
-pub(crate) use secrets::{contains_newer_field, holds_secrets};
+pub(crate) use secrets::{contains_newer_field, first_field, holds_secrets};
 
 /// A validated schema.
 pub struct Model {
@@ -188,6 +188,13 @@ pub struct Table {
     /// The first version of `apply` that does not use the table.
     pub replaced_in: Option<u32>,
     pub is_canvas: bool,
+}
+
+impl Table {
+    /// Returns true if a secondary index has a time. Its entries depend on the edition.
+    pub fn indexes_a_time(&self) -> bool {
+        self.indexes.iter().flat_map(|index| &index.fields).any(|it| it.kind == KeyKind::Time)
+    }
 }
 
 /// A secondary index. Stored keys contain the number of the index: its position in

@@ -79,6 +79,7 @@ fn version_shape(lock: &Lock, version: u32) -> String {
         words.extend((table.filled_in == Some(version)).then(|| format!("fills:{id}")));
         words.extend((table.replaced_in == Some(version)).then(|| format!("replaces:{id}")));
     }
+    words.extend((lock.edition_since_version == Some(version)).then(|| "edition:2027".to_owned()));
     if words.is_empty() { "plain".to_owned() } else { words.join(",") }
 }
 

@@ -14,6 +14,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use onebox_input::schema_lock::{EDITION, RUNTIME};
+
 use super::Lock;
 use super::text::error;
 use crate::SchemaError;
@@ -67,6 +69,8 @@ impl LockFile {
     pub(crate) fn after_build(&self, mut current: Lock) -> LockFile {
         let old = self.protected();
         (current.draft, current.released) = (old.draft, old.released);
+        current.edition_since_version = old.edition_since_version.or(current.edition_since_version);
+        current.runtime_since_version = old.runtime_since_version;
         let removed = old.tables.keys().filter(|id| !current.tables.contains_key(id));
         current.removed_tables = removed.chain(&old.removed_tables).copied().collect();
         if self.release.is_some() {
@@ -79,6 +83,8 @@ impl LockFile {
     pub(crate) fn text(&self) -> String {
         let mut text = format!("{HEAD}\n{VERSION}\ndraft {}\n", self.built.draft);
         text.extend(self.built.released.map(|version| format!("released {version}\n")));
+        text.extend(self.built.edition_since_version.map(|since| format!("{EDITION}{since}\n")));
+        text.extend(self.built.runtime_since_version.map(|since| format!("{RUNTIME}{since}\n")));
         let built = self.built.declarations();
         text.extend(built.iter().map(|declaration| format!("{declaration}\n")));
         let Some(release) = &self.release else { return text };

@@ -176,6 +176,13 @@ impl LockReader {
             ["released", version] => {
                 version.parse().ok().map(|version| self.lock.released = Some(version))
             }
+            ["edition", "2027", "since_version", version] => {
+                unless_duplicate(self.lock.edition_since_version.replace(version.parse().ok()?))
+            }
+            ["runtime", "2", "since_version", version] => {
+                unless_duplicate(self.lock.runtime_since_version.replace(version.parse().ok()?))
+            }
+            ["apply", _, _, _, _] => Some(()),
             ["newest_version", version] => {
                 version.parse().ok().map(|version| self.lock.newest_version = version)
             }

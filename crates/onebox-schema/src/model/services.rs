@@ -31,6 +31,14 @@ pub(crate) fn of_package(
     }
 }
 
+/// Returns the service in the encoded descriptors of a valid schema.
+pub(crate) fn of_descriptors(descriptors: &[u8]) -> Option<ServiceDescriptor> {
+    let pool = DescriptorPool::decode(descriptors).ok()?;
+    let main = pool.files().last()?;
+    let sources = Sources { pool, main, descriptors: Vec::new(), files: Vec::new() };
+    of_package(&sources, sources.main.package_name()).ok()
+}
+
 pub(crate) fn is_shared(pool: &DescriptorPool, imported_package: &str) -> bool {
     imported(pool, imported_package).is_empty()
 }

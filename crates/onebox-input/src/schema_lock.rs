@@ -1,0 +1,33 @@
+//! The lines of `schema.lock` that programs without the schema compiler read.
+
+/// Precedes the first version of `apply` in edition 2027.
+pub const EDITION: &str = "edition 2027 since_version ";
+/// Precedes the first version of `apply` in runtime 2, if earlier versions have runtime 1.
+pub const RUNTIME: &str = "runtime 2 since_version ";
+/// Precedes a fingerprint of `apply`. The specs write these lines, and the build keeps them.
+const APPLY: &str = "apply ";
+
+/// Returns the number in the first line that has only this prefix and a number.
+pub fn number(lock: &str, prefix: &str) -> Option<u32> {
+    lock.lines().find_map(|line| line.trim().strip_prefix(prefix)?.parse().ok())
+}
+
+/// Returns false for the lock of edition 2026, whose projects have further lock files.
+pub fn has_edition(lock: &str) -> bool {
+    number(lock, EDITION).is_some()
+}
+
+/// Returns the fingerprints, one on each line.
+pub fn fingerprints(lock: &str) -> String {
+    lock.lines().filter_map(|line| line.strip_prefix(APPLY)).flat_map(|it| [it, "\n"]).collect()
+}
+
+/// Replaces the fingerprints by the lines of `fingerprints` that are no comments.
+pub fn with_fingerprints(lock: &str, fingerprints: &str) -> String {
+    let mut text: String = lock.split_inclusive('\n').filter(|it| !it.starts_with(APPLY)).collect();
+    for line in fingerprints.lines().filter(|it| !it.is_empty() && !it.starts_with('#')) {
+        let gap = if text.ends_with('\n') { "" } else { "\n" };
+        text.extend([gap, APPLY, line, "\n"]);
+    }
+    text
+}
