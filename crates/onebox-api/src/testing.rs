@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs, io};
 
+use onebox_input::schema_lock;
 use onebox_service::{Service, Spec};
 use onebox_spec::fingerprint::{EventInState, Fingerprint, fingerprints, released_fingerprints};
 use onebox_spec::older_version::failures_with_older_versions;
@@ -24,7 +25,7 @@ const APPLY_LOCK_HEAD: &str = "# What `apply` writes for the events in the specs
 ///
 /// After the first release of the service (`onebox schema release`), it also checks that each
 /// released version of `apply` writes the same rows as before for the same events. The file
-/// `apply.lock` in the folder of the crate contains their hashes.
+/// `schema.lock` in the folder of the crate contains their hashes, or `apply.lock` in edition 2026.
 ///
 /// # Panics
 /// If a spec fails, or if the meaning of an old event has changed. The message lists all failures.
@@ -130,18 +131,28 @@ fn spec_files(catalogue: &Catalogue, folder: &Path) -> Result<Vec<Spec>, String>
     Ok(specs)
 }
 
-/// Compares `apply` with apply.lock, and updates the file.
+/// Compares `apply` with its committed fingerprints, and updates them.
 fn check_apply(service: &Arc<dyn Service>, folder: &Path) -> Result<(), String> {
     let schema = onebox_input::text::read(folder.join("schema.lock")).unwrap_or_default();
     let number = |key| schema.lines().find_map(|line| line.strip_prefix(key)?.parse::<u32>().ok());
+    let has_one_lock = schema_lock::has_edition(&schema);
+    // Cargo does not repeat the build script when this file appears.
+    if has_one_lock && folder.join("apply.lock").exists() {
+        return Err("edition 2027 does not read apply.lock; run `onebox upgrade`, which moves it \
+                    into schema.lock"
+            .to_owned());
+    }
     let Some(released) = number("released ") else { return Ok(()) };
     // A lock of the first format can have a higher version, which may be active already.
     let newest = number("released with newest_version ").or_else(|| number("newest_version "));
     let released = released.max(newest.unwrap_or(0));
-    let path = folder.join("apply.lock");
-    let committed = path.exists().then(|| onebox_input::text::read(&path)).transpose();
-    let committed =
-        committed.map_err(|why| format!("cannot read apply.lock: {why}"))?.unwrap_or_default();
+    let path = folder.join(if has_one_lock { "schema.lock" } else { "apply.lock" });
+    let committed = if has_one_lock {
+        format!("{APPLY_LOCK_HEAD}{}", schema_lock::fingerprints(&schema))
+    } else {
+        let text = path.exists().then(|| onebox_input::text::read(&path)).transpose();
+        text.map_err(|why| format!("cannot read apply.lock: {why}"))?.unwrap_or_default()
+    };
     let sandbox = Sandbox::new(Arc::clone(service)).map_err(|fault| fault.to_string())?;
     let current = released_fingerprints(&**service, sandbox.budgets().0, released);
     // A file can also have the hashes of whole events in all versions. It stays as it is while they
@@ -171,7 +182,21 @@ fn check_apply(service: &Arc<dyn Service>, folder: &Path) -> Result<(), String> 
             path.display()
         ));
     }
-    fs::write(&path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    let written = match has_one_lock {
+        true => replace_fingerprints(&path, &text),
+        false => fs::write(&path, text),
+    };
+    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+/// A build can use `schema.lock` while the specs run, so the file changes atomically.
+fn replace_fingerprints(lock: &Path, fingerprints: &str) -> io::Result<()> {
+    let lock = lock.canonicalize()?;
+    let writer = format!(".onebox-{}-{:?}", std::process::id(), std::thread::current().id());
+    let temporary = lock.with_file_name(writer);
+    let text = schema_lock::with_fingerprints(&onebox_input::text::read(&lock)?, fingerprints);
+    fs::write(&temporary, text)?;
+    fs::rename(temporary, lock)
 }
 
 fn apply_lock(fingerprints: &BTreeMap<EventInState, Fingerprint>) -> String {

@@ -38,17 +38,12 @@ const TYPESCRIPT_FILES: &[(&str, &str)] = &[
     ("web/index.html", include_str!("../template/typescript/index.html")),
     ("web/page.js", include_str!("../template/typescript/page.js")),
     ("schema.lock", include_str!("../template/schema.lock")),
-    ("runtime.lock", include_str!("../template/typescript/runtime.lock")),
+    ("starter.proto", include_str!("../template/starter.proto")),
     (".gitignore", "/cluster-data\n/data\n/generated\n/mirror-data\n/node_modules\n"),
     (".dockerignore", ".git\ncluster-data\ndata\ngenerated\nmirror-data\nnode_modules\n"),
     (".github/workflows/ci.yml", include_str!("../template/typescript/deploy/ci.yml")),
     ("deploy/install-onebox", include_str!("../template/typescript/deploy/install-onebox")),
 ];
-
-/// The lines of the schema that a TypeScript project does not get.
-const OPTIONS_FOR_RUST: &str = "
-    // Strings have the type `onebox::Text`, which needs no allocation for short texts.
-    inline_text: true";
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Language {
@@ -131,8 +126,6 @@ fn create_in_rust(name: &str, folder: &Path, origin: &Origin) -> Result<(), Stri
 
 fn create_in_typescript(name: &str, folder: &Path, origin: Option<&Origin>) -> Result<(), String> {
     write_templates(name, folder, TYPESCRIPT_FILES)?;
-    let schema = include_str!("../template/starter.proto").replace(OPTIONS_FOR_RUST, "");
-    write(&folder.join(rename("starter.proto", name)), &rename(&schema, name))?;
     let pin = Pin::of(origin);
     let manifest = rename(include_str!("../template/typescript/package.json"), name);
     write(&folder.join("package.json"), &pin.add_to_manifest(&manifest))?;

@@ -43,7 +43,9 @@ pub(crate) fn accept(folder: &Path) -> Result<String, String> {
 pub(crate) fn release(folder: &Path) -> Result<String, String> {
     let mut text = read(folder)?;
     let check = if crate::server::is_typescript(folder) { "onebox check" } else { "cargo test" };
-    let next_steps = format!("Run `{check}`, then commit schema.lock and apply.lock.");
+    let has_edition = onebox_input::schema_lock::has_edition(&text);
+    let locks = if has_edition { "schema.lock" } else { "schema.lock and apply.lock" };
+    let next_steps = format!("Run `{check}`, then commit {locks}.");
     if text.lines().any(|line| line == VERSION) && !text.contains(UPGRADE) {
         text = format!("{}\n{UPGRADE}\n", text.trim_end());
     }
@@ -55,7 +57,8 @@ pub(crate) fn release(folder: &Path) -> Result<String, String> {
         .ok_or("schema.lock is incomplete; build the service once, then run the command again")?;
     // The lines about the previous release all begin with this word.
     let kept = text.lines().filter(|line| !line.starts_with("released "));
-    let lines = kept.map(|line| match line.starts_with("newest_version ") {
+    let successor = if has_edition { "edition " } else { "newest_version " };
+    let lines = kept.map(|line| match line.starts_with(successor) {
         true => format!("released {version}\n{line}\n"),
         false => format!("{line}\n"),
     });
@@ -98,6 +101,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path(), lock).unwrap();
         (command(folder.path()).is_ok(), read(folder.path()).unwrap())
+    }
+
+    #[test]
+    fn a_release_keeps_the_edition_and_the_fingerprints() {
+        let rest = "edition 2027 since_version 2\nnewest_version 2\napply Done 1 0a 0b\n";
+        let lock = |version: u32| format!("version 2\ndraft 1\nreleased {version}\n{rest}");
+        assert_eq!(run(release, &lock(1)), (true, lock(2)));
     }
 
     #[test]

@@ -41,7 +41,8 @@ impl Checked {
         model::workflows::check(&model).map_err(SchemaErrors::new)?;
         model::webhooks::check(&model).map_err(SchemaErrors::new)?;
         model::declared::check(&model).map_err(SchemaErrors::new)?;
-        let (mut public, descriptors) = public_names::schema(&sources).map_err(SchemaErrors::new)?;
+        let (mut public, descriptors) =
+            public_names::schema(&sources).map_err(SchemaErrors::new)?;
         model::contract_rules::check(&public).map_err(SchemaErrors::new)?;
         let (locked, lock) = next_lock(&public, lock)?;
         model.edition_since_version = locked.built.edition_since_version.unwrap_or(u32::MAX);

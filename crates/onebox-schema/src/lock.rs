@@ -45,7 +45,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::model::{Edition, KeyField, Method, Model, Retirable, is_optional, names, shape, type_text};
+use crate::model::{
+    Edition, KeyField, Method, Model, Retirable, is_optional, names, shape, type_text,
+};
 use crate::options;
 
 pub(crate) mod edition;

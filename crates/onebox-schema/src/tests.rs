@@ -16,6 +16,7 @@ mod compatibility;
 mod compatibility_of_calls;
 mod contracts;
 mod declared;
+mod edition_lock;
 mod errors;
 mod first_format;
 mod functions;

@@ -139,7 +139,8 @@ impl SchemaFiles {
             edits.push(format!("set `newest_version: {since}`, because {why}"));
         }
         proto.set(None, "edition", "2027");
-        for (option, value) in [("validate", stated.validate), ("inline_text", stated.inline_text)] {
+        for (option, value) in [("validate", stated.validate), ("inline_text", stated.inline_text)]
+        {
             if value == Some(true) {
                 proto.remove(option);
                 edits.push(format!("removed `{option}: true`, which is now the default"));
@@ -195,7 +196,8 @@ impl SchemaFiles {
     /// Returns the path of the schema, or of a file that it imports.
     fn find(&self, name: &str) -> PathBuf {
         let imports = self.imports.iter().map(PathBuf::as_path);
-        let mut paths = self.proto.parent().into_iter().chain(imports).map(|it: &Path| it.join(name));
+        let mut paths =
+            self.proto.parent().into_iter().chain(imports).map(|it: &Path| it.join(name));
         paths.find(|path| path.is_file()).unwrap_or_else(|| self.proto.clone())
     }
 }

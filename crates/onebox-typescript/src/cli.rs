@@ -12,6 +12,7 @@ use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 use onebox::Workload;
 use onebox::generic_server::{self, Cluster, check_project, print_line};
 use onebox_schema::model::functions;
+use onebox_schema::upgrade::{Language, reminder};
 use onebox_service::Service;
 
 use self::migration::{AsPushed, MigrationFlags, active_version};
@@ -35,12 +36,14 @@ enum Verb {
         /// Only lists the files and folders that the build reads
         #[arg(long, conflicts_with_all = ["out", "upgrade_runtime"])]
         inputs: bool,
-        /// Selects the newest JavaScript runtime, from the newest version of apply on
+        /// In edition 2026, selects JavaScript runtime 2 from the newest version of apply on
         #[arg(long)]
         upgrade_runtime: bool,
     },
     /// Checks the schema and the types, and runs the specs
     Check,
+    /// Moves the project to the newest edition; also for a project in Rust
+    Upgrade,
     /// Checks the project, and makes it the active version of a running cluster
     Push {
         /// Tries the code on these tenants only, separated by commas
@@ -140,6 +143,11 @@ fn run(verb: Verb) -> Result<(), String> {
             ))
         }
         Verb::Check => check(&open()?),
+        Verb::Upgrade => match project::upgrade(&project::location()?) {
+            Ok(Language::TypeScript) => check(&open()?),
+            Ok(Language::Rust) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        },
         Verb::Push { tenants, name, unchecked, accept_loss, migration, cluster } => {
             let project = open()?;
             if !unchecked {
@@ -272,6 +280,9 @@ fn check(Project { folder, version }: &Project) -> Result<(), String> {
     }
     folder.as_deref().map_or(Ok(()), check_types).map_err(|error| error.to_string())?;
     let count = check_project(&(Arc::clone(version) as _), folder.as_deref())?;
+    if let Some(warning) = folder.as_ref().and_then(|_| reminder(version.schema().descriptors)) {
+        eprintln!("warning: {warning}");
+    }
     print_line(&format!("{count} specs passed"))
 }
 

@@ -19,13 +19,17 @@ mod trial_types;
 mod type_check;
 mod types;
 mod unit_tests;
-pub(crate) mod whole_rows;
+mod upgrade;
+mod whole_rows;
 mod workflows;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs};
+
+use onebox_input::schema_lock::{fingerprints, with_fingerprints};
+use onebox_schema::load::check_lock_files;
 
 pub(crate) use self::built_ins::check_built_ins;
 pub(crate) use self::inputs::inputs;
@@ -34,6 +38,7 @@ pub(crate) use self::runtime_lock::upgrade_runtime;
 pub(crate) use self::tools::bundle_function;
 pub(crate) use self::type_check::check_types;
 pub(crate) use self::workflows::{error_of_workflows, warn_of_legacy_workflows};
+pub(crate) use self::upgrade::upgrade;
 use crate::bundle::{Bundle, SchemaSource};
 use crate::engine::program::Program;
 use crate::schema::LoadedSchema;
@@ -87,10 +92,17 @@ fn build(folder: &Path) -> Result<Bundle, String> {
              variable, and commit the file"
         ));
     }
-    let runtimes = runtime_lock::read_or_create(folder, checked.model.versions.1)?;
+    let runtimes = match runtime_lock::of_edition(&lock) {
+        Some(runtimes) => runtimes,
+        None => runtime_lock::read_or_create(folder, checked.model.versions.1)?,
+    };
     runtime_lock::write_types(folder, &runtimes)?;
+    check_lock_files(&folder.join(LOCK), &lock, &folder.join("generated/locked"))
+        .map_err(|error| error.to_string())?;
     let loaded = LoadedSchema::of(&schema, Some(checked))?;
     if !is_ci {
+        let committed = onebox_input::text::read(folder.join(LOCK)).unwrap_or_default();
+        let lock = with_fingerprints(&lock, &fingerprints(&committed));
         write(&folder.join(LOCK), &runtime_lock::with_comment(lock, &runtimes))?;
     }
     write(&folder.join("generated/schema.ts"), &types)?;
@@ -135,6 +147,8 @@ fn read_schema(folder: &Path) -> Result<SchemaSource, String> {
     // A missing lock of a released schema is an error.
     let has_lock = [LOCK, "apply.lock"].iter().any(|name| folder.join(name).exists());
     let lock = has_lock.then(|| text(&folder.join(LOCK))).transpose()?;
+    // The specs write the fingerprints, which must not change the id of the bundle.
+    let lock = lock.map(|lock| with_fingerprints(&lock, ""));
     Ok(SchemaSource { main, files, lock: lock.as_deref().map(runtime_lock::without_comment) })
 }
 

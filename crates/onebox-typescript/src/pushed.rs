@@ -191,7 +191,10 @@ impl Pushed for PushedService {
         let (old, new) = (self.load(old)?, self.load(new)?);
         let mut losses = meaning::renamed(old.loaded, new.loaded);
         let versions = *new.loaded.versions.start()..=*old.loaded.versions.end();
-        let change = |version| old.program.runtimes.change(&new.program.runtimes, version);
+        let change = |version| {
+            change::of_edition(old.loaded, new.loaded, version)
+                .or_else(|| old.program.runtimes.change(&new.program.runtimes, version))
+        };
         losses.extend(versions.rev().find_map(change));
         let mut missing = new.program.missing_code()?;
         if !missing.is_empty() {

@@ -41,8 +41,8 @@ impl Runtimes {
         (was != now).then(|| {
             format!(
                 "version {version} of apply has runtime {was}, and would get runtime {now}; take \
-                 runtime.lock from the deployed commit, or delete it if that commit has none; to \
-                 upgrade, then raise newest_version, and run `onebox build --upgrade-runtime`"
+                 the locks from the deployed commit, and delete runtime.lock if that commit has \
+                 none; to upgrade, then run `onebox upgrade`"
             )
         })
     }

@@ -27,7 +27,7 @@ fn secrets_samples_exports_and_compaction_use_the_pushed_schema() {
     operate("push --unchecked");
     operate("cluster add-partitions --total 3 --yes");
     project.edit(PROTO, secret, "");
-    project.edit(PROTO, "inline_text: true", "newest_version: 2");
+    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
     operate("push --unchecked");
     operate("rollback");
     for name in ["", "public-name"] {

@@ -203,7 +203,7 @@ fn the_simulator_runs_the_migration_of_a_project() {
 fn a_conversion_has_types() {
     let project = Project::of("services/starter", "typed-conversion");
     let proto = super::pushes::PROTO;
-    project.edit(proto, "validate: true", "validate: true newest_version: 2");
+    project.edit(proto, "edition: 2027", "edition: 2027 newest_version: 2");
     let tables = r#"
         message Tag { option (onebox.table) = { id: 7 name: "tags" key: ["id"] replaced_in_version: 2 }; uint64 id = 1; }
         message NewTag { option (onebox.table) = { id: 8 name: "new_tags" key: ["id"] converted_from: "tags" }; uint64 id = 1; }

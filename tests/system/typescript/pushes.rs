@@ -58,7 +58,7 @@ fn add_index(project: &Project, n: usize) {
         &format!("{table} index: [{{ fields: [\"name\"] since_version: {n} }}]"),
     );
     match n {
-        2 => project.edit(PROTO, "inline_text: true", "newest_version: 2"),
+        2 => project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2"),
         _ => project.edit(
             PROTO,
             &format!("newest_version: {}", n - 1),

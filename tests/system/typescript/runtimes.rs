@@ -71,7 +71,7 @@ pub(super) fn use_first_runtime(project: &Project) {
 
 pub(super) fn project(name: &str) -> Project {
     let project = Project::of("services/starter", name);
-    for file in ["schema.lock", "runtime.lock", "src/list_items.ts", "src/workload.ts"] {
+    for file in ["schema.lock", "src/list_items.ts", "src/workload.ts"] {
         fs::remove_file(project.path(file)).unwrap();
     }
     project.write("starter.proto", PROTO);
@@ -220,6 +220,39 @@ fn a_released_apply_keeps_its_runtime() {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_upgrade_keeps_the_edition_and_the_runtime_of_a_deployed_apply() {
+    let project = project("edition");
+    project.run("build").unwrap();
+    use_first_runtime(&project);
+    project.edit("schema.lock", "newest_version 1", "released 1\nnewest_version 1");
+    let server = project.serve(&[], &[]);
+    project.run("upgrade").unwrap();
+    let lock = fs::read_to_string(project.path("schema.lock")).unwrap();
+    let head = "released 1\nedition 2027 since_version 2\nruntime 2 since_version 2\n";
+    assert!(lock.contains(head), "{lock}");
+    let (declarations, _) = lock.split_once("apply Stored 1 ").unwrap();
+    let bundle = project.run("build").unwrap();
+    assert_eq!(fs::read_to_string(project.path("schema.lock")).unwrap(), lock);
+
+    project.write("apply.lock", "");
+    check_error(project.run("build"), "edition 2027 does not read this file");
+    for file in ["apply.lock", "schema.lock"] {
+        fs::remove_file(project.path(file)).unwrap();
+    }
+    check_error(project.run("build"), "the schema is released or upgraded");
+    fs::remove_dir_all(project.path("generated")).unwrap();
+    check_error(project.run_at(&server, "push --unchecked"), "would get edition 2027");
+
+    project.write("schema.lock", declarations);
+    assert_eq!(project.run("build").unwrap(), bundle, "the bundle has no fingerprints");
+    project.run_at(&server, "push --unchecked").unwrap();
+    assert_eq!(evaluate(&server, "store({})"), "0 function function");
+    project.run_at(&server, "rollback").unwrap();
+    assert_eq!(evaluate(&server, "typeof URL"), "undefined");
+}
+
+#[test]
 fn a_bundle_of_an_unknown_runtime_is_rejected() {
     let code = Bundle { runtimes: [(3, 1)].into(), ..Bundle::default() }.to_code().unwrap();
     assert!(code.starts_with(b"onebox service 2\n"));
@@ -349,6 +382,7 @@ globalThis.launch = Date.parse("2030-1-31");
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_check_names_built_ins_that_differ_from_node() {
     let project = project("built-ins");
+    project.edit("starter.proto", "newest_version: 1", "edition: 2026");
     project.write(SOURCE, BUILT_INS);
     let ran = project.command(&[]).arg("check").output().unwrap();
     expect![[r#"

@@ -19,7 +19,9 @@ message Done {}
 message RemindRequest { uint64 reminded = 1; string greeting = 2; }
 message PingedRequest { Done response = 1; string refusal = 2; }
 service Starter {
-  rpc Remind(RemindRequest) returns (Done);
+  rpc Remind(RemindRequest) returns (Done) {
+    option (onebox.method) = { timer: { key: ["reminded"] } };
+  }
   rpc Pinged(PingedRequest) returns (Done);"#;
 
 const REMINDERS: &str = r##"import { feature } from "#onebox";
@@ -68,7 +70,7 @@ pub(super) fn add_rebuilt_table(project: &Project) {
     }
     message Item {"#;
     project.edit(PROTO, "message Item {", table);
-    project.edit(PROTO, "inline_text: true", "newest_version: 2");
+    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
     let code = r##"if (rows.version() > 1) rows.seen.put({ item }); rows.items.put"##;
     project.edit("src/add_item.ts", "rows.items.put", code);
 }
@@ -195,7 +197,8 @@ fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     old.edit(PROTO, "service Starter {", DECLARATIONS);
     old.write("src/reminders.ts", REMINDERS);
     old.edit(PROTO, "message Item {", &format!("{OLD} message Item {{ string nick = 9;"));
-    let timer = "tx.schedule(tx.now(), Remind, { greeting: name }); return { item }";
+    let timer =
+        "tx.schedule(tx.now(), Remind, { reminded: item, greeting: name }); return { item }";
     old.edit("src/add_item.ts", "return { item }", timer);
     old.edit("src/add_item.ts", "{ AddItem,", "{ AddItem, Remind,");
     old.edit("src/add_item.ts", "id: item,", "id: item, nick: name,");
@@ -227,6 +230,6 @@ fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     check_error(restore("with-row"), "table old: the project marks more fields");
     let replaced = OLD.replace("id: 2", "id: 2 replaced_in_version: 2");
     project.edit(PROTO, "message Item {", &format!("{replaced} {NEW} message Item {{"));
-    project.edit(PROTO, "inline_text: true", "newest_version: 2");
+    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
     check_error(restore("with-row"), "table old: its field `name` is personal only in table fresh");
 }

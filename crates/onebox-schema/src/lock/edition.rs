@@ -26,8 +26,8 @@ pub(crate) fn check(old: &Lock, model: &Model) -> Result<(), SchemaError> {
              `edition`, and run `onebox upgrade`"
         ),
         (Some(_), Edition::E2026) => format!(
-            "{LOCK_NAME} has edition 2027, on which stored data can depend; restore \
-             `edition: 2027`, or repeat `onebox upgrade` if it was interrupted"
+            "{LOCK_NAME} has edition 2027, on which stored data can depend; add `edition: 2027` to \
+             the option (onebox.service), or repeat `onebox upgrade` if it was interrupted"
         ),
         (Some(since), Edition::E2027) if since > model.versions.1 => format!(
             "edition 2027 begins with version {since} of apply; set newest_version to {since} or \

@@ -183,7 +183,8 @@ mod tests {
                 "option (onebox.service) = {\n  edition: 2027\n  retired_routes: 'GET /{a' };",
             ),
         ] {
-            let whole = |body: &str| format!("// service S {{\nservice R {{}} service S {{{body}}}");
+            let whole =
+                |body: &str| format!("// service S {{\nservice R {{}} service S {{{body}}}");
             let found = edited(&whole(old), |proto| {
                 proto.set(None, "edition", "2027");
                 proto.remove("validate");

@@ -46,7 +46,7 @@ pub(crate) fn check_globals(folder: &Path, program: &Arc<Program>) -> Result<(),
     if runtime < NEWEST_RUNTIME {
         eprintln!(
             "warning: {problem}`onebox build --upgrade-runtime` adds Intl, URL, crypto and others; \
-             see docs/reference/runtime.md"
+             see docs/reference/editions.md"
         );
         return Ok(());
     }

@@ -1,8 +1,11 @@
-//! Reads and writes `runtime.lock`, which names the runtime of each version of `apply`.
+//! Finds the runtime of each version of `apply`: in `schema.lock`, or in the file `runtime.lock` of
+//! edition 2026.
 //!
 //! Invariant: only the first build of a project and an explicit upgrade select a runtime.
 
 use std::path::Path;
+
+use onebox_input::schema_lock::{RUNTIME, has_edition, number};
 
 use super::{LOCK, files_in, location, read_schema, tools, unit_tests, unreadable, write};
 use crate::runtimes::{FIRST_RUNTIME, NEWEST_RUNTIME, Runtimes};
@@ -13,6 +16,11 @@ const HEAD: &str =
 /// A comment in `schema.lock`. Scripts for release 0.2.0 copy or commit only that lock.
 const BEGAN_WITH_2: &str = "# This project began with runtime 2.";
 
+/// Returns the runtimes that `schema.lock` states, or `None` in edition 2026.
+pub(super) fn of_edition(lock: &str) -> Option<Runtimes> {
+    has_edition(lock).then(|| Runtimes([(2, number(lock, RUNTIME).unwrap_or(1))].into()))
+}
+
 /// Returns the text of `schema.lock` as `onebox-schema` has written it.
 pub(super) fn without_comment(lock: &str) -> String {
     lock.split_inclusive('\n').filter(|line| line.trim_end() != BEGAN_WITH_2).collect()
@@ -20,7 +28,11 @@ pub(super) fn without_comment(lock: &str) -> String {
 
 /// Returns the text for `schema.lock`, from which a build can restore a missing `runtime.lock`.
 pub(super) fn with_comment(lock: String, runtimes: &Runtimes) -> String {
-    if runtimes.of_version(1) == 2 { format!("{lock}{BEGAN_WITH_2}\n") } else { lock }
+    if runtimes.of_version(1) == 2 && !has_edition(&lock) {
+        format!("{lock}{BEGAN_WITH_2}\n")
+    } else {
+        lock
+    }
 }
 
 /// Must run before the build writes `schema.lock`, whose absence marks a new project.
@@ -49,7 +61,7 @@ pub(super) fn read_or_create(folder: &Path, newest_version: u32) -> Result<Runti
 }
 
 pub(super) fn keeps_first_runtime(folder: &Path) -> bool {
-    folder.join(LOCK).exists()
+    onebox_input::text::read(folder.join(LOCK)).is_ok_and(|lock| !has_edition(&lock))
         && read_or_create(folder, u32::MAX).is_ok_and(|it| it.of_version(u32::MAX) == FIRST_RUNTIME)
 }
 
@@ -66,6 +78,9 @@ pub(super) fn write_types(folder: &Path, runtimes: &Runtimes) -> Result<(), Stri
 pub(crate) fn upgrade_runtime() -> Result<(), String> {
     let folder = &location()?;
     let checked = read_schema(folder)?.check().map_err(|errors| errors.to_string())?;
+    if has_edition(&checked.lock) {
+        return Ok(());
+    }
     let newest = checked.model.versions.1;
     let mut runtimes = read_or_create(folder, newest)?;
     if runtimes.of_version(newest) == NEWEST_RUNTIME {
@@ -84,7 +99,7 @@ pub(crate) fn upgrade_runtime() -> Result<(), String> {
 }
 
 /// All versions of `apply` share one script, into which esbuild writes the value.
-fn warn_of_node_env(folder: &Path) -> Result<(), String> {
+pub(super) fn warn_of_node_env(folder: &Path) -> Result<(), String> {
     let files = unit_tests::service_files(folder, &files_in(&folder.join("src"))?)?;
     let readers = Vec::from_iter(tools::readers_of_node_env(folder, files.into_iter())?);
     if !readers.is_empty() {

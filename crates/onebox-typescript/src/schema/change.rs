@@ -30,6 +30,12 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         format!("the schema cannot replace the running one:\n{errors}\n{advice} {OTHER_SCHEMA}")
     })?;
     (change.changes_schema, change.new_data) = (true, new_data(was, now));
+    if was.edition != now.edition {
+        // The earlier edition expects other entries in the indexes of these tables.
+        let tables = new.check().map_err(|errors| errors.to_string())?.model.tables;
+        let ids = tables.iter().filter(|it| it.indexes_a_time()).map(|it| it.id);
+        change.new_data.tables.extend(ids);
+    }
     for table in &now.tables {
         let Some(old) = was.info.tables.iter().find(|it| it.id == table.info.id) else { continue };
         for (position, since) in table.index_versions.iter().enumerate().skip(old.indexes.len()) {
@@ -40,6 +46,19 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         }
     }
     Ok(change)
+}
+
+/// Describes the change of edition that `now` would bring to a running version of `apply`.
+pub(crate) fn of_edition(was: &LoadedSchema, now: &LoadedSchema, version: u32) -> Option<String> {
+    let [was, now] =
+        [was, now].map(|it| if version < it.edition_since_version { 2026 } else { 2027 });
+    (was != now).then(|| {
+        format!(
+            "version {version} of apply has edition {was}, and would get edition {now}; take the \
+             locks and the options of the service from the deployed commit; to upgrade, then run \
+             `onebox upgrade`"
+        )
+    })
 }
 
 fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {

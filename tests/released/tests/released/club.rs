@@ -3,6 +3,7 @@
 //! `scripts/fixtures/club.sh` explains the ids. Each fixture is paused. Of the members Ann (1),
 //! Bob (2), Cleo (3) and Dora (4), the release has erased Bob and Cleo.
 
+mod editions;
 mod fixtures;
 mod typescript;
 

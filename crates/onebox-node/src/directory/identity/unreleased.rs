@@ -149,6 +149,9 @@ impl Build {
         };
         if let Some(now) = now.filter(|now| now.shape != *shape) {
             Some(match old.parent() {
+                "version" if shape.contains("edition") != now.shape.contains("edition") => {
+                    format!("version {name} of apply has another edition")
+                }
                 "version" => format!("version {name} of apply has other indexes or migrations"),
                 _ => format!("`{name}` ({place}) is `{shape}` instead of `{}`", now.shape),
             })

@@ -30,7 +30,7 @@ tests_of! { r226e0d70 R226E0D70:
     the_project_is_checked_and_pushed_with_its_runtime,
 }
 
-fn unpack(release: Release, fixture: &str) -> Machine {
+pub(super) fn unpack(release: Release, fixture: &str) -> Machine {
     let mut machine = super::unpack(release, fixture);
     let bundle = if fixture == "converting" { "converted" } else { "rebuilt" };
     machine.copy_frozen(&format!("bundles/{bundle}.onebox"), "bundle");

@@ -1,0 +1,167 @@
+//! Moves copies of the frozen projects to edition 2027, and the released data with them.
+
+use std::process::Command;
+use std::{env, fs, thread};
+
+use super::{ANN, TENANTS, assert_mails_were_sent_once, await_bills, finish_runs, typescript};
+use crate::activation::{Format, select_format};
+use crate::http::Client;
+use crate::machine::{Machine, Process, eventually, free_address, output_of, this_build};
+use crate::outside_programs::require;
+use crate::payments::run_at;
+use crate::provider::Provider;
+use crate::release::{Release, tests_of};
+
+tests_of! { r226e0d70 R226E0D70:
+    the_rust_project_is_upgraded_despite_interruptions,
+    an_upgrade_keeps_the_old_defaults_and_the_encoding,
+    #[ignore = "needs node, esbuild and tsc; run tests/all"]
+    three_nodes_follow_an_upgrade_under_load,
+}
+
+const PROTO: &str = "project/club.proto";
+const LOCK: &str = "project/schema.lock";
+const APPLY_LOCK: &str = "project/apply.lock";
+
+fn write(machine: &Machine, file: &str, text: &str) {
+    fs::write(machine.path(file), text).expect("the folder is writable");
+}
+
+fn rust_project(release: Release) -> Machine {
+    let mut machine = Machine::new(release, "onebox");
+    machine.copy_frozen("service", "project");
+    machine.set("ONEBOX_SERVICE", "project");
+    let script = machine.read("project/build.rs").replace("frozen/service/", "");
+    write(&machine, "project/build.rs", &script);
+    write(&machine, "project/Cargo.toml", "");
+    machine
+}
+
+fn the_rust_project_is_upgraded_despite_interruptions(release: Release) {
+    let machine = rust_project(release);
+    let [proto, lock, fingerprints] = [PROTO, LOCK, APPLY_LOCK].map(|it| machine.read(it));
+    let bill = "rpc Bill(BillRequest) returns (google.protobuf.Empty)";
+    let timer = r#"option (onebox.method) = { timer: { key: ["id", "period"] } };"#;
+    let new_proto = proto
+        .replace(
+            "newest_version: 2 inline_text: true validate: true",
+            "edition: 2027 newest_version: 2",
+        )
+        .replace(&format!("{bill};"), &format!("{bill} {{\n    {timer}\n  }}"));
+    let mut new_lock = lock.replace("released 2\n", "released 2\nedition 2027 since_version 1\n");
+    new_lock.extend(fingerprints.lines().skip(1).map(|line| format!("apply {line}\n")));
+    let upgrade = |expected: &str| {
+        let printed = machine.run("upgrade");
+        assert!(printed.contains(expected), "{printed}");
+        assert_eq!(machine.read(PROTO), new_proto);
+        assert_eq!(machine.read(LOCK), new_lock);
+        assert!(!machine.path(APPLY_LOCK).exists());
+    };
+    upgrade("gave Bill `timer");
+    upgrade("has edition 2027 already");
+    write(&machine, APPLY_LOCK, &fingerprints);
+    upgrade("apply.lock: moved");
+    write(&machine, APPLY_LOCK, &fingerprints);
+    write(&machine, PROTO, &proto);
+    upgrade("set `edition: 2027`");
+}
+
+fn an_upgrade_keeps_the_old_defaults_and_the_encoding(release: Release) {
+    let machine = rust_project(release);
+    let table = r#"message Due {
+      option (onebox.table) = { id: 9 name: "dues" key: ["id"] index: { fields: ["at"] } };
+      uint64 id = 1;
+      google.protobuf.Timestamp at = 2;
+    }"#;
+    let proto = machine.read(PROTO).replace(" inline_text: true validate: true", "");
+    write(&machine, PROTO, &format!("\u{feff}{proto}{table}").replace('\n', "\r\n"));
+    let printed = machine.run("upgrade");
+    assert!(printed.contains("cluster activate"), "{printed}");
+    let proto = machine.read(PROTO);
+    let options = "{ edition: 2027 inline_text: false validate: false newest_version: 3 }";
+    assert!(proto.starts_with('\u{feff}') && proto.contains(options), "{proto}");
+    assert_eq!(proto.matches('\n').count(), proto.matches("\r\n").count());
+    assert!(machine.read(LOCK).contains("\nedition 2027 since_version 3\nnewest_version 3\n"));
+}
+
+fn three_nodes_follow_an_upgrade_under_load(release: Release) {
+    let mut machine = typescript::unpack(release, "rebuilding");
+    let provider = Provider::start();
+    machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
+    copy_deployed_project(&mut machine);
+    let peers = [0; 3].map(|_| free_address().to_string());
+    let mut nodes = start_nodes(&machine, &peers);
+    eventually(|| machine.try_run(&format!("cluster init --at {}", peers[0])));
+    nodes.iter_mut().for_each(Process::await_ready);
+    eventually(|| match machine.try_run("cluster status --json --at data")? {
+        status if status.matches("\"voter\"").count() == 4 => Ok(()),
+        status => Err(format!("a partition lacks its two followers: {status}")),
+    });
+    machine.run("migrate switch --force");
+    machine.run("migrate finish");
+    select_format(&machine, "data", Format::Activated);
+
+    machine.set("ONEBOX_SERVICE", "project");
+    let clients = nodes.each_ref().map(Process::client);
+    under_load(&clients, || {
+        machine.run("upgrade");
+        run_at(&machine, &clients[1], "push");
+        clients[0].call("POST /onebox/v1/admin/resume", "{}");
+        for client in TENANTS.map(|tenant| clients[2].of(tenant)) {
+            finish_runs(&client);
+            // If this did not replace the released timer, each month would get two bills.
+            client.call("POST /v1/members/1:subscribe", r#"{"period": "month"}"#);
+            client.call("DELETE /v1/members/4", "");
+        }
+    });
+    assert!(machine.read(LOCK).contains("\nedition 2027 since_version 4\nnewest_version 4\n"));
+    drop(nodes);
+
+    // Log time leaps from 2021 to the present, and a timer catches up by one time in each heartbeat.
+    machine.set("ONEBOX_SERVICE", "bundle");
+    machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
+    machine.set("ONEBOX_HEARTBEAT_MS", "40");
+    let mut nodes = start_nodes(&machine, &peers);
+    nodes.iter_mut().for_each(Process::await_ready);
+    for tenant in TENANTS {
+        await_bills(&nodes[0].client().of(tenant), ANN);
+    }
+    assert_mails_were_sent_once(&machine, &provider);
+}
+
+/// Copies the sources of the bundle that is active in the fixture.
+fn copy_deployed_project(machine: &mut Machine) {
+    let tools = require("typescript", this_build().join("../node_modules/.bin"));
+    machine.set("PATH", &format!("{}:{}", tools.display(), env::var("PATH").unwrap_or_default()));
+    machine.copy_frozen("typescript", "project");
+    machine.copy_frozen("migrations/rebuilt/places.ts", "project/src");
+    let mut sed = Command::new("sed");
+    sed.arg("-f").arg(machine.release.frozen("migrations/rebuilt/schema.sed"));
+    let schema = output_of(sed.arg(machine.path(PROTO))).expect("sed runs");
+    write(machine, PROTO, &schema);
+}
+
+fn start_nodes(machine: &Machine, peers: &[String; 3]) -> [Process; 3] {
+    let all = peers.join(",");
+    [0_usize, 1, 2].map(|node| {
+        let data = ["data", "second", "third"][node];
+        machine.start(&format!("serve --data {data} --peer-listen {} --peers {all}", peers[node]))
+    })
+}
+
+/// Writes and reads through all nodes until `work` has ended. No request is repeated.
+fn under_load(clients: &[Client; 3], work: impl FnOnce() + Send) {
+    thread::scope(|scope| {
+        let work = scope.spawn(work);
+        for count in (1..usize::MAX).take_while(|_| !work.is_finished()) {
+            for tenant in TENANTS {
+                let [writer, reader] = [count, count + 1].map(|it| clients[it % 3].of(tenant));
+                writer.try_call("POST /v1/places/load:visit", "{}").expect("no write fails");
+                let visits = reader.try_get("/v1/places/load").expect("no read fails");
+                assert_eq!(visits["count"], count);
+            }
+            // The compiler needs a share of the processor.
+            thread::sleep(std::time::Duration::from_millis(10));
+        }
+    });
+}
