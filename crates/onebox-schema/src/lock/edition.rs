@@ -40,8 +40,8 @@ pub(crate) fn check(old: &Lock, model: &Model) -> Result<(), SchemaError> {
 
 /// Rejects leftover locks of edition 2026, and a deleted lock that no build can restore.
 ///
-/// `next` is the text that the build is about to write to `lock`. The file `witness` is an output of
-/// the build, which exists while the schema is released or upgraded.
+/// `next` is the text that the build is about to write to `lock`. The file `witness` is an output
+/// of the build, which exists while the schema is released or upgraded.
 pub fn check_lock_files(lock: &Path, next: &str, witness: &Path) -> Result<(), SchemaError> {
     let Some(since) = number(next, EDITION) else { return Ok(()) };
     let leftovers = [APPLY_LOCK, RUNTIME_LOCK].map(|name| lock.with_file_name(name));

@@ -20,7 +20,7 @@ pub(super) fn declare(
     model: &Model,
     proto: &mut ProtoText,
 ) -> Result<Vec<String>, SchemaError> {
-    let mut words = BTreeSet::new();
+    let mut words = BTreeSet::<String>::new();
     for path in files::code_in(&schema.sources)? {
         words.extend(words_in_calls(&files::read(&path)?).into_iter().map(str::to_owned));
     }

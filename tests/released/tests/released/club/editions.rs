@@ -98,7 +98,7 @@ fn three_nodes_follow_an_upgrade_under_load(release: Release) {
         status => Err(format!("a partition lacks its two followers: {status}")),
     });
     machine.run("migrate switch --force");
-    machine.run("migrate finish");
+    machine.run("migrate finish --wipe-after 1s");
     select_format(&machine, "data", Format::Activated);
 
     machine.set("ONEBOX_SERVICE", "project");
@@ -117,7 +117,7 @@ fn three_nodes_follow_an_upgrade_under_load(release: Release) {
     assert!(machine.read(LOCK).contains("\nedition 2027 since_version 4\nnewest_version 4\n"));
     drop(nodes);
 
-    // Log time leaps from 2021 to the present, and a timer catches up by one time in each heartbeat.
+    // Log time leaps from 2021 to the present. A timer catches up by one time in each heartbeat.
     machine.set("ONEBOX_SERVICE", "bundle");
     machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
     machine.set("ONEBOX_HEARTBEAT_MS", "40");
