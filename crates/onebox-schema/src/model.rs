@@ -25,7 +25,7 @@ mod migrations;
 pub(crate) mod names;
 mod personal;
 mod prepared;
-mod published_fields;
+pub(crate) mod published_fields;
 mod refusals;
 mod replies;
 mod retired;
@@ -51,7 +51,7 @@ pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;
 pub(crate) use rules::{contains_rules, holds_rules};
 pub use secrets::contains_secret;
-pub(crate) use secrets::{contains_newer_field, first_field, holds_secrets};
+pub(crate) use secrets::{contains_newer_field, holds_secrets};
 
 /// A validated schema.
 pub struct Model {
@@ -193,7 +193,8 @@ pub struct Table {
 impl Table {
     /// Returns true if a secondary index has a time. Its entries depend on the edition.
     pub fn indexes_a_time(&self) -> bool {
-        self.indexes.iter().flat_map(|index| &index.fields).any(|it| it.kind == KeyKind::Time)
+        let indexed = self.indexes.iter().flat_map(|index| &index.fields);
+        indexed.chain(&self.key).any(|it| it.kind == KeyKind::Time)
     }
 }
 

@@ -23,7 +23,7 @@ use crate::declaration::Declaration;
 use crate::legacy::first_format;
 use crate::load::{Checked, Texts};
 use crate::lock::edition::{APPLY_LOCK, RUNTIME_LOCK};
-use crate::model::{Edition, Model, Table, services};
+use crate::model::{Edition, Model, Table, published_fields, services};
 use crate::{SchemaError, SchemaErrors, options, source};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,6 +83,7 @@ impl SchemaFiles {
         if is_old {
             let mut edits = self.edit_options(&model, since_version, &mut proto);
             edits.extend(timers::declare(self, &model, &mut proto)?);
+            edits.extend(name_published_fields(&model, &mut proto));
             changes.extend(edits.iter().map(|edit| format!("{name}: {edit}")));
         }
         let next = self.check(Some((&name, proto.text())), Some(&lock))?.lock;
@@ -200,4 +201,16 @@ impl SchemaFiles {
             self.proto.parent().into_iter().chain(imports).map(|it: &Path| it.join(name));
         paths.find(|path| path.is_file()).unwrap_or_else(|| self.proto.clone())
     }
+}
+
+/// Names the fields that each `get` and `list` publishes. Returns a line for each method.
+fn name_published_fields(model: &Model, proto: &mut ProtoText) -> Vec<String> {
+    let mut edits = Vec::new();
+    for method in model.service.methods() {
+        let Some(row) = published_fields::whole_row(&method) else { continue };
+        let fields = Vec::from_iter(row.fields().map(|field| field.name().to_owned()));
+        proto.add_published_fields(method.name(), &fields);
+        edits.push(format!("gave {} `fields: {fields:?}`, which it publishes", method.name()));
+    }
+    edits
 }

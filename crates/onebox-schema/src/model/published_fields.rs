@@ -54,19 +54,21 @@ pub(super) fn problem(edition: Edition, declared: &Declared<'_>) -> Option<Strin
 
 /// Returns a warning for each method of edition 2026 that returns whole rows.
 pub(super) fn warnings(service: &ServiceDescriptor) -> Vec<SchemaError> {
-    let is_row = |message: &MessageDescriptor| options::table(message).is_some();
-    let returns_whole_rows = |method: &MethodDescriptor| {
-        let response = method.output();
-        let has_rows = response.fields().any(|it| it.kind().as_message().is_some_and(is_row));
-        (has_rows || is_row(&response)) && read_options(method).is_some_and(|it| !names_fields(&it))
-    };
     if Edition::of(service) >= Edition::E2027 {
         return Vec::new();
     }
     let message = "the method publishes each field that its table gains; name the current ones in \
                    `fields`, see docs/reference/editions.md";
-    let methods = service.methods().filter(returns_whole_rows);
+    let methods = service.methods().filter(|method| whole_row(method).is_some());
     methods.map(|method| method.option_error(options::METHOD, message)).collect()
+}
+
+/// Returns the row that a `get` or a `list` publishes without naming its fields.
+pub(crate) fn whole_row(method: &MethodDescriptor) -> Option<MessageDescriptor> {
+    read_options(method).filter(|it| !names_fields(it))?;
+    let response = method.output();
+    let inner = response.fields().filter_map(|field| field.kind().as_message().cloned());
+    [response.clone()].into_iter().chain(inner).find(|it| options::table(it).is_some())
 }
 
 fn read_options(method: &MethodDescriptor) -> Option<ReadOptions> {

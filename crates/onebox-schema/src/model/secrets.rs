@@ -66,7 +66,7 @@ pub(crate) fn contains_newer_field(message: &MessageDescriptor) -> bool {
     first_field(message, |options| options.since_version > 1, &mut BTreeSet::new()).is_some()
 }
 
-pub(crate) fn first_field(
+pub(super) fn first_field(
     message: &MessageDescriptor,
     is_meant: fn(&FieldOptions) -> bool,
     seen: &mut BTreeSet<String>,

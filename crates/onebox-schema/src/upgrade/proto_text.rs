@@ -61,6 +61,22 @@ impl ProtoText {
         self.text.replace_range(range, &new);
     }
 
+    /// Adds `fields` after the `table` of a `get` or a `list`.
+    pub(super) fn add_published_fields(&mut self, method: &str, fields: &[String]) {
+        let tokens = split(&self.text);
+        let service = body(&tokens, 0, ["service", &self.service]);
+        let mut rest = body(&tokens, service + 1, ["rpc", method])..tokens.len();
+        let table = rest.find(|at| tokens[*at].text == "table").expect("the option has a table");
+        let (offset, new) = if tokens[table + 1].text == "=" {
+            let kind = tokens[table - 2].text;
+            let statement = |name| format!(" option (onebox.method).{kind}.fields = {name:?};");
+            (tokens[table + 3].end, fields.iter().map(statement).collect())
+        } else {
+            (tokens[table + 2].end, format!(" fields: {fields:?}"))
+        };
+        self.text.insert_str(offset, &new);
+    }
+
     /// Removes an option of the service, whose value is a single word.
     pub(super) fn remove(&mut self, member: &str) {
         let tokens = split(&self.text);
@@ -163,6 +179,19 @@ mod tests {
         let mut proto = ProtoText::new(text.to_owned(), "S");
         edit(&mut proto);
         proto.text
+    }
+
+    #[test]
+    fn published_fields_follow_the_table() {
+        for (before, added, after) in [
+            (" = { get: { table: 't'", r#" fields: ["a"]"#, ", index: 'i' } };"),
+            (".list.table = 't';", r#" option (onebox.method).list.fields = "a";"#, ""),
+        ] {
+            let head = "service S { rpc M(Q) returns (A) { option (onebox.method)";
+            let text = |added| format!("{head}{before}{added}{after} }} }}");
+            let new = edited(&text(""), |it| it.add_published_fields("M", &["a".to_owned()]));
+            assert_eq!(new, text(added));
+        }
     }
 
     #[test]

@@ -4,13 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use prost_reflect::FieldDescriptor;
-
 use super::proto_text::ProtoText;
 use super::tokens::{Token, has_words, level, split};
 use super::{Language, SchemaFiles, files};
-use crate::model::{Method, Model, contains_secret, first_field, inner_message};
-use crate::{SchemaError, options};
+use crate::SchemaError;
+use crate::model::{Method, Model, contains_secret};
 
 const FUNCTIONS: [&str; 5] = ["schedule", "scheduleOn", "schedule_on", "schedule_every", "cancel"];
 
@@ -42,29 +40,12 @@ pub(super) fn declare(
             continue;
         }
         let name = method.descriptor.name();
-        let (personal, plain): (Vec<_>, Vec<_>) = request.fields().partition(has_personal_data);
-        let value = format!("{{ key: {} }}", list(&plain));
+        let key = Vec::from_iter(request.fields().map(|field| field.name().to_owned()));
+        let value = format!("{{ key: {key:?} }}");
         proto.set(Some(name), "timer", &value);
-        let rest = match personal.is_empty() {
-            true => "which is the whole request, as before".to_owned(),
-            false => format!(
-                "without the personal data in {}; check that no two timers differ only there",
-                list(&personal)
-            ),
-        };
-        edits.push(format!("gave {name} `timer: {value}`, {rest}"));
+        edits.push(format!("gave {name} `timer: {value}`, which is the whole request, as before"));
     }
     Ok(edits)
-}
-
-fn has_personal_data(field: &FieldDescriptor) -> bool {
-    let inner = inner_message(field);
-    options::field(field).personal
-        || inner.and_then(|it| first_field(&it, |it| it.personal, &mut BTreeSet::new())).is_some()
-}
-
-fn list(fields: &[FieldDescriptor]) -> String {
-    format!("{:?}", Vec::from_iter(fields.iter().map(FieldDescriptor::name)))
 }
 
 /// Returns the words in the arguments of [`FUNCTIONS`], and the names for which these words stand.

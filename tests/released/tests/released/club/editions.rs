@@ -41,8 +41,16 @@ fn the_rust_project_is_upgraded_despite_interruptions(release: Release) {
     let machine = rust_project(release);
     let [proto, lock, fingerprints] = [PROTO, LOCK, APPLY_LOCK].map(|it| machine.read(it));
     let bill = "rpc Bill(BillRequest) returns (google.protobuf.Empty)";
-    let timer = r#"option (onebox.method) = { timer: { key: ["id", "period"] } };"#;
+    let timer = r#"option (onebox.method) = { timer: { key: ["id", "period", "email"] } };"#;
     let new_proto = proto
+        .replace(
+            r#"table: "members""#,
+            r#"table: "members" fields: ["id", "email", "details", "locker"]"#,
+        )
+        .replace(
+            r#"table: "accounts""#,
+            r#"table: "accounts" fields: ["period", "bills", "email"]"#,
+        )
         .replace(
             "newest_version: 2 inline_text: true validate: true",
             "edition: 2027 newest_version: 2",
