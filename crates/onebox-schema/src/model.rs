@@ -191,7 +191,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// Returns true if a secondary index has a time. Its entries depend on the edition.
+    /// Returns true if the key or an index has a time. Their absent values depend on the edition.
     pub fn indexes_a_time(&self) -> bool {
         let indexed = self.indexes.iter().flat_map(|index| &index.fields);
         indexed.chain(&self.key).any(|it| it.kind == KeyKind::Time)

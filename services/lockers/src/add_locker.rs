@@ -27,7 +27,7 @@ impl Apply for LockerAdded {
         rows.put(&Locker {
             id: self.locker,
             free_from: Some(rows.now().into()),
-            parcel: String::new(),
+            parcel: "".into(),
         });
     }
 }

@@ -21,7 +21,7 @@ impl Query for ListLockers {
         };
         let now = Some(reader.now().into());
         let lockers = rows.into_iter().map(|Locker { id: locker, free_from, parcel }| {
-            let parcel = if free_from > now { parcel } else { String::new() };
+            let parcel = if free_from > now { parcel } else { "".into() };
             let is_hidden = reader.parcels().get(&parcel).is_some_and(|row| {
                 row.recipient != reader.caller().name && !reader.caller().has_role("courier")
             });
@@ -55,7 +55,7 @@ impl Query for ListLockers {
                 .when(ListLockersRequest::default())
                 .returns(ListLockersResponse {
                     lockers: vec![
-                        ListedLocker { locker: 1, parcel: String::new() },
+                        ListedLocker { locker: 1, parcel: "".into() },
                         ListedLocker { locker: 2, parcel: "P1".into() },
                     ],
                     next_page_token: None,
@@ -67,8 +67,8 @@ impl Query for ListLockers {
                 .given([LockerAdded { locker: 1 }])
                 .when(ListLockersRequest { page_size: 1, ..Default::default() })
                 .returns(ListLockersResponse {
-                    lockers: vec![ListedLocker { locker: 1, parcel: String::new() }],
-                    next_page_token: Some(String::new()),
+                    lockers: vec![ListedLocker { locker: 1, parcel: "".into() }],
+                    next_page_token: Some("".into()),
                 }),
         ]
     }

@@ -55,7 +55,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             .when(ListMyParcelsRequest::default())
             .returns(ListMyParcelsResponse {
                 parcels: vec![of_ann("P1", 3, 1), deposited],
-                next_page_token: String::new(),
+                next_page_token: "".into(),
             }),
         with_parcels("a visitor without a token has no list")
             .as_user("")

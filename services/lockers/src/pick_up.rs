@@ -54,6 +54,6 @@ impl Apply for PickedUp {
             my_parcels::remove(rows, &parcel);
         }
         let free_from = Some(rows.now().into());
-        rows.put(&Locker { id: self.locker, free_from, parcel: String::new() });
+        rows.put(&Locker { id: self.locker, free_from, parcel: "".into() });
     }
 }

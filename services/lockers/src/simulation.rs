@@ -41,13 +41,13 @@ impl Workload for Recipients {
     }
 
     fn next_call(&mut self, _client: usize, random: &mut Random) -> Call {
-        let own = format!("{}-{}", self.caller, random.below(5));
-        let any = format!("{}-{}", random.choose(&USERS), random.below(5));
+        let own = format!("{}-{}", self.caller, random.below(5)).into();
+        let any = format!("{}-{}", random.choose(&USERS), random.below(5)).into();
         match random.below(8) {
             0 => Call::write::<AddLocker>(&AddLockerRequest {}),
             1 | 2 => Call::write::<Reserve>(&ReserveRequest {
                 parcel: own,
-                recipient: self.caller.clone(),
+                recipient: self.caller.as_str().into(),
             }),
             3 => Call::write::<Deposit>(&DepositRequest { parcel: any }),
             4 | 5 => Call::write::<PickUp>(&PickUpRequest { parcel: any }),
