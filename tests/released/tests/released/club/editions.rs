@@ -1,9 +1,10 @@
 //! Moves copies of the frozen projects to edition 2027, and the released data with them.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::{env, fs, thread};
 
-use super::{ANN, TENANTS, assert_mails_were_sent_once, await_bills, finish_runs, typescript};
+use super::{ANN, TENANTS, await_bills, typescript};
 use crate::activation::{Format, select_format};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually, free_address, output_of, this_build};
@@ -105,36 +106,46 @@ fn three_nodes_follow_an_upgrade_under_load(release: Release) {
         status if status.matches("\"voter\"").count() == 4 => Ok(()),
         status => Err(format!("a partition lacks its two followers: {status}")),
     });
-    machine.run("migrate switch --force");
-    machine.run("migrate finish --wipe-after 1s");
+    machine.run("migrate switch --force --at data");
+    machine.run("migrate finish --wipe-after 1s --at data");
     select_format(&machine, "data", Format::Activated);
 
     machine.set("ONEBOX_SERVICE", "project");
     let clients = nodes.each_ref().map(Process::client);
+    let tenants = TENANTS.map(|tenant| clients[2].of(tenant));
+    // In a cluster, log time leaps from 2021 to the present, so the waits of the released runs have
+    // expired. The released bundle therefore starts another run.
+    let runs = tenants.each_ref().map(|client| {
+        client.call("DELETE /v1/members/4", "");
+        let started = client.call("POST /v1/welcomes", r#"{"id": 1, "needsConfirmation": true}"#);
+        format!("/v1/welcomes/{}", started["run"].as_str().expect("the id is text"))
+    });
     under_load(&clients, || {
         machine.run("upgrade");
         run_at(&machine, &clients[1], "push");
         clients[0].call("POST /onebox/v1/admin/resume", "{}");
-        for client in TENANTS.map(|tenant| clients[2].of(tenant)) {
-            finish_runs(&client);
-            // If this did not replace the released timer, each month would get two bills.
-            client.call("POST /v1/members/1:subscribe", r#"{"period": "month"}"#);
-            client.call("DELETE /v1/members/4", "");
+        for (client, run) in tenants.iter().zip(&runs) {
+            finish_waiting_work(client, run);
         }
     });
     assert!(machine.read(LOCK).contains("\nedition 2027 since_version 4\nnewest_version 4\n"));
-    drop(nodes);
+    let mails = provider.requests();
+    let keys = BTreeSet::from_iter(mails.iter().map(|mail| &mail.key));
+    assert_eq!(keys.len(), mails.len(), "no call is repeated");
+}
 
-    // Log time leaps from 2021 to the present. A timer catches up by one time in each heartbeat.
-    machine.set("ONEBOX_SERVICE", "bundle");
-    machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
-    machine.set("ONEBOX_HEARTBEAT_MS", "40");
-    let mut nodes = start_nodes(&machine, &peers);
-    nodes.iter_mut().for_each(Process::await_ready);
-    for tenant in TENANTS {
-        await_bills(&nodes[0].client().of(tenant), ANN);
+fn finish_waiting_work(client: &Client, run: &str) {
+    client.call(&format!("POST {run}:confirm"), "{}");
+    client.await_value(run, "/response/id", "ch_1");
+    for released in 5..=8 {
+        client.await_value(&format!("/v1/welcomes/{released}"), "/done", true);
     }
-    assert_mails_were_sent_once(&machine, &provider);
+    await_bills(client, ANN);
+    client.call("POST /v1/members/1:subscribe", r#"{"period": "month"}"#);
+    let page = client.call("GET /onebox/v1/admin/timers", "");
+    let timers = page["timers"].as_array().into_iter().flatten();
+    let monthly = timers.filter(|timer| timer["data"]["period"] == "month");
+    assert_eq!(monthly.count(), 1, "the new timer replaces the released one: {page}");
 }
 
 /// Copies the sources of the bundle that is active in the fixture.
