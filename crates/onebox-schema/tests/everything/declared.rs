@@ -34,6 +34,7 @@ fn call<R: onebox::Request>(
 fn a_get_finds_a_row_by_a_unique_index() {
     let get = |colour| call(2, "", GetThingRequest { shelf: 7, name: "eve".into(), colour });
     assert_eq!(get(1).unwrap().id, 2);
+    assert_eq!(get(1).unwrap().shelf, 0, "the field is hidden");
     assert_eq!(get(0), Err(Code::NotFound));
 }
 
