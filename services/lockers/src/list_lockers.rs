@@ -17,7 +17,7 @@ impl Query for ListLockers {
             (all.collect(), None)
         } else {
             let page = all.page(request.page_size, &request.page_token)?;
-            (page.rows, Some(page.next_page_token))
+            (page.rows, Some(page.next_page_token.into()))
         };
         let now = Some(reader.now().into());
         let lockers = rows.into_iter().map(|Locker { id: locker, free_from, parcel }| {

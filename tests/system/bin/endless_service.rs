@@ -69,7 +69,7 @@ fn defer(tx: &mut Tx<'_>, request: &[u8]) -> Option<()> {
     let (kind, sku) = request.skus.first()?.split_once(':')?;
     let later = AddProductsRequest { skus: vec![sku.to_owned()] };
     match kind {
-        "timer" => tx.schedule(tx.now(), &later),
+        "timer" => tx.continue_with(&later),
         "message" => tx.send(onebox::To::SameTenant, &later),
         _ => return None,
     }
