@@ -27,11 +27,9 @@ func runBatch(o options) (err error) {
 	}
 	deadline := time.Now().Add(o.budget)
 	if o.planFile == "" {
-		unavailable, err := o.probe()
-		if err != nil {
+		if err := o.probe(); err != nil {
 			return err
 		}
-		o.mix.Without = append(o.mix.Without, unavailable...)
 	}
 	wants := func(number int) bool {
 		isInTime := number == 0 || o.budget == 0 || time.Now().Before(deadline)

@@ -73,27 +73,27 @@ func (o options) execute(p forms.Plan) (*execution, error) {
 		os.WriteFile(e.Path("history.txt"), []byte(e.history.String()), 0o644))
 }
 
-// probe returns the forms that the binaries lack, or of which their check warns.
-func (o options) probe() (unavailable []string, err error) {
+// probe omits the forms that the binaries lack, or of which their check warns.
+func (o *options) probe() error {
 	e, err := o.newExecution("probe")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer e.close()
-	for _, probe := range forms.Probes(o.mix) {
+	for probe := range forms.Probes(&o.mix) {
 		folder, err := e.writeProject(probe.Files)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		result := e.RunAt(inProject(folder), "check")
 		if line := probe.Objection.FindString(result.Text); line != "" {
 			fmt.Printf("without %s: %.80s\n", probe.Form, line)
-			unavailable = append(unavailable, probe.Form)
+			o.mix.Without = append(o.mix.Without, probe.Form)
 		} else if result.Err != nil {
-			return nil, fmt.Errorf("cannot probe the form %s: %w", probe.Form, result.Err)
+			return fmt.Errorf("cannot probe the form %s: %w", probe.Form, result.Err)
 		}
 	}
-	return unavailable, nil
+	return nil
 }
 
 // finding returns the failure that has ended the plan, or nil.

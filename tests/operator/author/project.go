@@ -66,6 +66,23 @@ func (e *execution) Push(edit string, files forms.Files) (refusal string, err er
 	if err != nil {
 		return "", err
 	}
+	return e.pushFolder(edit, folder)
+}
+
+func (e *execution) Upgrade(files forms.Files) (refusal string, err error) {
+	folder, err := e.writeProject(files)
+	if err != nil {
+		return "", err
+	}
+	result := e.RunAt(inProject(folder), "upgrade")
+	e.narrate("\nupgrade %s\n%s", filepath.Base(folder), indent(result.Text))
+	if result.Err != nil {
+		return "", result.Err
+	}
+	return e.pushFolder("upgrade", folder)
+}
+
+func (e *execution) pushFolder(edit, folder string) (refusal string, err error) {
 	diff := exec.Command("diff", "-rN", "-U1", "-x", "generated", "-x", "*.lock",
 		filepath.Base(e.active()), filepath.Base(folder))
 	diff.Dir = e.Folder

@@ -15,6 +15,7 @@ import (
 type program struct {
 	// Version is the newest version of apply.
 	Version        int
+	Is2027         bool
 	RetiredMethods []string
 	Tables         []*table
 	Jobs           []*job
@@ -53,11 +54,15 @@ type author struct {
 
 type abort struct{}
 
+// firstNumbersMax bounds the numbers of the first version.
+const firstNumbersMax = 19
+
 func newAuthor(p Plan) *author {
-	a := &author{plan: p, program: &program{Version: 1}, version: 1, lastNumber: 19, data: data{
+	a := &author{plan: p, version: 1, lastNumber: firstNumbersMax, data: data{
 		now: Origin, rows: map[string]map[string]row{}, notes: map[string]map[string]int{},
 		effects: map[string]int{},
 	}}
+	a.program = &program{Version: 1, Is2027: a.has(editions) && !a.has("edition-2026")}
 	for _, f := range a.forms() {
 		if f.draw != nil {
 			a.random = randomFor(p.Seed, "draw "+f.name)
@@ -122,7 +127,7 @@ func (a *author) call(x Exchange) Object {
 	return response
 }
 
-// newNumber returns a number for a name, a field or an id. The first version uses lower ones.
+// newNumber returns a number for a name, a field or an id.
 func (a *author) newNumber() int {
 	a.lastNumber++
 	return a.lastNumber

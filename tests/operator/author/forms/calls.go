@@ -58,12 +58,13 @@ type sender struct{ name, call, response, result string }
 
 func (d sender) write(s *source) {
 	s.method(rpc{name: d.name,
-		request: []string{"string card = 1", "uint32 times = 2", "bool regrets = 3"}})
+		request: []string{"string card = 1", "uint32 times = 2", "bool regrets = 3", undoesField}})
 	s.method(rpc{name: d.name + "Replied", options: `allow: ["service:shop"]`,
 		request: []string{"string card = 1", d.response + " response = 2", "string refusal = 3"}})
-	s.codef(`feature(%[1]s, (tx, { card, times, regrets }) => {
+	call := d.call + ", { reply: [" + d.name + "Replied, { card }] });"
+	s.codef(`feature(%[1]s, (tx, { card, times, regrets, undoes }) => {
   for (let count = 0; count < times; count++) {
-    %[2]s, { reply: [%[1]sReplied, { card }] });
+    %[2]s
   }
   if (regrets) refuse("ABORTED", "regretted");
   return {};
@@ -72,7 +73,7 @@ func (d sender) write(s *source) {
 feature(%[1]sReplied, (tx, { card, response, refusal }) => {
   tx.record(Noted, { part: "calls", text: "%[1]s " + card + ": " + (response?.%[3]s ?? refusal) });
   return {};
-});`, d.name, d.call, d.result)
+});`, d.name, s.undoable("undoes && count === times - 1", call), d.result)
 }
 
 // send calls a sender. The function is the model of one call that succeeds.
@@ -80,8 +81,11 @@ func (a *author) send(method, refusal string, succeed func(card string)) {
 	card := pick(a, []string{"visa", "a&b=c +%ü", declined})
 	times := 1 + a.random.IntN(2)
 	regrets := a.oneIn(4)
-	a.call(Exchange{Method: method, Request: Object{"card": card, "times": times, "regrets": regrets},
-		refusal: when(regrets, "regretted")})
+	request := Object{"card": card, "times": times, "regrets": regrets}
+	if a.drawUndo(request) {
+		times--
+	}
+	a.call(Exchange{Method: method, Request: request, refusal: when(regrets, "regretted")})
 	for range either(regrets, 0, times) {
 		a.note("calls", "%s %s: %s", method, card, either(card == declined, refusal, card))
 		if card != declined {
@@ -119,18 +123,21 @@ func writeAttempt(_ *author, _ *program, s *source) {
 });`)
 }
 
-// attempt expects that a refusal undoes its events, whether or not the catch saves the request.
+// attempt expects that a refusal undoes its events, except in edition 2026.
 func attempt(a *author) {
 	regrets := a.oneIn(2)
-	x := Exchange{Method: "Attempt", Request: Object{"regrets": regrets},
-		want: Object{"text": "done"}}
-	if regrets {
+	x := Exchange{Method: "Attempt", Request: Object{"regrets": regrets}}
+	switch {
+	case !regrets || a.hasOldRules():
+		x.want = Object{"text": either(regrets, "regretted", "done")}
+		a.note("calls", "attempted")
+	case a.program.Is2027:
+		x.refusal = "regretted"
+	default:
 		x.judge = func(status int, body Object) error {
 			return report.Expect(body["text"] == "regretted" || body["code"] == "ABORTED",
 				"Attempt has lost its refusal: %d %s", status, toJSON(body))
 		}
-	} else {
-		a.note("calls", "attempted")
 	}
 	a.call(x)
 }

@@ -14,6 +14,10 @@ type form struct {
 	parent string
 	// isBasic puts the form into each plan that has its parent. Others are in most of them.
 	isBasic bool
+	// percent replaces the usual share of these plans.
+	percent int
+	// needsEditions omits the form for binaries without editions.
+	needsEditions bool
 
 	// draw adds to the first version of the program.
 	draw func(*author)
@@ -33,6 +37,8 @@ type form struct {
 
 	// isRisky allows onebox to refuse the edit.
 	isRisky bool
+	// refusal matches the reason with which onebox must refuse the edit.
+	refusal string
 	// hazard recognizes further edits that onebox may refuse. A plan without the form skips them.
 	hazard func(a *author, next *program) bool
 	// objection matches the output of a check that lacks the form or warns of it. See Probes.

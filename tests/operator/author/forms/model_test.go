@@ -10,10 +10,10 @@ import (
 	"onebox/operator/report"
 )
 
-// recorder agrees with the model, and refuses the edits that are always risky.
+// recorder agrees with the model, and refuses the edits that are wrong or always risky.
 type recorder struct {
-	lines      []string
-	refusesAll bool
+	lines                  []string
+	refusesAll, acceptsAll bool
 }
 
 func (r *recorder) Deploy(Files) error                  { return nil }
@@ -24,8 +24,11 @@ func (r *recorder) Settle(condition func() error) error { return condition() }
 
 func (r *recorder) Push(edit string, files Files) (string, error) {
 	r.lines = append(r.lines, toJSON(files))
-	return when(r.refusesAll || find(edit).isRisky, "refused"), nil
+	refuses := r.refusesAll || find(edit).isRisky || find(edit).refusal != ""
+	return when(refuses && !r.acceptsAll, "src/shop.ts(1,1): `hidden`"), nil
 }
+
+func (r *recorder) Upgrade(files Files) (string, error) { return r.Push(upgrade, files) }
 
 func (r *recorder) Call(x Exchange) (Object, error) {
 	r.lines = append(r.lines, x.String(), toJSON(x.want), x.refusal)
@@ -60,9 +63,10 @@ func TestSeedsRepeat(t *testing.T) {
 func TestSeedsReachEachStep(t *testing.T) {
 	for _, f := range catalog {
 		for seed := uint64(0); f.isStep(); seed++ {
-			counts := new(recorder).execute(Draw(seed, Mix{Edits: 2, Only: []string{f.name}})).Counts()
+			mix := Mix{Edits: 2, Only: []string{f.name, editions}}
+			counts := new(recorder).execute(Draw(seed, mix)).Counts()
 			count := counts["step "+f.name] + counts["accepted "+f.name]
-			if count+counts["refused "+f.name+" (risky)"] > 0 {
+			if count+counts["refused "+f.name+" (risky)"]+counts["refused "+f.name+" (wrong)"] > 0 {
 				break
 			} else if seed == 200 {
 				t.Fatalf("no seed reaches %s", f.name)
@@ -74,6 +78,12 @@ func TestSeedsReachEachStep(t *testing.T) {
 func TestRefusalOfCompatibleEditFails(t *testing.T) {
 	r := recorder{refusesAll: true}
 	result := r.execute(Draw(1, Mix{Edits: 1, Only: []string{"add-method"}}))
+	expect(t, report.Find(result.Findings(), "edits") != nil, "true")
+}
+
+func TestAcceptanceOfWrongEditFails(t *testing.T) {
+	r := recorder{acceptsAll: true}
+	result := r.execute(Draw(1, Mix{Edits: 1, Only: []string{"forget-timer-key"}}))
 	expect(t, report.Find(result.Findings(), "edits") != nil, "true")
 }
 
@@ -93,8 +103,9 @@ func TestJudgeRejectsOtherResponses(t *testing.T) {
 
 func TestAbsentValueIsInNoRangeAndEqualsNothing(t *testing.T) {
 	at := newField(1, "time", inRow)
-	rows := []row{{}, {1: "1970-01-01T00:00:00Z"}}
-	expect(t, inBound(rows, at, "before", "2060-03-01T00:00:00Z"), `[{"1":"1970-01-01T00:00:00Z"}]`)
+	before := Object{"before": "2060-03-01T00:00:00Z"}
+	expect(t, row{}.isInRange(at, before), "false")
+	expect(t, row{1: "1970-01-01T00:00:00Z"}.isInRange(at, before), "true")
 	expect(t, row{}.matches(row{}, []*field{at}), "false")
 	expect(t, row{}.matches(row{2: ""}, []*field{newField(2, "text", inRow)}), "true")
 }

@@ -4,6 +4,7 @@ package forms
 
 import (
 	"encoding/json"
+	"regexp"
 	"time"
 
 	"onebox/operator/plan"
@@ -51,20 +52,31 @@ func (a *author) push(f *form) {
 		return
 	}
 	name := f.name
-	if isRisky = isRisky || f.isRisky; isRisky {
+	if isRisky = isRisky || f.isRisky; f.refusal != "" {
+		name += " (wrong)"
+	} else if isRisky {
 		name += " (risky)"
 	}
-	refusal, err := a.platform.Push(f.name, a.files(next))
 	a.check = "edits"
+	refusal, err := a.deploy(f.name, next)
 	a.require(err)
+	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(refusal),
+		"the edit %s needs a refusal that matches %s, and has got %q", f.name, f.refusal, refusal))
 	if a.countEdit(name, refusal) {
 		a.earlier = append(a.earlier, a.program)
 		a.program = next
 		a.version = max(a.version, next.Version)
-	} else {
+	} else if f.refusal == "" {
 		a.require(report.Expect(isRisky, "the compatible edit %s is refused: %s", name, refusal))
 	}
 	a.audit()
+}
+
+func (a *author) deploy(edit string, next *program) (refusal string, err error) {
+	if edit == upgrade {
+		return a.platform.Upgrade(a.files(a.program))
+	}
+	return a.platform.Push(edit, a.files(next))
 }
 
 func rollback(a *author) {

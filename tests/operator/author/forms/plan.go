@@ -3,6 +3,7 @@
 package forms
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
@@ -43,7 +44,7 @@ func (m Mix) allows(f form, seed uint64) bool {
 		}
 		isCandidate = isCandidate || slices.Contains(lineage(f.name), only)
 	}
-	percent := either(f.parent == "", 60, 80)
+	percent := cmp.Or(f.percent, either(f.parent == "", 60, 80))
 	return f.isBasic || isCandidate && randomFor(seed, "has "+f.name).IntN(100) < percent
 }
 
@@ -75,12 +76,18 @@ func Draw(seed uint64, mix Mix) Plan {
 			p.Steps = append(p.Steps, step)
 		}
 	}
-	for range max(1, mix.Edits) {
+	upgradeRound := randomFor(seed, upgrade).IntN(max(1, mix.Edits-1))
+	for round := range max(1, mix.Edits) {
 		var edit []string
 		related := requests
 		if len(edits) > 0 && mix.Edits > 0 {
 			edit = []string{plan.Pick(random, edits...)}
 			related = within(requests, partOf(edit[0]))
+		}
+		if edit != nil && round == upgradeRound && slices.Contains(p.Forms, upgrade) {
+			// An upgrade concerns the data of all parts.
+			edit, related = []string{upgrade}, requests
+			add(30, requests...)
 		}
 		add(10, requests...)
 		add(random.IntN(8), related...)
@@ -109,7 +116,8 @@ func within(names []string, parts ...string) []string {
 func (p Plan) pruned() Plan {
 	isCut := func(name string) bool {
 		return slices.ContainsFunc(lineage(name), func(needed string) bool {
-			return !slices.Contains(p.Forms, needed)
+			return !slices.Contains(p.Forms, needed) ||
+				find(needed).needsEditions && !slices.Contains(p.Forms, editions)
 		})
 	}
 	return Plan{p.Seed, slices.DeleteFunc(slices.Clone(p.Forms), isCut),
@@ -154,6 +162,10 @@ func (f form) isStep() bool { return f.request != nil || f.edit != nil }
 func Shrink(p Plan, check report.Check, fails func(Plan) bool) Plan {
 	results := map[string]bool{p.String(): true}
 	try := func(names []string, steps []plan.Step) bool {
+		// Without this form, the model would take the rules of edition 2026 for faults.
+		if slices.Contains(names, editions) != slices.Contains(p.Forms, editions) {
+			return false
+		}
 		smaller := Plan{p.Seed, names, steps}.pruned()
 		text := smaller.String()
 		if _, isKnown := results[text]; !isKnown {
@@ -167,7 +179,7 @@ func Shrink(p Plan, check report.Check, fails func(Plan) bool) Plan {
 	tryWithout := func(omits func(name string) bool) {
 		try(slices.DeleteFunc(slices.Clone(p.Forms), omits), p.Steps)
 	}
-	try(within(p.Forms, string(check), operation), p.Steps)
+	try(within(p.Forms, string(check), operation, editions), p.Steps)
 	tryWithout(func(name string) bool { return find(name).edit != nil })
 	for previous := ""; previous != p.String(); {
 		previous = p.String()

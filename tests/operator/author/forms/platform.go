@@ -23,8 +23,10 @@ type Files map[string]string
 type Platform interface {
 	// Deploy starts the first version at the time Origin.
 	Deploy(Files) error
-	// Push and Rollback return an empty refusal if they take effect.
+	// Push, Upgrade and Rollback return an empty refusal if they take effect.
 	Push(edit string, files Files) (refusal string, err error)
+	// Upgrade runs `onebox upgrade` on the files, and pushes its result.
+	Upgrade(Files) (refusal string, err error)
 	Rollback() (refusal string, err error)
 	Restart(now time.Time) error
 	// Call returns the response, and the result of Judge.

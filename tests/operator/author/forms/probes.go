@@ -3,6 +3,7 @@
 package forms
 
 import (
+	"iter"
 	"regexp"
 	"slices"
 )
@@ -18,23 +19,30 @@ type Probe struct {
 	Objection *regexp.Regexp
 }
 
-// Probes returns a probe for each form that has an objection, unless the mix omits the form.
-func Probes(mix Mix) (probes []Probe) {
+// Probes yields a probe for each form that has an objection, unless the mix omits the form by then.
+// The form editions is the first, because it selects the edition of the other probes.
+func Probes(mix *Mix) iter.Seq[Probe] {
 	isOmitted := func(name string) bool { return slices.Contains(mix.Without, name) }
-	for _, f := range catalog {
-		if f.objection != "" && !slices.ContainsFunc(lineage(f.name), isOmitted) {
-			line := regexp.MustCompile(".*(" + f.objection + ").*")
-			probes = append(probes, Probe{f.name, sample(f), line})
+	others := slices.DeleteFunc(slices.Clone(catalog),
+		func(f form) bool { return f.name == editions })
+	return func(yield func(Probe) bool) {
+		for _, f := range slices.Insert(others, 0, *find(editions)) {
+			if f.objection == "" || slices.ContainsFunc(lineage(f.name), isOmitted) {
+				continue
+			}
+			base := either(f.name == editions || isOmitted(editions), nil, []string{editions})
+			if !yield(Probe{f.name, sample(f, base), regexp.MustCompile(".*(" + f.objection + ").*")}) {
+				return
+			}
 		}
 	}
-	return probes
 }
 
-// sample returns the first project that the form changes.
-func sample(f form) Files {
+// sample returns the first project with the base forms that the form changes.
+func sample(f form, base []string) Files {
 	for seed := range uint64(1000) {
-		with := newAuthor(Plan{Seed: seed, Forms: lineage(f.name)})
-		without := newAuthor(Plan{Seed: seed, Forms: lineage(f.parent)})
+		with := newAuthor(Plan{Seed: seed, Forms: append(lineage(f.name), base...)})
+		without := newAuthor(Plan{Seed: seed, Forms: append(lineage(f.parent), base...)})
 		if files := with.files(with.program); toJSON(files) != toJSON(without.files(without.program)) {
 			return files
 		}

@@ -5,6 +5,7 @@ package forms
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 func init() {
@@ -16,10 +17,13 @@ func init() {
 		// The feature records its request, and apply puts its event, without naming the fields.
 		form{name: "record-request"},
 		form{name: "put-event"},
+		// In edition 2026, put omits the fields that the event lacks.
+		form{name: "partial-put", needsEditions: true},
 	)
 	register("index",
 		form{name: "compound-index"},
 		form{name: "absent-in-index"},
+		form{name: "optional-in-index", needsEditions: true},
 		form{name: "unique"},
 	)
 	// The feature leaves the search for a duplicate to the index.
@@ -42,6 +46,7 @@ type field struct {
 	Since int
 	// IsComputed makes apply write the number Since.
 	IsComputed bool
+	Listing    listing
 }
 
 type index struct {
@@ -49,15 +54,19 @@ type index struct {
 	// Fields has positions in the fields of the table.
 	Fields                []int
 	IsUnique, IsUnchecked bool
-	Since                 int
+	// ListsByAll makes the declared list select by the last field, too.
+	ListsByAll bool
+	Since      int
 }
 
 type table struct {
 	Number, Since int
 	Fields        []*field
 	// Indexes begins with the primary key, which has the number 0.
-	Indexes                   []*index
-	RecordsRequest, PutsEvent bool
+	Indexes                             []*index
+	RecordsRequest, PutsEvent, PutsPart bool
+	// NamesFields gives the declared reads the options fields and hidden.
+	NamesFields bool
 }
 
 // row has the values by the numbers of their fields.
@@ -75,6 +84,7 @@ func (f *field) kind() fieldType { return typeNamed(f.Type) }
 func (f *field) column() string  { return f.Names[inRow].Code }
 
 func (f *field) canBeAbsent() bool { return f.kind().omitted == nil }
+func (f *field) isOptional() bool  { return strings.HasPrefix(f.kind().proto, "optional ") }
 
 // isPassed reports whether the value of a request reaches the row.
 func (f *field) isPassed() bool {
@@ -123,12 +133,13 @@ func (t *table) objects(rows []row) []Object {
 }
 
 // sorted returns the rows in the order of an index, and then of the key.
-func (d *data) sorted(t *table, x *index) (rows []row) {
-	for _, r := range d.rows[t.name()] {
+func (a *author) sorted(t *table, x *index) (rows []row) {
+	for _, r := range a.rows[t.name()] {
 		rows = append(rows, r)
 	}
 	fields := append(t.fieldsOf(x), t.key()...)
 	slices.SortFunc(rows, func(left, right row) int {
+		left, right = a.indexed(t, x, left), a.indexed(t, x, right)
 		for _, f := range fields {
 			if order := f.kind().compare(left.value(f), right.value(f)); order != 0 {
 				return order
@@ -140,9 +151,10 @@ func (d *data) sorted(t *table, x *index) (rows []row) {
 }
 
 // collides reports whether a row with another key has the same values in an index.
-func (d *data) collides(t *table, x *index, r row) bool {
-	return slices.ContainsFunc(d.sorted(t, x), func(other row) bool {
-		return t.keyOf(other) != t.keyOf(r) && r.matches(other, t.fieldsOf(x))
+func (a *author) collides(t *table, x *index, r row) bool {
+	return slices.ContainsFunc(a.sorted(t, x), func(other row) bool {
+		return t.keyOf(other) != t.keyOf(r) &&
+			a.indexed(t, x, r).matches(a.indexed(t, x, other), t.fieldsOf(x))
 	})
 }
 
@@ -161,6 +173,9 @@ func (a *author) drawTable(number int) *table {
 		typeName := a.drawType(func(kind fieldType) bool { return kind.isIndexable || position > 2 })
 		t.Fields = append(t.Fields, newField(position+1, typeName, inRequest, inEvent, inRow))
 	}
+	if a.has(editions) {
+		a.drawEditionForms(t)
+	}
 	for number := range 2 {
 		if x := a.drawIndex(t, number+1); x != nil && a.has("index") {
 			t.Indexes = append(t.Indexes, x)
@@ -169,9 +184,27 @@ func (a *author) drawTable(number int) *table {
 	return t
 }
 
+func (a *author) drawEditionForms(t *table) {
+	add := func(typeName string, messages ...int) {
+		t.Fields = append(t.Fields, newField(len(t.Fields)+1, typeName, messages...))
+	}
+	optional := pick(a, []string{"optional-text", "optional-number"})
+	if a.sometimes("optional-in-index") && a.has(optional) {
+		add(optional, inRequest, inEvent, inRow)
+	}
+	if typeName := a.drawType(); a.has("partial-put") && !a.program.Is2027 {
+		t.PutsPart = true
+		add(typeName, inRow)
+	}
+	t.NamesFields = a.oneIn(2) || a.program.Is2027
+	t.Fields[2].Listing = a.drawListing(t)
+}
+
 // drawIndex can return nil. Each index begins with another field, so its functions have own names.
 func (a *author) drawIndex(t *table, number int) *index {
-	fits := func(f *field) bool { return f.isPassed() && f.kind().isIndexable }
+	fits := func(f *field) bool {
+		return f.isPassed() && (f.kind().isIndexable || f.isOptional() && a.has("optional-in-index"))
+	}
 	first := pick(a, t.Fields, fits, func(f *field) bool {
 		return !slices.ContainsFunc(t.Indexes, func(x *index) bool { return t.fieldsOf(x)[0] == f })
 	})
@@ -181,7 +214,13 @@ func (a *author) drawIndex(t *table, number int) *index {
 	if a.sometimes("compound-index") && second != nil {
 		x.Fields = append(x.Fields, slices.Index(t.Fields, second))
 	}
-	return either(first == nil, nil, x)
+	if first == nil {
+		return nil
+	}
+	// Before editions, the manual gives an absent value no place in the order of a list.
+	last := t.fieldsOf(x)[len(x.Fields)-1]
+	x.ListsByAll = last.canBeAbsent() && (!a.has(editions) || a.oneIn(2))
+	return x
 }
 
 // drawRow returns a value for each field, often those of a stored row.

@@ -1,4 +1,4 @@
-// Reads by the key and by each index: lookups, ranges, and methods without code.
+// Reads by the key and by each index: lookups and ranges.
 
 package forms
 
@@ -15,7 +15,6 @@ func init() {
 	register("rows",
 		form{name: "lookup", write: perIndex(writeLookup), request: lookup, weight: 2, isBasic: true},
 		form{name: "range", write: perIndex(writeRange), request: scanRange, weight: 4, isBasic: true},
-		form{name: "declared-read", write: perIndex(writeDeclared), request: readDeclared, weight: 2},
 	)
 	register("range", form{name: "reverse"}, form{name: "pages"})
 }
@@ -47,10 +46,21 @@ func (a *author) pickIndex() (*table, *index) {
 	return t, pick(a, t.Indexes)
 }
 
+// drawSample returns the arguments of a read. In edition 2027, they can be absent.
+func (a *author) drawSample(t *table, x *index) row {
+	sample := a.drawRow(t)
+	if a.program.Is2027 && a.oneIn(6) {
+		if f := pick(a, t.fieldsOf(x)); a.mayOmit(t, f) {
+			delete(sample, f.Number)
+		}
+	}
+	return sample
+}
+
 // selected returns the rows that match a sample in the first fields of an index.
-func (d *data) selected(t *table, x *index, sample row, count int) []row {
-	return slices.DeleteFunc(d.sorted(t, x), func(r row) bool {
-		return !r.matches(sample, t.fieldsOf(x)[:count])
+func (a *author) selected(t *table, x *index, sample row, count int) []row {
+	return slices.DeleteFunc(a.sorted(t, x), func(r row) bool {
+		return !a.indexed(t, x, r).matches(sample, t.fieldsOf(x)[:count])
 	})
 }
 
@@ -68,7 +78,7 @@ func writeLookup(t *table, x *index, s *source) {
 
 func lookup(a *author) {
 	t, x := a.pickIndex()
-	sample := a.drawRow(t)
+	sample := a.drawSample(t, x)
 	a.call(Exchange{Method: t.reader("Find", x), Request: sample.object(t.fieldsOf(x), inRow),
 		want: Object{"rows": t.objects(a.selected(t, x, sample, len(x.Fields)))}})
 }
@@ -78,9 +88,9 @@ func writeRange(t *table, x *index, s *source) {
 	last := len(fields) - 1
 	request := slices.Concat(declareFields(fields[:last], inRow), pageFields)
 	request = append(request, "bool reverse = 12")
+	proto := strings.TrimPrefix(fields[last].kind().proto, "optional ")
 	for i, bound := range slices.Sorted(maps.Keys(bounds)) {
-		request = append(request,
-			fmt.Sprintf("optional %s %s = %d", fields[last].kind().proto, bound, 13+i))
+		request = append(request, fmt.Sprintf("optional %s %s = %d", proto, bound, 13+i))
 	}
 	s.method(rpc{name: t.reader("Scan", x), returns: t.name() + "Page", options: readOnly,
 		request: request})
@@ -91,26 +101,30 @@ func writeRange(t *table, x *index, s *source) {
 		list(append(present("request", fields[:last], inRow), "{ from, after, through, before }")))
 }
 
-// inBound follows SQL: an absent value is in no range.
-func inBound(rows []row, f *field, bound string, limit any) []row {
-	return slices.DeleteFunc(rows, func(r row) bool {
-		return r.value(f) == nil || !bounds[bound](f.kind().compare(r.value(f), limit))
-	})
+// isInRange tests the bounds of a request. As in SQL, an absent value is in no range.
+func (r row) isInRange(f *field, request Object) bool {
+	for name, allows := range bounds {
+		if limit, isSet := request[name]; isSet && !allows(f.kind().compare(r.value(f), limit)) {
+			return false
+		}
+	}
+	return r.value(f) != nil
 }
 
 func scanRange(a *author) {
 	t, x := a.pickIndex()
 	fields := t.fieldsOf(x)
 	last := len(fields) - 1
-	sample := a.drawRow(t)
+	sample := a.drawSample(t, x)
 	request := sample.object(fields[:last], inRow)
-	rows := a.selected(t, x, sample, last)
 	lower := pick(a, []string{"from", "after"})
 	upper := pick(a, []string{"through", "before"})
-	for _, bound := range pick(a, [][]string{{lower}, {upper}, {lower, upper}}) {
+	for _, bound := range pick(a, [][]string{{}, {lower}, {upper}, {lower, upper}}) {
 		request[bound] = pick(a, fields[last].kind().values)
-		rows = inBound(rows, fields[last], bound, request[bound])
 	}
+	rows := slices.DeleteFunc(a.selected(t, x, sample, last), func(r row) bool {
+		return !a.indexed(t, x, r).isInRange(fields[last], request)
+	})
 	if a.sometimes("reverse") {
 		request["reverse"] = true
 		slices.Reverse(rows)
@@ -133,47 +147,5 @@ func (a *author) readPages(method string, request Object, rows []Object) {
 		}
 		a.require(report.Expect(len(page) > 0, "%v has a token after the last row", x))
 		request["pageToken"] = token
-	}
-}
-
-// declaredFields returns the fields by which a declared get or list selects. The manual gives an
-// absent value no place in the order of a list, so a list selects by a field that can be absent.
-func (t *table) declaredFields(x *index) []*field {
-	fields := t.fieldsOf(x)
-	last := len(fields) - 1
-	return either(x.IsUnique || fields[last].canBeAbsent(), fields, fields[:last])
-}
-
-func (x *index) isDescending() bool { return x.Number%2 == 0 }
-
-func writeDeclared(t *table, x *index, s *source) {
-	columns := strings.Join(each(t.fieldsOf(x), (*field).column), "_")
-	target := fmt.Sprintf("table: %q", t.accessor()) + when(x.Number > 0, ` index: "by_`+columns+`"`)
-	m := rpc{name: t.reader("Read", x), returns: t.name(), options: "get: { " + target + " }",
-		request: declareFields(t.declaredFields(x), inRow)}
-	if !x.IsUnique {
-		m.returns += "Page"
-		m.options = "list: { " + target + when(x.isDescending(), " descending: true") + " }"
-		m.request = append(m.request, pageFields...)
-	}
-	s.method(m)
-}
-
-func readDeclared(a *author) {
-	t, x := a.pickIndex()
-	sample := a.drawRow(t)
-	fields := t.declaredFields(x)
-	request := sample.object(fields, inRow)
-	rows := t.objects(a.selected(t, x, sample, len(fields)))
-	if x.isDescending() {
-		slices.Reverse(rows)
-	}
-	switch method := t.reader("Read", x); {
-	case !x.IsUnique:
-		a.readPages(method, request, rows)
-	case len(rows) == 0:
-		a.call(Exchange{Method: method, Request: request, refusal: "NOT_FOUND"})
-	default:
-		a.call(Exchange{Method: method, Request: request, want: rows[0]})
 	}
 }

@@ -25,6 +25,7 @@ func (t *table) pass(variable string, from int, isWhole bool) string {
 		case f.IsComputed:
 			entries = append(entries,
 				fmt.Sprintf("%s: rows.version() >= %d ? %[2]d : 0", target.Code, f.Since))
+		case !f.Names[from].exists() && from == inEvent && t.PutsPart:
 		case !f.Names[from].exists():
 			entries = append(entries, target.Code+": "+f.kind().omittedCode)
 		case !isWhole:
@@ -54,28 +55,35 @@ func (t *table) duplicateCheck(x *index) string {
 		strings.Join(differences, " || "))
 }
 
+// fillingCheck returns the code that delays a write until an added index is unique.
+func (t *table) fillingCheck(x *index) string {
+	const check = "  if (!tx.%s.%sIsComplete()) refuse(\"UNAVAILABLE\", \"filling\");\n"
+	return when(x.IsUnique && x.Since > 0, fmt.Sprintf(check, t.accessor(), by(t.fieldsOf(x))))
+}
+
 func writePut(t *table, s *source) {
 	s.method(rpc{name: "Put" + t.name(), returns: t.name() + "Page",
-		request: append(declareFields(t.Fields, inRequest), "bool regrets = 10")})
+		request: append(declareFields(t.Fields, inRequest), "bool regrets = 10", undoesField)})
 	s.event(t.name()+"Put", 100+2*t.Number, t.Since, declareFields(t.Fields, inEvent)...)
 	var checks string
 	for _, x := range t.Indexes[1:] {
 		if x.IsUnique && !x.IsUnchecked {
 			checks += t.duplicateCheck(x)
-		} else if x.IsUnique && x.Since > 0 {
-			checks += fmt.Sprintf("  if (!tx.%s.%sIsComplete()) refuse(\"UNAVAILABLE\", \"filling\");\n",
-				t.accessor(), by(t.fieldsOf(x)))
+		} else {
+			checks += t.fillingCheck(x)
 		}
 	}
+	record := fmt.Sprintf("tx.record(%sPut, %s);",
+		t.name(), t.pass("request", inRequest, t.RecordsRequest))
 	s.codef(`feature(Put%[1]s, (tx, request) => {
-%[3]s  tx.record(%[1]sPut, %[4]s);
+%[3]s  %[4]s
   if (request.regrets) refuse("ABORTED", "regretted");
   const row = tx.%[2]s.get(%[5]s);
   return { rows: row ? [row] : [] };
 });
 
 apply(%[1]sPut, (rows, event) => rows.%[2]s.put(%[6]s));`,
-		t.name(), t.accessor(), checks, t.pass("request", inRequest, t.RecordsRequest),
+		t.name(), t.accessor(), checks, s.undoable("request.undoes", record),
 		list(present("request", t.key(), inRequest)), t.pass("event", inEvent, t.PutsEvent))
 }
 
@@ -94,33 +102,46 @@ func put(a *author) {
 			r[f.Number] = either(f.isPassed(), value, nil)
 		}
 	}
-	var unchecked []*index
-	for _, candidate := range t.Indexes[1:] {
-		if !candidate.IsUnique || !a.collides(t, candidate, r) {
-			continue
-		} else if candidate.IsUnchecked {
-			unchecked = append(unchecked, candidate)
-		} else {
-			x.refusal = "taken"
-		}
+	violated := a.violated(t, r)
+	isChecked := func(x *index) bool {
+		return !x.IsUnchecked && !slices.Contains(each(t.fieldsOf(x), r.value), nil)
 	}
 	switch {
-	case x.refusal != "":
-	case len(unchecked) > 1:
-		// The refusal could name either index.
-		return
-	case len(unchecked) == 1:
-		x.refusal = t.fieldsOf(unchecked[0])[0].Names[inRow].Public
-	case regrets:
+	case slices.ContainsFunc(violated, isChecked):
+		x.refusal = "taken"
+		a.call(x)
+	case regrets && len(violated) == 0:
 		x.Request["regrets"] = true
 		x.refusal = "regretted"
+		a.call(x)
 	default:
+		a.writeRow(t, r, x)
+	}
+}
+
+// violated returns the unique indexes that refuse a row.
+func (a *author) violated(t *table, r row) []*index {
+	return slices.DeleteFunc(slices.Clone(t.Indexes[1:]), func(x *index) bool {
+		return !x.IsUnique || !a.collides(t, x, r)
+	})
+}
+
+// writeRow sends a request whose event writes a row, and whose response has the stored row.
+func (a *author) writeRow(t *table, r row, x Exchange) {
+	undoes := a.drawUndo(x.Request)
+	switch violated := a.violated(t, r); {
+	case len(violated) > 1:
+		// The refusal could name either index.
+		return
+	case len(violated) == 1:
+		x.refusal = t.fieldsOf(violated[0])[0].Names[inRow].Public
+	case !undoes:
 		if a.rows[t.name()] == nil {
 			a.rows[t.name()] = map[string]row{}
 		}
 		a.rows[t.name()][t.keyOf(r)] = r
-		x.want = Object{"rows": t.objects([]row{r})}
 	}
+	x.want = Object{"rows": t.objects(a.selected(t, t.Indexes[0], r, len(t.key())))}
 	a.call(x)
 }
 

@@ -40,7 +40,7 @@ import "google/protobuf/timestamp.proto";
 import "onebox/options.proto";
 
 service Shop {
-  option (onebox.service) = { newest_version: %d retired_methods: [%s] };
+  option (onebox.service) = { %snewest_version: %d retired_methods: [%s] };
 %s}
 %s`
 
@@ -55,6 +55,8 @@ var (
 type source struct {
 	methods, messages, code string
 	names                   []string
+	// undoes wraps effects in tx.runOrUndo.
+	undoes bool
 }
 
 // rpc declares a method with the route POST /v1/NAME, and the message NAMERequest.
@@ -94,7 +96,7 @@ func (s *source) codef(format string, values ...any) {
 }
 
 func (a *author) files(p *program) Files {
-	s := &source{}
+	s := &source{undoes: a.has("run-or-undo")}
 	s.message("Answer", "string text = 1")
 	for _, f := range a.forms() {
 		if f.write != nil {
@@ -111,14 +113,17 @@ func (a *author) files(p *program) Files {
 		})
 		return fmt.Sprintf("import { %s } from %q;\n", list(used), module)
 	}
-	return Files{
+	files := Files{
 		"package.json":  packageFile,
 		"tsconfig.json": compilerFile,
-		"runtime.lock":  "runtime 2 since_version 1\n",
-		"shop.proto": fmt.Sprintf(schemaFile, p.Version, quoted(p.RetiredMethods), s.methods,
-			s.messages),
+		"shop.proto": fmt.Sprintf(schemaFile, when(p.Is2027, "edition: 2027 "), p.Version,
+			quoted(p.RetiredMethods), s.methods, s.messages),
 		"src/shop.ts": imports("#onebox", api) + imports("#schema", s.names) + s.code,
 	}
+	if !p.Is2027 {
+		files["runtime.lock"] = "runtime 2 since_version 1\n"
+	}
+	return files
 }
 
 func since(version int) string { return when(version > 1, fmt.Sprint(" since_version: ", version)) }

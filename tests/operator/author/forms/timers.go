@@ -20,7 +20,7 @@ func init() {
 		form{name: "interval"},
 		form{name: "calendar"},
 		form{name: "catch-up"},
-		form{name: "timer-key", objection: "invalid value of type 'onebox.MethodOptions'"},
+		form{name: "timer-key", needsEditions: true},
 	)
 	register("timer-key", form{name: "planned-time"})
 }
@@ -87,7 +87,7 @@ func (a *author) drawJob(number int) *job {
 		j.Fields[i+1] = named(fieldName(i + 1))
 	}
 	key := pick(a, [][]int{{}, {1}, {len(j.Fields)}, j.numbers()})
-	j.Key = either(a.sometimes("timer-key"), key, nil)
+	j.Key = either(a.sometimes("timer-key") || a.program.Is2027, key, nil)
 	return j
 }
 
@@ -112,7 +112,7 @@ func (a *author) writeJob(j *job, s *source) {
 	s.method(rpc{name: "Schedule" + j.name(), request: slices.Concat(fields, []string{
 		"google.protobuf.Timestamp at = 10", "uint32 every = 11", "bool catch_up = 12",
 		"string daily = 13"})})
-	s.method(rpc{name: "Cancel" + j.name(), request: fields})
+	s.method(rpc{name: "Cancel" + j.name(), request: append(fields, undoesField)})
 	calendar := fmt.Sprintf(`  if (daily) {
     const calendar = { every: "day", at: daily, timeZone: "Europe/Berlin" } as const;
     const first = tx.scheduleOn(tx.now(), calendar, %s, { %s }, { catchUp });
@@ -129,12 +129,13 @@ feature(Schedule%[1]s, (tx, { at, every, catchUp, daily, %[2]s }) => {
   return {};
 });
 
-feature(Cancel%[1]s, (tx, { %[2]s }) => {
-  tx.cancel(%[1]s, { %[2]s });
+feature(Cancel%[1]s, (tx, { undoes, %[2]s }) => {
+  %[6]s
   return {};
 });`, j.name(), names, j.Revision,
 		when(j.NotesPlannedTime, " + toDate(tx.plannedFor()!).toISOString()"),
-		when(a.has("calendar"), calendar))
+		when(a.has("calendar"), calendar),
+		s.undoable("undoes", "tx.cancel("+j.name()+", { "+names+" });"))
 }
 
 // takeTimer draws the request of a timer, and removes the stored timers that it names.
@@ -196,7 +197,11 @@ func nextInBerlin(after time.Time, hour int) time.Time {
 
 func cancelTimer(a *author) {
 	if j := pick(a, a.program.Jobs, (*job).isServed); j != nil {
+		stored := slices.Clone(a.timers)
 		_, request := a.takeTimer(j)
+		if a.drawUndo(request) {
+			a.timers = stored
+		}
 		a.call(Exchange{Method: "Cancel" + j.name(), Request: request})
 	}
 }

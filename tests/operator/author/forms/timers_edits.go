@@ -69,7 +69,7 @@ func declareKey(a *author, j *job) bool {
 
 func changeKey(a *author, j *job) bool {
 	old := toJSON(j.Key)
-	j.Key = either(a.oneIn(3), nil,
+	j.Key = either(a.oneIn(3) && !a.program.Is2027, nil,
 		slices.DeleteFunc(j.numbers(), func(int) bool { return a.oneIn(2) }))
 	return toJSON(j.Key) != old
 }

@@ -49,6 +49,10 @@ type run struct {
 	undone        int
 	refusal       string
 
+	// A run of edition 2026 keeps its rules after an upgrade. Each of its lost waits takes a signal.
+	hasOldRules bool
+	lostWaits   int
+
 	isDone, isAudited bool
 }
 
@@ -151,7 +155,7 @@ func (a *author) resume(r *run) {
 func (a *author) end(r *run, refusal string) {
 	r.isDone = true
 	r.refusal = refusal
-	if a.has("finally") {
+	if a.has("finally") && !(r.hasOldRules && refusal == "ABORTED") {
 		a.note("workflows", "%s finally", r.name)
 	}
 	if refusal != "" {
@@ -180,7 +184,8 @@ func auditRuns(a *author) {
 }
 
 func startRun(a *author) {
-	r := &run{name: fmt.Sprint("order", len(a.runs)+1), last: "the start"}
+	r := &run{name: fmt.Sprint("order", len(a.runs)+1), last: "the start",
+		hasOldRules: a.hasOldRules()}
 	r.id = a.call(Exchange{Method: "Order", Request: Object{"name": r.name}})["run"]
 	a.runs = append(a.runs, r)
 	a.enter(r, 0)
@@ -206,6 +211,10 @@ func sendSignal(a *author) {
 	sent := signal{either(a.oneIn(4), "Rejected", "Approved"),
 		fmt.Sprint("signal", a.random.IntN(1000))}
 	a.steer(sent, func(r *run) {
+		if sent.event == "Approved" && r.lostWaits > 0 {
+			r.lostWaits--
+			return
+		}
 		r.signals = append(r.signals, sent)
 		a.resume(r)
 	})

@@ -42,7 +42,13 @@ var actionKinds = []actionKind{{
 	name: "race", objection: namesLine,
 	code: `const winner$N = await Promise.race([flow.signal(Approved), flow.sleep($WAIT)]);
 last = winner$N ? winner$N.text : "late";`,
-	perform: approvalOrTimeout,
+	perform: func(a *author, r *run) string {
+		result := approvalOrTimeout(a, r)
+		if result == "late" && r.hasOldRules {
+			r.lostWaits++
+		}
+		return result
+	},
 }, {
 	name: "first",
 	code: `const first$N = await flow.first({
