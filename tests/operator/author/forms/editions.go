@@ -67,11 +67,23 @@ func forgetTimerKey(a *author, next *program) {
 	next.Jobs = append(next.Jobs, j)
 }
 
-// indexed returns the values that an index has for a row. In edition 2026, an absent time counts as
-// 1970-01-01, unless the index has an optional field.
+// hasOldEntries is the key under which a row records whether edition 2026 has written it.
+const hasOldEntries = 0
+
+// indexed returns the values by which an index finds a row.
 func (a *author) indexed(t *table, x *index, r row) row {
+	return either(a.hasOldRules(), t.oldEntry(x, r), r)
+}
+
+// ordered returns the values by which an index sorts a row. An upgrade moves no entry.
+func (t *table) ordered(x *index, r row) row {
+	return either(r[hasOldEntries] == true && !x.IsOf2027, t.oldEntry(x, r), r)
+}
+
+// oldEntry replaces each absent time by 1970-01-01, unless the index has an optional field.
+func (t *table) oldEntry(x *index, r row) row {
 	fields := t.fieldsOf(x)
-	if !a.hasOldRules() || slices.ContainsFunc(fields, (*field).isOptional) {
+	if slices.ContainsFunc(fields, (*field).isOptional) {
 		return r
 	}
 	values := row{}

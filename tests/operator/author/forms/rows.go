@@ -54,6 +54,7 @@ type index struct {
 	// Fields has positions in the fields of the table.
 	Fields                []int
 	IsUnique, IsUnchecked bool
+	IsOf2027              bool
 	// ListsByAll makes the declared list select by the last field, too.
 	ListsByAll bool
 	Since      int
@@ -139,7 +140,7 @@ func (a *author) sorted(t *table, x *index) (rows []row) {
 	}
 	fields := append(t.fieldsOf(x), t.key()...)
 	slices.SortFunc(rows, func(left, right row) int {
-		left, right = a.indexed(t, x, left), a.indexed(t, x, right)
+		left, right = t.ordered(x, left), t.ordered(x, right)
 		for _, f := range fields {
 			if order := f.kind().compare(left.value(f), right.value(f)); order != 0 {
 				return order
@@ -210,6 +211,7 @@ func (a *author) drawIndex(t *table, number int) *index {
 	})
 	second := pick(a, t.Fields, fits, func(f *field) bool { return f != first })
 	x := &index{Number: number, Fields: []int{slices.Index(t.Fields, first)},
+		IsOf2027: a.program.Is2027,
 		IsUnique: a.sometimes("unique"), IsUnchecked: a.sometimes("unchecked-unique")}
 	if a.sometimes("compound-index") && second != nil {
 		x.Fields = append(x.Fields, slices.Index(t.Fields, second))
