@@ -11,10 +11,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use inventory::*;
-use onebox::Compact;
 use onebox::private::prost::Message;
 use onebox::{
-    BadRequest, Event, EventId, Method, MethodId, Outcome, Read, Reader, Rows, Schema, Service,
+    BadRequest, Compact, Event, EventId, Method, MethodId, Outcome, Reader, Rows, Schema, Service,
     Spec, Tx,
 };
 

@@ -68,8 +68,6 @@ const cases = [
   ...each([0, 1896091200999, -6e13, -1e14, 8e15, NaN], (millis) => [
     new Date(millis).toDateString(),
     new Date(millis).toTimeString(),
-    new Date(millis).getYear(),
-    new Date(millis).setYear(99),
     new Date(millis).getTimezoneOffset(),
   ]),
   ...each(ORDERS, (order) => [...Array(40).keys()].toSorted(order)),

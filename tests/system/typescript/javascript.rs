@@ -76,6 +76,7 @@ fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
     check("caught(() => tx.runAndDiscard(() => rethrown(() => no(store('x')))))", "a");
     check("tx.runOrUndo(() => store('b')), note()", "ab");
     check("new Date(0)", "Thu Jan 01 1970 00:00:00 GMT+0000 (Coordinated Universal Time)");
+    check("[new Date(0).getYear(), new Date(0).setYear(99)]", "70,915148800000");
     check("template.includes('onebox')", "false");
     check("inApply(`String(new Date('1.2.30')).slice(0, 15)`)", "abWed Jan 02 2030");
 }

@@ -229,6 +229,7 @@ fn description(schema: &LoadedSchema) -> String {
         |it: &Accessor| json!([it.name, format!("{:?}", it.kind), it.index, it.arguments]);
     let table = |it: &Table| json!([it.name, Vec::from_iter(it.accessors.iter().map(accessor))]);
     json!({
+        "edition": schema.edition as u32,
         "methods": Vec::from_iter(schema.methods.iter().map(|it| json!([it.request_name, it.name, it.role()]))),
         "prepared": Vec::from_iter(schema.methods.iter().filter(|it| it.prepared.is_some()).map(|it| json!([it.request_name, it.name, "prepare"]))),
         "events": Vec::from_iter(schema.events.iter().map(|it| json!([it.name, it.shape.name, "apply"]))),

@@ -20,6 +20,7 @@ const LAST_MATCH: &[&str] = &[
     "RegExp.rightContext",
 ];
 const FAILING_DATES: &[&str] = &[".getYear()", ".setYear(", ".toDateString()", ".toTimeString()"];
+const SHORT_YEARS: &[&str] = &[".getYear()", ".setYear("];
 const DRAWS: &[&str] = &[".getRandomValues", ".randomUUID"];
 const REPLAYED_ROLES: &[&str] = &["apply", "compact", "convert", "workflow"];
 const SEE_EDITIONS: &str = "see docs/reference/editions.md";
@@ -87,6 +88,10 @@ fn warn_of_dates(
         };
         let problem = format!("in {code}, {failure}; {SEE_EDITIONS}");
         warn(&places(outline.uses_by(roles, FAILING_DATES)), &problem);
+        if program.schema.edition == Edition::E2026 {
+            let uses = outline.uses_by(&["feature", "query", "prepare"], SHORT_YEARS);
+            warn(&places(uses), &format!("a Date lacks getYear() and setYear(); {SEE_EDITIONS}"));
+        }
         let problem =
             "at the top level, this use of Date differs from Node; move it into a function";
         warn(

@@ -38,6 +38,7 @@ correctFormat("toString", (day, time) => `${day} ${time}`);
 
 /** Old code may test for the method, or define it. @param {string} name @param {Code} method */
 function addMethod(name, method) {
+  if (schema?.edition === 2026) return;
   Object.defineProperty(dates, name, {
     configurable: true,
     get: () => (keepsDifference() ? undefined : method),
