@@ -1,6 +1,7 @@
 //! The command line of the generic server: the verbs of a Rust service, and those for its versions.
 
 mod indexes;
+mod legacy;
 mod migration;
 mod versions;
 

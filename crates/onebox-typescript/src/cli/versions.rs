@@ -13,6 +13,8 @@ use onebox_admin::{
     VersionId, VersionList,
 };
 
+use super::legacy::explain_refused_bundle;
+
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The wait for all ready nodes.
 const LOAD_TIME_MAX: Duration = Duration::from_secs(60);
@@ -33,7 +35,11 @@ pub(super) fn push(
 ) -> Result<(), String> {
     let (name, code) = (name.to_owned(), STANDARD.encode(code));
     let store = VersionChange { action: Action::Store, name, code, ..Default::default() };
-    let version = admin.call(ChangeVersion, &store)?.version.unwrap_or_default();
+    let version = admin
+        .call(ChangeVersion, &store)
+        .map_err(explain_refused_bundle)?
+        .version
+        .unwrap_or_default();
     let loaded = await_nodes(admin, Some(&version))?;
     let activation =
         VersionChange { tenants: tenants.to_vec(), ..change(Action::Activate, &version, &loaded) };

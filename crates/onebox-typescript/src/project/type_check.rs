@@ -27,11 +27,13 @@ fn check_older_edition(folder: &Path, upgraded: &Model) -> io::Result<()> {
     }
     tools::run_tsc(folder, "tsconfig.json")?;
     for Diagnostic { file, line, message, .. } in strict.unwrap_or_default() {
-        eprintln!(
-            "warning: {file}:{line}: an omitted field is cleared, so edition 2027 needs whole \
-             rows: {}; see docs/reference/editions.md",
-            message.trim_end_matches('.')
-        );
+        let problem = if message.contains("NoTimer") {
+            "the method lacks the option `timer`, so the key of its timers is the whole request"
+        } else {
+            let reason = message.trim_end_matches('.');
+            &format!("an omitted field is cleared, so edition 2027 needs whole rows: {reason}")
+        };
+        eprintln!("warning: {file}:{line}: {problem}; see docs/reference/editions.md");
     }
     Ok(())
 }

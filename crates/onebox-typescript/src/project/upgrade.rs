@@ -55,12 +55,14 @@ fn edit_typescript(folder: &Path) -> Result<SchemaFiles, Box<dyn Error>> {
 fn next_steps(language: Language, upgraded: &Upgraded) -> Vec<&'static str> {
     let mut steps = match language {
         Language::Rust => vec![
-            "Use this release of onebox in Cargo.toml, pass `cargo test`, and commit all changes.",
+            "Use this release of onebox in Cargo.toml, and pass `cargo test`.",
+            "Run `onebox schema release` and `cargo test`, and commit all changes.",
             "Restart one node after the other with the new build.",
             "Activate format 6: `cargo run -- cluster format activate`.",
         ],
         Language::TypeScript => vec![
-            "Pass `onebox check`, and commit all changes.",
+            "Pin this release of onebox in package.json, and pass `onebox check`.",
+            "Run `onebox schema release` and `onebox check`, and commit all changes.",
             "Upgrade all nodes, and activate format 6: `onebox cluster format activate`.",
             "Run `onebox push`.",
         ],
