@@ -136,4 +136,9 @@ fn a_timer_without_a_key_fails_the_types_and_its_request() {
     project.edit(SOURCE, "  const item =", "  tx.cancel(AddItem, { name });\n  const item =");
     check_error(project.run("check"), "give the method option (onebox.method) = { timer:");
     check_error(project.run("spec"), "name the fields that identify a timer");
+
+    let key = "(AddItemResponse) { option (onebox.method).timer.key = 'name';";
+    project.edit(PROTO, "(AddItemResponse) {", key);
+    project.edit(SOURCE, "cancel(AddItem, { name })", "cancel(AddItem, {})");
+    check_error(project.run("check"), "Property 'name' is missing");
 }

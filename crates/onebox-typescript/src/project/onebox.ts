@@ -155,8 +155,12 @@ export interface Reader extends Tables {
 export type NoTimer = {
   readonly timer: "give the method option (onebox.method) = { timer: { key: ['FIELD'] } }";
 };
+/** A method with these fields in the option `timer`. */
+export type TimerKey<Key> = { readonly timer: { key: Key } };
 /** A method that a timer can execute. */
-type Timed<T> = Method<T, unknown> & { readonly timer?: "declared" };
+type Timed<T, Key> = Method<T, unknown> & { readonly timer?: { key: Key } };
+/** The default of an omitted field would select another timer. */
+type WithKey<T, Key> = Input<T> & NoInfer<{ [Field in Key & string]: unknown }>;
 /** `every` repeats a timer. With `catchUp`, it also fires for each time that it has missed. */
 type Repetition = { every?: Duration; catchUp?: boolean };
 export type Weekday = `${"mon" | "tues" | "wednes" | "thurs" | "fri" | "satur" | "sun"}day`;
@@ -182,17 +186,22 @@ export interface Tx extends Reader {
   /** Returns 64 bits. Anybody who can read the log can compute them. */
   random(): bigint;
   /** Executes a request later, exactly once. Replaces a timer with the same key. */
-  schedule<T>(at: Timestamp, method: Timed<T>, request: Input<T>, how?: Repetition): void;
+  schedule<T, Key = never>(
+    at: Timestamp,
+    method: Timed<T, Key>,
+    request: WithKey<T, Key>,
+    how?: Repetition,
+  ): void;
   /** Repeats a request, and returns its first time. Refuses an invalid zone, time or day. */
-  scheduleOn<T>(
+  scheduleOn<T, Key = never>(
     after: Timestamp,
     calendar: Calendar,
-    method: Timed<T>,
-    request: Input<T>,
+    method: Timed<T, Key>,
+    request: WithKey<T, Key>,
     how?: { catchUp?: boolean },
   ): Timestamp;
   /** Cancels the timer with the key of this request. */
-  cancel<T>(method: Timed<T>, request: Input<T>): void;
+  cancel<T, Key = never>(method: Timed<T, Key>, request: WithKey<T, Key>): void;
   /** Returns the time for which a timer has planned this request, also after a delay. */
   plannedFor(): Timestamp | undefined;
   /** Sends a message to this service or an imported one. The default is the same tenant. */

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use onebox_schema::model::well_known::Form;
-use onebox_schema::model::{Edition, KeyField, Model, Table};
+use onebox_schema::model::{Edition, KeyField, Method, Model, Table};
 use onebox_schema::public_names::PublicName;
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
@@ -40,7 +40,7 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
             let (descriptor, request) = (&method.descriptor, method.descriptor.input());
             let prepared = crate::schema::prepared::field_of(&request)
                 .map_or_else(String::new, |it| format!(" & onebox.Prepared<{}>", names.field(&it)));
-            let timers = if owner.forbids_timers(method) { " & onebox.NoTimer" } else { "" };
+            let timers = timer_type(owner, method);
             let _ = writeln!(
                 text,
                 "\n{}export const {} = {:?} as onebox.Method<{}, {}>{prepared}{timers};",
@@ -69,10 +69,28 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
         ))
 }
 
-/// Returns the messages that `apply` can pass to `put`: events, rows, and the messages inside them.
+/// Returns the part of a method's type with which `schedule` and `cancel` demand the whole key.
+fn timer_type(owner: &Model, method: &Method) -> String {
+    if owner.forbids_timers(method) {
+        return " & onebox.NoTimer".to_owned();
+    }
+    let request = method.descriptor.input();
+    let key = method.timer_key().unwrap_or_default();
+    let fields = request.fields().filter(|it| key.contains(&it.number()));
+    let names = Vec::from_iter(fields.map(|it| format!("{:?}", camel_case(it.name()))));
+    match names.is_empty() || owner.edition < Edition::E2027 {
+        true => String::new(),
+        false => format!(" & onebox.TimerKey<{}>", names.join(" | ")),
+    }
+}
+
+/// Returns the messages that code passes on whole: events, rows, the requests of timers, and the
+/// messages inside them.
 fn stored_messages(model: &Model) -> Vec<MessageDescriptor> {
     let mut left = Vec::from_iter(model.events.iter().map(|it| it.message.clone()));
     left.extend(model.tables.iter().map(|it| it.row.clone()));
+    let timed = model.methods.iter().filter(|it| it.timer_key().is_some());
+    left.extend(timed.map(|it| it.descriptor.input()));
     let mut stored = Vec::new();
     while let Some(message) = left.pop() {
         if !stored.contains(&message) {
