@@ -331,4 +331,9 @@ fn code_that_copies_a_message_must_follow_a_rename_on_either_side() {
     check_error(project.run("check"), "src/notes.ts:2: put keeps the stored value of the renamed");
     project.edit("src/notes.ts", "...event", "...event, summary: event.words");
     project.run("check").unwrap();
+
+    project.edit(SOURCE, "NameTaken }", "NameTaken, Noted }");
+    project.edit(SOURCE, "  const item =", "  tx.record(Noted, { words: name });\n  const item =");
+    project.edit("src/notes.ts", "summary: event.words", "...{ summary: '' } as Note");
+    check_error(project.run("spec"), "drops the value of words, which the table has as summary");
 }

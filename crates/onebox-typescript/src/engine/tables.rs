@@ -89,7 +89,7 @@ impl Session {
             return Ok(self.machine().undefined());
         }
         let row = if operation == Operation::Put {
-            self.whole_row(table, &arguments[2], || rows.version())?
+            self.put_row(rows, table, &arguments[2])?
         } else {
             self.updated_row(rows, table, arguments)?
         };

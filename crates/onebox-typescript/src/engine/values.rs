@@ -121,6 +121,12 @@ impl Session {
         Ok(Reading { session: self, depth: 0, bytes: 0 }.property(object, field)?.is_some())
     }
 
+    /// Reads a value for a field. Returns `None` if it does not fit.
+    pub(super) fn fitting<'m>(&'m self, field: &Field, value: &Js<'m>) -> Option<Value> {
+        let value = Reading { session: self, depth: 0, bytes: 0 }.field(field, value).ok()?;
+        Some(if field.is_set(&value) { value } else { Value::Absent })
+    }
+
     pub(crate) fn text<'m>(&'m self, value: &Js<'m>) -> Result<String, Stopped> {
         self.read("an argument", |_| text(value))
     }

@@ -2,7 +2,7 @@
 //!
 //! Shapes refer to each other in cycles, and are never freed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, RangeInclusive};
 use std::sync::OnceLock;
 
@@ -143,6 +143,16 @@ impl Shapes {
             has_secrets: contains_secret(message),
         });
         shape
+    }
+
+    /// Returns the properties under which other messages have a field of `shape` since a rename,
+    /// each after the position of that field.
+    pub(crate) fn other_names(&self, shape: &Shape) -> BTreeSet<(usize, usize)> {
+        let all = self.by_name.values().flat_map(|it| &it.fields);
+        let others = all.filter(|it| shape.fields.iter().all(|own| own.property != it.property));
+        let position =
+            |it: &Field| shape.fields.iter().position(|own| own.public_name == it.public_name);
+        others.filter_map(|it| Some((position(it)?, it.property))).collect()
     }
 
     fn field(&mut self, field: &FieldDescriptor) -> Field {

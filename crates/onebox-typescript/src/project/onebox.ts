@@ -156,9 +156,9 @@ export type NoTimer = {
   readonly timer: "give the method option (onebox.method) = { timer: { key: ['FIELD'] } }";
 };
 /** A method with these fields in the option `timer`. */
-export type TimerKey<Key> = { readonly timer: { key: Key } };
+export type TimerKey<Key> = { readonly timerKey: Key };
 /** A method that a timer can execute. */
-type Timed<T, Key> = Method<T, unknown> & { readonly timer?: { key: Key } };
+type Timed<T, Key> = Method<T, unknown> & { readonly timer?: "declared"; readonly timerKey?: Key };
 /** The default of an omitted field would select another timer. */
 type WithKey<T, Key> = Input<T> & NoInfer<{ [Field in Key & string]: unknown }>;
 /** `every` repeats a timer. With `catchUp`, it also fires for each time that it has missed. */
