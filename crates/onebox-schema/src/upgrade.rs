@@ -20,7 +20,7 @@ pub use self::files::rust_schemas;
 use self::proto_text::ProtoText;
 use crate::build::{LOCK_NAME, failed, read_lock};
 use crate::declaration::Declaration;
-use crate::legacy::first_format;
+use crate::legacy::{absent_times, first_format};
 use crate::load::{Checked, Texts};
 use crate::lock::edition::{APPLY_LOCK, RUNTIME_LOCK};
 use crate::model::{Edition, Model, Table, published_fields, services};
@@ -60,6 +60,11 @@ pub fn reminder(descriptors: &[u8]) -> Option<SchemaError> {
 }
 
 impl SchemaFiles {
+    /// Returns the times in keys and indexes whose absence the upgrade gives another meaning.
+    pub fn absent_times(&self) -> Result<Vec<SchemaError>, SchemaErrors> {
+        Ok(absent_times::warnings(&self.check(None, None)?.model.service))
+    }
+
     /// Moves the schema and its locks to the newest edition.
     pub fn upgrade(&self) -> Result<Upgraded, SchemaErrors> {
         let lock_path = self.proto.with_file_name(LOCK_NAME);

@@ -44,7 +44,7 @@ enum Verb {
     /// Checks the schema and the types, and runs the specs
     Check,
     /// Moves the project to the newest edition; also for a project in Rust
-    Upgrade,
+    Upgrade(project::UpgradeFlags),
     /// Checks the project, and makes it the active version of a running cluster
     Push {
         /// Tries the code on these tenants only, separated by commas
@@ -144,7 +144,7 @@ fn run(verb: Verb) -> Result<(), String> {
             ))
         }
         Verb::Check => check(&open()?),
-        Verb::Upgrade => match project::upgrade(&project::location()?) {
+        Verb::Upgrade(flags) => match project::upgrade(&project::location()?, &flags) {
             Ok(Language::TypeScript) => check(&open()?),
             Ok(Language::Rust) => Ok(()),
             Err(error) => Err(error.to_string()),

@@ -74,7 +74,7 @@ func (e *execution) Upgrade(files forms.Files) (refusal string, err error) {
 	if err != nil {
 		return "", err
 	}
-	result := e.RunAt(inProject(folder), "upgrade")
+	result := e.RunAt(inProject(folder), "upgrade", "--accept-absent-times")
 	e.narrate("\nupgrade %s\n%s", filepath.Base(folder), indent(result.Text))
 	if result.Err != nil {
 		return "", result.Err

@@ -12,16 +12,30 @@ use onebox_schema::upgrade::{Language, SchemaFiles, Upgraded, rust_schemas};
 
 use super::{build, read_schema, runtime_lock, whole_rows};
 
+/// The flags of the verb.
+#[derive(clap::Args)]
+pub(crate) struct UpgradeFlags {
+    /// Confirms that no code relies on an absent time counting as 1970-01-01 in a key or an index
+    #[arg(long)]
+    accept_absent_times: bool,
+}
+
 /// Edits the project, and prints the edits and the next steps.
-pub(crate) fn upgrade(folder: &Path) -> Result<Language, Box<dyn Error>> {
+pub(crate) fn upgrade(folder: &Path, flags: &UpgradeFlags) -> Result<Language, Box<dyn Error>> {
     if !folder.is_dir() {
         return Err("ONEBOX_SERVICE names no folder; set it to the folder of the project".into());
     }
     let has = |name: &str| folder.join(name).exists();
     let (language, schemas) = match has("Cargo.toml") && (has("build.rs") || !has("package.json")) {
         true => (Language::Rust, rust_schemas(folder)?),
-        false => (Language::TypeScript, vec![edit_typescript(folder)?]),
+        false => (Language::TypeScript, vec![typescript_schema(folder)?]),
     };
+    if !flags.accept_absent_times {
+        schemas.iter().try_for_each(refuse_absent_times)?;
+    }
+    if language == Language::TypeScript {
+        edit_typescript(folder)?;
+    }
     for schema in schemas {
         let upgraded = schema.upgrade()?;
         upgraded.changes.iter().try_for_each(|change| print_line(change))?;
@@ -34,7 +48,18 @@ pub(crate) fn upgrade(folder: &Path) -> Result<Language, Box<dyn Error>> {
     Ok(language)
 }
 
-fn edit_typescript(folder: &Path) -> Result<SchemaFiles, Box<dyn Error>> {
+/// No edit keeps the meaning of these, such as "one open row" in a unique index on an end time.
+fn refuse_absent_times(schema: &SchemaFiles) -> Result<(), Box<dyn Error>> {
+    let lines = String::from_iter(schema.absent_times()?.iter().map(|it| format!("{it}\n")));
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let advice = "Nothing was changed. Where a range, a list, a key or a unique index must count \
+                  such rows, first store a time in them. Then add --accept-absent-times.";
+    Err(format!("the upgrade changes the meaning of absent times:\n{lines}{advice}").into())
+}
+
+fn edit_typescript(folder: &Path) -> Result<(), Box<dyn Error>> {
     let schema = read_schema(folder)?;
     let has_begun = schema.lock.as_deref().is_some_and(has_edition);
     if !has_begun && schema.check()?.model.edition < Edition::NEWEST {
@@ -44,9 +69,13 @@ fn edit_typescript(folder: &Path) -> Result<SchemaFiles, Box<dyn Error>> {
             runtime_lock::warn_of_node_env(folder)?;
         }
     }
+    Ok(())
+}
+
+fn typescript_schema(folder: &Path) -> Result<SchemaFiles, Box<dyn Error>> {
     Ok(SchemaFiles {
         language: Language::TypeScript,
-        proto: folder.join(schema.main),
+        proto: folder.join(read_schema(folder)?.main),
         imports: vec![folder.join("imports")],
         sources: folder.join("src"),
     })

@@ -84,7 +84,10 @@ fn an_upgrade_keeps_the_old_defaults_and_the_encoding(release: Release) {
     }"#;
     let proto = machine.read(PROTO).replace(" inline_text: true validate: true", "");
     write(&machine, PROTO, &format!("\u{feff}{proto}{table}").replace('\n', "\r\n"));
-    let printed = machine.run("upgrade");
+    let refusal = machine.try_run("upgrade").expect_err("an index has a time");
+    assert!(refusal.contains("an absent `at`"), "{refusal}");
+    assert!(!machine.read(LOCK).contains("edition"));
+    let printed = machine.run("upgrade --accept-absent-times");
     assert!(printed.contains("cluster activate"), "{printed}");
     let proto = machine.read(PROTO);
     let options = "{ edition: 2027 inline_text: false validate: false newest_version: 3 }";
