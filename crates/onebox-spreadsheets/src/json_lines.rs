@@ -59,10 +59,15 @@ impl JsonLines {
             }
             let text = str::from_utf8(&line).map_err(temporary_file_error)?;
             let text = text.trim_start_matches('\u{feff}').trim();
-            if !text.is_empty() {
-                self.row.cells.clear();
-                self.row.damage = self.split(text).err();
-                self.row.cells.extend(self.row.damage.is_some().then_some(text));
+            if text.is_empty() {
+                continue;
+            }
+            self.row.cells.clear();
+            self.row.damage = self.split(text).err();
+            self.row.cells.extend(self.row.damage.is_some().then_some(text));
+            // An object without a value is an empty row, like `,,` in CSV.
+            let has_value = self.row.cells.iter().any(|cell| !matches!(cell, "" | "null"));
+            if has_value || self.row.damage.is_some() {
                 self.line = line;
                 return Ok(Some(&self.row));
             }

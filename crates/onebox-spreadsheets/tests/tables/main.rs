@@ -107,6 +107,17 @@ fn check_warning(file: impl AsRef<[u8]>, options: &str, line: u64, option: &str)
 }
 
 #[test]
+fn an_object_without_a_value_is_an_empty_row() {
+    let json = "{}\n{\"count\":0}\n{ }\n{\"count\": null ,\"paid\":null}\n";
+    for file in [json, "count,paid\n,\n0,\n,\n"] {
+        assert_eq!(read(file, ""), r#"{"count":0}"#);
+        let table = open(file, "--set weight=1").unwrap();
+        assert_eq!((table.row_count, table.skipped_count), (1, 0));
+    }
+    check(format!("{json}null\n"), "", "<5: the line is no object");
+}
+
+#[test]
 fn each_way_to_save_a_table_gives_the_same_requests() {
     let plain = "full_name,count\nJörg,1200\nAnn,-3\n";
     let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
