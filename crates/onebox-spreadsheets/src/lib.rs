@@ -35,6 +35,8 @@ mod survey;
 
 use std::io::Read;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use self::cells::Conventions;
 use self::decisions::Decisions;
 pub use self::fields::{Field, Kind};
@@ -50,6 +52,10 @@ use self::survey::OtherRows;
 const ROW_BYTES_MAX: u64 = 16 << 20;
 /// The columns of a file.
 const COLUMNS_MAX: usize = 16_384;
+/// The rows in [`Table::hash_first_rows`].
+const HASHED_ROWS_MAX: usize = 8;
+/// The size of rows after which that hash ends earlier, so that the head of a file suffices.
+const HASHED_BYTES: usize = 8 * 1024;
 
 /// A value with several meanings.
 #[derive(Debug)]
@@ -169,6 +175,31 @@ impl Table {
     #[must_use]
     pub fn key(&self, row: &Row) -> Option<String> {
         self.mapping.key_of(row, &self.conventions).map(|(_, value)| value)
+    }
+
+    /// Returns a hash of the imported cells in the first rows, and rewinds the table. Clusters store
+    /// the hash, so its computation never changes.
+    ///
+    /// # Errors
+    /// The temporary file is unreadable.
+    pub fn hash_first_rows(&mut self) -> Result<u64, String> {
+        self.rewind()?;
+        let mut columns =
+            Vec::from_iter(self.mapping.inputs.iter().filter_map(input::Input::column));
+        columns.sort_unstable();
+        let mut hash = 0;
+        let mut bytes = 0;
+        for _ in 0..HASHED_ROWS_MAX {
+            let Some(row) = self.next_row()?.filter(|_| bytes < HASHED_BYTES) else { break };
+            bytes += row.cells.as_slice().len();
+            // In a damaged row, an ignored cell may have moved into an imported column.
+            for column in columns.iter().filter(|_| row.damage.is_none()) {
+                let cell = row.cell(*column);
+                hash =
+                    xxh3_64_with_seed(cell.as_ref().map_or("", rows::Cell::text).as_bytes(), hash);
+            }
+        }
+        self.rewind().map(|()| hash)
     }
 
     /// Returns to the first row, and forgets the identities so far.

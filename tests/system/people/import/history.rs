@@ -96,6 +96,27 @@ fn another_file_under_an_old_name_and_a_renamed_copy_are_noticed() {
 }
 
 #[test]
+fn a_copy_is_noticed_with_another_key_and_other_options() {
+    let store = Store::new("import-copy-options");
+    store.user.write("a", "id,change\n1,1\n2,2\n");
+    store.check("a --ignore id --scale change=1", 0, "2 imported", 30);
+    for options in ["--key id", "--ignore id", "--ignore change --map id=change"] {
+        store.check(&format!("a --name copy {options}"), 1, "--name \"a\"", 30);
+    }
+    for constants in ["", " --set location=98 --set product=99"] {
+        let copy = format!("import UpdateStock a --name copy --ignore id{constants}");
+        store.user.check(&copy, 1, "--name \"a\"");
+    }
+
+    store.user.write("b", "id,change\n3,5\n4,7\n");
+    store.check("b --key id", 0, "2 imported", 42);
+    for options in ["--ignore id", "--ignore id --key change"] {
+        store.check(&format!("b --name copy {options}"), 1, "--name \"b\"", 42);
+    }
+    store.check("b --name copy --ignore id --if-seen continue", 0, "2 imported", 54);
+}
+
+#[test]
 fn the_original_of_mended_rows_is_not_another_file() {
     let store = Store::new("import-unmended");
     store.user.write("a.csv", "change\n5\nten\n");

@@ -89,5 +89,6 @@ fn state_of(state: imports::ImportState) -> ImportState {
         epoch: state.epoch,
         keeps_notes: state.keeps_notes,
         refuses_rows: state.refuses_rows,
+        key: state.key,
     }
 }

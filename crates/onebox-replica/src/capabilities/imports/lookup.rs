@@ -83,12 +83,15 @@ pub struct ImportState {
     /// The import is partly forgotten, or has another key than the rows.
     #[prost(bool, tag = "8")]
     pub refuses_rows: bool,
+    /// The column that identifies the rows; empty if their content does.
+    #[prost(string, tag = "9")]
+    pub key: String,
 }
 
 /// The result of one step of a search.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct FoundImports {
-    /// The imports that have marked one of the rows.
+    /// The imports that have marked one of the rows; all imports for a search without rows.
     #[prost(message, repeated, tag = "1")]
     pub imports: Vec<ImportState>,
     /// The name at which the search continues.
@@ -127,7 +130,7 @@ impl Command for SearchImports {
         for name in page.imports.keys() {
             found.imports.push(inspect(state, tenant, name, &self.rows)?);
         }
-        found.imports.retain(|import| !import.marked.is_empty());
+        found.imports.retain(|import| self.rows.is_empty() || !import.marked.is_empty());
         Ok(Response::done(&found))
     }
 }
@@ -160,6 +163,7 @@ fn inspect(
     };
     let Some(import) = Import::read(space, tenant, name)? else { return Ok(state) };
     state.marks = import.rows;
+    state.key.clone_from(&import.column);
     state.refuses_rows = import.forgets_from.is_some();
     for (position, row) in (0..).zip(identities) {
         let (column, value) = ImportRow { import: name, row, former_key: "" }.column_and_value();

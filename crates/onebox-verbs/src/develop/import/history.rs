@@ -9,6 +9,7 @@ mod doubt;
 mod evidence;
 mod legacy;
 mod notes;
+mod original;
 mod remote;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -22,14 +23,9 @@ use self::evidence::Evidence;
 use self::notes::{FileNote, Notes};
 pub(super) use self::remote::RemoteImport;
 use super::conversion::Conversion;
-use super::reading::Reading;
 use super::source::Source;
 use crate::process::logging::print_error;
 
-/// The rows with which a renamed copy is recognized.
-const SAMPLE_ROWS: usize = 40;
-/// The same, for each other reading that the original may have had.
-const OTHER_SAMPLE_ROWS: usize = 8;
 /// The comparisons of one run, while other runs change the import.
 const ATTEMPTS_MAX: usize = 8;
 
@@ -57,7 +53,7 @@ pub(super) fn plan<'s>(
     current: &mut Conversion<'s>,
     if_seen: Option<IfSeen>,
 ) -> Result<Plan, String> {
-    let sample = current.sample(SAMPLE_ROWS)?;
+    let sample = current.sample(original::SAMPLE_ROWS)?;
     if sample.is_empty() {
         // No row is valid, so the run leaves no note. But a row that took effect in another reading
         // must not count as rejected, or it would be mended and sent again.
@@ -133,7 +129,7 @@ impl Run<'_, '_> {
         }
         if evidence.comparison.explained == 0
             && file.is_some()
-            && let Some(original) = self.find_original(&reading)?
+            && let Some(original) = original::find(import, self.source, &reading, &self.sample)?
         {
             Doubt::Copy { original }.settle(self.if_seen, self.source.schema())?;
         }
@@ -149,22 +145,11 @@ impl Run<'_, '_> {
             None => notes.original_marks.or(Some(state.marks)),
             Some(_) => notes.original_marks.filter(|_| file == notes.file),
         };
+        if file.is_some() && notes::needs_first_rows(self.source) {
+            notes.add_first_rows(self.current.table.hash_first_rows()?);
+        }
         notes.file = file.or(notes.file);
         Ok(import.store(state, &notes, epoch)?.then_some(Plan { reread, epoch: Some(epoch) }))
-    }
-
-    fn find_original(&self, reading: &Reading) -> Result<Option<String>, String> {
-        let head = self.source.head()?;
-        let unscaled = reading
-            .value("--scale")
-            .and_then(|_| head.replay(&reading.without("--scale"), reading));
-        let mut rows = self.sample.clone();
-        for mut other in legacy::open(&head, reading).into_iter().chain(unscaled) {
-            rows.extend(other.sample(OTHER_SAMPLE_ROWS)?);
-        }
-        rows.sort();
-        rows.dedup();
-        self.import.find_original(&reading.method, &rows)
     }
 }
 

@@ -96,7 +96,18 @@ impl<'s> Source<'s> {
     /// Returns `None` if the file does not fit a former reading. It may have been saved in another
     /// format since.
     pub(super) fn replay(&self, former: &Reading, current: &Reading) -> Option<Conversion<'s>> {
-        let open = |reading: &Reading| self.reopen(&reading.options(&self.options)?, current);
+        self.replay_with_key(former, self.options.key.as_deref(), current)
+    }
+
+    /// Like [`Self::replay`], for the reading of an import that can have another key.
+    pub(super) fn replay_with_key(
+        &self,
+        former: &Reading,
+        key: Option<&str>,
+        current: &Reading,
+    ) -> Option<Conversion<'s>> {
+        let given = Options { key: key.map(str::to_owned), ..self.options.clone() };
+        let open = |reading: &Reading| self.reopen(&reading.options(&given)?, current);
         let opened =
             open(former).or_else(|| open(&former.without("--separator").without("--encoding")));
         // An answer such as that for `--scale` has changed the values of other rows, too.

@@ -144,7 +144,8 @@ impl fmt::Display for Doubt {
             Doubt::Copy { original } => write!(
                 f,
                 "the import {original:?} has rows with the same keys or content, and they take \
-                 effect again under another name; for a copy of that file, use --name {original:?}"
+                 effect again under another name; for a copy of that file, use --name {original:?} \
+                 with the options of that import"
             ),
         }
     }

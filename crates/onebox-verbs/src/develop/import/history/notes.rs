@@ -15,6 +15,8 @@ use crate::develop::import::source::Source;
 const READINGS_MAX: usize = 32;
 /// A shorter file is compared quickly, and its hash could reveal an ignored cell.
 const HASHED_ROWS_MIN: u64 = 10_000;
+/// The length of [`Notes::first_rows`].
+const HASHED_FILES_MAX: usize = 64;
 
 #[derive(Default, Clone, Serialize, Deserialize)]
 pub(super) struct Notes {
@@ -28,6 +30,9 @@ pub(super) struct Notes {
     pub(super) accepted: Option<u64>,
     /// The number of marks before the first run of rejected rows since `file` has changed.
     pub(super) original_marks: Option<u64>,
+    /// A hash for each of the last files for which [`needs_first_rows`] holds, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) first_rows: Vec<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +68,13 @@ impl Notes {
             && !self.readings_of(&current.method).iter().all(|it| it.agrees_with(current))
     }
 
+    pub(super) fn add_first_rows(&mut self, hash: u64) {
+        if !self.first_rows.contains(&hash) {
+            self.first_rows.insert(0, hash);
+            self.first_rows.truncate(HASHED_FILES_MAX);
+        }
+    }
+
     /// Records a run. `former` replaces the other readings of its method.
     pub(super) fn add(&mut self, former: Vec<Reading>, current: &Reading) -> Result<(), String> {
         self.readings.retain(|reading| reading.method != current.method);
@@ -85,7 +97,7 @@ impl Notes {
 impl FileNote {
     /// `sample` has identities of rows, which change with the schema.
     pub(super) fn of(source: &Source<'_>, rows: u64, sample: &[String]) -> FileNote {
-        let is_public = !source.has_secrets() && !source.has_personal_fields();
+        let is_public = is_public(source);
         let mut constants = source.options.set.clone();
         constants.sort();
         FileNote {
@@ -95,6 +107,15 @@ impl FileNote {
             sheet: source.options.sheet.as_ref().map(hash),
         }
     }
+}
+
+/// Returns true if the marks depend on values of `--set`, and the notes may have a hash of rows.
+pub(super) fn needs_first_rows(source: &Source<'_>) -> bool {
+    source.options.key.is_none() && !source.options.set.is_empty() && is_public(source)
+}
+
+fn is_public(source: &Source<'_>) -> bool {
+    !source.has_secrets() && !source.has_personal_fields()
 }
 
 #[cfg(test)]

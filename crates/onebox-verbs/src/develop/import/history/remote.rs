@@ -47,30 +47,44 @@ impl RemoteImport<'_> {
         self,
         method: &str,
         rows: &[String],
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, HttpError> {
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        let found = self.search(method, rows)?.into_iter();
+        Ok(found.map(|it| (it.marked.len(), it.name)).max().map(|(_, name)| name))
+    }
+
+    /// Returns the other imports of a method that have marked one of the rows. Without rows, it
+    /// returns all of them, but none if the leader runs release 0.3.0.
+    pub(super) fn search(
+        self,
+        method: &str,
+        rows: &[String],
+    ) -> Result<Vec<ImportState>, HttpError> {
         // Files for different methods often have the same keys.
         let is_candidate = |other: &ImportState| {
             let notes = Notes::of(other).unwrap_or_default();
             other.name != self.name
                 && (notes.readings.is_empty() || !notes.readings_of(method).is_empty())
         };
-        let mut best = None;
+        let mut imports = Vec::new();
         let mut next = Some(String::new());
         for _ in 0..SEARCH_STEPS_MAX {
             let Some(from) = next.take() else { break };
             let found =
-                self.api.call(SearchImports, &ImportSearch { from, rows: rows.join("\n") })?;
-            let candidates = found.imports.into_iter().filter(is_candidate);
-            best = best.max(candidates.map(|it| (it.marked.len(), it.name)).max());
+                self.api.try_call(SearchImports, &ImportSearch { from, rows: rows.join("\n") })?;
+            imports.extend(found.imports.into_iter().filter(is_candidate));
             next = found.next;
         }
-        if let Some(name) = next {
+        // A run searches several times, but only once without rows.
+        if let Some(name) = next.filter(|_| rows.is_empty()) {
             print_error(&format!(
                 "note: the file was not compared with the imports from {name:?} on; remove old ones \
                  with `imports forget`"
             ));
         }
-        Ok(best.map(|(_, name)| name))
+        Ok(imports)
     }
 
     /// Returns false if the import is no longer as `inspected`.
