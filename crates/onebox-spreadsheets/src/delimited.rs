@@ -162,6 +162,9 @@ impl Delimited {
     /// Checks whether the current row is a header.
     fn examine(&mut self, is_known: &dyn Fn(&str) -> bool) {
         let line = if self.is_sheet { self.records.row_ends } else { self.row.line };
+        if !self.is_sheet && self.may_end_with_other_header() {
+            self.survey.add_long_row(line, &self.row.cells, self.width);
+        }
         let is_skipped = self.follow_header() || self.repeats_header();
         if is_skipped {
             self.survey.add_skipped_header(line);
@@ -171,6 +174,20 @@ impl Delimited {
         if !is_skipped || pairs.any(|(cell, name)| cell.trim_start_matches('\u{feff}') != name) {
             self.survey.add_row(line, &self.row.cells, is_known);
         }
+    }
+
+    /// The same header at the end of a row only rejects that row.
+    fn may_end_with_other_header(&self) -> bool {
+        let surplus = || self.row.cells.iter().skip(self.width);
+        let is_same = || {
+            let mut names = self.header.cells.iter();
+            let last = self.row.cells.get(self.width.saturating_sub(1));
+            last.zip(names.next()).is_some_and(|(cell, name)| cell.ends_with(name))
+                && surplus().eq(names)
+        };
+        self.row.cells.len() > self.width
+            && surplus().any(|cell| !cell.is_empty())
+            && (self.layout.is_some() || !is_same())
     }
 
     /// Returns true if the current row is a header that applies to the next rows.

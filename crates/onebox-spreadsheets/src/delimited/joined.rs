@@ -21,6 +21,10 @@ pub(super) struct HeaderSurvey {
     choice: Option<Headers>,
     /// The keys of the names in the header that fits the fields best.
     names: BTreeSet<String>,
+    /// The number of those names that do not begin with a digit, unlike `2025`.
+    word_count: usize,
+    /// The first line in which a header follows a row without a line break.
+    appended_header: Option<u64>,
     /// The first line with other columns than that header.
     other_header: Option<u64>,
     /// The first line that has one of the names, and could also be a row or a title.
@@ -39,9 +43,12 @@ struct SkippedLines {
 
 impl HeaderSurvey {
     pub(super) fn new(header: &StringRecord, choice: Option<Headers>) -> HeaderSurvey {
+        let names = BTreeSet::from_iter(header.iter().map(key_of).filter(|key| !key.is_empty()));
         HeaderSurvey {
             choice,
-            names: header.iter().map(key_of).filter(|key| !key.is_empty()).collect(),
+            word_count: names.iter().filter(|name| !is_numeric(name)).count(),
+            names,
+            appended_header: None,
             other_header: None,
             possible_header: None,
             possible_row: None,
@@ -92,24 +99,68 @@ impl HeaderSurvey {
         }
     }
 
+    /// Examines a row with more than `width` cells. If a file lacks its last line break, its last
+    /// value and the first name of the next file share a cell, as in `1,anncount,name`.
+    pub(super) fn add_long_row(&mut self, line: u64, cells: &StringRecord, width: usize) {
+        if self.choice == Some(Headers::One) || self.appended_header.is_some() || width == 0 {
+            return;
+        }
+        let row = StringRecord::from_iter(cells.iter().take(width));
+        let surplus = StringRecord::from_iter(cells.iter().skip(width));
+        let last = key_of(&cells[width - 1]);
+        let ends_with_name = self.names.iter().any(|name| last.ends_with(name.as_str()));
+        let has_names = self.shared_names(&surplus) + usize::from(ends_with_name) > 1;
+        let begins_as_row =
+            !self.may_be_header(cells) || (ends_with_name && self.shared_names(&row) == 0);
+        self.appended_header = (has_names && begins_as_row).then_some(line);
+    }
+
     pub(super) fn add_skipped_header(&mut self, line: u64) {
         self.later_headers.add(line);
     }
 
-    /// Returns true if the line has no number and no mail address, and shares half of its values
-    /// with the header, or half of the header's names.
+    /// Returns true if the line has no mail address, and shares half of its values with the header,
+    /// or half of the header's names.
     pub(super) fn may_be_header(&self, cells: &StringRecord) -> bool {
-        let is_data = |cell: &str| is_numeric(cell) || cell.find('@').is_some_and(|at| at > 0);
-        if values(cells).any(|cell| is_data(cell) && !self.names.contains(&key_of(cell))) {
+        let is_address = |cell: &str| cell.find('@').is_some_and(|at| at > 0);
+        if values(cells).any(|cell| is_address(cell) && !self.names.contains(&key_of(cell))) {
             return false;
+        }
+        if values(cells).any(is_numeric) {
+            return self.may_be_header_with_numbers(cells);
         }
         let count = values(cells).count();
         let shared = self.shared_names(cells);
         shared > 0 && 2 * shared >= count.min(self.names.len()) && (count > 1 || cells.len() == 1)
     }
 
+    /// Names like `2025` differ between exports, so only the words count. Unless the header has
+    /// such a name, a number suggests a row, and all words must be names.
+    fn may_be_header_with_numbers(&self, cells: &StringRecord) -> bool {
+        let mut words = values(cells).filter(|cell| !is_numeric(cell));
+        if !self.has_numeric_name() {
+            return words.all(|word| self.names.contains(&key_of(word)))
+                && self.shared_names(cells) > 1;
+        }
+        let shared = self.shared_names(cells);
+        // The label of `Total,5,7` can also be the name of a column.
+        let is_label = shared == 1 && self.word_count > 1 && self.has_new_number(cells);
+        shared > 0 && !is_label && 2 * shared >= words.count().min(self.word_count)
+    }
+
+    fn has_numeric_name(&self) -> bool {
+        self.word_count < self.names.len()
+    }
+
+    fn has_new_number(&self, cells: &StringRecord) -> bool {
+        values(cells).any(|cell| is_numeric(cell) && !self.names.contains(&key_of(cell)))
+    }
+
     /// Returns true if a possible header has too many names for a row.
     fn is_header(&self, cells: &StringRecord, is_known: &dyn Fn(&str) -> bool) -> bool {
+        if !self.has_numeric_name() && self.has_new_number(cells) {
+            return false;
+        }
         let has_new_name = values(cells).any(|cell| !self.names.contains(&key_of(cell)));
         self.shared_names(cells) > 1 || (has_new_name && values(cells).all(is_known))
     }
@@ -121,7 +172,11 @@ impl HeaderSurvey {
 
     /// Returns the number of skipped lines.
     pub(super) fn report(&self, findings: &mut Findings) -> u64 {
-        if let Some(line) = self.other_header {
+        if let Some(line) = self.appended_header {
+            let text = format!("line {line} has a row and then a header");
+            let answers = "one if the line has no header, or else insert the missing line break";
+            findings.doubts.push(Doubt::new(text, "--headers", answers).required());
+        } else if let Some(line) = self.other_header {
             let text = format!("line {line} is one of several headers that differ");
             findings.doubts.push(Doubt::new(text, "--headers", ANSWERS).required());
         } else if let Some(line) = self.possible_header {

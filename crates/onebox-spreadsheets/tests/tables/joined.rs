@@ -58,3 +58,28 @@ fn each_line_is_a_row_or_is_counted_as_skipped() {
                     the header ends in line 4; rows begin below it";
     assert_eq!(table.notes.join("\n"), expected);
 }
+
+#[test]
+fn a_header_without_a_line_break_before_it_stops_the_file() {
+    let file = |line: &str| format!("count,tag,sku\n1,a,b\n{line}\n3,e,f");
+    for line in ["2,c,dcount,sku,tag", "2,c,did,sku,tag", r#"2,"c","d""count","sku","tag""#] {
+        for options in ["", "--headers each"] {
+            check(file(line), options, "error: line 3 has a row and then a header");
+        }
+        for options in ["--headers one", "former run"] {
+            check(file(line), options, r#"{"count":3,"tags":["e"]"#);
+        }
+    }
+    check("tag,sku\na,b\nc,dsku,tag\ne,f", "", "error: line 3 has a row and then a header");
+    check(file("2,c,dcount,tag,sku"), "", "<3: the row has 5 cells");
+    check(file("2,c,d,tag"), "", "<3: the row has 4 cells");
+}
+
+#[test]
+fn a_header_can_have_numbers() {
+    let file = "count,pin,2025\n1,2,0\npin,count,2026\n4,3,0";
+    check(file, "--ignore 3", "error: line 3 is one of several headers");
+    check(file, "--ignore 3 --ignore 4 --headers each", r#"{"count":3,"pin":4}"#);
+    check(file, "--ignore 3 former run", r#"{"count":4,"pin":3}"#);
+    check_warning("tag,sku,count\na,b,1\nsku,tag,2026\nc,d,2", "", 3, "--headers each");
+}
