@@ -8,6 +8,8 @@ mod calculation;
 mod code_pages;
 mod formulas;
 #[cfg(feature = "xlsx")]
+mod locales;
+#[cfg(feature = "xlsx")]
 mod number_formats;
 #[cfg(feature = "xlsx")]
 mod sheet_cells;

@@ -1,8 +1,9 @@
-//! Finds the signs that a number format displays: a currency, a percent sign, or the side of an
-//! account. ECMA-376, part 1, sections 18.8.30 and 18.8.31 define the codes.
+//! Finds the signs that a number format displays: a currency, a percent sign, the side of an
+//! account, or another word. ECMA-376, part 1, sections 18.8.30 and 18.8.31 define the codes.
 
+use super::locales;
 use crate::cells::amounts::{code_of, is_currency};
-use crate::cells::displayed::LOCAL_MARK;
+use crate::cells::displayed::{LITERAL_PERCENT, LOCAL_MARK, LOCALE_MARK, SIGN_MARK, WORD_MARK};
 
 /// The part of a code between semicolons.
 #[derive(Default)]
@@ -11,6 +12,8 @@ struct Section {
     applies: Option<bool>,
     /// The sign in `[$CHF-807]`.
     currency: Option<String>,
+    /// The locale after that sign.
+    locale: Option<String>,
     /// The text around the digits.
     literals: String,
     is_percent: bool,
@@ -26,18 +29,34 @@ pub(super) fn suffix(value: f64, code: &str, id: Option<u32>) -> Option<String> 
     sections.retain(|section| !section.is_for_text);
     let section = select(&sections, value)?;
     // The section for zero is often only a dash.
-    let currency = section.currency().or_else(|| sections[0].currency());
-    let mut signs = Vec::from_iter(currency.map(|sign| match (sign, id) {
+    let priced = if section.currency().is_some() { section } else { &sections[0] };
+    let mut signs = Vec::from_iter(priced.currency().map(|sign| match (sign, id) {
         // These built-in formats depend on the locale.
         ("$", Some(5..=8 | 42 | 44)) => format!("{sign}{LOCAL_MARK}"),
         _ => sign.to_owned(),
     }));
-    signs.extend(section.is_percent.then(|| "%".to_owned()));
-    // With a side for each sign, the stored number states its side already.
-    let is_fixed =
-        |side: &String| sections.iter().take(2).all(|it| it.side().as_ref() == Some(side));
-    signs.extend(section.side().filter(is_fixed));
+    signs.extend(priced.locale_of_shared_sign().map(|it| format!("{LOCALE_MARK}{it}")));
+    if section.is_percent {
+        signs.push("%".to_owned());
+    } else if section.literals.contains('%') {
+        signs.push(LITERAL_PERCENT.to_owned());
+    }
+    signs.extend(side_of(value, section, &sections));
+    // The section for zero can be a word like "free".
+    let word = section.unknown_word().filter(|_| value != 0.0);
+    signs.extend(word.map(|word| format!("{WORD_MARK}{word}")));
     (!signs.is_empty()).then(|| format!(" [{}]", signs.join(" ")))
+}
+
+fn side_of(value: f64, section: &Section, sections: &[Section]) -> Option<String> {
+    let side = section.side();
+    if sections.iter().take(2).all(|it| it.side() == side) {
+        return side;
+    }
+    // In `0;0 "Cr"`, a positive number is a debit.
+    let opposite = |other: String| if other == "DR" { "CR".to_owned() } else { "DR".to_owned() };
+    let side = side.or_else(|| sections.iter().find_map(Section::side).map(opposite))?;
+    (value != 0.0).then(|| format!("{SIGN_MARK}{side}"))
 }
 
 /// Without conditions, the sections are for positive numbers, negative numbers and zero.
@@ -79,11 +98,12 @@ impl Section {
     /// Brackets enclose a currency with a language, a condition, or a color.
     fn add_brackets(&mut self, inside: &str, value: f64) {
         if let Some(rest) = inside.strip_prefix('$') {
-            let sign = rest.split('-').next().unwrap_or_default();
             // The sign becomes a part of a cell without quotes.
-            let sign = sign.replace(|it: char| it.is_whitespace() || ".,\"".contains(it), "");
+            let rest = rest.replace(|it: char| it.is_whitespace() || ".,\"".contains(it), "");
+            let (sign, locale) = rest.split_once('-').unwrap_or((rest.as_str(), ""));
             if !sign.is_empty() {
-                self.currency = Some(sign);
+                self.currency = Some(sign.to_owned());
+                self.locale = (!locale.is_empty()).then(|| locale.to_owned());
             }
         } else if let Ok(bound) = inside.trim_start_matches(['<', '=', '>', ' ']).parse::<f64>() {
             let relations = [('<', value < bound), ('=', value == bound), ('>', value > bound)];
@@ -97,12 +117,31 @@ impl Section {
         signs.max_by_key(|sign| code_of(sign).is_some())
     }
 
+    fn locale_of_shared_sign(&self) -> Option<String> {
+        let sign = self.currency().filter(|sign| is_currency(sign) && code_of(sign).is_none())?;
+        Some(locales::currency_or_name(sign, self.locale.as_deref()?))
+    }
+
+    /// Returns a word that can be a currency or a factor, like `NT$` or `Mio`.
+    fn unknown_word(&self) -> Option<&str> {
+        let has_meaning = |it: char| {
+            it.is_alphabetic() || matches!(it, '$' | '¢'..='¥' | '\u{20a0}'..='\u{20cf}')
+        };
+        // `E` begins an exponent.
+        let is_known = |word: &str| {
+            is_currency(word)
+                || ["DR", "CR", "E", "General"].iter().any(|it| it.eq_ignore_ascii_case(word))
+        };
+        self.words().find(|word| word.contains(has_meaning) && !is_known(word))
+    }
+
     fn side(&self) -> Option<String> {
         self.words().map(str::to_uppercase).find(|word| matches!(word.as_str(), "DR" | "CR"))
     }
 
     fn words(&self) -> impl Iterator<Item = &str> {
-        let words = self.literals.split(|it: char| it.is_whitespace() || "0#?.,+-()/".contains(it));
+        let words =
+            self.literals.split(|it: char| it.is_whitespace() || "0#?.,+-()/%\"".contains(it));
         words.filter(|word| !word.is_empty())
     }
 }
@@ -123,9 +162,18 @@ mod tests {
             (r#"[>=100]0 "EUR";0 "CHF""#, 99.0, " [CHF]"),
             ("0.0%;@", -1.0, " [%]"),
             (r#"0.00" Dr""#, 1.0, " [DR]"),
-            (r#"0" Dr";0" Cr""#, -1.0, ""),
+            (r#"0" Dr";0" Cr""#, -1.0, " [±CR]"),
+            (r#"0;0" Cr""#, 1.0, " [±DR]"),
+            (r#"0" Dr";0" Cr""#, 0.0, ""),
+            (r#""NT$"0.00"#, 1.0, " [~NT$]"),
+            (r#"0 "Mio. €""#, 1.0, " [€ ~Mio]"),
+            ("0.00E+00", 1.0, ""),
+            ("[$$-1009]0", 1.0, " [$ @CAD]"),
+            ("[$¥-zh-CN]0", 1.0, " [¥ @CNY]"),
+            ("0 [$kr.-406]", 1.0, " [kr @DKK]"),
+            ("[$$-2009]0", 1.0, " [$ @2009]"),
             (r"#,##0.00\ _€", 1.0, ""),
-            (r#"0"%";0\%"#, 1.0, ""),
+            (r#"0"%";0\%"#, 1.0, " [~%]"),
             ("[$-409]00000", 1.0, ""),
             ("@", 1.0, ""),
             ("[", 1.0, ""),

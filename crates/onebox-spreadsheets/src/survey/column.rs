@@ -32,6 +32,8 @@ pub(super) struct ColumnSurvey<'s> {
     currency: Option<String>,
     /// The same for the number formats of a workbook.
     displayed_currency: Option<String>,
+    /// The first locale of a sign like `$` in those formats.
+    displayed_locale: Option<String>,
     /// The unit of the first Unix time.
     unit: Option<Form>,
 }
@@ -53,6 +55,7 @@ impl<'s> ColumnSurvey<'s> {
             signs,
             currency: None,
             displayed_currency: None,
+            displayed_locale: None,
             unit: None,
         }
     }
@@ -127,13 +130,26 @@ impl<'s> ColumnSurvey<'s> {
         let place = Place { line: row.line, input, text };
         let displayed = input.displayed(row, given);
         self.see_if(displayed.side.is_some() && target.form.is_none(), Sign::FormatSide, place);
+        self.see_if(displayed.has_unknown_word, Sign::FormatWord, place);
         let Some(written) = displayed.currency else { return };
         self.see_if(true, Sign::FormatCurrency, place);
         let sign = written.trim_end_matches(LOCAL_MARK);
         let code = input.currency.as_ref().and_then(|source| source.cell(row, given));
         let code = code.map(|cell| cell.text().trim().to_uppercase());
         // A known sign that contradicts --currency rejects its row instead.
-        let option = target.currency.as_deref().filter(|_| !amounts::is_currency(written));
+        let option = target.currency.as_deref();
+        if code.is_none()
+            && amounts::is_currency(written)
+            && option.is_some_and(|it| !amounts::may_agree(sign, it))
+        {
+            return;
+        }
+        if let (Some(locale), None) = (displayed.locale, &code) {
+            let first = self.displayed_locale.get_or_insert_with(|| locale.to_owned());
+            let is_second = first.as_str() != locale;
+            self.see_if(is_second, Sign::SecondFormatLocale, place);
+        }
+        let sign = displayed.locale.filter(|it| amounts::is_currency(it)).unwrap_or(sign);
         let differs = code.as_deref().or(option).is_some_and(|it| !amounts::may_agree(sign, it));
         self.see_if(differs, Sign::OtherFormatCurrency, place);
         let known = self.displayed_currency.get_or_insert_with(|| sign.to_owned());
@@ -306,6 +322,8 @@ impl<'s> ColumnSurvey<'s> {
                     matches!((&target.kind, target.scale), (Kind::Integer, None)) && decimals == 0
                 }
                 Sign::SecondCurrency | Sign::SecondFormatCurrency => self.lacks_currency(),
+                // Outside of amounts, the word is a unit like `kg`.
+                Sign::FormatWord => !self.lacks_currency() || self.count(Sign::FormatCurrency) > 0,
                 Sign::JoinedNumbers | Sign::NumberOrName => !self.given.as_former_run,
                 Sign::Enclosed | Sign::OtherBytes => *count >= self.items,
                 Sign::FloatAsText => *count == self.items && has_gaps,

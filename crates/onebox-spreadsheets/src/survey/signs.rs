@@ -26,9 +26,13 @@ pub(super) enum Sign {
     SecondCurrency,
     /// The number format of a workbook has a currency.
     FormatCurrency,
+    /// Signs like `$` have several locales.
+    SecondFormatLocale,
     SecondFormatCurrency,
     /// That currency is not the stated one.
     OtherFormatCurrency,
+    /// The number format has an unknown word.
+    FormatWord,
     /// The number format has `DR` or `CR`.
     FormatSide,
     Rounded,
@@ -110,6 +114,16 @@ impl Sign {
                 "is read in the stated currency, but its format may display another one",
                 "--formats",
                 "ignore if the stated one is right",
+            ),
+            Sign::SecondFormatLocale => general(
+                "has the currency of another country than an earlier row",
+                "--formats",
+                "ignore if all rows have one currency, or split the file",
+            ),
+            Sign::FormatWord => general(
+                "is read without a word of its format, which may be a currency or a factor",
+                "--formats",
+                "ignore if the stored number and the stated currency are right",
             ),
             Sign::FormatSide => doubt(
                 "is a debit or a credit, but is read without its side",

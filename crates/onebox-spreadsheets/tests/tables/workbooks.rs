@@ -9,13 +9,23 @@ use crate::{check, check_all, check_warning, open, reject_next};
 
 /// The styles 1 to 5: `0.00`, a date, a date with a time, a duration, and `00000`.
 /// The styles 6 to 10: euros, francs, the local currency, percent, and a debit.
+/// The styles 11 to 17 have the formats 171 to 177.
 const STYLES: &str = r#"<styleSheet>
 <numFmts><numFmt numFmtId="164" formatCode="[$-409]00000"/>
 <numFmt numFmtId="165" formatCode="0.00 [$€-407]"/><numFmt numFmtId="166" formatCode="0 [$CHF]"/>
-<numFmt numFmtId="167" formatCode="0 &quot;Dr&quot;"/></numFmts>
+<numFmt numFmtId="167" formatCode="0 &quot;Dr&quot;"/>
+<numFmt numFmtId="171" formatCode="&quot;NT$&quot;0"/>
+<numFmt numFmtId="172" formatCode="0 &quot;Mio. €&quot;"/>
+<numFmt numFmtId="173" formatCode="[$$-409]0"/>
+<numFmt numFmtId="174" formatCode="[$$-1009]0"/>
+<numFmt numFmtId="175" formatCode="0&quot; Dr&quot;;0&quot; Cr&quot;"/>
+<numFmt numFmtId="176" formatCode="0&quot;%&quot;"/>
+<numFmt numFmtId="177" formatCode="0 &quot;kg&quot;"/></numFmts>
 <cellXfs><xf numFmtId="0"/><xf numFmtId="2"/><xf numFmtId="14"/><xf numFmtId="22"/>
 <xf numFmtId="46"/><xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/>
-<xf numFmtId="7"/><xf numFmtId="9"/><xf numFmtId="167"/></cellXfs></styleSheet>"#;
+<xf numFmtId="7"/><xf numFmtId="9"/><xf numFmtId="167"/>
+<xf numFmtId="171"/><xf numFmtId="172"/><xf numFmtId="173"/><xf numFmtId="174"/>
+<xf numFmtId="175"/><xf numFmtId="176"/><xf numFmtId="177"/></cellXfs></styleSheet>"#;
 const TYPES: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
 /// The sheets have the names S1, S2 and so on.
@@ -145,6 +155,33 @@ fn read_as_applies_to_the_signs_of_a_format() {
     let file = rows(&["count", "10:5"]);
     check_warning(&file, "", 2, "--read-as count=debit-negative");
     check_all(&file, "answer debit-negative", r#"{"count":-5}"#);
+    let file = rows(&["count", "15:100", "15:-40"]);
+    let stored = r#"{"count":100}{"count":-40}"#;
+    check_all(&file, "", stored);
+    check_all(&file, "--read-as count=credit-negative", stored);
+    check_all(&file, "--read-as count=debit-negative", r#"{"count":-100}{"count":40}"#);
+    check(&file, "--read-as count=debit-negative former run", stored);
+    let file = rows(&["count", "16:1200", "9:12"]);
+    check_all(&file, "--read-as count=fraction", &r#"{"count":12}"#.repeat(2));
+    check_all(&file, "--read-as count=percent", &r#"{"count":1200}"#.repeat(2));
+    check(&file, "--read-as count=fraction former run", r#"{"count":1200}"#);
+}
+
+#[test]
+fn an_unknown_word_in_the_format_of_an_amount_is_named() {
+    check_warning(rows(&["price", "6:1", "11:5"]), "--currency price=EUR", 3, "a factor");
+    check_warning(rows(&["price", "12:5"]), "", 2, "a factor");
+    check_warning(rows(&["weight", "12:5"]), "", 2, "a factor");
+    check_all(rows(&["count|full_name", "17:5|17:6"]), "", r#"{"count":5,"full_name":"6"}"#);
+}
+
+#[test]
+fn the_locale_of_a_format_distinguishes_dollars() {
+    let file = rows(&["price", "14:5"]);
+    check_warning(&file, "--currency price=USD", 2, "may display another");
+    assert_eq!(open(&file, "--currency price=CAD").unwrap().warnings, [""; 0]);
+    check_warning(rows(&["price|currency_code", "14:5|USD"]), "", 2, "may display another");
+    check_warning(rows(&["weight", "13:1", "14:5"]), "", 3, "another country");
 }
 
 #[test]
