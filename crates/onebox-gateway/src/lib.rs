@@ -61,6 +61,7 @@ pub use onebox_service::identifiers::check_tenant_name;
 pub use platform_routes::basic::process_name;
 pub use request::foreign_fields::{NoMatchingField, match_json_fields, match_protobuf_fields};
 pub use request::foreign_json::{keep_declared, parse_foreign_json, remove_unreadable};
+pub use request::foreign_records::{UnfitRecord, check_record_times, check_record_values};
 pub use request::headers::PROTOBUF;
 pub use request::problem::refusal_to_json;
 pub use request::targets::{READ_EVENTS_PATH, RECEIVE_PATH};

@@ -7,6 +7,7 @@ pub(crate) mod body;
 pub(crate) mod compression;
 pub(crate) mod foreign_fields;
 pub(crate) mod foreign_json;
+pub(crate) mod foreign_records;
 pub(crate) mod headers;
 pub(crate) mod local;
 pub(crate) mod longest_text;

@@ -76,7 +76,7 @@ fn refuse_unless_empty(
     Err(NoMatchingField { request: request.name().to_owned(), given, declared })
 }
 
-fn list(mut names: impl Iterator<Item = String>) -> String {
+pub(super) fn list(mut names: impl Iterator<Item = String>) -> String {
     let mut text = names.next().unwrap_or_default();
     for name in names {
         if text.len() + name.len() > LIST_BYTES {
