@@ -1,7 +1,7 @@
 //! Detects that a topic has lost acknowledged records: Kafka assigns their offsets again, or their
 //! partition is gone. The offsets are only in memory, so another leader begins without them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use crate::machine::mutex::lock;
@@ -42,8 +42,11 @@ impl Acknowledged {
 impl LastOffsets {
     /// Adds a batch. Returns a partition that has lost earlier records, once for each loss.
     pub(super) fn advance(&mut self, batch: &[WrittenRecord], partitions: u32) -> Option<u32> {
-        // A broker reports no offset for a record that it has recognized as a duplicate.
-        let placed = || batch.iter().filter(|record| record.offset >= 0);
+        // A broker reports no offset for records that it has recognized as duplicates. librdkafka
+        // then numbers them -1, 0, 1 and so on, so no offset of that partition is reliable.
+        let unplaced =
+            BTreeSet::from_iter(batch.iter().filter(|it| it.offset < 0).map(|it| it.partition));
+        let placed = || batch.iter().filter(|record| !unplaced.contains(&record.partition));
         let reused =
             placed().find(|it| self.0.get(&it.partition).is_some_and(|last| it.offset <= *last));
         let removed = self.0.keys().copied().find(|partition| *partition >= partitions);
@@ -69,5 +72,14 @@ mod tests {
         assert_eq!([write(0, 5, 2), write(1, 0, 2), write(0, -1, 2), write(0, 9, 2)], [None; 4]);
         assert_eq!([write(0, 9, 2), write(1, 0, 2)], [Some(0), None]);
         assert_eq!([write(0, 10, 1), write(0, 11, 1)], [Some(1), None]);
+    }
+
+    #[test]
+    fn duplicates_are_no_loss_and_hide_no_later_one() {
+        let mut last = LastOffsets::default();
+        let mut write = |offsets: [i64; 3]| {
+            last.advance(&offsets.map(|offset| WrittenRecord { partition: 0, offset }), 1)
+        };
+        assert_eq!([write([7, 8, 9]), write([-1, 0, 1]), write([2, 3, 4])], [None, None, Some(0)]);
     }
 }
