@@ -168,13 +168,11 @@ fn check_fields(
     }
 }
 
-/// Returns true if the schema states that each field can be absent. A list cannot be `optional`, so
-/// the other fields decide.
+/// Returns true if each field can be absent. Many providers omit an empty list or map.
 fn may_be_empty(message: &MessageDescriptor) -> bool {
     // An `optional` field has a oneof of its own.
     let is_optional = |field: FieldDescriptor| field.field_descriptor_proto().oneof_index.is_some();
-    message.fields().any(is_optional)
-        && message.fields().filter(|it| !it.is_list() && !it.is_map()).all(is_optional)
+    message.fields().filter(|it| !it.is_list() && !it.is_map()).all(is_optional)
 }
 
 fn encoded(json: Value, returns: &MessageDescriptor) -> Result<Vec<u8>, String> {
@@ -196,5 +194,19 @@ pub(super) fn with_named_list(json: Value, message: &MessageDescriptor) -> Value
             Value::from_iter([(field.name(), json)])
         }
         _ => json,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost_reflect::DescriptorPool;
+
+    #[test]
+    fn a_response_can_omit_lists_and_maps_but_not_all_plain_fields() {
+        for (name, expected) in [("FieldMask", true), ("Struct", true), ("Type", false)] {
+            let name = format!("google.protobuf.{name}");
+            let message = DescriptorPool::global().get_message_by_name(&name).unwrap();
+            assert_eq!(super::may_be_empty(&message), expected, "{name}");
+        }
     }
 }
