@@ -60,6 +60,10 @@ fn each_line_of_each_file_takes_effect_once() {
     );
     send("after-a-pipe", line("7").into()).unwrap();
     assert_eq!(on_hand(), 16);
+    // The second of two equal lines has the number under which the first one took effect.
+    send("moved", format!("\n{}", line("3")).into()).unwrap();
+    send("moved", line("3").repeat(2).into()).unwrap();
+    assert_eq!(on_hand(), 22);
 }
 
 #[test]
