@@ -13,6 +13,7 @@ mod outline;
 mod put_findings;
 mod renames;
 mod runtime_lock;
+mod source_lines;
 mod tokens;
 mod tools;
 mod trial_types;

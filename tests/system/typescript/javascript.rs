@@ -15,11 +15,15 @@ feature(Run, (tx, { code }) => {
   const no = () => refuse("ABORTED", "no");
   const caught = (work) => { try { work(); } catch {} return note(); };
   const rethrown = (work) => { try { work(); } catch (error) { throw error; } };
+  const wrapped = (work) => { try { work(); } catch { throw new Error("wrapped"); } };
+  const destructured = (work) => { try { work(); } catch ({
+    detail,
+  }) { return detail; } };
   const template = `
     try {
     } catch {
   `;
-  const names = { tx, note, inApply, store, no, caught, rethrown, template };
+  const names = { tx, note, inApply, store, no, caught, rethrown, wrapped, destructured, template };
   return { text: `${new Function(...Object.keys(names), `return ${code}`)(...Object.values(names))}` };
 });
 apply(Stored, (rows, { inner }) => {
@@ -71,6 +75,9 @@ fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
     check("caught(() => no(store('x')))", advice);
     check("tx.runOrUndo(() => caught(() => no(store('x'))))", advice);
     check("rethrown(() => no(store('x')))", "no");
+    check("caught(() => wrapped(no, store('x')))", advice);
+    check("destructured(() => no(store('x')))", &advice.replace(":9", ":14"));
+    check("destructured(no)", "no");
     check("store('a'), caught(no)", "a");
     check("caught(() => tx.runOrUndo(() => rethrown(() => no(store('x')))))", "a");
     check("caught(() => tx.runAndDiscard(() => rethrown(() => no(store('x')))))", "a");
@@ -79,6 +86,7 @@ fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
     check("[new Date(0).getYear(), new Date(0).setYear(99)]", "70,915148800000");
     check("template.includes('onebox')", "false");
     check("inApply(`String(new Date('1.2.30')).slice(0, 15)`)", "abWed Jan 02 2030");
+    check("caught(no), caught(() => JSON.parse(store('c'))).at(-1)", "c");
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod method_options;
 mod migrated_persons;
 mod migrations;
 mod nodes;
+mod outer_variables;
 mod personal;
 mod ports;
 mod projects;

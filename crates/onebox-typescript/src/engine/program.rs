@@ -51,7 +51,8 @@ const RUNTIME: [&str; 5] = [
         include_str!("runtime/flow.js"),
         include_str!("runtime/flow_promises.js"),
         include_str!("runtime/flow_finally.js"),
-        include_str!("runtime/flow_legacy.js")
+        include_str!("runtime/flow_legacy.js"),
+        include_str!("runtime/outer_variables.js")
     ),
     include_str!("runtime/testing.js"),
 ];

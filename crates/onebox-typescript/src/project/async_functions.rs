@@ -30,12 +30,7 @@ pub(super) fn connect(script: &str) -> Option<String> {
             insertions.push((tokens.bytes(tokens.after(at + 1) - 1).start, END_FINALLY.to_owned()));
         }
     }
-    insertions.sort_by_key(|it| it.0);
-    let mut connected = script.to_owned();
-    for (offset, code) in insertions.iter().rev() {
-        connected.insert_str(*offset, code);
-    }
-    Some(connected)
+    Some(tokens.script_with(insertions))
 }
 
 /// Returns the offset and the code of a first statement for `__async = (a, b, c) => {`.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use onebox_schema::model::Edition;
 
 use super::missing_globals::{Position, locator};
+use super::outer_variables::changes_for_apply;
 use super::outline::Outline;
+use super::source_lines::{ALLOW_ADVICE, SourceLines, is_library};
 use crate::engine::program::Program;
 use crate::runtimes::FIRST_RUNTIME;
 
@@ -58,7 +60,9 @@ pub(crate) fn check_built_ins(program: &Arc<Program>) -> Vec<String> {
         );
     }
 
-    let changes = places(outline.changes_for_apply(&is_own));
+    let Some(source) = SourceLines::of(&program.script, &program.source_map) else { return errors };
+    let changes =
+        Places::from_iter(changes_for_apply(&source).into_iter().filter_map(|at| source.place(at)));
     let shared = "a feature changes a variable that apply uses, so a replay would write other \
                   rows; put the value into the event";
     if program.schema.edition == Edition::E2026 {
@@ -67,7 +71,7 @@ pub(crate) fn check_built_ins(program: &Arc<Program>) -> Vec<String> {
                       edition 2027 refuses the request; use tx.runOrUndo";
         warn(&places(outline.catches_after_events()), &format!("{caught}; {SEE_EDITIONS}"));
     } else {
-        errors.extend(describe(&changes, shared));
+        errors.extend(describe(&changes, shared).map(|it| format!("{it}\n{ALLOW_ADVICE}")));
     }
     errors
 }
@@ -99,10 +103,6 @@ fn warn_of_dates(
             &format!("{problem}; {SEE_EDITIONS}"),
         );
     }
-}
-
-fn is_library(file: &str) -> bool {
-    file.contains("node_modules/")
 }
 
 fn warn(places: &Places, problem: &str) {

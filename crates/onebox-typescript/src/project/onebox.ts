@@ -294,7 +294,7 @@ export interface Flow {
   random(): bigint;
   /** Begins a call at once. `await` returns its response, or throws a `FlowError`. */
   call<T, R>(method: Callable<T, R>, request: Input<T>, how?: { tenant?: string }): CallStep<R>;
-  /** Runs `work` once, like a feature. The check rejects a change of an outer variable. */
+  /** Runs `work` once, like a feature. It must not change an outer variable. */
   transact(name: string, work: (tx: Tx) => undefined | void): void;
   transact<T>(name: string, result: Message<T>, work: (tx: Tx) => Input<T>): T;
   record<T>(type: Event<T>, event: Input<T>): void;

@@ -15,6 +15,7 @@ const OPERATOR_WORDS: &[&str] =
 pub(super) struct Tokens<'s> {
     script: &'s str,
     list: Vec<Token>,
+    line_starts: Vec<usize>,
 }
 
 struct Token {
@@ -27,7 +28,9 @@ struct Token {
 
 impl<'s> Tokens<'s> {
     pub(super) fn of(script: &'s str) -> Tokens<'s> {
-        let mut tokens = Tokens { script, list: Vec::new() };
+        let later_lines = script.match_indices('\n').map(|(at, _)| at + 1);
+        let line_starts = std::iter::once(0).chain(later_lines).collect();
+        let mut tokens = Tokens { script, list: Vec::new(), line_starts };
         let mut open: Vec<usize> = Vec::new();
         let mut rest = skip_comments(script);
         let mut is_in_template = false;
@@ -114,9 +117,19 @@ impl<'s> Tokens<'s> {
     }
 
     pub(super) fn position(&self, at: usize) -> Position {
-        let before = &self.script[..self.bytes(at).start];
-        let line = before.rsplit('\n').next().unwrap_or_default();
-        (before.matches('\n').count() as u32, line.encode_utf16().count() as u32)
+        let start = self.bytes(at).start;
+        let line = self.line_starts.partition_point(|it| *it <= start) - 1;
+        (line as u32, self.script[self.line_starts[line]..start].encode_utf16().count() as u32)
+    }
+
+    /// Inserts code at offsets in bytes.
+    pub(super) fn script_with(&self, mut insertions: Vec<(usize, String)>) -> String {
+        insertions.sort_by_key(|it| it.0);
+        let mut script = self.script.to_owned();
+        for (offset, code) in insertions.iter().rev() {
+            script.insert_str(*offset, code);
+        }
+        script
     }
 }
 

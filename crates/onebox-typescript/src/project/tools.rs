@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_schema::model::Edition;
 
-use super::{async_functions, runtime_lock};
+use super::{async_functions, outer_variables, runtime_lock, source_lines};
 use crate::schema::LoadedSchema;
 
 const ESBUILD_FLAGS: &[&str] = &[
@@ -42,7 +42,9 @@ pub(super) fn bundle(
     let mut flags = flags_of(folder);
     flags.extend(stops_functions.then_some(async_functions::ESBUILD_FLAG));
     let (mut script, map) = split_source_map(&run(folder, "esbuild", &flags, &entry(files))?)?;
+    script.push_str(&source_lines::list_of_allowed_changes(folder, &map));
     if stops_functions {
+        script = outer_variables::watch_transactions(&script, &map);
         script = async_functions::connect(&script).ok_or(async_functions::UNKNOWN_HELPER)?;
     }
     Ok((script, map))

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use onebox_schema::model::Edition;
 
-use super::missing_globals::locator;
 use super::outer_variables::lost_changes;
+use super::source_lines::{ALLOW_ADVICE, SourceLines};
 use super::tokens::Tokens;
 use crate::engine::program::Program;
 
@@ -22,11 +22,11 @@ pub(crate) fn error_of_workflows(program: &Program) -> Option<String> {
     if program.schema.edition < Edition::E2027 || !program.has_workflows() {
         return None;
     }
-    let tokens = Tokens::of(&program.script);
-    if let Some(lines) = own_lines(program, &tokens, lost_changes) {
-        return Some(format!("{LOST_CHANGE}:{lines}\n{RETURN_THE_VALUE}"));
+    let source = SourceLines::of(&program.script, &program.source_map)?;
+    if let Some(lines) = own_lines(&source, lost_changes(&source)) {
+        return Some(format!("{LOST_CHANGE}:{lines}\n{RETURN_THE_VALUE}\n{ALLOW_ADVICE}"));
     }
-    let lines = own_lines(program, &tokens, finally_blocks_of_generators)?;
+    let lines = own_lines(&source, finally_blocks_of_generators(&source.tokens))?;
     Some(format!(
         "a cancelled run would skip the `finally` block of an async generator:{lines}\n\
          Move `try` and `finally` around the loop that reads the generator."
@@ -38,41 +38,37 @@ pub(crate) fn warn_of_legacy_workflows(program: &Program) {
     if program.schema.edition >= Edition::E2027 || !program.has_workflows() {
         return;
     }
-    let tokens = Tokens::of(&program.script);
-    let warn = |search: Search, problem: &str| {
-        if let Some(lines) = own_lines(program, &tokens, search) {
+    let Some(source) = SourceLines::of(&program.script, &program.source_map) else { return };
+    let warn = |found: Vec<usize>, problem: &str| {
+        if let Some(lines) = own_lines(&source, found) {
             eprintln!("warning: {problem}:{lines}\n  see docs/reference/editions.md");
         }
     };
-    warn(finally_blocks, "in edition 2026, a cancelled run skips its `finally` blocks");
-    warn(races, "in edition 2026, the loser of a race continues, and still consumes a signal");
-    warn(lost_changes, LOST_CHANGE);
+    warn(
+        finally_blocks(&source.tokens),
+        "in edition 2026, a cancelled run skips its `finally` blocks",
+    );
+    warn(
+        races(&source.tokens),
+        "in edition 2026, the loser of a race continues, and still consumes a signal",
+    );
+    warn(lost_changes(&source), LOST_CHANGE);
 }
 
-/// Returns tokens. Its second argument is false for a token of a library.
-type Search = fn(&Tokens<'_>, &dyn Fn(usize) -> bool) -> Vec<usize>;
-
-/// Lists the results of a search that are in the project's own files.
-fn own_lines(program: &Program, tokens: &Tokens<'_>, search: Search) -> Option<String> {
-    // A bundle from another tool can lack its source map.
-    let to_source = locator(&program.source_map).ok()?;
-    let place = |at: usize| {
-        let (file, (line, _)) = to_source(tokens.position(at))?;
-        (!file.contains("node_modules/")).then_some((file, line + 1))
-    };
-    let found = search(tokens, &|at| place(at).is_some());
-    let places = BTreeSet::from_iter(found.into_iter().filter_map(place));
+/// Lists the lines of the tokens that are in the project's own files.
+fn own_lines(source: &SourceLines<'_>, found: Vec<usize>) -> Option<String> {
+    let places = BTreeSet::from_iter(found.into_iter().filter_map(|at| source.place(at)));
     let lines = String::from_iter(places.iter().map(|(file, line)| format!("\n  {file}:{line}")));
     (!lines.is_empty()).then_some(lines)
 }
 
 /// A cancellation can interrupt only a statement that waits.
-fn finally_blocks(tokens: &Tokens<'_>, _: &dyn Fn(usize) -> bool) -> Vec<usize> {
+fn finally_blocks(tokens: &Tokens<'_>) -> Vec<usize> {
     let methods = tokens.all().filter(|at| tokens.has(*at, &["finally", "("]));
     methods.chain(tokens.all().filter_map(|at| finally_after_wait(tokens, at, "await"))).collect()
 }
 
-fn finally_blocks_of_generators(tokens: &Tokens<'_>, _: &dyn Fn(usize) -> bool) -> Vec<usize> {
+fn finally_blocks_of_generators(tokens: &Tokens<'_>) -> Vec<usize> {
     let is_in_generator = |at: usize| {
         let mut calls = tokens.parents(at).map(|it| tokens.before(it));
         calls.find(|it| it.starts_with("__async")).is_some_and(|it| it.contains("Generator"))
@@ -98,7 +94,7 @@ fn finally_after_wait(tokens: &Tokens<'_>, at: usize, wait: &str) -> Option<usiz
     (tokens.text(end) == "finally" && (at..end).any(|it| tokens.text(it) == wait)).then_some(end)
 }
 
-fn races(tokens: &Tokens<'_>, _: &dyn Fn(usize) -> bool) -> Vec<usize> {
+fn races(tokens: &Tokens<'_>) -> Vec<usize> {
     let uses = tokens.all().filter(|at| tokens.has(*at, &["Promise", "."]));
     uses.filter(|at| matches!(tokens.text(at + 2), "race" | "any")).collect()
 }

@@ -1,13 +1,22 @@
 // @ts-check
 // The functions that `catches.rs` calls at the beginning of each `try` and each `catch`.
 
+/** @type {Refusal | undefined} */
+let lastCaughtRefusal;
+
 Object.defineProperties(globalThis, {
-  onebox$try: { value: host.EventCount },
+  onebox$try: { value: () => ({ events: host.EventCount(), refusal: lastCaughtRefusal }) },
   onebox$catch: {
-    /** @param {unknown} error @param {number} eventsAtTry @param {string} place */
-    value(error, eventsAtTry, place) {
-      if (host.EventCount() > eventsAtTry && error instanceof Refusal) {
-        host.KeepRefusal(error.type, error.detail, place);
+    /**
+     * @param {unknown} error @param {{ events: number, refusal?: Refusal } | undefined} atTry
+     * @param {string} place
+     */
+    value(error, atTry, place) {
+      if (error instanceof Refusal) lastCaughtRefusal = error;
+      // Another error may wrap a refusal that an inner `catch` has received.
+      else if (lastCaughtRefusal === atTry?.refusal) return;
+      if (atTry && lastCaughtRefusal && host.EventCount() > atTry.events) {
+        host.KeepRefusal(lastCaughtRefusal.type, lastCaughtRefusal.detail, place);
       }
     },
   },

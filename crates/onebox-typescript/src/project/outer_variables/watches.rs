@@ -1,0 +1,73 @@
+//! Gives `runtime/outer_variables.js` access to the outer variables of each transaction.
+//!
+//! `(tx) => save(tx, lines)` becomes
+//! `globalThis.onebox.watch((tx) => save(tx, lines), "src/order.ts:7", { lines: () => lines })`.
+//! The variables of modules stay unwatched, because they hold caches and large constants.
+//!
+//! Invariant: all code keeps its line, so the source map stays valid.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use super::scopes::{Scopes, begins_function};
+use crate::project::source_lines::SourceLines;
+use crate::project::tokens::Tokens;
+
+const WATCH: [&str; 6] = ["globalThis", ".", "onebox", ".", "watch", "("];
+const WATCH_CLASS: &str = " static { globalThis.onebox.watchClass(this); }";
+
+pub(in crate::project) fn watch_transactions(script: &str, source_map: &str) -> String {
+    let Some(source) = SourceLines::of(script, source_map) else { return script.to_owned() };
+    let tokens = &source.tokens;
+    let scopes = Scopes::of(&source);
+    let bodies = scopes.classes.iter().map(|at| (tokens.bytes(*at).end, WATCH_CLASS.to_owned()));
+    let mut insertions = Vec::from_iter(bodies);
+    for call in scopes.calls(|_| true).into_iter().filter(|at| !source.allows_change(*at)) {
+        let Some((file, line)) = source.place(call) else { continue };
+        for work in passed_work(&scopes, call) {
+            let place = serde_json::json!(format!("{file}:{line}"));
+            let rest = format!(", {place}, {{ {}}})", getters(&source, &scopes, work.clone()));
+            insertions.push((tokens.bytes(work.start).start, WATCH.concat()));
+            insertions.push((tokens.bytes(work.end - 1).end, rest));
+        }
+    }
+    tokens.script_with(insertions)
+}
+
+/// Returns an argument without the code that the build has added.
+pub(super) fn original(tokens: &Tokens<'_>, argument: Range<usize>) -> Range<usize> {
+    if tokens.has(argument.start, &WATCH) {
+        tokens.expression(argument.start + WATCH.len())
+    } else {
+        argument
+    }
+}
+
+/// Returns the arguments of a call that may run in a transaction. The call can also be that of a
+/// helper such as `const step = (name, work) => flow.transact(name, work)`.
+fn passed_work(scopes: &Scopes<'_>, call: usize) -> Vec<Range<usize>> {
+    let tokens = scopes.tokens;
+    let mut arguments = tokens.items(call + 2);
+    arguments.retain(|it| !it.is_empty() && tokens.text(it.start) != "...");
+    if tokens.text(call) == "transact" {
+        return Vec::from_iter(arguments.pop());
+    }
+    arguments.retain(|it| {
+        let start = if it.len() == 1 { scopes.value(it.start).next() } else { Some(it.start) };
+        start.is_some_and(|at| begins_function(tokens, at))
+            && scopes.value(call).any(|at| tokens.text(at) == "transact")
+    });
+    arguments
+}
+
+fn getters(source: &SourceLines<'_>, scopes: &Scopes<'_>, mut work: Range<usize>) -> String {
+    let tokens = scopes.tokens;
+    let uses = scopes.outer_uses(vec![work.clone()]);
+    let locals = uses.iter().filter(|it| !it.is_of_module);
+    let mut names = BTreeSet::from_iter(locals.map(|it| tokens.text(it.at)));
+    for it in uses.iter().filter(|it| source.allows_change(it.at)) {
+        names.remove(tokens.text(it.at));
+    }
+    names.extend(work.any(|at| tokens.text(at) == "this").then_some("this"));
+    String::from_iter(names.iter().map(|name| format!("{name}: () => {name}, ")))
+}

@@ -1,0 +1,99 @@
+//! Changes of outer variables that a replay would lose.
+
+use serde_json::json;
+
+use super::pushes::PROTO;
+use super::shop::{SOURCE, Shop};
+use super::{Project, check_error};
+use crate::setup::client::{Request, text};
+use crate::turn;
+
+/// Each case until `harmless` changes `state`, in a way that the check cannot see.
+const ALIASES: &str = r#"
+    class Cart { count = 0; raise() { this.count++; } }
+    const state = { lines: [{ price: 0 }], map: new Map([[1, []]]), set: new Set(), cart: new Cart() };
+    Object.assign(state, { day: new Date(0), cycle: state, pattern: /a/g });
+    const all = () => state;
+    const step = (work) => flow.transact("step", (tx) => { note(tx, { text: kind }); work(); });
+    const cases = {
+      filter: () => flow.transact("a", () => { for (const it of state.lines.filter(Boolean)) it.price = 5; }),
+      map: () => step(() => (state.map.get(1) ?? []).push(1)),
+      set: () => step(() => all().set.add(1)),
+      date: () => step(() => all().day.setTime(1)),
+      method: () => step(() => all().cart.raise()),
+      refused() { try { step(() => refuse("ABORTED", `${all().added = 1}`)); } catch {} },
+      harmless() {
+        const fresh = { get list() { return []; }, none: NaN };
+        step(() => state.pattern.test("a") || [fresh, later]);
+        flow.transact("a", () => { state.cache = 1; }); // onebox-allow-change
+        const later = Array.from({ length: 1000 }, (_, id) => ({ id }));
+        for (const it of later.slice(0, 300)) flow.transact("b", () => void later[it.id]);
+      },
+    };
+    cases[kind]();
+    return { text: "done" };"#;
+
+/// The check must name exactly the lines with the comment `lost`, for `apply` and for `transact`.
+const HELPERS: &str = r#"
+let format, table, rate = 0, calls = 0;
+const memo = new Map(), sizes = {}, pattern = /a/g, ranks = [2, 1], totals = new Map();
+const pure = { sort: (list) => [...list].sort() };
+const repo = { add(t) { t.now(); }, push(t) { t.now(); }, reset() { rate = 0; } };
+function harmless(t, key) {
+  format ??= new Intl.NumberFormat("en");
+  if (!table) table = {};
+  if (!memo.has(key)) memo.set(key, 1);
+  if (!(key in sizes)) sizes[key] = key.length;
+  pattern.lastIndex = 0;
+  pure.sort(ranks);
+  repo.add(t);
+  repo.push(t);
+  calls++; // onebox-allow-change
+  return [rate, totals, class { rate = 1; }];
+}
+function harmful(key) {
+  ranks.sort(); // lost
+  ({ rate } = { rate: key }); // lost
+  totals.get(key).count = 5; // lost
+}
+apply(Approved, (rows) => harmless(rows, ""));"#;
+
+fn project(name: &str, workflow: &str) -> Project {
+    let project = Shop::project(name, workflow);
+    project.edit(PROTO, "Shop {", "Shop { option (onebox.service) = { edition: 2027 };");
+    project
+}
+
+fn lines_with(project: &Project, part: &str) -> Vec<String> {
+    let source = std::fs::read_to_string(project.path(SOURCE)).unwrap();
+    let lines = source.lines().zip(1..).filter(|(line, _)| line.contains(part));
+    lines.map(|(_, number)| format!("{SOURCE}:{number}")).collect()
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_transaction_fails_if_it_changes_an_outer_variable_through_an_alias() {
+    let _turn = turn();
+    let shop = Shop::serve("aliases", project("aliases", ALIASES));
+    for kind in ["filter", "map", "set", "date", "method", "refused"] {
+        let order = Request::post("/orders", &json!({ "kind": kind }));
+        let reply = shop.server.connect().request(&order).json();
+        let line = lines_with(&shop.project, &format!("      {kind}")).remove(0);
+        let expected = format!("at {line} changes the outer variable `state`");
+        assert!(text(&reply["detail"]).contains(&expected), "{kind}: {reply}");
+    }
+    assert_eq!(shop.result(&shop.order("harmless")), "done");
+    assert_eq!(shop.notes("default"), "harmless");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_check_accepts_caches_and_names_other_changes() {
+    let workflow = r#"flow.transact("a", (t) => { harmless(t, kind); harmful(kind); });"#;
+    let project = project("caches", workflow);
+    project.edit(SOURCE, "apply(Approved, () => {});", HELPERS);
+    let lines = lines_with(&project, "// lost").join("\n  ");
+    let checked = project.run("check");
+    check_error(checked.clone(), &format!("into the event:\n  {lines}\nIf the change is harmless"));
+    check_error(checked, &format!("loses the change:\n  {lines}\nReturn the value"));
+}
