@@ -10,6 +10,7 @@ use onebox_node::admin::capabilities::workflows::{
     Journal, RunFilter, RunList, RunOperation, WorkflowCommand,
 };
 use onebox_node::admin::{Operator, PartitionCommand};
+use onebox_service::Edition;
 use prost::Message;
 use serde_json::json;
 
@@ -144,7 +145,13 @@ impl Runs<'_, '_> {
         let data = entries.iter_mut().map(|entry| &mut entry.data);
         self.operator()?.open_bodies(data.chain([&mut run.response]).collect())?;
         let described = (onebox_web::formats(self.context.schema()).run)(&run, &entries);
-        form.print(&described, || display::details(&described))
+        // A run in Rust stores no edition, because its rules are the same in both.
+        let is_legacy = run.edition == 0
+            && run.consumed > 0
+            && self.context.service.logs_rows()
+            && self.context.schema().edition() > Edition::E2026;
+        let rules = if is_legacy { "edition 2026; see docs/reference/editions.md" } else { "" };
+        form.print(&described, || display::details(&described, rules))
     }
 
     fn decide(&self, run: u64, action: DecisionAction) -> Result<(), String> {
