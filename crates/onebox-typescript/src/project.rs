@@ -10,6 +10,7 @@ mod inputs;
 mod missing_globals;
 mod outer_variables;
 mod outline;
+mod pure_callbacks;
 mod put_findings;
 mod renames;
 mod runtime_lock;

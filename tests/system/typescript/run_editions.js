@@ -10,6 +10,48 @@ const guarded = async (name) => {
     await flow.call(Note, { text: name });
   }
 };
+const call = (text) => flow.call(Note, { text });
+const decline = () => flow.call(Charge, { card: "declined" });
+const nap = () => flow.sleep(1n);
+// The cancellation arrives before the result of the next call.
+const cancel = (run = flow.id()) => flow.transact("cancel", (tx) => void tx.cancelWorkflow(run));
+const pay = async () => {
+  await call("paid");
+  flow.compensate(() => call("refunded"));
+  await call("shipped");
+};
+// `hold` runs a job, and then frees the lock.
+const lockWith = (hold) => {
+  let last = Promise.resolve();
+  return (job) => {
+    const previous = last;
+    let free;
+    last = new Promise((resolve) => (free = resolve));
+    return new Promise((resolve) => {
+      previous.then(() => {
+        const result = (async () => job())();
+        resolve(result);
+        return hold(result, free);
+      });
+    });
+  };
+};
+const mutex = () => lockWith((result, free) => result.then(free, free));
+const limiter = () =>
+  lockWith(async (result, free) => {
+    try {
+      await result;
+    } catch {}
+    free();
+  });
+const cleanUpWith = async (lock) => {
+  flow.compensate(() => lock(() => call("undone")));
+  try {
+    await Promise.all([lock(approval), lock(() => call("queued"))]);
+  } finally {
+    await lock(() => call("closed"));
+  }
+};
 const cases = {
   // nested | cancel | inner chain ABORTED undone | ABORTED
   async nested() {
@@ -45,7 +87,7 @@ const cases = {
       await guarded("helper");
       note("closed");
     }
-    note("continued");
+    await call("continued");
   },
   // joins | cancel | helper ABORTED | ABORTED
   async joins() {
@@ -64,7 +106,6 @@ const cases = {
       await flow.continueAs(Order, { kind });
     }
   },
-  // losers | reject approve | approved helper | done
   async losers() {
     const chain = approval().then(() => note("stolen"));
     chain.catch(() => {});
@@ -73,7 +114,7 @@ const cases = {
     await approval();
     note("approved");
   },
-  // sleeper |  |  | done
+  // sleeper |  | late | done
   async sleeper() {
     await Promise.any([flow.sleep(1n).then(() => note("late")), "ready"]);
     await flow.sleep(seconds(0.01));
@@ -107,6 +148,101 @@ const cases = {
     } finally {
       note("closed");
     }
+  },
+  // rounds | reject reject approve go go | no no yes | done
+  async rounds() {
+    for (let round = 0; round < 3; round++) {
+      if (round === 2) await flow.signal(Noted);
+      const yes = approval().then(() => "yes");
+      yes.catch(() => {});
+      const wrapped = new Promise((resolve) => approval().then(resolve));
+      note(await Promise.race([yes, approval(), wrapped, rejection().then(() => "no")]));
+    }
+    await flow.signal(Noted);
+  },
+  // flag | reject approve go | side stopped | done
+  async flag() {
+    let isStopped = false;
+    const watcher = approval().then(() => (isStopped = true));
+    watcher.finally(() => note("side"));
+    await Promise.race([watcher, rejection()]);
+    await flow.signal(Noted);
+    note(isStopped ? "stopped" : "charged");
+  },
+  // deferred | reject approve |  | done
+  async deferred() {
+    const { promise, resolve } = Promise.withResolvers();
+    await Promise.race([approval().then(resolve), rejection()]);
+    await promise;
+  },
+  // holder |  | next | done
+  async holder() {
+    const lock = mutex();
+    await Promise.race([lock(nap), "ready"]);
+    await lock(() => call("next"));
+  },
+  // queue |  | a b | done
+  async queue() {
+    const jobs = [];
+    const drain = async () => {
+      for (const [text, resolve] of jobs) {
+        resolve(await call(text));
+        await nap();
+      }
+    };
+    const add = (text) => new Promise((resolve) => jobs.push([text, resolve]) === 1 && drain());
+    await Promise.all(["a", "b"].map(add));
+  },
+  // afterRace |  | recorded | http.402
+  async afterRace() {
+    await Promise.race([approval(), nap()]);
+    [call, decline].forEach(async (charge) => {
+      await charge();
+      note("recorded");
+    });
+  },
+  // lostCall |  |  | done
+  async lostCall() {
+    await Promise.race([(async () => await flow.call(Charge, { card: "hangs" }))(), nap()]);
+  },
+  // sibling |  | paid refunded | NOT_FOUND
+  async sibling() {
+    await nap();
+    await Promise.all([pay(), (async () => refuse("NOT_FOUND", "sold out"))()]);
+  },
+  // underWay |  | paid refunded | ABORTED
+  async underWay() {
+    await nap();
+    cancel();
+    await pay();
+  },
+  // settled |  | fulfilled,rejected fulfilled,rejected | ABORTED
+  async settled() {
+    await nap();
+    cancel();
+    const helpers = [call, approval].map(async (step) => await step());
+    const report = async () =>
+      note((await Promise.allSettled(helpers)).map((it) => it.status).join());
+    flow.compensate(report);
+    await Promise.all(helpers).finally(report);
+  },
+  // endless | cancel |  | ABORTED
+  async endless() {
+    const retry = () => approval().catch(retry);
+    for (;;) await Promise.allSettled([retry(), (async () => await rejection())()]);
+  },
+  // locked | cancel | closed undone | ABORTED
+  locked: () => cleanUpWith(mutex()),
+  // limited | cancel | closed undone | ABORTED
+  limited: () => cleanUpWith(limiter()),
+  // refusals |  | undone | http.402
+  async refusals() {
+    flow.compensate(() => note("undone"));
+    await Promise.any([decline(), decline()]);
+  },
+  async stuck() {
+    await rejection();
+    await new Promise(() => {});
   },
 };
 await cases[kind]();

@@ -1,5 +1,7 @@
 //! Cancellations, races and transactions of workflows in both editions.
 
+use test_harness::await_condition;
+
 use super::check_error;
 use super::pushes::PROTO;
 use super::shop::{SOURCE, Shop};
@@ -38,7 +40,7 @@ const TRANSACTIONS: &str = r#"
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn new_runs_clean_up_and_pause_losers_and_waiting_runs_keep_their_rules() {
+fn new_runs_clean_up_and_lose_no_input_and_waiting_runs_keep_their_rules() {
     let _turn = turn();
     let shop = Shop::start("run-editions", &format!("{CASES} return {{ text: \"done\" }};"));
     let warnings = shop.project.command(&[]).arg("build").output().unwrap().stderr;
@@ -55,6 +57,8 @@ fn new_runs_clean_up_and_pause_losers_and_waiting_runs_keep_their_rules() {
     assert!(std::fs::read_to_string(shop.project.path(PROTO)).unwrap().contains("edition: 2027"));
     shop.run("workflows check").unwrap();
     shop.run("push --unchecked").unwrap();
+    let show = |run: &str| shop.run(&format!("workflows show {run}")).unwrap();
+    assert!(show(&raced).contains("edition 2026"));
     shop.decide(&raced, &["approve", "cancel"]);
     assert_eq!(shop.result(&raced), "ABORTED");
     shop.decide(&cancelled, &["cancel"]);
@@ -69,6 +73,14 @@ fn new_runs_clean_up_and_pause_losers_and_waiting_runs_keep_their_rules() {
         shop.decide(&run, &Vec::from_iter(inputs.split_whitespace()));
         assert_eq!(shop.result(&run), result, "{kind}");
         assert_eq!(shop.notes("default")[earlier..].trim(), notes, "{kind}");
+    }
+
+    for (kind, problem) in [("losers", "use `flow.first`"), ("stuck", "no call, sleep or signal")] {
+        let run = shop.order(kind);
+        shop.decide(&run, &["reject"]);
+        await_condition("the run is parked", || show(&run).contains(problem));
+        let shown = show(&run);
+        assert!(shown.contains(SOURCE) && !shown.contains("edition 2026"), "{shown}");
     }
 
     shop.order("nested");

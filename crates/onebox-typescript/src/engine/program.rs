@@ -50,6 +50,7 @@ const RUNTIME: [&str; 5] = [
     concat!(
         include_str!("runtime/flow.js"),
         include_str!("runtime/flow_promises.js"),
+        include_str!("runtime/flow_races.js"),
         include_str!("runtime/flow_finally.js"),
         include_str!("runtime/flow_legacy.js"),
         include_str!("runtime/outer_variables.js")

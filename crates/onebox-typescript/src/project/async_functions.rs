@@ -5,6 +5,7 @@
 //!
 //! Invariant: all code keeps its line, so the source map stays valid.
 
+use super::pure_callbacks;
 use super::tokens::Tokens;
 
 pub(super) const ESBUILD_FLAG: &str = "--supported:async-await=false";
@@ -30,6 +31,7 @@ pub(super) fn connect(script: &str) -> Option<String> {
             insertions.push((tokens.bytes(tokens.after(at + 1) - 1).start, END_FINALLY.to_owned()));
         }
     }
+    insertions.extend(pure_callbacks::marks(&tokens));
     Some(tokens.script_with(insertions))
 }
 

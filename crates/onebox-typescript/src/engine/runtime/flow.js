@@ -12,26 +12,19 @@ const retentions = [];
 let crash;
 /** The calls of the function, or of the running compensation. @type {Step[]} */
 let begunCalls = [];
-/** A promise may have lost a race, so the end of the function must not wait for it. */
-let hasRacedPromises = false;
 /** `continueAs` waits for forgotten calls. Signals belong to the new run meanwhile. */
 let isContinuing = false;
 /** A run keeps the rules of the format in which it began. */
 let isOfFormat4 = false;
+/** False in a run of edition 2026. */
+let isTracked = false;
+/** No call is sent before the first wait of the run. */
+let hasWaited = false;
 let isCancelled = false;
 /** A waiting cancellation overrides `continueAs`. @type {Code | undefined} */
 let revokeContinuation;
 /** Counts the calls of `drive`. Only the newest one reports its result. */
 let driveCount = 0;
-
-for (const name of /** @type {const} */ (["race", "any"])) {
-  /** @type {Code} */
-  const original = Promise[name];
-  Promise[name] = function (/** @type {Foreign} */ promises) {
-    hasRacedPromises = true;
-    return original.call(this, promises);
-  };
-}
 
 class FlowError {
   /** @param {Failed} failed */
@@ -51,7 +44,16 @@ class FlowError {
 
 /** Returns false for a bug, which parks the run. @param {unknown} error */
 function isFailureOfRun(error) {
-  return error instanceof FlowError || error instanceof Refusal;
+  const cause = causeOf(error);
+  return cause instanceof FlowError || cause instanceof Refusal;
+}
+
+/** Returns the first bug of `Promise.any`, or its first failure. @type {Code} */
+function causeOf(error) {
+  if (!isTracked || !(error instanceof AggregateError)) return error;
+  const causes = error.errors.map(causeOf);
+  const bug = causes.find((it) => !isFailureOfRun(it));
+  return bug ?? causes.find((it) => it instanceof Abort) ?? causes[0] ?? error;
 }
 
 /** Only the prototype changes, because a real `Error` without a handler parks the run at once. */
@@ -80,13 +82,15 @@ function earliest(steps) {
 
 /** @param {Settled} result */
 function unwrapped(result) {
-  if (result.length !== 1) throw new FlowError(result);
+  if (result.length !== 1) throw result === STOPPED ? new Abort() : new FlowError(result);
   return result[0];
 }
 
 class Step {
   isAwaited = false;
   isCall = false;
+  /** @type {Signal[]} */
+  signals = [];
   /** The code has accepted that the step fails, or ends after the function. */
   isDetached = false;
   /** @type {string | undefined} */
@@ -104,8 +108,10 @@ class Step {
   /** @param {TrackedPromise} [owner] @returns {Promise<Settled>} */
   wait(owner) {
     this.isAwaited = true;
-    const { poll, arrival, isCall } = this;
-    return new NativePromise((settle) => waits.push({ poll, arrival, settle, isCall, owner }));
+    const { poll, arrival, isCall, signals } = this;
+    return new NativePromise((settle) =>
+      waits.push({ poll, arrival, settle, isCall, signals, owner }),
+    );
   }
 
   /** `trackPromises` replaces this method. @param {Code} [resolved] @param {Code} [rejected] */
@@ -156,6 +162,8 @@ function race(steps, finish) {
   };
   const raced = new Step(poll, () => Math.min(...steps.map((step) => step.arrival())));
   if (steps.some((step) => begunCalls.includes(step))) begunCalls.push(raced);
+  raced.isCall = steps.some((step) => step.isCall);
+  raced.signals = steps.flatMap((step) => step.signals);
   return raced;
 }
 
@@ -185,20 +193,20 @@ const flow = {
   sleepUntil: (time) => resultOf(host.Sleep(undefined, time)),
   signal(type) {
     host.ExpectSignal(type);
-    return new Step(
+    const step = new Step(
       () => host.TakeSignal(type),
       () => (isContinuing ? undefined : host.SignalArrival(type)),
     );
+    if (isTracked) step.signals = [{ type, error: new Error(CONTESTED_SIGNAL) }];
+    return step;
   },
   within(duration, step) {
     checkIsStep(step);
     const sleep = host.Sleep(duration);
-    const limited = race([step, resultOf(sleep)], (winner, result) => {
+    return race([step, resultOf(sleep)], (winner, result) => {
       host.DropSleep(sleep);
       return winner === 0 ? result : DEADLINE;
     });
-    limited.isCall = step.isCall;
-    return limited;
   },
   first(steps) {
     Object.values(steps).forEach(checkIsStep);
@@ -214,13 +222,14 @@ const flow = {
   },
   continueAs(method, request) {
     const begin = () => {
-      if (isCancelled) throw new FlowError(STOPPED);
+      if (isCancelled) throw new Abort();
       host.ContinueAs(method, request);
       const dropped = waits.splice(0);
       return new NativePromise((_, reject) => {
         revokeContinuation = () => {
           waits.push(...dropped);
-          reject(new FlowError(STOPPED));
+          revokeContinuation = undefined;
+          reject(new Abort());
         };
       });
     };
@@ -243,19 +252,24 @@ async function finishCalls(earlier) {
     const step = begunCalls[at];
     if (!step || step.isDetached) continue;
     if (!step.isAwaited) await step;
-    else if (!hasRacedPromises && !step.poll()) await step.catch(() => {});
+    else if (!isTracked && !hasRacedPromises && !step.poll()) await step.catch(() => {});
   }
   for (const error of host.Rejections()) {
     if (isFailureOfRun(error) && !earlier.includes(error)) throw error;
   }
 }
 
-/** Settles when all other promises have reacted to the inputs so far. */
+/** Settles when all promises have reacted to the inputs so far, and to the expected calls. */
 function afterReactions() {
   return new Step(
     () => [undefined],
-    () => Number.MAX_VALUE,
+    () => (waits.some(isExpectedCall) ? undefined : Number.MAX_VALUE),
   );
+}
+
+/** Returns true if the end of the function must wait for the result. @param {Wait} wait */
+function isExpectedCall({ isCall, owner }) {
+  return isCall && !!owner && !isStopped(owner) && !owner.isBareCatch() && !hasLost(owner);
 }
 
 /** Runs the function, its cancellation or a compensation. @param {Code} code */
@@ -265,13 +279,18 @@ async function drive(code) {
   isContinuing = false;
   try {
     const earlier = host.Rejections();
-    const result = await code();
-    if (!isOfFormat4) await finishCalls(earlier);
-    if (unsettled.size > 0) await stopCode();
-    host.Complete(result);
-  } catch (error) {
+    const returned = code();
+    const main = unsettled.get(returned);
+    if (main) main.isMain = true;
+    const result = await returned;
+    if (!isOfFormat4 && number === driveCount) await finishCalls(earlier);
     if (number !== driveCount) return;
-    if (unsettled.size > 0 && isFailureOfRun(error)) await stopCode();
+    if (unsettled.size > 0) await stopCode({ hasFailed: false });
+    host.Complete(result);
+  } catch (thrown) {
+    const error = causeOf(thrown);
+    if (number !== driveCount && (!isTracked || isFailureOfRun(error))) return;
+    if (unsettled.size > 0 && isFailureOfRun(error)) await stopCode({ hasFailed: true });
     if (error instanceof Refusal) host.Refuse(error.type, error.detail);
     else if (!(error instanceof FlowError)) crash = [error];
     else if (error.number < 0) host.Refuse(error.refusal, error.reason);
@@ -290,24 +309,30 @@ root.Begin = (position, request, isLegacy) => {
   // A refusal would end each open run, and skip its compensations.
   if (!methods[position]) throw new Error("the pushed code does not implement this workflow");
   isOfFormat4 = isLegacy && host.IsOfFormat4();
-  if (!isLegacy) {
+  isTracked = !isLegacy;
+  if (isTracked) {
     trackPromises();
+    guardSteps();
     api.runAsync = runStoppable;
   }
   if (!isOfFormat4) makeFlowErrorsErrors();
   drive(() => methods[position](flow, request));
 };
 root.Undo = (number) => {
-  // Earlier waits never end.
-  waits = [];
+  // Earlier waits never end, but a compensation can await the promise of an earlier call.
+  waits = waits.filter((it) => isTracked && it.isCall);
   drive(() => compensations[number](flow));
 };
 root.Advance = () => {
   if (crash) throw crash[0];
-  if (unsettled.size > 0 && (mayHaveLosers || stopCount > 0)) pauseLosers();
+  if (mayHaveLosers) withdrawLosers();
   if (advanceStop()) return true;
-  const position = earliest(waits);
-  const result = waits[position]?.poll();
-  if (result) waits.splice(position, 1)[0].settle(result);
-  return position >= 0;
+  const open = stopCount > 0 ? waits.filter((it) => it.isCall || !isOfStoppedCode(it)) : waits;
+  const wait = open[earliest(open)];
+  const result = wait?.poll();
+  if (result) waits.splice(waits.indexOf(wait), 1)[0].settle(result);
+  if (wait) return true;
+  if (isTracked && open.length === 0 && !revokeContinuation) throw deadlock();
+  hasWaited = true;
+  return false;
 };

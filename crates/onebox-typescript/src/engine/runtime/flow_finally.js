@@ -2,20 +2,105 @@
 // Stops the code of a run. The build turns each async function into a generator, whose `return`
 // runs the `finally` blocks and no `catch`. See `project/async_functions.rs`.
 //
-// Invariant: code that began before a stop continues only inside of a `finally` block.
+// Invariant: code that began before a stop begins a call or a wait only in a `finally` block.
+// It still receives the results of its calls, so it can record them and register compensations.
 
 /** The second round stops the helpers that the `finally` blocks of the first have left behind. */
 const STOP_ROUNDS = 2;
 /** @type {Failed} */
 const STOPPED = ["ABORTED", "the run has stopped the code of this promise", true, -1];
 
+/** The failure of a promise whose code the stop has cut short. */
+class Abort extends FlowError {
+  constructor() {
+    super(STOPPED);
+  }
+}
+
 let stopCount = 0;
-/** Present while stopped functions unwind. @type {Code | undefined} */
-let finishStop;
+/** Present while stopped code ends. @type {{ finish: Code, awaitsCalls: boolean } | undefined} */
+let currentStop;
+/** Also has those whose handler has turned the `Abort` into a value. @type {Set<unknown>} */
+const abortedPromises = new Set();
 
 /** @param {TrackedPromise} promise */
 function isStopped(promise) {
   return promise.stopsAtBirth < stopCount && !promise.blocks.some((it) => it.isOpen);
+}
+
+/** @param {Wait} wait */
+function isOfStoppedCode({ owner }) {
+  return !!owner && isStopped(owner);
+}
+
+/** Returns true if the running code can take no step at all. */
+function isMuted() {
+  return !!runningPromise?.isAborted && isStopped(runningPromise);
+}
+
+/** Keeps the steps of stopped code from the host, for the rest of the request. */
+function guardSteps() {
+  const immediate = ["transact", "compensate"];
+  const waiting = ["call", "sleep", "sleepUntil", "signal", "within", "continueAs"];
+  for (const name of [...immediate, ...waiting]) {
+    const take = flow[name];
+    flow[name] = (...values) => {
+      if (runningPromise) runningPromise.hasTakenStep = true;
+      if (runningPromise && isStopped(runningPromise) && waiting.includes(name)) {
+        runningPromise.isAborted = true;
+        // A retry loop would catch an exception forever.
+        return new AbortedStep();
+      }
+      if (isMuted()) throw new Abort();
+      return take(...values);
+    };
+  }
+}
+
+/** Stands for a call or a wait that has not begun. */
+class AbortedStep extends Step {
+  constructor() {
+    super(
+      () => STOPPED,
+      () => 0,
+    );
+  }
+
+  undoWith() {
+    return this;
+  }
+}
+
+/**
+ * Returns true if stopped code may react to a result. A limiter or a lock frees its slot in a
+ * callback, or in a function for which nothing waits. Both therefore receive an `Abort`.
+ * @param {TrackedPromise} promise @param {unknown} awaited @param {unknown} error
+ */
+function admitResult(promise, awaited, error) {
+  const isAbort = abortedPromises.has(awaited) || causeOf(error) instanceof Abort;
+  if (!isAbort && !promise.isAborted) return true;
+  promise.isAborted = true;
+  if (promise.unwind) {
+    if (promise.hasHandledAbort || promise.hasTakenStep || isAwaited(promise)) return false;
+  } else if (promise.hasHandledAbort) {
+    promise.reject(error);
+    return false;
+  }
+  promise.hasHandledAbort = true;
+  return true;
+}
+
+/**
+ * Returns true if the run or a function waits for a promise.
+ * @param {TrackedPromise} promise @returns {boolean}
+ */
+function isAwaited(promise) {
+  const isExecutor = (/** @type {TrackedPromise} */ it) =>
+    it === promise.creator && it.kind === "constructed";
+  return (
+    promise.isMain ||
+    promise.consumers.some((it) => !isExecutor(it) && (it.unwind || isAwaited(it)))
+  );
 }
 
 /** Returns the `finally` blocks around the running code. @returns {FinallyBlock[]} */
@@ -43,30 +128,26 @@ class FinallyBlock {
   /** Returns true if the function must return, so that no outer `catch` or loop resumes it. */
   end() {
     this.isOpen = false;
-    if (!this.owner || !isStopped(this.owner)) return false;
+    if (!this.owner?.isAborted || !isStopped(this.owner)) return false;
     crash ??= this.bug;
     return true;
   }
 }
 
-/** Runs an async function. @param {() => Generator} begin */
-function runStoppable(begin) {
-  const task = new TrackedPromise();
+/** Runs an async function. @param {() => Generator} begin @param {"function" | "finally"} kind */
+function runStoppable(begin, kind = "function") {
+  const task = new TrackedPromise(kind);
   task.run(() => {
     const generator = begin();
-    let awaits = 0;
     const proceed = (/** @type {IteratorResult<Foreign>} */ { done, value }) => {
-      const number = ++awaits;
       if (done) {
         task.unwind = undefined;
-        if (!isStopped(task)) task.resolve(value);
-        return;
+        return task.isAborted ? task.reject(new Abort()) : task.resolve(value);
       }
-      // The result of an interrupted `await` must not resume a `finally` block.
       task.follow(
         value,
-        (result) => number === awaits && proceed(generator.next(result)),
-        (error) => number === awaits && proceed(generator.throw(error)),
+        (result) => proceed(generator.next(result)),
+        (error) => proceed(generator.throw(error)),
       );
     };
     task.unwind = () => proceed(generator.return(undefined));
@@ -91,47 +172,65 @@ function trackedFinally(cleanUp) {
       }
     }
   }
-  return runStoppable(() => guard(this));
+  return runStoppable(() => guard(this), "finally");
 }
 
-/** Stops all unfinished code, and waits for its `finally` blocks. */
-async function stopCode() {
+/** Stops all unfinished code, and waits for its end. @param {{ hasFailed: boolean }} options */
+async function stopCode({ hasFailed }) {
   for (let round = 0; round < STOP_ROUNDS && unsettled.size > 0; round++) {
     stopCount++;
-    await new NativePromise((resolve) => (finishStop = resolve));
+    await new NativePromise((finish) => (currentStop = { finish, awaitsCalls: hasFailed }));
   }
-  unsettled.clear();
 }
 
-/** Unwinds the innermost stopped functions. Returns false if a stop needs an input to proceed. */
+/** Takes the next action of a stop. Returns false if the stop needs an input to proceed. */
 function advanceStop() {
-  if (!finishStop) return false;
-  const earlier = [...unsettled.values()].filter((it) => it.stopsAtBirth < stopCount);
-  if (earlier.length === 0) {
-    finishStop();
-    finishStop = undefined;
-    return true;
-  }
-  const functions = new Set(earlier.filter((it) => it.unwind));
+  if (!currentStop) return stopCount > 0 && abortWaits();
+  const isObserved = (/** @type {Wait} */ { owner }) =>
+    owner && !owner.isAborted && !owner.isBareCatch() && !isUnobserved(owner);
+  const calls = waits.filter((it) => it.isCall && isOfStoppedCode(it));
+  if (currentStop.awaitsCalls && hasWaited && calls.some(isObserved)) return false;
+  if (abortWaits()) return true;
+
+  const functions = [...unsettled.values()].filter((it) => it.unwind);
+  const stopped = functions.filter(isStopped);
   const awaitsHelper = (/** @type {TrackedPromise} */ caller) =>
-    [...caller.withSources()].some((it) => it !== caller && functions.has(it));
-  const ready = earlier.filter((it) => isStopped(it) && !(it.unwind && awaitsHelper(it)));
-  for (const it of ready.reverse()) {
-    it.pausedWait = undefined;
+    [...caller.withSources()].some((it) => it !== caller && it.unwind && !it.isSettled);
+  const innermost = stopped.filter((it) => !awaitsHelper(it));
+  if (unwindAll(innermost.filter((it) => it.isAborted))) return true;
+
+  const isCleaningUp = functions.some((it) => it.isCleaningUp());
+  if (waits.some((it) => (isCleaningUp ? !isOfStoppedCode(it) : isExpectedCall(it)))) return false;
+  // These functions wait for a lost call, or for a promise that only stopped code could settle.
+  if (unwindAll(innermost)) return true;
+  if (isCleaningUp) return false;
+  currentStop.finish();
+  currentStop = undefined;
+  return true;
+}
+
+/** Fails the sleeps and signals of stopped code. Returns false if it has none. */
+function abortWaits() {
+  const isAborted = (/** @type {Wait} */ it) => !it.isCall && isOfStoppedCode(it);
+  const aborted = waits.filter(isAborted);
+  waits = waits.filter((it) => !isAborted(it));
+  for (const wait of aborted) wait.settle(STOPPED);
+  return aborted.length > 0;
+}
+
+/** @param {TrackedPromise[]} functions */
+function unwindAll(functions) {
+  for (const it of functions.toReversed()) {
+    it.isAborted = true;
+    waits = waits.filter((wait) => wait.owner !== it);
     if (it.unwind) it.run(it.unwind);
-    else {
-      // A `finally` block that awaits this promise would otherwise wait forever.
-      nativeThen.call(it.native.promise, undefined, () => {});
-      it.reject(new FlowError(STOPPED));
-    }
   }
-  return ready.length > 0;
+  return functions.length > 0;
 }
 
 api.beginFinally = () => new FinallyBlock();
 root.CleanUp = () => {
   isCancelled = true;
-  finishStop = undefined;
   revokeContinuation?.();
-  drive(() => void stopCount++);
+  drive(() => stopCode({ hasFailed: true }));
 };

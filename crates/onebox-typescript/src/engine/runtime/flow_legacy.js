@@ -4,6 +4,18 @@
 //
 // Invariant: reactions have the order of native async functions, on which the journals rely.
 
+/** A promise may have lost a race, so the end of the function must not wait for it. */
+let hasRacedPromises = false;
+
+for (const name of /** @type {const} */ (["race", "any"])) {
+  /** @type {Code} */
+  const original = Promise[name];
+  Promise[name] = function (/** @type {Foreign} */ promises) {
+    hasRacedPromises = true;
+    return original.call(this, promises);
+  };
+}
+
 /** @param {Step} step @param {Code} [resolved] @param {Code} [rejected] */
 function untrackedThen(step, resolved, rejected) {
   return step.wait().then(unwrapped).then(resolved, rejected);

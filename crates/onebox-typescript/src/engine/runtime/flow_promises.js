@@ -1,12 +1,17 @@
 // @ts-check
-// Tracks which promise of a run waits for which, so that the losers of a race can pause.
+// Tracks which promise of a run waits for which, for `flow_races.js` and `flow_finally.js`.
 //
 // Invariant: the graph depends only on the code and on the order of the inputs, so each replay
-// pauses the same waits.
+// withdraws the same waits.
+
+const DEADLOCK =
+  "the code awaits a promise that no call, sleep or signal can settle; release each lock in a " +
+  "`finally` block, and wait for a cancellation with `flow.signal`";
 
 const NativePromise = Promise;
 const nativeThen = Promise.prototype.then;
 const nativeResolve = Promise.resolve.bind(Promise);
+const identity = (/** @type {unknown} */ value) => value;
 
 /** @type {Map<unknown, TrackedPromise>} By their promises, the oldest first. */
 const unsettled = new Map();
@@ -23,45 +28,82 @@ class TrackedPromise {
   /** @type {TrackedPromise[]} */
   consumers = [];
   /** @type {Wait | undefined} */
-  pausedWait;
-  /** The remaining sources lose when this promise settles. */
-  isRace = false;
-  /** `loser.catch(…)` alone does not resume the loser. */
-  isCatch = false;
+  withdrawnWait;
+  isSettled = false;
+  /** It is the result of the workflow or of a compensation. */
+  isMain = false;
+  /** The arguments of `then`, or of the executor. @type {unknown[]} */
+  callbacks = [];
+  /** Has the line of `new Promise`. @type {Error | undefined} */
+  deadlock;
   /** Only an async function has it. @type {(() => void) | undefined} */
   unwind;
+  hasTakenStep = false;
   stopsAtBirth = stopCount;
+  /** The stop has cut this code short, so it takes no step outside of a `finally` block. */
+  isAborted = false;
+  /** Promises inherit this, so a chain of retries handles only one `Abort`. */
+  hasHandledAbort = false;
 
-  constructor() {
+  /** @param {"function" | "then" | "finally" | "race" | "all" | "constructed"} kind */
+  constructor(kind) {
+    this.kind = kind;
     /** Its own `finally` blocks, and those that have created it. @type {FinallyBlock[]} */
     this.blocks = openBlocks();
     /** @type {PromiseWithResolvers<Foreign>} */
     this.native = NativePromise.withResolvers();
     unsettled.set(this.native.promise, this);
-    constructedPromise?.dependOn(this);
+    /** @type {TrackedPromise | undefined} */
+    this.creator = kind === "then" ? constructedPromise : undefined;
+    this.creator?.dependOn(this);
+    if (runningPromise && isStopped(runningPromise)) {
+      this.stopsAtBirth = runningPromise.stopsAtBirth;
+      this.isAborted = runningPromise.isAborted;
+      this.hasHandledAbort = runningPromise.hasHandledAbort;
+    }
   }
 
   /** @param {Foreign} value */
   resolve(value) {
     if (value instanceof Step || value instanceof NativePromise) {
       this.follow(value, this.resolve, this.reject);
-    } else if (unsettled.delete(this.native.promise)) this.native.resolve(value);
+    } else this.settle(this.native.resolve, value);
   }
 
   /** @param {Foreign} error */
   reject(error) {
-    if (unsettled.delete(this.native.promise)) this.native.reject(error);
+    const reason = this.isAborted ? new Abort() : error;
+    // The failure of stopped code must not fail a compensation.
+    if (isStopped(this) && isFailureOfRun(reason)) {
+      nativeThen.call(this.native.promise, undefined, () => {});
+    }
+    this.settle(this.native.reject, reason);
+  }
+
+  /** @param {Code} settleNative @param {Foreign} value */
+  settle(settleNative, value) {
+    this.isSettled = true;
+    unsettled.delete(this.native.promise);
+    if (this.isAborted) abortedPromises.add(this.native.promise);
+    settleNative(value);
   }
 
   /** Waits for any value. @param {Foreign} value @param {Code} resolved @param {Code} rejected */
   follow(value, resolved, rejected) {
     const source = unsettled.get(value);
-    this.sources = [];
+    /** @type {TrackedPromise[]} */
+    const sources = (this.sources = []);
     if (source) this.dependOn(source);
+    const react = (/** @type {Code} */ code) => (/** @type {Foreign} */ result) => {
+      // The result of an interrupted `await` must not resume a `finally` block.
+      if (this.sources !== sources || this.isSettled) return;
+      const error = code === rejected ? result : undefined;
+      if (!isStopped(this) || admitResult(this, value, error)) this.run(code, result);
+    };
     nativeThen.call(
       value instanceof Step ? nativeThen.call(value.wait(this), unwrapped) : nativeResolve(value),
-      (result) => isStopped(this) || this.run(resolved, result),
-      (error) => isStopped(this) || this.run(rejected, error),
+      react(resolved),
+      react(rejected),
     );
   }
 
@@ -79,13 +121,13 @@ class TrackedPromise {
     ({ runningPromise, constructedPromise } = outer);
   }
 
-  /** Also resumes the paused waits of the source. @param {TrackedPromise} source */
+  /** Also restores the withdrawn waits of the source. @param {TrackedPromise} source */
   dependOn(source) {
     this.sources.push(source);
     source.consumers.push(this);
     for (const it of source.withSources()) {
-      if (it.pausedWait) waits.push(it.pausedWait);
-      it.pausedWait = undefined;
+      if (it.withdrawnWait) waits.push(it.withdrawnWait);
+      it.withdrawnWait = undefined;
     }
   }
 
@@ -97,70 +139,61 @@ class TrackedPromise {
     return found;
   }
 
-  /** Returns true if only decided races wait for this promise. */
-  hasLost() {
-    /** @type {TrackedPromise[]} */
-    const open = [this];
-    const seen = new Set();
-    // The newest consumer comes first, because a deadline in a loop has many decided races.
-    for (let it = open.pop(); it; it = open.pop()) {
-      if (seen.has(it) || (it.isRace && !unsettled.has(it.native.promise))) continue;
-      seen.add(it);
-      if (it !== this && isBareCatch(it)) continue;
-      if (it.consumers.every(isBareCatch)) return false;
-      if (it.blocks.some((block) => block.isOpen && block.owner === it)) return false;
-      open.push(...it.consumers);
-    }
-    return true;
+  isCleaningUp() {
+    return this.blocks.some((block) => block.isOpen && block.owner === this);
+  }
+
+  /** Returns true for a `.catch(…)` for which nothing waits. */
+  isBareCatch() {
+    return this.kind === "then" && !this.callbacks[0] && this.consumers.length === 0;
+  }
+
+  /** Returns true if this promise only passes a result to its consumers. */
+  isPure() {
+    if (this.kind !== "then") return !this.unwind;
+    if (this.creator && this.creator.kind !== "constructed") return true;
+    return this.callbacks.every((it) => this.creator?.callbacks.includes(it) || isPure(it));
   }
 }
 
-/** @param {TrackedPromise} promise */
-function isBareCatch(promise) {
-  return promise.isCatch && promise.consumers.length === 0;
-}
-
-/** Removes the waits of losers and of stopped code. A loser still receives the result of a call. */
-function pauseLosers() {
-  waits = waits.filter((wait) => {
-    const { owner } = wait;
-    if (owner && isStopped(owner)) return false;
-    if (wait.isCall || !owner?.hasLost()) return true;
-    owner.pausedWait = wait;
-    return false;
-  });
+/** Returns the error of a run that no input can continue. */
+function deadlock() {
+  return [...unsettled.values()].findLast((it) => it.deadlock)?.deadlock ?? new Error(DEADLOCK);
 }
 
 /** @this {Foreign} @param {Foreign} [resolved] @param {Foreign} [rejected] */
 function trackedThen(resolved, rejected) {
-  const next = new TrackedPromise();
-  next.isCatch = typeof resolved !== "function";
+  const next = new TrackedPromise("then");
+  next.callbacks = [resolved, rejected];
   next.follow(
     this,
-    (value) => next.resolve(next.isCatch ? value : resolved(value)),
+    (value) => next.resolve(typeof resolved === "function" ? resolved(value) : value),
     (error) => (typeof rejected === "function" ? next.resolve(rejected(error)) : next.reject(error)),
   );
   return next.native.promise;
 }
 
 /**
- * Like `new Promise`. The result waits for the promises that the executor creates.
- * @param {Code} executor @param {{ isRace: boolean }} options
+ * Like `new Promise`. The result waits for the calls of `then` in the executor.
+ * @param {"race" | "all" | "constructed"} kind @param {Code} executor
  */
-function constructTracked(executor, { isRace }) {
-  const created = new TrackedPromise();
-  created.isRace = isRace;
-  mayHaveLosers ||= isRace;
+function constructTracked(kind, executor) {
+  const created = new TrackedPromise(kind);
+  if (kind === "constructed") created.deadlock = new Error(DEADLOCK);
+  mayHaveLosers ||= kind !== "all";
+  // A loop around `allSettled` would otherwise begin aborted helpers forever.
+  const inheritsAbort = kind === "all" && isStopped(created);
   let isResolved = false;
   const once = (/** @type {Code} */ settle) => (/** @type {Foreign} */ value) => {
     if (isResolved) return;
     isResolved = true;
-    created.sources = [];
+    created.isAborted ||= inheritsAbort && created.sources.some((it) => it.isAborted);
     settle.call(created, value);
   };
+  created.callbacks = [once(created.resolve), once(created.reject)];
   created.run(() => {
     constructedPromise = created;
-    executor(once(created.resolve), once(created.reject));
+    executor(...created.callbacks);
   });
   return created.native.promise;
 }
@@ -170,19 +203,21 @@ function trackPromises() {
   for (const name of /** @type {const} */ (["race", "any", "all", "allSettled"])) {
     /** @type {Code} */
     const original = NativePromise[name];
-    NativePromise[name] = (/** @type {Foreign} */ members) =>
-      constructTracked(
-        (resolve, reject) => nativeThen.call(original.call(NativePromise, members), resolve, reject),
-        { isRace: name === "race" || name === "any" },
+    NativePromise[name] = (/** @type {Foreign} */ iterable) => {
+      // An iterator can run code of the service, which is no part of the executor.
+      const members = [...iterable];
+      return constructTracked(name.startsWith("all") ? "all" : "race", (resolve, reject) =>
+        nativeThen.call(original.call(NativePromise, members), resolve, reject),
       );
+    };
   }
   NativePromise.resolve = (/** @type {Foreign} */ value = undefined) =>
-    value instanceof Step ? value.then((it) => it) : nativeResolve(value);
+    value instanceof Step ? value.then(identity) : nativeResolve(value);
   // oxlint-disable-next-line unicorn/no-thenable -- Both are thenable already.
   NativePromise.prototype.then = Step.prototype.then = trackedThen;
   NativePromise.prototype.finally = trackedFinally;
   globalThis.Promise = new Proxy(NativePromise, {
     construct: (_, [executor], target) =>
-      Object.setPrototypeOf(constructTracked(executor, { isRace: true }), target.prototype),
+      Object.setPrototypeOf(constructTracked("constructed", executor), target.prototype),
   });
 }

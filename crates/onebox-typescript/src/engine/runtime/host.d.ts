@@ -21,9 +21,12 @@ type Failed = [refusal: string, reason: string, isOutcomeUnknown: boolean, numbe
 type Settled = [value: Foreign] | Failed;
 /** `arrival` returns the entry of the input that would settle `poll`, or Infinity. */
 type Pollable = { poll: () => Settled | undefined; arrival: () => number };
+/** `error` has the line that has asked for the signal. */
+type Signal = { type: string; error: Error };
 type Wait = Pollable & {
   settle: (result: Settled) => void;
   isCall: boolean;
+  signals: Signal[];
   owner?: TrackedPromise;
 };
 
