@@ -5,7 +5,8 @@ use std::fmt;
 
 use crate::text_fields::is_declared;
 use crate::{
-    CancelSql, Declaration, InjectFault, ListSqlTables, Operation, RunsOn, TextFields, legacy,
+    CancelSql, CreateTenant, Declaration, InjectFault, ListSqlTables, Operation, RunsOn,
+    TextFields, legacy,
 };
 
 /// A part of a request that would have no effect.
@@ -108,6 +109,9 @@ impl Declaration {
 
     /// Returns the field with which the request selects tenants.
     fn tenant_field(&self) -> Option<&'static str> {
+        if self.name == CreateTenant::NAME {
+            return Some("name");
+        }
         self.request.fields.iter().map(|it| it.name).find(|it| matches!(*it, "tenant" | "tenants"))
     }
 
