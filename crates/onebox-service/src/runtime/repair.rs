@@ -66,7 +66,11 @@ pub fn record(
             })?;
             guarded(|| record_event(service, tx, event, &mut changes)).map_err(|it| match it {
                 Failure::Bug(why) => Failure::Bug(format!("event {number} ({}): {why}", info.name)),
-                Failure::Refused(_) | Failure::Fault(_) => it,
+                Failure::Refused(mut refusal) => {
+                    refusal.message.insert_str(0, &format!("event {number} ({}): ", info.name));
+                    Failure::Refused(refusal)
+                }
+                Failure::Fault(_) => it,
             })
         })
     })?;
