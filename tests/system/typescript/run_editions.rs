@@ -14,7 +14,7 @@ const TRANSACTIONS: &str = r#"
     let last = "", count = 0;
     const state = { lines: [{ done: false }], price: { add: (it) => it } };
     const seen = new Set();
-    const mark = (line) => { line.done = true; }; // lost
+    const mark = (line) => { line.done = true; };
     const fill = (list) => { list.push(1); };
     function named() { count++; } // lost
     flow.transact("named", named);
@@ -26,8 +26,8 @@ const TRANSACTIONS: &str = r#"
       delete state.price; // lost
       Object.assign(state, {}); // lost
       [1].forEach((it) => seen.add(it)); // lost
-      for (const line of state.lines) line.done = true; // lost
-      state.lines.forEach((it) => { it.done = true; }); // lost
+      for (const line of state.lines) line.done = true;
+      state.lines.forEach((it) => { it.done = true; });
       mark(state.lines[0]);
       let { kind = "count = 1" } = {}, own = [...state.lines].sort();
       kind += state.price.add(count) + Object.values(state).sort();

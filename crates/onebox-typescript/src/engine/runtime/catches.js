@@ -4,7 +4,7 @@
 /** @type {Refusal | undefined} */
 let lastCaughtRefusal;
 
-Object.defineProperties(globalThis, {
+const catchWatchers = {
   onebox$try: { value: () => ({ events: host.EventCount(), refusal: lastCaughtRefusal }) },
   onebox$catch: {
     /**
@@ -20,4 +20,6 @@ Object.defineProperties(globalThis, {
       }
     },
   },
-});
+};
+// The globals of edition 2026 are closed.
+if (schema?.edition !== 2026) Object.defineProperties(globalThis, catchWatchers);
