@@ -72,13 +72,13 @@ fn faulty_scripts_are_refused_and_disturb_nothing_else() {
         assert_eq!(other.json()["detail"], "0,1,20", "after {name}");
     }
     expect![[r#"
-        loops: RESOURCE_EXHAUSTED the code exceeds the limit of 5000000 steps, at src/add_item.ts:6, called from src/add_item.ts:29
+        loops: RESOURCE_EXHAUSTED the code exceeds the limit of 5000000 steps, at src/add_item.ts:7, called from src/add_item.ts:29
         recurses: RESOURCE_EXHAUSTED the code exceeds the limit of 524288 bytes of stack, at src/add_item.ts:5
         grows: RESOURCE_EXHAUSTED the code exceeds the limit of 33554432 bytes of memory, at src/add_item.ts:9, called from src/add_item.ts:29
         keeps: ABORTED 0,1,20
         library: ABORTED 0.3
         clock: ABORTED true,2030-01-01T00:00:00.000Z
-        zone: ABORTED 5,0,0,NaN
+        zone: ABORTED 5,0,0,32400000
         globals: ABORTED undefined,undefined,undefined,undefined,undefined
         range: ABORTED c,b
         throws: INTERNAL the code of AddItem failed; the request changed nothing: TypeError: cannot read property 'name' of undefined, at src/add_item.ts:16, called from src/add_item.ts:29

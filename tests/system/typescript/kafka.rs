@@ -17,11 +17,6 @@ fn the_generic_server_writes_to_and_reads_from_kafka() {
     project.edit("payments.proto", "import ", "import \"buf/validate/validate.proto\"; import ");
     project.edit(
         "payments.proto",
-        "service Payments {",
-        "service Payments { option (onebox.service).validate = true;",
-    );
-    project.edit(
-        "payments.proto",
         "message CountRequest {",
         "message CountRequest { int32 weight = 99 [(buf.validate.field).int32.gte = 0];",
     );

@@ -61,7 +61,7 @@ fn a_function_repairs_once_with_sealed_values_across_a_failover() {
     for (code, expected) in [
         ("(tx) => {\n throw new Error('wrong');\n}", "wrong, at bad.ts:2"),
         ("(tx) => tx.items.delete(1n)", "cannot write rows"),
-        ("(tx) => tx.schedule(tx.now(), 'starter.v1.AddItemRequest', {})", "cannot use timers"),
+        ("(tx) => tx.continueWith('starter.v1.AddItemRequest', {})", "cannot use timers"),
     ] {
         project.write("bad.ts", &format!("export default {code};"));
         check_error(run(&nodes, 1, "bad.ts --yes"), expected);

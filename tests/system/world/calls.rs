@@ -1,6 +1,7 @@
 //! Files and streams of calls, which people mend, interrupt and send again.
 
 use std::fs;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::Stdio;
 
@@ -11,6 +12,7 @@ use super::values::as_editors_save;
 use super::{assert_contains, run_at};
 use crate::api::headers::add_product_and_location;
 use crate::copies::backup::stock;
+use crate::setup::client::Request;
 use crate::setup::server::{InventoryServer, command};
 use crate::turn;
 
@@ -39,10 +41,14 @@ fn each_line_of_each_file_takes_effect_once() {
     send("b", line("5.0").into()).unwrap();
     assert_eq!(on_hand(), 10);
     // This sends the keys of e124071.
-    let old = folder.join("old");
-    fs::write(&old, [line("1"), line("-1")].concat()).unwrap();
-    run_at(&server, &["call", "--file", old.to_str().unwrap(), "--key", "line", "--name", "c"])
-        .unwrap();
+    for (number, by) in [(1, "1"), (2, "-1")] {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(line(by).trim());
+        let body = serde_json::json!({ "product": product, "change": by });
+        let request = Request::post(format!("/v1/locations/{location}/stock"), &body);
+        server
+            .connect()
+            .succeed(&request.with("Idempotency-Key", &format!("line-{number}-{hash:016x}")));
+    }
     send("old", line("1").into()).unwrap();
     for bytes in as_editors_save(&text) {
         send("a", bytes).unwrap();
