@@ -92,6 +92,9 @@ impl LoadedSchema {
         for message in model.imports.iter().chain([&model]).flat_map(|it| &it.messages) {
             shapes.of(message);
         }
+        if model.edition >= Edition::E2027 {
+            shapes.forbid_other_names();
+        }
         let refusals = RefusalType::all(&mut model, &public, &mut shapes);
         let imports = model.imports.iter_mut().zip(&public.imports);
         let imported_refusals =

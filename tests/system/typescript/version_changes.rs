@@ -328,12 +328,20 @@ fn code_that_copies_a_message_must_follow_a_rename_on_either_side() {
     rename(3, "summary");
     check_error(project.run("check"), "this message has the field as summary");
     project.edit("src/notes.ts", "put(event)", "put({ ...rows.notes.get(event.id)!, ...event })");
+    check_error(project.run("check"), "this message has the field as summary");
+    project.edit(SOURCE, "NameTaken }", "NameTaken, Noted }");
+    let record = "tx.record(Noted, {}); ";
+    project.edit(SOURCE, "const item =", &format!("{record}const item ="));
+    check_error(project.run("spec"), "Note has the field words as summary since a rename");
+    project.edit(SOURCE, record, "");
+    let correction = ", summary: event.words, words: undefined";
+    project.edit("src/notes.ts", "...event", &format!("...event{correction}"));
+    project.run("check").unwrap();
+
+    std::fs::remove_file(project.path("schema.lock")).unwrap();
+    project.edit(PROTO, "edition: 2027", "edition: 2026");
+    project.edit("src/notes.ts", correction, "");
     check_error(project.run("check"), "src/notes.ts:2: put keeps the stored value of the renamed");
     project.edit("src/notes.ts", "...event", "...event, summary: event.words");
     project.run("check").unwrap();
-
-    project.edit(SOURCE, "NameTaken }", "NameTaken, Noted }");
-    project.edit(SOURCE, "  const item =", "  tx.record(Noted, { words: name });\n  const item =");
-    project.edit("src/notes.ts", "summary: event.words", "...{ summary: '' } as Note");
-    check_error(project.run("spec"), "drops the value of words, which the table has as summary");
 }

@@ -4,8 +4,8 @@
 
 use std::cell::RefCell;
 
-use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
-use onebox_service::{Read, Rows, untyped};
+use onebox_quickjs::{Stopped, Value as Js};
+use onebox_service::{Rows, untyped};
 
 use super::host::Arguments;
 use super::operation::of_property;
@@ -41,7 +41,7 @@ impl AbsentFields {
 
 impl Session {
     /// Reads a row. It may omit fields if the `version` of `apply` precedes edition 2027.
-    fn whole_row<'m>(
+    pub(super) fn whole_row<'m>(
         &'m self,
         table: &Table,
         object: &Js<'m>,
@@ -63,40 +63,6 @@ impl Session {
                      update()",
                     table.name,
                     self.name_in_script(field)
-                ));
-            }
-        }
-        Ok(row)
-    }
-
-    /// Returns the row of a `put`. Fails if a field stays empty or as it is, while the object has
-    /// a new value under the field's other name. A type annotation hides this from the check.
-    pub(super) fn put_row<'m>(
-        &'m self,
-        rows: &Rows<'_>,
-        table: &Table,
-        object: &Js<'m>,
-    ) -> Result<Message, Stopped> {
-        let row = self.whole_row(table, object, || rows.version())?;
-        for &(at, property) in &table.other_names {
-            if rows.version() < self.schema.edition_since_version {
-                break;
-            }
-            let field = &table.layout.row.fields[at];
-            let other = Some(object.get(of_property(property))?);
-            let other = other.filter(|it| it.kind() != JsKind::Absent);
-            if other.and_then(|it| self.fitting(field, &it)).is_none_or(|it| it == row[at]) {
-                continue;
-            }
-            let stored = untyped::get(rows, table.info, 0, &table.layout.all_keys(&row)[0]);
-            if row[at] == Value::Absent || stored.is_some_and(|it| table.decode(&it)[at] == row[at])
-            {
-                return self.fail(format!(
-                    "the row for table {} drops the value of {other}, which the table has as \
-                     {own}; set {own}, or remove {other}",
-                    table.name,
-                    other = self.schema.shapes.properties[property],
-                    own = self.name_in_script(field)
                 ));
             }
         }

@@ -89,7 +89,7 @@ impl Session {
             return Ok(self.machine().undefined());
         }
         let row = if operation == Operation::Put {
-            self.put_row(rows, table, &arguments[2])?
+            self.whole_row(table, &arguments[2], || rows.version())?
         } else {
             self.updated_row(rows, table, arguments)?
         };

@@ -121,12 +121,6 @@ impl Session {
         Ok(Reading { session: self, depth: 0, bytes: 0 }.property(object, field)?.is_some())
     }
 
-    /// Reads a value for a field. Returns `None` if it does not fit.
-    pub(super) fn fitting<'m>(&'m self, field: &Field, value: &Js<'m>) -> Option<Value> {
-        let value = Reading { session: self, depth: 0, bytes: 0 }.field(field, value).ok()?;
-        Some(if field.is_set(&value) { value } else { Value::Absent })
-    }
-
     pub(crate) fn text<'m>(&'m self, value: &Js<'m>) -> Result<String, Stopped> {
         self.read("an argument", |_| text(value))
     }
@@ -191,6 +185,15 @@ impl<'m> Reading<'m> {
         }
         self.bytes += shape.fields.len() * size_of::<Value>();
         let (mut message, names) = (shape.empty(), &self.session.schema.shapes.properties);
+        for (&other, &own) in shape.other_names.get().into_iter().flatten() {
+            if object.get(of_property(other))?.kind() != JsKind::Absent {
+                return misfit(format!(
+                    "has the field {0} as {1} since a rename; set {1}, and remove {0} or make it \
+                     undefined",
+                    names[other], names[own]
+                ));
+            }
+        }
         let mut found = 0;
         for (position, field) in shape.fields.iter().enumerate() {
             let Some(value) = self.property(object, field)? else { continue };

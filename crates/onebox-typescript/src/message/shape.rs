@@ -39,6 +39,8 @@ pub(crate) struct Shape {
     pub(crate) form: Form,
     pub(crate) is_map_entry: bool,
     pub(crate) has_secrets: bool,
+    /// See [`Shapes::forbid_other_names`]. Maps a forbidden property to that of its field.
+    pub(crate) other_names: OnceLock<BTreeMap<usize, usize>>,
 }
 
 #[derive(Clone, Copy)]
@@ -141,18 +143,27 @@ impl Shapes {
             form: Form::of(message),
             is_map_entry: message.is_map_entry(),
             has_secrets: contains_secret(message),
+            other_names: OnceLock::new(),
         });
         shape
     }
 
-    /// Returns the properties under which other messages have a field of `shape` since a rename,
-    /// each after the position of that field.
-    pub(crate) fn other_names(&self, shape: &Shape) -> BTreeSet<(usize, usize)> {
-        let all = self.by_name.values().flat_map(|it| &it.fields);
-        let others = all.filter(|it| shape.fields.iter().all(|own| own.property != it.property));
-        let position =
-            |it: &Field| shape.fields.iter().position(|own| own.public_name == it.public_name);
-        others.filter_map(|it| Some((position(it)?, it.property))).collect()
+    /// Lets each shape reject the names under which other messages have its fields since a rename.
+    /// A copy such as `{ ...row, ...event }` would otherwise drop their values.
+    pub(crate) fn forbid_other_names(&self) {
+        let mut synonyms = BTreeMap::<&str, BTreeSet<usize>>::new();
+        for field in self.by_name.values().flat_map(|shape| &shape.fields) {
+            synonyms.entry(&field.public_name).or_default().insert(field.property);
+        }
+        for shape in self.by_name.values() {
+            let mut others = BTreeMap::new();
+            for field in &shape.fields {
+                let names = &synonyms[field.public_name.as_str()];
+                others.extend(names.iter().map(|other| (*other, field.property)));
+            }
+            others.retain(|other, _| shape.fields.iter().all(|it| it.property != *other));
+            shape.other_names.get_or_init(|| others);
+        }
     }
 
     fn field(&mut self, field: &FieldDescriptor) -> Field {

@@ -40,12 +40,14 @@ type Partly<T> = T extends Uint8Array
 type Renamed<T> = {
   [Field in keyof T & keyof $OtherNames as Exclude<$OtherNames[Field], keyof T>]: Field;
 };
-/** An object with one of the other names must set these fields, or it would lose a value. */
+/** An object with one of the other names would lose a value. In edition 2026, it can have both. */
 type Copied<Fields> = [keyof Fields] extends [never]
   ? unknown
   :
       | { [Other in keyof Fields]?: `this message has the field as ${Fields[Other] & string}` }
-      | { [Field in Fields[keyof Fields] & string]: unknown };
+      | ($HasWholeRows extends true
+          ? never
+          : { [Field in Fields[keyof Fields] & string]: unknown });
 /** An object that omits a field like `constructor` inherits a function of that name. */
 type Inherited<Field> = (typeof Object.prototype)[Field & keyof typeof Object.prototype];
 

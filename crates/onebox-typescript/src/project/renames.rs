@@ -1,7 +1,7 @@
 //! Rejects `put({ ...row, ...event })` if only one of the two messages has renamed a field.
 //!
-//! `Copied` in `onebox.ts` accepts that object, because it has both names. But the row would keep
-//! its old value, and the value of the event would be lost.
+//! In edition 2026, `Copied` in `onebox.ts` accepts that object, because it has both names. But the
+//! row would keep its old value, and the value of the event would be lost.
 
 use std::io;
 use std::path::Path;

@@ -11,11 +11,10 @@ use super::{renames, tools, types};
 pub(crate) fn check_types(folder: &Path) -> io::Result<()> {
     let mut model = read_model(folder)?;
     if model.edition >= Edition::E2027 {
-        tools::run_tsc(folder, "tsconfig.json")?;
-    } else {
-        model.edition = Edition::E2027;
-        check_older_edition(folder, &model)?;
+        return tools::run_tsc(folder, "tsconfig.json");
     }
+    model.edition = Edition::E2027;
+    check_older_edition(folder, &model)?;
     renames::check(folder, &model)
 }
 
@@ -31,7 +30,7 @@ fn check_older_edition(folder: &Path, upgraded: &Model) -> io::Result<()> {
             "the method lacks the option `timer`, so the key of its timers is the whole request"
         } else {
             let reason = message.trim_end_matches('.');
-            &format!("an omitted field is cleared, so edition 2027 needs whole rows: {reason}")
+            &format!("edition 2027 needs whole rows, and one name for each field: {reason}")
         };
         eprintln!("warning: {file}:{line}: {problem}; see docs/reference/editions.md");
     }

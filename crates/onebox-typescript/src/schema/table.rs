@@ -16,8 +16,6 @@ pub(crate) struct Table {
     /// The name in a script.
     pub(crate) name: String,
     pub(crate) layout: Layout,
-    /// See [`Shapes::other_names`].
-    pub(crate) other_names: Vec<(usize, usize)>,
     pub(crate) accessors: Vec<Accessor>,
     /// The `since_version` of each index.
     pub(crate) index_versions: Vec<u32>,
@@ -73,7 +71,6 @@ pub(super) fn load(
     let tables = model.tables.iter().zip(infos).zip(layouts).map(|((table, info), layout)| Table {
         info,
         name: camel_case(&table.name),
-        other_names: Vec::from_iter(shapes.other_names(&layout.row)),
         layout,
         accessors: accessors(table),
         index_versions: table.indexes.iter().map(|it| it.since_version).collect(),
