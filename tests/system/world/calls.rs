@@ -47,7 +47,7 @@ fn each_line_of_each_file_takes_effect_once() {
         let request = Request::post(format!("/v1/locations/{location}/stock"), &body);
         server
             .connect()
-            .succeed(&request.with("Idempotency-Key", &format!("line-{number}-{hash:016x}")));
+            .succeed(&request.with("Idempotency-Key", format!("line-{number}-{hash:016x}")));
     }
     send("old", line("1").into()).unwrap();
     for bytes in as_editors_save(&text) {
