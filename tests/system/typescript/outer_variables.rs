@@ -15,7 +15,13 @@ const ALIASES: &str = r#"
     Object.assign(state, { day: new Date(0), cycle: state, pattern: /a/g });
     const all = () => state;
     const step = (work) => flow.transact("step", (tx) => { note(tx, { text: kind }); work(); });
+    class Saga { add(work) { flow.transact("saga", work); } }
+    const made = ((own) => (work) => own.transact("made", work))(flow);
+    const logged = (work) => step(work);
     const cases = {
+      saga: () => new Saga().add(() => { state.total = 5; }),
+      factory: () => made(() => { state.total = 5; }),
+      twice: () => logged(() => { state.total = 5; }),
       filter: () => flow.transact("a", () => { for (const it of state.lines.filter(Boolean)) it.price = 5; }),
       map: () => step(() => (state.map.get(1) ?? []).push(1)),
       set: () => step(() => all().set.add(1)),
@@ -75,7 +81,7 @@ fn lines_with(project: &Project, part: &str) -> Vec<String> {
 fn a_transaction_fails_if_it_changes_an_outer_variable_through_an_alias() {
     let _turn = turn();
     let shop = Shop::serve("aliases", project("aliases", ALIASES));
-    for kind in ["filter", "map", "set", "date", "method", "refused"] {
+    for kind in ["saga", "factory", "twice", "filter", "map", "set", "date", "method", "refused"] {
         let order = Request::post("/orders", &json!({ "kind": kind }));
         let reply = shop.server.connect().request(&order).json();
         let line = lines_with(&shop.project, &format!("      {kind}")).remove(0);

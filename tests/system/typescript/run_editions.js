@@ -52,6 +52,34 @@ const cleanUpWith = async (lock) => {
     await lock(() => call("closed"));
   }
 };
+const soldOut = async () => refuse("NOT_FOUND", "sold out");
+const notify = async () => {
+  const second = call();
+  await call("paid");
+  call().catch(() => {});
+  const deadline = flow.sleep(hours(1));
+  await flow.within(hours(1), second);
+  flow.compensate(() => call("refunded"));
+  note("recorded");
+  await deadline;
+};
+const ship = async () => {
+  try {
+    await decline();
+  } catch (error) {
+    await call();
+    await call("refunded");
+    throw error;
+  }
+};
+const beat = async () => {
+  for (;;) await flow.sleep(hours(1));
+};
+const cancelDuring = async (work) => {
+  await nap();
+  cancel();
+  await work();
+};
 const cases = {
   // nested | cancel | inner chain ABORTED undone | ABORTED
   async nested() {
@@ -205,7 +233,7 @@ const cases = {
   async lostCall() {
     await Promise.race([(async () => await flow.call(Charge, { card: "hangs" }))(), nap()]);
   },
-  // sibling |  | paid refunded | NOT_FOUND
+  // sibling |  | paid shipped refunded | NOT_FOUND
   async sibling() {
     await nap();
     await Promise.all([pay(), (async () => refuse("NOT_FOUND", "sold out"))()]);
@@ -239,6 +267,95 @@ const cases = {
   async refusals() {
     flow.compensate(() => note("undone"));
     await Promise.any([decline(), decline()]);
+  },
+  // unawaited |  | paid recorded refunded | ABORTED
+  unawaited: () => cancelDuring(notify),
+  // unawaitedSibling |  | paid recorded refunded | NOT_FOUND
+  unawaitedSibling: () => nap().then(() => Promise.all([notify(), soldOut()])),
+  // lateRefund |  | refunded | NOT_FOUND
+  lateRefund: () => nap().then(() => Promise.all([call().then(ship), soldOut()])),
+  // rethrows |  | refunded | ABORTED
+  rethrows: () => cancelDuring(ship),
+  // begunCatch |  | found refunded | ABORTED
+  async begunCatch() {
+    await decline().catch(async (error) => {
+      cancel();
+      await call("found");
+      await call("refunded");
+      throw error;
+    });
+  },
+  // recursion |  | declined | ABORTED
+  async recursion() {
+    const charge = async (left = 3) => {
+      try {
+        await decline();
+      } catch (error) {
+        note("declined");
+        if (left > 0) return await charge(left - 1);
+        throw error;
+      }
+    };
+    await cancelDuring(charge);
+  },
+  // untracked | cancel |  | ABORTED
+  async untracked() {
+    for (;;) {
+      const { promise, resolve } = Promise.withResolvers();
+      approval().catch(() => resolve());
+      await promise;
+    }
+  },
+  // heartbeat | cancel | released | ABORTED
+  async heartbeat() {
+    const [first, last] = [beat(), beat()];
+    try {
+      await approval();
+    } finally {
+      await first.catch(() => {});
+      await call("released");
+      await last;
+    }
+  },
+  // failedAll | approve |  | done
+  async failedAll() {
+    await Promise.all([approval(), soldOut()]).catch(() => {});
+    await approval();
+  },
+  // resolvers | reject approve |  | done
+  async resolvers() {
+    const { promise, resolve } = Promise.withResolvers();
+    approval().then(resolve);
+    rejection().then(resolve);
+    await promise;
+    await approval();
+  },
+  // forgottenSleep |  | mailed | done
+  async forgottenSleep() {
+    await Promise.race([beat(), nap()]);
+    ["mailed"].forEach(async (text) => {
+      await nap();
+      await call(text);
+    });
+  },
+  // continued |  | paid shipped audit refunded | NOT_FOUND
+  continued: () => flow.continueAs(Order, { kind: "early" }),
+  early: () => Promise.all([pay().finally(() => call("audit")), soldOut()]),
+  async cutFinally() {
+    const helper = beat();
+    try {
+      await rejection();
+      await cancelDuring(approval);
+    } finally {
+      await helper;
+      await call("released");
+    }
+  },
+  async cutCompensation() {
+    const helper = beat();
+    flow.compensate(() => helper.then(() => call("refunded")));
+    await rejection();
+    await soldOut();
   },
   async stuck() {
     await rejection();

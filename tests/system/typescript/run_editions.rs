@@ -1,10 +1,12 @@
 //! Cancellations, races and transactions of workflows in both editions.
 
+use serde_json::json;
 use test_harness::await_condition;
 
 use super::check_error;
 use super::pushes::PROTO;
 use super::shop::{SOURCE, Shop};
+use crate::setup::client::Request;
 use crate::turn;
 
 const CASES: &str = include_str!("run_editions.js");
@@ -75,13 +77,21 @@ fn new_runs_clean_up_and_lose_no_input_and_waiting_runs_keep_their_rules() {
         assert_eq!(shop.notes("default")[earlier..].trim(), notes, "{kind}");
     }
 
-    for (kind, problem) in [("losers", "use `flow.first`"), ("stuck", "no call, sleep or signal")] {
+    for (kind, problem) in [
+        ("losers", "use `flow.first`"),
+        ("stuck", "no call, sleep or signal"),
+        ("cutFinally", "this cleanup awaits"),
+        ("cutCompensation", "this cleanup awaits"),
+    ] {
         let run = shop.order(kind);
         shop.decide(&run, &["reject"]);
         await_condition("the run is parked", || show(&run).contains(problem));
         let shown = show(&run);
         assert!(shown.contains(SOURCE) && !shown.contains("edition 2026"), "{shown}");
     }
+
+    let early = Request::post("/orders", &json!({ "kind": "early" }));
+    assert_eq!(shop.server.connect().request(&early).json()["code"], "NOT_FOUND");
 
     shop.order("nested");
     let mut old = shop.project.command(&[("ONEBOX_SERVICE", "old.bundle")]);

@@ -67,9 +67,10 @@ impl Session {
             let request = self.decode(&self.schema.methods[position].request, &start.data);
             let begun = request.and_then(|it| {
                 let is_legacy = self.machine().boolean(self.is_legacy_run.get());
+                let is_continued = self.machine().boolean(start.number > 0);
                 self.enter(
                     Entry::Begin,
-                    [&self.number(position), &it, &is_legacy],
+                    [&self.number(position), &it, &is_legacy, &is_continued],
                     &mut Scope::Workflow(flow),
                 )
             });

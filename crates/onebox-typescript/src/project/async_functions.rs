@@ -1,9 +1,11 @@
 //! Passes the async functions of a script to `runtime/flow_finally.js`, which can stop them.
 //!
 //! esbuild writes each async function as a generator inside a call of its helper `__async`. This
-//! module redirects the helper, and marks the `finally` blocks of the generators.
+//! module redirects the helper, and `cleanup_blocks` marks the code that a stop must not cut.
 //!
 //! Invariant: all code keeps its line, so the source map stays valid.
+
+mod cleanup_blocks;
 
 use super::pure_callbacks;
 use super::tokens::Tokens;
@@ -12,10 +14,6 @@ pub(super) const ESBUILD_FLAG: &str = "--supported:async-await=false";
 pub(super) const UNKNOWN_HELPER: &str = "this version of esbuild writes async functions in a form \
     that onebox cannot cancel; run `npm install --save-dev esbuild@0.28` in the project";
 
-const BEGIN_FINALLY: &str = " const onebox$block = globalThis.onebox.beginFinally(); try {";
-const END_FINALLY: &str = "} catch (onebox$error) { onebox$block.fail(onebox$error); } \
-    finally { if (onebox$block.end()) return; } ";
-
 /// Returns `None` if the helper has an unknown form.
 pub(super) fn connect(script: &str) -> Option<String> {
     let tokens = Tokens::of(script);
@@ -23,14 +21,7 @@ pub(super) fn connect(script: &str) -> Option<String> {
     if insertions.is_empty() && tokens.all().any(|at| tokens.has(at, &["var", "__async"])) {
         return None;
     }
-    for at in tokens.all().filter(|at| tokens.has(*at, &["finally", "{"])) {
-        let helper =
-            tokens.parents(at).map(|it| tokens.before(it)).find(|it| it.starts_with("__async"));
-        if helper.is_some_and(|it| !it.contains("Generator")) {
-            insertions.push((tokens.bytes(at + 1).end, BEGIN_FINALLY.to_owned()));
-            insertions.push((tokens.bytes(tokens.after(at + 1) - 1).start, END_FINALLY.to_owned()));
-        }
-    }
+    insertions.extend(cleanup_blocks::marks(&tokens));
     insertions.extend(pure_callbacks::marks(&tokens));
     Some(tokens.script_with(insertions))
 }

@@ -18,7 +18,7 @@ let isContinuing = false;
 let isOfFormat4 = false;
 /** False in a run of edition 2026. */
 let isTracked = false;
-/** No call is sent before the first wait of the run. */
+/** Nothing is stored or sent before the first wait of a run that continues no other. */
 let hasWaited = false;
 let isCancelled = false;
 /** A waiting cancellation overrides `continueAs`. @type {Code | undefined} */
@@ -89,6 +89,7 @@ function unwrapped(result) {
 class Step {
   isAwaited = false;
   isCall = false;
+  isSleep = false;
   /** @type {Signal[]} */
   signals = [];
   /** The code has accepted that the step fails, or ends after the function. */
@@ -108,9 +109,9 @@ class Step {
   /** @param {TrackedPromise} [owner] @returns {Promise<Settled>} */
   wait(owner) {
     this.isAwaited = true;
-    const { poll, arrival, isCall, signals } = this;
+    const { poll, arrival, isCall, isSleep, signals } = this;
     return new NativePromise((settle) =>
-      waits.push({ poll, arrival, settle, isCall, signals, owner }),
+      waits.push({ poll, arrival, settle, isCall, isSleep, signals, owner }),
     );
   }
 
@@ -140,10 +141,12 @@ class Step {
 
 /** @param {bigint} number @param {string} [method] */
 function resultOf(number, method) {
-  return new Step(
+  const step = new Step(
     () => host.Result(number, method),
     () => host.ResultArrival(number),
   );
+  step.isSleep = method === undefined;
+  return step;
 }
 
 /** A promise would continue after it has lost a race. @param {unknown} step */
@@ -222,14 +225,14 @@ const flow = {
   },
   continueAs(method, request) {
     const begin = () => {
-      if (isCancelled) throw new Abort();
+      if (isCancelled) throw new RevokedContinuation();
       host.ContinueAs(method, request);
       const dropped = waits.splice(0);
       return new NativePromise((_, reject) => {
         revokeContinuation = () => {
           waits.push(...dropped);
           revokeContinuation = undefined;
-          reject(new Abort());
+          reject(new RevokedContinuation());
         };
       });
     };
@@ -259,17 +262,22 @@ async function finishCalls(earlier) {
   }
 }
 
-/** Settles when all promises have reacted to the inputs so far, and to the expected calls. */
+/** Settles when all promises have reacted to the inputs so far, and to the expected steps. */
 function afterReactions() {
   return new Step(
     () => [undefined],
-    () => (waits.some(isExpectedCall) ? undefined : Number.MAX_VALUE),
+    () => (waits.some(isExpectedCall) || waits.some(isExpectedSleep) ? undefined : Number.MAX_VALUE),
   );
 }
 
 /** Returns true if the end of the function must wait for the result. @param {Wait} wait */
 function isExpectedCall({ isCall, owner }) {
   return isCall && !!owner && !isStopped(owner) && !owner.isBareCatch() && !hasLost(owner);
+}
+
+/** Returns true for the sleep of a forgotten helper. @param {Wait} wait */
+function isExpectedSleep({ isSleep, owner }) {
+  return isSleep && !!owner && !isStopped(owner) && !isAbandoned(owner) && !isUnobserved(owner);
 }
 
 /** Runs the function, its cancellation or a compensation. @param {Code} code */
@@ -279,7 +287,7 @@ async function drive(code) {
   isContinuing = false;
   try {
     const earlier = host.Rejections();
-    const returned = code();
+    const returned = code(flow);
     const main = unsettled.get(returned);
     if (main) main.isMain = true;
     const result = await returned;
@@ -290,8 +298,11 @@ async function drive(code) {
   } catch (thrown) {
     const error = causeOf(thrown);
     if (number !== driveCount && (!isTracked || isFailureOfRun(error))) return;
-    if (unsettled.size > 0 && isFailureOfRun(error)) await stopCode({ hasFailed: true });
-    if (error instanceof Refusal) host.Refuse(error.type, error.detail);
+    // A wait in a `finally` block would commit the steps of a request that is refused.
+    const mustStop = hasWaited && unsettled.size > 0 && isFailureOfRun(error);
+    if (mustStop) await stopCode({ hasFailed: true });
+    if (cutsCleanup(error) && compensationErrors.has(code)) crash = [compensationErrors.get(code)];
+    else if (error instanceof Refusal) host.Refuse(error.type, error.detail);
     else if (!(error instanceof FlowError)) crash = [error];
     else if (error.number < 0) host.Refuse(error.refusal, error.reason);
     else host.Fail(error.number);
@@ -305,11 +316,12 @@ api.workflow = (method, code, options) => {
   retentions[register("workflow", method, code)] = options?.retention;
 };
 root.Retention = (position) => retentions[position] ?? api.days(7);
-root.Begin = (position, request, isLegacy) => {
+root.Begin = (position, request, isLegacy, isContinued) => {
   // A refusal would end each open run, and skip its compensations.
   if (!methods[position]) throw new Error("the pushed code does not implement this workflow");
   isOfFormat4 = isLegacy && host.IsOfFormat4();
   isTracked = !isLegacy;
+  hasWaited = isContinued;
   if (isTracked) {
     trackPromises();
     guardSteps();
@@ -321,7 +333,7 @@ root.Begin = (position, request, isLegacy) => {
 root.Undo = (number) => {
   // Earlier waits never end, but a compensation can await the promise of an earlier call.
   waits = waits.filter((it) => isTracked && it.isCall);
-  drive(() => compensations[number](flow));
+  drive(compensations[number]);
 };
 root.Advance = () => {
   if (crash) throw crash[0];

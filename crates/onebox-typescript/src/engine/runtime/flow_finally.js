@@ -2,11 +2,16 @@
 // Stops the code of a run. The build turns each async function into a generator, whose `return`
 // runs the `finally` blocks and no `catch`. See `project/async_functions.rs`.
 //
-// Invariant: code that began before a stop begins a call or a wait only in a `finally` block.
-// It still receives the results of its calls, so it can record them and register compensations.
+// Invariant: stopped code ends only at an `await`. Outside of cleanup it begins no wait, and after
+// a cancellation no call. Cleanup finishes, or parks the run.
 
 /** The second round stops the helpers that the `finally` blocks of the first have left behind. */
 const STOP_ROUNDS = 2;
+/** Ends a loop that awaits its steps through a promise that nothing tracks. */
+const SKIPPED_STEPS_MAX = 100;
+const CUT_CLEANUP =
+  "this cleanup awaits a helper that the run has stopped, and would skip its remaining steps; " +
+  "write `await helper.catch(() => {})`, or call the helper again in the cleanup";
 /** @type {Failed} */
 const STOPPED = ["ABORTED", "the run has stopped the code of this promise", true, -1];
 
@@ -17,6 +22,15 @@ class Abort extends FlowError {
   }
 }
 
+class RevokedContinuation extends Abort {}
+
+/** @param {unknown} error */
+function cutsCleanup(error) {
+  return causeOf(error) instanceof Abort && !(error instanceof RevokedContinuation);
+}
+
+/** Each has the line of `flow.compensate`. @type {Map<Code, Error>} */
+const compensationErrors = new Map();
 let stopCount = 0;
 /** Present while stopped code ends. @type {{ finish: Code, awaitsCalls: boolean } | undefined} */
 let currentStop;
@@ -38,6 +52,13 @@ function isMuted() {
   return !!runningPromise?.isAborted && isStopped(runningPromise);
 }
 
+/** Returns true if stopped code may begin a step. @param {string} name @param {Foreign[]} values */
+function mayBegin(name, values) {
+  if (isMuted()) return false;
+  if (name === "within") return values[1]?.isCall;
+  return name === "call" && !isCancelled && !!currentStop && runningPromise?.mayCall;
+}
+
 /** Keeps the steps of stopped code from the host, for the rest of the request. */
 function guardSteps() {
   const immediate = ["transact", "compensate"];
@@ -47,11 +68,13 @@ function guardSteps() {
     flow[name] = (...values) => {
       if (runningPromise) runningPromise.hasTakenStep = true;
       if (runningPromise && isStopped(runningPromise) && waiting.includes(name)) {
-        runningPromise.isAborted = true;
+        if (mayBegin(name, values)) return take(...values);
+        runningPromise.skippedSteps++;
         // A retry loop would catch an exception forever.
         return new AbortedStep();
       }
       if (isMuted()) throw new Abort();
+      if (name === "compensate") compensationErrors.set(values[0], new Error(CUT_CLEANUP));
       return take(...values);
     };
   }
@@ -78,7 +101,7 @@ class AbortedStep extends Step {
  */
 function admitResult(promise, awaited, error) {
   const isAbort = abortedPromises.has(awaited) || causeOf(error) instanceof Abort;
-  if (!isAbort && !promise.isAborted) return true;
+  if (!isAbort && !promise.isAborted && promise.skippedSteps < SKIPPED_STEPS_MAX) return true;
   promise.isAborted = true;
   if (promise.unwind) {
     if (promise.hasHandledAbort || promise.hasTakenStep || isAwaited(promise)) return false;
@@ -103,14 +126,16 @@ function isAwaited(promise) {
   );
 }
 
-/** Returns the `finally` blocks around the running code. @returns {FinallyBlock[]} */
+/** Returns the cleanup blocks around the running code. @returns {CleanupBlock[]} */
 function openBlocks() {
   return runningPromise?.blocks.filter((it) => it.isOpen) ?? [];
 }
 
-/** One execution of a `finally` block. Stored bundles call its methods. */
-class FinallyBlock {
+/** One execution of a `finally`, or of a `catch` that throws. Stored bundles call its methods. */
+class CleanupBlock {
   isOpen = true;
+  /** False if only `await helper` remains. */
+  hasWork = true;
   owner = runningPromise;
   /** @type {typeof crash} */
   bug;
@@ -119,8 +144,12 @@ class FinallyBlock {
     if (this.owner) this.owner.blocks = [...openBlocks(), this];
   }
 
-  /** @param {Foreign} error */
-  fail(error) {
+  /** @param {Foreign} error @param {Error} [cut] Has the line, if the caller has none. */
+  fail(error, cut) {
+    // An outer block can still catch the error.
+    if (cutsCleanup(error) && this.hasWork && openBlocks().length === 1) {
+      crash ??= [cut ?? new Error(CUT_CLEANUP)];
+    }
     if (!isFailureOfRun(error)) this.bug = [error];
     throw error;
   }
@@ -158,15 +187,16 @@ function runStoppable(begin, kind = "function") {
 
 /** @this {Foreign} @param {Foreign} [cleanUp] */
 function trackedFinally(cleanUp) {
+  const cut = new Error(CUT_CLEANUP);
   function* guard(/** @type {Foreign} */ promise) {
     try {
       return /** @type {unknown} */ (yield promise);
     } finally {
-      const block = new FinallyBlock();
+      const block = new CleanupBlock();
       try {
         yield cleanUp?.();
       } catch (error) {
-        block.fail(error);
+        block.fail(error, cut);
       } finally {
         block.end();
       }
@@ -179,6 +209,7 @@ function trackedFinally(cleanUp) {
 async function stopCode({ hasFailed }) {
   for (let round = 0; round < STOP_ROUNDS && unsettled.size > 0; round++) {
     stopCount++;
+    for (const it of unsettled.values()) it.mayCall = hasFailed && !isCancelled && !hasLost(it);
     await new NativePromise((finish) => (currentStop = { finish, awaitsCalls: hasFailed }));
   }
 }
@@ -228,7 +259,8 @@ function unwindAll(functions) {
   return functions.length > 0;
 }
 
-api.beginFinally = () => new FinallyBlock();
+api.beginFinally = () => new CleanupBlock();
+api.beginCatch = () => (isMuted() ? undefined : new CleanupBlock());
 root.CleanUp = () => {
   isCancelled = true;
   revokeContinuation?.();

@@ -11,6 +11,7 @@ const DEADLOCK =
 const NativePromise = Promise;
 const nativeThen = Promise.prototype.then;
 const nativeResolve = Promise.resolve.bind(Promise);
+const nativeWithResolvers = Promise.withResolvers.bind(Promise);
 const identity = (/** @type {unknown} */ value) => value;
 
 /** @type {Map<unknown, TrackedPromise>} By their promises, the oldest first. */
@@ -19,6 +20,8 @@ const unsettled = new Map();
 let runningPromise;
 /** The promise whose executor is running. @type {TrackedPromise | undefined} */
 let constructedPromise;
+/** The promises by their functions `resolve`. @type {WeakMap<Code, TrackedPromise>} */
+const resolvedBy = new WeakMap();
 /** A run without a race saves the search for losers. */
 let mayHaveLosers = false;
 
@@ -40,7 +43,10 @@ class TrackedPromise {
   unwind;
   hasTakenStep = false;
   stopsAtBirth = stopCount;
-  /** The stop has cut this code short, so it takes no step outside of a `finally` block. */
+  /** The function has failed while this code still had work to do. */
+  mayCall = false;
+  skippedSteps = 0;
+  /** The stop has cut this code short, so it takes no step outside of cleanup. */
   isAborted = false;
   /** Promises inherit this, so a chain of retries handles only one `Abort`. */
   hasHandledAbort = false;
@@ -48,16 +54,17 @@ class TrackedPromise {
   /** @param {"function" | "then" | "finally" | "race" | "all" | "constructed"} kind */
   constructor(kind) {
     this.kind = kind;
-    /** Its own `finally` blocks, and those that have created it. @type {FinallyBlock[]} */
+    /** Its own cleanup blocks, and those that have created it. @type {CleanupBlock[]} */
     this.blocks = openBlocks();
     /** @type {PromiseWithResolvers<Foreign>} */
-    this.native = NativePromise.withResolvers();
+    this.native = nativeWithResolvers();
     unsettled.set(this.native.promise, this);
     /** @type {TrackedPromise | undefined} */
     this.creator = kind === "then" ? constructedPromise : undefined;
     this.creator?.dependOn(this);
     if (runningPromise && isStopped(runningPromise)) {
       this.stopsAtBirth = runningPromise.stopsAtBirth;
+      this.mayCall = runningPromise.mayCall;
       this.isAborted = runningPromise.isAborted;
       this.hasHandledAbort = runningPromise.hasHandledAbort;
     }
@@ -165,6 +172,10 @@ function deadlock() {
 function trackedThen(resolved, rejected) {
   const next = new TrackedPromise("then");
   next.callbacks = [resolved, rejected];
+  if (!next.creator) {
+    next.creator = resolvedBy.get(resolved);
+    next.creator?.dependOn(next);
+  }
   next.follow(
     this,
     (value) => next.resolve(typeof resolved === "function" ? resolved(value) : value),
@@ -182,15 +193,18 @@ function constructTracked(kind, executor) {
   if (kind === "constructed") created.deadlock = new Error(DEADLOCK);
   mayHaveLosers ||= kind !== "all";
   // A loop around `allSettled` would otherwise begin aborted helpers forever.
-  const inheritsAbort = kind === "all" && isStopped(created);
+  const inheritsAbort = isStopped(created);
   let isResolved = false;
   const once = (/** @type {Code} */ settle) => (/** @type {Foreign} */ value) => {
     if (isResolved) return;
     isResolved = true;
+    mayHaveLosers ||= settle === created.reject;
     created.isAborted ||= inheritsAbort && created.sources.some((it) => it.isAborted);
     settle.call(created, value);
   };
-  created.callbacks = [once(created.resolve), once(created.reject)];
+  const resolve = once(created.resolve);
+  created.callbacks = [resolve, once(created.reject)];
+  if (kind === "constructed") resolvedBy.set(resolve, created);
   created.run(() => {
     constructedPromise = created;
     executor(...created.callbacks);

@@ -5,8 +5,8 @@
 // continues as in Node, and a later wait for its signal is an error.
 
 const CONTESTED_SIGNAL =
-  "this wait has lost a race, but its helper or callback would still take the signal of a later " +
-  "wait; use `flow.first`, and act on its result";
+  "this wait has lost a race or is part of a failed `Promise.all`, but its helper or callback " +
+  "would still take the signal of a later wait; use `flow.first`, and act on its result";
 
 /** The callbacks that `project/pure_callbacks.rs` has marked. @type {Set<unknown>} */
 const pureCallbacks = new Set([identity]);
@@ -36,14 +36,19 @@ function* downstream(first) {
 }
 
 /** Returns true if only decided races and side callbacks wait. @param {TrackedPromise} promise */
-function hasLost(promise) {
+function hasLost(promise, kinds = ["race", "constructed"]) {
   let isRaced = false;
   for (const it of downstream(promise)) {
-    if (it.isSettled) isRaced ||= it.kind === "race" || it.kind === "constructed";
+    if (it.isSettled) isRaced ||= kinds.includes(it.kind);
     else if (it.isMain || it.isCleaningUp()) return false;
     else if (it.kind === "function" && it.consumers.length === 0) return false;
   }
   return isRaced;
+}
+
+/** Like `hasLost`, but also for a failed `Promise.all`. @param {TrackedPromise} promise */
+function isAbandoned(promise) {
+  return hasLost(promise, ["race", "constructed", "all"]);
 }
 
 /** Returns true if the result reaches no code with an effect. @param {TrackedPromise} promise */
@@ -61,7 +66,7 @@ function withdrawLosers() {
   waits = waits.filter((wait) => {
     const { owner, signals } = wait;
     if (signals.length === 0 || !owner || isStopped(owner)) return true;
-    if (!hasLost(owner)) {
+    if (!isAbandoned(owner)) {
       const rival = lost.find((it) => signals.some((own) => own !== it && own.type === it.type));
       if (rival) throw rival.error;
     } else if (isUnobserved(owner)) owner.withdrawnWait = wait;

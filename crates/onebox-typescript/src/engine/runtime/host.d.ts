@@ -26,6 +26,7 @@ type Signal = { type: string; error: Error };
 type Wait = Pollable & {
   settle: (result: Settled) => void;
   isCall: boolean;
+  isSleep: boolean;
   signals: Signal[];
   owner?: TrackedPromise;
 };

@@ -136,8 +136,8 @@
     Transact(name, watches.has(work) ? watched(work) : work, type);
 
   const { Begin } = root;
-  root.Begin = (position, request, isLegacy) => {
+  root.Begin = (position, request, isLegacy, isContinued) => {
     isWatching = !isLegacy;
-    return Begin(position, request, isLegacy);
+    return Begin(position, request, isLegacy, isContinued);
   };
 }

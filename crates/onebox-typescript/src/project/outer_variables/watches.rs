@@ -9,12 +9,16 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use super::is_among;
 use super::scopes::{Scopes, begins_function};
 use crate::project::source_lines::SourceLines;
 use crate::project::tokens::Tokens;
 
 const WATCH: [&str; 6] = ["globalThis", ".", "onebox", ".", "watch", "("];
 const WATCH_CLASS: &str = " static { globalThis.onebox.watchClass(this); }";
+/// These run their callbacks themselves.
+const PLAIN_CALLS: &str = "Promise catch compensate every filter finally find findIndex findLast \
+    flatMap forEach from map reduce replace replaceAll some sort then toSorted undoWith workflow";
 
 pub(in crate::project) fn watch_transactions(script: &str, source_map: &str) -> String {
     let Some(source) = SourceLines::of(script, source_map) else { return script.to_owned() };
@@ -22,11 +26,18 @@ pub(in crate::project) fn watch_transactions(script: &str, source_map: &str) -> 
     let scopes = Scopes::of(&source);
     let bodies = scopes.classes.iter().map(|at| (tokens.bytes(*at).end, WATCH_CLASS.to_owned()));
     let mut insertions = Vec::from_iter(bodies);
-    for call in scopes.calls(|_| true).into_iter().filter(|at| !source.allows_change(*at)) {
+    let has_transactions = !scopes.calls(|at| tokens.text(at) == "transact").is_empty();
+    for call in
+        scopes.calls(|_| has_transactions).into_iter().filter(|at| !source.allows_change(*at))
+    {
         let Some((file, line)) = source.place(call) else { continue };
         for work in passed_work(&scopes, call) {
             let place = serde_json::json!(format!("{file}:{line}"));
-            let rest = format!(", {place}, {{ {}}})", getters(&source, &scopes, work.clone()));
+            let variables = getters(&source, &scopes, work.clone());
+            if variables.is_empty() && tokens.text(call) != "transact" {
+                continue;
+            }
+            let rest = format!(", {place}, {{ {variables}}})");
             insertions.push((tokens.bytes(work.start).start, WATCH.concat()));
             insertions.push((tokens.bytes(work.end - 1).end, rest));
         }
@@ -43,8 +54,8 @@ pub(super) fn original(tokens: &Tokens<'_>, argument: Range<usize>) -> Range<usi
     }
 }
 
-/// Returns the arguments of a call that may run in a transaction. The call can also be that of a
-/// helper such as `const step = (name, work) => flow.transact(name, work)`.
+/// Returns the arguments of a call that may run in a transaction. Any helper or method could pass
+/// a function on to `flow.transact`.
 fn passed_work(scopes: &Scopes<'_>, call: usize) -> Vec<Range<usize>> {
     let tokens = scopes.tokens;
     let mut arguments = tokens.items(call + 2);
@@ -54,10 +65,18 @@ fn passed_work(scopes: &Scopes<'_>, call: usize) -> Vec<Range<usize>> {
     }
     arguments.retain(|it| {
         let start = if it.len() == 1 { scopes.value(it.start).next() } else { Some(it.start) };
-        start.is_some_and(|at| begins_function(tokens, at))
-            && scopes.value(call).any(|at| tokens.text(at) == "transact")
+        start.is_some_and(|at| begins_function(tokens, at)) && may_transact(tokens, call)
     });
     arguments
+}
+
+fn may_transact(tokens: &Tokens<'_>, call: usize) -> bool {
+    let name = tokens.text(call);
+    let lacks_flow = |it: &str| is_among("apply feature query transact", it);
+    name.ends_with(|it: char| it.is_alphanumeric() || "_$)].".contains(it))
+        && !name.starts_with("__")
+        && !is_among(PLAIN_CALLS, name)
+        && !tokens.parents(call + 2).any(|at| lacks_flow(tokens.before(at)))
 }
 
 fn getters(source: &SourceLines<'_>, scopes: &Scopes<'_>, mut work: Range<usize>) -> String {
