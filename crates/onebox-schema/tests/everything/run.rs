@@ -769,6 +769,54 @@ fn schema_description() {
                     },
                     is_canvas: false,
                 },
+                TableInfo {
+                    id: 4,
+                    name: "labels",
+                    row: "everything.v1.Label",
+                    key: [
+                        FieldInfo {
+                            name: "id",
+                        },
+                    ],
+                    indexes: [
+                        IndexInfo {
+                            name: "by_barcode",
+                            fields: [
+                                FieldInfo {
+                                    name: "barcode",
+                                },
+                            ],
+                            unique: true,
+                            personal: 0,
+                            absence: Null,
+                        },
+                        IndexInfo {
+                            name: "by_colour_raw_weight",
+                            fields: [
+                                FieldInfo {
+                                    name: "colour",
+                                },
+                                FieldInfo {
+                                    name: "raw",
+                                },
+                                FieldInfo {
+                                    name: "weight",
+                                },
+                            ],
+                            unique: false,
+                            personal: 0,
+                            absence: Null,
+                        },
+                    ],
+                    added_indexes: [],
+                    lifetime: Lifetime {
+                        origin: Empty,
+                        replaced_in: None,
+                        conversion: None,
+                        is_dropped: false,
+                    },
+                    is_canvas: false,
+                },
             ],
         )"#]]
     .assert_eq(&format!("{:#?}", (SCHEMA.methods, SCHEMA.events, SCHEMA.refusals, SCHEMA.tables)));
