@@ -21,6 +21,7 @@ const ALIASES: &str = r#"
     const cases = {
       saga: () => new Saga().add(() => { state.total = 5; }),
       factory: () => made(() => { state.total = 5; }),
+      member: () => [{ run: () => { state.total = 5; } }].forEach((it) => flow.transact("a", it.run)),
       twice: () => logged(() => { state.total = 5; }),
       filter: () => flow.transact("a", () => { for (const it of state.lines.filter(Boolean)) it.price = 5; }),
       map: () => step(() => (state.map.get(1) ?? []).push(1)),
@@ -81,7 +82,9 @@ fn lines_with(project: &Project, part: &str) -> Vec<String> {
 fn a_transaction_fails_if_it_changes_an_outer_variable_through_an_alias() {
     let _turn = turn();
     let shop = Shop::serve("aliases", project("aliases", ALIASES));
-    for kind in ["saga", "factory", "twice", "filter", "map", "set", "date", "method", "refused"] {
+    for kind in
+        ["saga", "factory", "member", "twice", "filter", "map", "set", "date", "method", "refused"]
+    {
         let order = Request::post("/orders", &json!({ "kind": kind }));
         let reply = shop.server.connect().request(&order).json();
         let line = lines_with(&shop.project, &format!("      {kind}")).remove(0);

@@ -27,20 +27,22 @@ pub(in crate::project) fn watch_transactions(script: &str, source_map: &str) -> 
     let bodies = scopes.classes.iter().map(|at| (tokens.bytes(*at).end, WATCH_CLASS.to_owned()));
     let mut insertions = Vec::from_iter(bodies);
     let has_transactions = !scopes.calls(|at| tokens.text(at) == "transact").is_empty();
-    for call in
-        scopes.calls(|_| has_transactions).into_iter().filter(|at| !source.allows_change(*at))
-    {
-        let Some((file, line)) = source.place(call) else { continue };
-        for work in passed_work(&scopes, call) {
-            let place = serde_json::json!(format!("{file}:{line}"));
-            let variables = getters(&source, &scopes, work.clone());
-            if variables.is_empty() && tokens.text(call) != "transact" {
-                continue;
-            }
-            let rest = format!(", {place}, {{ {variables}}})");
-            insertions.push((tokens.bytes(work.start).start, WATCH.concat()));
-            insertions.push((tokens.bytes(work.end - 1).end, rest));
+    let mut candidates = Vec::new();
+    for call in scopes.calls(|_| has_transactions) {
+        candidates.extend(passed_work(&scopes, call).into_iter().map(|work| (call, work)));
+    }
+    let members = tokens.all().filter(|at| has_transactions && is_member_work(tokens, *at));
+    candidates.extend(members.map(|at| (at, tokens.expression(at))));
+    for (at, work) in candidates.into_iter().filter(|(at, _)| !source.allows_change(*at)) {
+        let Some((file, line)) = source.place(at) else { continue };
+        let place = serde_json::json!(format!("{file}:{line}"));
+        let variables = getters(&source, &scopes, work.clone());
+        if variables.is_empty() && tokens.text(at) != "transact" {
+            continue;
         }
+        let rest = format!(", {place}, {{ {variables}}})");
+        insertions.push((tokens.bytes(work.start).start, WATCH.concat()));
+        insertions.push((tokens.bytes(work.end - 1).end, rest));
     }
     tokens.script_with(insertions)
 }
@@ -72,11 +74,25 @@ fn passed_work(scopes: &Scopes<'_>, call: usize) -> Vec<Range<usize>> {
 
 fn may_transact(tokens: &Tokens<'_>, call: usize) -> bool {
     let name = tokens.text(call);
-    let lacks_flow = |it: &str| is_among("apply feature query transact", it);
     name.ends_with(|it: char| it.is_alphanumeric() || "_$)].".contains(it))
         && !name.starts_with("__")
         && !is_among(PLAIN_CALLS, name)
-        && !tokens.parents(call + 2).any(|at| lacks_flow(tokens.before(at)))
+        && may_have_flow(tokens, call + 2)
+}
+
+/// Returns true at an arrow function in an object or an array, as in a list of steps.
+fn is_member_work(tokens: &Tokens<'_>, at: usize) -> bool {
+    let is_member = || match tokens.before(at) {
+        ":" => is_among("{ ,", tokens.before(at - 2)),
+        "[" | "," => tokens.parents(at).next().is_some_and(|it| tokens.text(it) == "["),
+        _ => false,
+    };
+    let is_arrow = tokens.text(at) == "(" && tokens.text(tokens.after(at)) == "=>";
+    is_arrow && is_member() && may_have_flow(tokens, at)
+}
+
+fn may_have_flow(tokens: &Tokens<'_>, at: usize) -> bool {
+    !tokens.parents(at).any(|it| is_among("apply feature query transact", tokens.before(it)))
 }
 
 fn getters(source: &SourceLines<'_>, scopes: &Scopes<'_>, mut work: Range<usize>) -> String {
