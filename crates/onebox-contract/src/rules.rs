@@ -22,8 +22,8 @@ use self::check::{Checker, Part};
 pub use self::findings::{Finding, findings};
 use self::mask::Mask;
 use self::plan::Plan;
-use crate::{Edition, options};
 use crate::routes::{Binding, Template, field_path};
+use crate::{Edition, options};
 
 /// The rules for the requests of one method.
 pub struct Rules {

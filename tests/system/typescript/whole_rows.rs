@@ -91,7 +91,9 @@ fn edition_2026_writes_a_partial_row_and_warns() {
     let checked = project.command(&[]).arg("check").output().unwrap();
     let warnings = String::from_utf8_lossy(&checked.stderr);
     assert!(checked.status.success(), "{warnings}");
-    let lines = (1..15).filter(|line| warnings.contains(&format!("src/write.ts:{line}: an omit")));
+    let lines = (1..15).filter(|line| {
+        warnings.contains(&format!("src/write.ts:{line}: edition 2027 needs whole"))
+    });
     assert_eq!(Vec::from_iter(lines), [9, 10, 11], "{warnings}");
     let partial = [
         ("forgetsCode", Ok("id=1 code= expires=9 cents=5")),
