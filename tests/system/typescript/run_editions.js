@@ -274,17 +274,34 @@ const cases = {
   unawaitedSibling: () => nap().then(() => Promise.all([notify(), soldOut()])),
   // lateRefund |  | refunded | NOT_FOUND
   lateRefund: () => nap().then(() => Promise.all([call().then(ship), soldOut()])),
-  // rethrows |  | refunded | ABORTED
-  rethrows: () => cancelDuring(ship),
-  // begunCatch |  | found refunded | ABORTED
-  async begunCatch() {
-    await decline().catch(async (error) => {
-      cancel();
-      await call("found");
-      await call("refunded");
+  // dunning | cancel |  | ABORTED
+  async dunning() {
+    try {
+      await soldOut();
+    } catch (error) {
+      await flow.sleep(hours(1));
+      await call("fee");
       throw error;
-    });
+    }
   },
+  // invented | cancel |  | ABORTED
+  async invented() {
+    const vote = () => approval().catch(() => "silent");
+    const waits = [Promise.allSettled([beat()]), Promise.all([vote()]), Promise.race([vote()])];
+    await Promise.all(waits.map(async (wait) => note(String(await wait))));
+  },
+  // lateFirst |  | paid refunded | NOT_FOUND
+  async lateFirst() {
+    await nap();
+    const charge = async () => {
+      await call();
+      await flow.first({ paid: call("paid"), late: flow.sleep(hours(1)) });
+      flow.compensate(() => call("refunded"));
+    };
+    await Promise.all([charge(), soldOut()]);
+  },
+  // caughtAll |  | shipped | done
+  caughtAll: () => Promise.all([nap().then(() => call("shipped")), soldOut()]).catch(() => {}),
   // recursion |  | declined | ABORTED
   async recursion() {
     const charge = async (left = 3) => {

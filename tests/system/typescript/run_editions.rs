@@ -114,4 +114,8 @@ fn the_check_names_lost_changes_and_skipped_blocks() {
         "async function* all() { try { await flow.sleep(1n); } finally { flow.now(); } }";
     project.edit(SOURCE, TRANSACTIONS, generator);
     check_error(project.run("check"), &format!("async generator:\n  {SOURCE}:"));
+
+    let refund = "try { await flow.call(Charge, {}); } catch { await flow.call(Note, {}); }";
+    project.edit(SOURCE, generator, &format!("{generator} {refund}"));
+    check_error(project.run("check"), &format!("use flow.compensate:\n  {SOURCE}:"));
 }

@@ -17,12 +17,18 @@ const RETURN_THE_VALUE: &str = "Return the value in a message of the schema, and
     outside:\n  \
     total = flow.transact(\"read\", Total, (tx) => ({ value: … })).value;";
 
-/// Returns the error with which the check fails, if any.
+/// Prints the warnings, and returns the error with which the check fails, if any.
 pub(crate) fn error_of_workflows(program: &Program) -> Option<String> {
     if program.schema.edition < Edition::E2027 || !program.has_workflows() {
         return None;
     }
     let source = SourceLines::of(&program.script, &program.source_map)?;
+    if let Some(lines) = own_lines(&source, catches_with_calls(&source.tokens)) {
+        eprintln!(
+            "warning: a cancellation skips the calls of a `catch`; if they undo earlier work, use \
+             flow.compensate:{lines}"
+        );
+    }
     if let Some(lines) = own_lines(&source, lost_changes(&source)) {
         return Some(format!("{LOST_CHANGE}:{lines}\n{RETURN_THE_VALUE}\n{ALLOW_ADVICE}"));
     }
@@ -60,6 +66,26 @@ fn own_lines(source: &SourceLines<'_>, found: Vec<usize>) -> Option<String> {
     let places = BTreeSet::from_iter(found.into_iter().filter_map(|at| source.place(at)));
     let lines = String::from_iter(places.iter().map(|(file, line)| format!("\n  {file}:{line}")));
     (!lines.is_empty()).then_some(lines)
+}
+
+/// Returns each `catch` that may make a call, in a function that registers no compensation. Only the
+/// author can tell a refund, which must follow a cancellation, from a retry, which must not.
+fn catches_with_calls(tokens: &Tokens<'_>) -> Vec<usize> {
+    let may_call = |at: usize| match tokens.text(at) {
+        "yield" => !matches!(tokens.text(at + 3), "sleep" | "sleepUntil" | "signal"),
+        _ => tokens.has(at, &["flow", ".", "call"]),
+    };
+    let compensates = |call: usize| {
+        (call..tokens.after(call)).any(|at| matches!(tokens.text(at), "compensate" | "undoWith"))
+    };
+    let is_found = |&at: &usize| {
+        let has_binding = tokens.before(at) != "." && tokens.text(at + 1) == "(";
+        let handler = if has_binding { tokens.after(at + 1) } else { at + 1 };
+        let mut functions =
+            tokens.parents(at).filter(|it| tokens.before(*it).starts_with("__async"));
+        (handler..tokens.after(handler)).any(may_call) && !functions.any(compensates)
+    };
+    tokens.all().filter(|at| tokens.text(*at) == "catch").filter(is_found).collect()
 }
 
 /// A cancellation can interrupt only a statement that waits.

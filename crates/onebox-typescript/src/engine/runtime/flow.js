@@ -158,6 +158,11 @@ function checkIsStep(step) {
 /** @param {Step[]} steps @param {(winner: number, result: Settled) => Settled} finish */
 function race(steps, finish) {
   for (const step of steps) step.isDetached = true;
+  // A wait that has not begun must not hide the result of a call that is sent.
+  if (steps.some((step) => step.isCall)) {
+    const never = () => undefined;
+    steps = steps.map((step) => (step instanceof AbortedStep ? new Step(never, never) : step));
+  }
   const poll = () => {
     const winner = earliest(steps);
     const result = steps[winner]?.poll();
@@ -277,7 +282,7 @@ function isExpectedCall({ isCall, owner }) {
 
 /** Returns true for the sleep of a forgotten helper. @param {Wait} wait */
 function isExpectedSleep({ isSleep, owner }) {
-  return isSleep && !!owner && !isStopped(owner) && !isAbandoned(owner) && !isUnobserved(owner);
+  return isSleep && !!owner && !isStopped(owner) && !hasLost(owner) && !isUnobserved(owner);
 }
 
 /** Runs the function, its cancellation or a compensation. @param {Code} code */

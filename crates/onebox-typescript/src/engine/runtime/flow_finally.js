@@ -131,7 +131,7 @@ function openBlocks() {
   return runningPromise?.blocks.filter((it) => it.isOpen) ?? [];
 }
 
-/** One execution of a `finally`, or of a `catch` that throws. Stored bundles call its methods. */
+/** One execution of a `finally` block. Stored bundles call its methods. */
 class CleanupBlock {
   isOpen = true;
   /** False if only `await helper` remains. */
@@ -260,7 +260,6 @@ function unwindAll(functions) {
 }
 
 api.beginFinally = () => new CleanupBlock();
-api.beginCatch = () => (isMuted() ? undefined : new CleanupBlock());
 root.CleanUp = () => {
   isCancelled = true;
   revokeContinuation?.();

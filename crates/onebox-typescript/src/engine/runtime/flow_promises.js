@@ -192,14 +192,13 @@ function constructTracked(kind, executor) {
   const created = new TrackedPromise(kind);
   if (kind === "constructed") created.deadlock = new Error(DEADLOCK);
   mayHaveLosers ||= kind !== "all";
-  // A loop around `allSettled` would otherwise begin aborted helpers forever.
-  const inheritsAbort = isStopped(created);
   let isResolved = false;
   const once = (/** @type {Code} */ settle) => (/** @type {Foreign} */ value) => {
     if (isResolved) return;
     isResolved = true;
     mayHaveLosers ||= settle === created.reject;
-    created.isAborted ||= inheritsAbort && created.sources.some((it) => it.isAborted);
+    // The code after `allSettled` would otherwise take a stopped helper for a failed one.
+    created.isAborted ||= isStopped(created) && created.sources.some((it) => it.isAborted);
     settle.call(created, value);
   };
   const resolve = once(created.resolve);
