@@ -192,13 +192,17 @@ function constructTracked(kind, executor) {
   const created = new TrackedPromise(kind);
   if (kind === "constructed") created.deadlock = new Error(DEADLOCK);
   mayHaveLosers ||= kind !== "all";
+  /** Lacks the later holder of a lock, whose stop only frees it. @type {TrackedPromise[]} */
+  let members = [];
+  const isOfStop = isStopped(created);
   let isResolved = false;
   const once = (/** @type {Code} */ settle) => (/** @type {Foreign} */ value) => {
     if (isResolved) return;
     isResolved = true;
     mayHaveLosers ||= settle === created.reject;
     // The code after `allSettled` would otherwise take a stopped helper for a failed one.
-    created.isAborted ||= isStopped(created) && created.sources.some((it) => it.isAborted);
+    const sources = isOfStop ? created.sources : members;
+    created.isAborted ||= isStopped(created) && sources.some((it) => it.isAborted);
     settle.call(created, value);
   };
   const resolve = once(created.resolve);
@@ -207,6 +211,7 @@ function constructTracked(kind, executor) {
   created.run(() => {
     constructedPromise = created;
     executor(...created.callbacks);
+    members = [...created.sources];
   });
   return created.native.promise;
 }
