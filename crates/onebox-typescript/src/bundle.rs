@@ -16,6 +16,7 @@ use onebox_service::function::services::{FORMAT_5_MAGIC, FORMAT_6_MAGIC};
 use prost::Message;
 
 use crate::limits::BUNDLE_CONTENT_BYTES_MAX;
+use crate::schema::LoadedSchema;
 
 const MAGIC: &[u8] = b"onebox service 1\n";
 
@@ -62,14 +63,14 @@ impl SchemaSource {
     }
 }
 
-fn needs_format_6(model: &Model) -> bool {
+pub(crate) fn needs_format_6(model: &Model) -> bool {
     model.names_edition()
         || model.methods.iter().any(|it| it.timer_key().is_some() || it.names_published_fields())
         || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.has_optional_field())
         || model.imports.iter().any(needs_format_6)
 }
 
-fn needs_format_5(model: &Model) -> bool {
+pub(crate) fn needs_format_5(model: &Model) -> bool {
     let mut indexes = model.tables.iter().flat_map(|table| &table.indexes);
     indexes.any(|index| index.unique && index.since_version > 1) || model.has_personal_fields()
 }
@@ -91,10 +92,11 @@ impl Bundle {
 
     /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
     fn magic(&self) -> &'static [u8] {
-        let model = self.schema.check().ok().map(|checked| checked.model);
-        if model.as_ref().is_some_and(needs_format_6) {
+        // The build has loaded the schema, so this does not parse it again.
+        let schema = LoadedSchema::of(&self.schema, None).ok();
+        if schema.is_some_and(|it| it.needs_format_6) {
             FORMAT_6_MAGIC
-        } else if self.runtimes.is_empty() && !model.as_ref().is_some_and(needs_format_5) {
+        } else if self.runtimes.is_empty() && !schema.is_some_and(|it| it.needs_format_5) {
             MAGIC
         } else {
             FORMAT_5_MAGIC

@@ -27,7 +27,7 @@ use onebox_service::{Code, EventId, EventInfo, Refusal, RefusalInfo, Schema};
 use self::method::Method;
 use self::table::Table;
 use self::target::Target;
-use crate::bundle::SchemaSource;
+use crate::bundle::{SchemaSource, needs_format_5, needs_format_6};
 use crate::message::Value;
 use crate::message::rules::display;
 use crate::message::shape::{ShapeRef, Shapes};
@@ -40,6 +40,8 @@ pub(crate) struct LoadedSchema {
     /// See [`Model::edition_since_version`].
     pub(crate) edition_since_version: u32,
     pub(crate) versions: RangeInclusive<u32>,
+    pub(crate) needs_format_5: bool,
+    pub(crate) needs_format_6: bool,
     pub(crate) has_json_numbers: bool,
     pub(crate) rules: Option<ContractRules>,
     pub(crate) personal: Option<&'static PersonalFields>,
@@ -131,6 +133,8 @@ impl LoadedSchema {
             edition: model.edition,
             edition_since_version: model.edition_since_version,
             versions: model.versions.0..=model.versions.1,
+            needs_format_5: needs_format_5(&model),
+            needs_format_6: needs_format_6(&model),
             has_json_numbers: model.json_numbers,
             followed: followed.collect(),
             methods: model.methods.iter().map(|it| Method::new(&model, it, &mut shapes)).collect(),
