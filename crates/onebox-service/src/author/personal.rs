@@ -10,6 +10,7 @@ pub(crate) mod descriptors;
 pub(crate) mod encoding;
 pub(crate) mod envelope;
 pub(crate) mod fields;
+pub(crate) mod legacy;
 pub(crate) mod owners;
 pub(crate) mod rows;
 pub(crate) mod sealer;

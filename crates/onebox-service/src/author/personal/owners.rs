@@ -1,12 +1,10 @@
-//! Finds the persons of a value whose message names none, such as the request of a sign-up.
+//! Lists the personal values that a request has read or recorded, with their persons.
 //!
-//! The evidence is the personal values that the same request has read or recorded. Values are
-//! compared without surrounding white space and the case of ASCII letters.
+//! Values are compared without surrounding white space and the case of ASCII letters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::encoding::{self, Value};
 use super::fields::PersonalFields;
 
 /// Persons for whom one value is sealed, if its message names none. Each erasure removes the value.
@@ -19,7 +17,7 @@ const OMITTED: &str = "(personal)";
 #[derive(Default)]
 pub(crate) struct Owners {
     /// The persons of each value. Empty while none is known.
-    values: BTreeMap<Vec<u8>, BTreeSet<String>>,
+    pub(super) values: BTreeMap<Vec<u8>, BTreeSet<String>>,
     /// All persons that the request has met.
     pub(crate) persons: BTreeSet<String>,
     /// The persons that the reply of the current message or call names.
@@ -58,42 +56,6 @@ impl Owners {
         self.quotes(text).next().is_some()
     }
 
-    /// Returns the persons of an equal value, or else all persons. Empty if these are too many.
-    pub(crate) fn of(&self, value: &[u8]) -> Vec<String> {
-        let equal = self.values.get(&normalized(value)).filter(|it| !it.is_empty());
-        self.select(equal.unwrap_or(&self.persons))
-    }
-
-    /// Returns the known persons whose ids are outermost fields of a message of unknown type.
-    pub(super) fn named_in(&self, message: &[u8]) -> BTreeSet<String> {
-        let ids = encoding::fields(message).filter_map(|(_, value)| match value {
-            Value::Number(id) => self.persons.get(id.to_string().as_str()),
-            Value::Delimited(id) => self.persons.get(str::from_utf8(id).ok()?),
-        });
-        ids.cloned().collect()
-    }
-
-    /// Returns those of these persons who have an equal value. Empty if they are too many.
-    pub(super) fn among(&self, persons: &BTreeSet<String>, value: &[u8]) -> Vec<String> {
-        let Some(equal) = self.values.get(&normalized(value)) else { return Vec::new() };
-        self.select(&(equal & persons))
-    }
-
-    /// Like [`Owners::of`], but also searches the value for known ones, which is slow.
-    pub(super) fn of_derived(&self, value: &[u8]) -> Vec<String> {
-        if self.values.get(&normalized(value)).is_some_and(|it| !it.is_empty()) {
-            return self.of(value);
-        }
-        let quoted = BTreeSet::from_iter(self.quotes(value).flat_map(|it| it.1).cloned());
-        self.select(if quoted.is_empty() { &self.persons } else { &quoted })
-    }
-
-    pub(crate) fn select(&self, candidates: &BTreeSet<String>) -> Vec<String> {
-        let is_preferred = !self.preferred.is_empty() && self.preferred.is_subset(candidates);
-        let persons = if is_preferred { &self.preferred } else { candidates };
-        if persons.len() > OWNERS_MAX { Vec::new() } else { persons.iter().cloned().collect() }
-    }
-
     /// Returns a text without the known values.
     pub(crate) fn scrub(&self, text: &str) -> String {
         let mut ranges = Vec::from_iter(self.quotes(text.as_bytes()).map(|(range, _)| range));
@@ -111,7 +73,7 @@ impl Owners {
     }
 
     /// Finds the known values that stand in a text as whole words.
-    fn quotes<'o>(
+    pub(super) fn quotes<'o>(
         &'o self,
         text: &'o [u8],
     ) -> impl Iterator<Item = (Range<usize>, &'o BTreeSet<String>)> {
@@ -133,6 +95,6 @@ impl Owners {
     }
 }
 
-fn normalized(value: &[u8]) -> Vec<u8> {
+pub(super) fn normalized(value: &[u8]) -> Vec<u8> {
     value.trim_ascii().to_ascii_lowercase()
 }

@@ -9,17 +9,16 @@ use std::fmt;
 
 use prost::Message;
 
-use super::encoding::{Edit, Value, is_message, rewrite};
+use super::encoding::{Edit, Value};
 use super::envelope::{Header, OpenedValue, SealedValue, is_envelope};
 use super::fields::PersonalFields;
+use super::legacy::STAND_IN;
 use super::owners::{OWNERS_MAX, Owners};
 use crate::person::{Opened, Persons, SealError, person_of};
 use crate::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, format, version};
 
 /// Bytes that the sealing of personal values adds to a request, a response or a message.
 pub const SEALING_BYTES_MAX: usize = 256 * 1024;
-/// Replaces the erased values of a workflow that takes other steps with empty ones.
-const STAND_IN: &[u8] = b"erased@erased.invalid";
 
 /// The reason why a message is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +55,7 @@ pub struct Sealer {
     /// The personal values that `apply` has received, and may copy.
     pub(super) copyable: BTreeSet<Vec<u8>>,
     /// The values from before their mark in the rows that the request has read.
-    unsealed: BTreeSet<Vec<u8>>,
+    pub(super) unsealed: BTreeSet<Vec<u8>>,
     keys: Option<Persons>,
     has_format: bool,
 }
@@ -345,80 +344,6 @@ impl Sealer {
         Ok((!header.values.is_empty()).then(|| header.wrap(&message)))
     }
 
-    /// Seals each text that has a personal value of the request, in a message of unknown type.
-    pub(crate) fn seal_untyped(
-        &mut self,
-        space: &dyn Keyspace,
-        clear: Vec<u8>,
-    ) -> Result<Vec<u8>, Failure> {
-        let mut header = Header::default();
-        let message = self.seal_copies(space, &clear, &mut Vec::new(), &mut header)?;
-        Ok(message.map_or(clear, |message| header.wrap(&message)))
-    }
-
-    fn seal_copies(
-        &mut self,
-        space: &dyn Keyspace,
-        clear: &[u8],
-        path: &mut Vec<u32>,
-        header: &mut Header,
-    ) -> Result<Option<Vec<u8>>, Failure> {
-        let named = self.owners.named_in(clear);
-        rewrite(clear, path, |path, _, value| {
-            if value.is_empty() {
-                return Ok(Edit::Keep);
-            }
-            if !self.owners.is_known(value) {
-                if is_message(value)
-                    && let Some(inner) = self.seal_copies(space, value, path, header)?
-                {
-                    return Ok(Edit::Set(inner));
-                }
-                if !self.owners.is_quoted_in(value) {
-                    return Ok(Edit::Keep);
-                }
-            }
-            // Several persons can have this value. The id beside it selects its owner.
-            let mut owners = self.owners.among(&named, value);
-            if owners.is_empty() {
-                owners = self.needed_owners(value, "the result of a transaction")?;
-            }
-            if owners.is_empty() && self.may_have_older_values() {
-                return Ok(Edit::Keep);
-            }
-            let sealed = self.seal_value(space, value, &owners)?;
-            header.values.push(SealedValue { path: path.clone(), has_presence: true, ..sealed });
-            Ok(Edit::Set(Vec::new()))
-        })
-    }
-
-    fn needed_owners(&self, value: &[u8], place: &str) -> Result<Vec<String>, Failure> {
-        let owners = self.owners.of_derived(value);
-        if owners.is_empty() && !self.has_only_erased_persons() && !self.may_have_older_values() {
-            return Err(unknown_person(place));
-        }
-        Ok(owners)
-    }
-
-    /// Returns true if the request has read a row from before a mark, or if its timer or its run may
-    /// be that old. Such work must continue, although no token names its persons.
-    pub(crate) fn may_have_older_values(&self) -> bool {
-        let is_stored_work =
-            self.after_erasure != AfterErasure::Refuse && !self.has_missed_values();
-        self.owners.persons.is_empty() && (is_stored_work || !self.unsealed.is_empty())
-    }
-
-    /// Returns true if a call concerns values from before their mark. Only then may its result stay
-    /// clear.
-    pub(crate) fn is_about_older_values(&self, name: &str, request: &[u8]) -> bool {
-        self.may_have_older_values()
-            && (!self.unsealed.is_empty() || *self.fields.blank(name, request) != *request)
-    }
-
-    pub(crate) fn has_only_erased_persons(&self) -> bool {
-        self.owners.persons.is_empty() && self.has_missed_values() && self.unsealed.is_empty()
-    }
-
     /// Seals a value for all of its owners. Omits it if it has none, or if one is erased.
     pub(crate) fn seal_value(
         &mut self,
@@ -467,14 +392,6 @@ pub(crate) fn unnamed_person(field: &str) -> Failure {
     Failure::Bug(format!(
         "{field} has a personal value, but its message names no person; set a field with \
          `(onebox.field).person` to an id that is not 0 or empty"
-    ))
-}
-
-pub(crate) fn unknown_person(place: &str) -> Failure {
-    Failure::Bug(format!(
-        "cannot seal {place}: the request has met no person, or more than {OWNERS_MAX}; set a \
-         field with `(onebox.field).person` in the message or in its reply (see \
-         docs/build/personal-data.md)"
     ))
 }
 

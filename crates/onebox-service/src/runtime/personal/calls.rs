@@ -9,7 +9,8 @@ use prost::Message;
 
 use super::{OWNERS_MAX, Sealer, identity, is_envelope, open_stored};
 use crate::author::personal::envelope::Header;
-use crate::author::personal::sealer::{Purpose, unknown_person};
+use crate::author::personal::legacy::unknown_person;
+use crate::author::personal::sealer::Purpose;
 use crate::person::Persons;
 use crate::platform::message::{MessageSent, RETURNED, Receipt, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, HttpCall};
