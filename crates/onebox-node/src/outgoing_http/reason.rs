@@ -3,7 +3,7 @@
 //! Invariant: JSON stays valid JSON within the limit of a reason, because services parse it.
 
 use onebox_replica::capabilities::deliveries::dispatcher::CALL_REASON_BYTES_MAX;
-use prost_reflect::{DynamicMessage, MessageDescriptor};
+use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use super::call_response::with_named_list;
@@ -19,12 +19,14 @@ pub(super) fn of_body(text: String) -> String {
     serde_json::from_str(&text).map_or(text, shortened)
 }
 
-/// Returns an object with those fields of the message that have the declared types.
+/// Returns an object with those fields of the message that have the declared types, and are not
+/// personal.
 pub(super) fn of_fields(text: &str, message: Option<MessageDescriptor>) -> String {
     let fields = message.and_then(|message| {
         let mut json = with_named_list(text.parse().ok()?, &message);
         onebox_gateway::keep_declared(&message, &mut json).ok()?;
         remove_mistyped(&message, &mut json);
+        hide_personal(&message, &mut json);
         Some(json).filter(Value::is_object)
     });
     fields.map_or_else(|| "{}".to_owned(), shortened)
@@ -46,6 +48,37 @@ fn remove_mistyped(message: &MessageDescriptor, json: &mut Value) {
         }),
         _ => {}
     }
+}
+
+/// A reason is stored in clear text, so no erasure would reach the value of a personal field.
+fn hide_personal(message: &MessageDescriptor, json: &mut Value) {
+    match json {
+        Value::Array(items) => items.iter_mut().for_each(|item| hide_personal(message, item)),
+        Value::Object(members) if message.is_map_entry() => {
+            if let Some(inner) = message.map_entry_value_field().kind().as_message() {
+                members.values_mut().for_each(|value| hide_personal(inner, value));
+            }
+        }
+        Value::Object(members) => members.retain(|name, value| {
+            let field =
+                message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name));
+            if let Some(inner) = field.as_ref().and_then(|it| it.kind().as_message().cloned()) {
+                hide_personal(&inner, value);
+            }
+            !field.is_some_and(|field| is_personal(&field))
+        }),
+        _ => {}
+    }
+}
+
+fn is_personal(field: &FieldDescriptor) -> bool {
+    let Some(extension) = field.parent_pool().get_extension_by_name("onebox.field") else {
+        return false;
+    };
+    let options = field.options();
+    let marks = options.get_extension(&extension);
+    let mark = marks.as_message().and_then(|marks| marks.get_field_by_name("personal"));
+    mark.is_some_and(|mark| mark.as_bool() == Some(true))
 }
 
 fn shortened(json: Value) -> String {
