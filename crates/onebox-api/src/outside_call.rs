@@ -82,6 +82,8 @@ pub struct CallDeclaration {
     pub times: Times,
     /// The field that is the whole body, or empty.
     pub body: &'static str,
+    /// The fields that the endpoint does not receive.
+    pub omit: &'static [&'static str],
     /// The full names of the fields that declare a `json_name`.
     pub with_json_name: &'static [&'static str],
 }
@@ -108,7 +110,9 @@ impl CallDeclaration {
     pub fn http_call(&self, request: &DynamicMessage) -> Result<HttpCall, String> {
         let mut path = self.filled_path(request)?;
         let templates = self.headers.concat() + self.path;
-        let fields = self.object(request, &|name| templates.contains(&format!("{{{name}}}")))?;
+        let is_elsewhere = |name: &str| templates.contains(&format!("{{{name}}}"));
+        let fields =
+            self.object(request, &|name| is_elsewhere(name) || self.omit.contains(&name))?;
         let (content_type, body) = match self.verb {
             "GET" | "DELETE" => {
                 let query = form(&fields, self.lists)?;

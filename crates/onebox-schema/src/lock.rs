@@ -159,6 +159,8 @@ pub(crate) struct LockedField {
     pub(crate) label: String,
     pub(crate) new_id: bool,
     pub(crate) personal: bool,
+    /// The option `person_kind`, or empty.
+    pub(crate) person_kind: String,
     pub(crate) api: FieldApi,
 }
 
@@ -401,6 +403,7 @@ impl Lock {
             label,
             new_id: options::field(field).new_id,
             personal: options::field(field).personal,
+            person_kind: options::field(field).person_kind,
             api: field_api(field),
         }
     }

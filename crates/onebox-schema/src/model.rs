@@ -23,6 +23,7 @@ mod key_fields;
 mod messages;
 mod migrations;
 pub(crate) mod names;
+pub(crate) mod owners;
 mod personal;
 mod prepared;
 pub(crate) mod published_fields;
@@ -344,6 +345,7 @@ fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaE
     migrations::check(&model, &mut errors);
     secrets::check(&model, &mut errors);
     personal::check(&model, &mut errors);
+    owners::check(&model, &mut errors);
     prepared::check(&model, &mut errors);
     functions::check(&model, &mut errors);
     retired::check(&model, &mut errors);

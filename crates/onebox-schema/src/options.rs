@@ -39,6 +39,7 @@ impl FieldOptions {
             personal: false,
             person: false,
             personal_since: 0,
+            person_kind: String::new(),
             prepared: false,
             since_version: 0,
             public_name: String::new(),
@@ -100,8 +101,11 @@ pub(crate) fn enum_value(value: &EnumValueDescriptor) -> NameOptions {
     option(&value.options(), "onebox.enum_value").unwrap_or_default()
 }
 
+/// `person` is also set for a field with `person_kind`.
 pub fn field(field: &FieldDescriptor) -> FieldOptions {
-    option(&field.options(), "onebox.field").unwrap_or_default()
+    let mut options: FieldOptions = option(&field.options(), "onebox.field").unwrap_or_default();
+    options.person |= !options.person_kind.is_empty();
+    options
 }
 
 /// Returns the option `name`, or `None` if it is not set or if the schema does not import

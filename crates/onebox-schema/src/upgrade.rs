@@ -89,6 +89,12 @@ impl SchemaFiles {
             let mut edits = self.edit_options(&model, since_version, &mut proto);
             edits.extend(timers::declare(self, &model, &mut proto)?);
             edits.extend(name_published_fields(&model, &mut proto));
+            if proto.name_person_kinds() > 0 {
+                let why = "that kind keeps the ids and keys of the stored persons";
+                edits.push(format!(
+                    "replaced `person` by `person_kind = \"person\"`, because {why}"
+                ));
+            }
             changes.extend(edits.iter().map(|edit| format!("{name}: {edit}")));
         }
         let next = self.check(Some((&name, proto.text())), Some(&lock))?.lock;

@@ -6,8 +6,10 @@ use onebox_service::dialogue::SpecStep;
 use onebox_service::personal::{PersonalFields, Sealer};
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::{
-    EncodedEvent, EventId, Failure, Fault, Keyspace, Service, TenantId, keyspace,
+    EncodedEvent, Event, EventId, Failure, Fault, Keyspace, PersonErased, Service, TenantId,
+    keyspace, person,
 };
+use prost::Message;
 
 use crate::sandbox::TenantRows;
 
@@ -19,8 +21,33 @@ pub(crate) fn sealed<'e>(
     (id, clear): (EventId, Cow<'e, [u8]>),
 ) -> Result<(EventId, Cow<'e, [u8]>), Failure> {
     let Some(fields) = service.personal_fields() else { return Ok((id, clear)) };
+    if id == PersonErased::ID
+        && let Ok(PersonErased { person, .. }) = PersonErased::decode(&clear[..])
+    {
+        let (kind, id) = person::kind_and_id(&person);
+        let kind = (id != person || fields.kinds().len() > 1).then_some(kind);
+        let person = fields.person(kind, id).map_err(Failure::Refused)?;
+        return Ok((PersonErased::ID, Cow::Owned(PersonErased::new(person).encode_to_vec())));
+    }
     let sealed = Sealer::new(fields, tenant).seal_event(space, id, &clear)?;
     Ok((id, Cow::Owned(sealed.into_owned())))
+}
+
+/// Returns a recorded event as a spec states it: in clear text, and without the only kind of person.
+pub(crate) fn opened(
+    fields: &'static PersonalFields,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    (id, stored): (EventId, &[u8]),
+) -> Result<Vec<u8>, Fault> {
+    if id != PersonErased::ID {
+        return readable(fields.open_event(space, tenant, id, stored));
+    }
+    let mut erased = PersonErased::decode(stored).unwrap_or_default();
+    if fields.kinds().len() == 1 {
+        erased.person = person::kind_and_id(&erased.person).1.to_owned();
+    }
+    Ok(erased.encode_to_vec())
 }
 
 /// Returns rows that are equal in all tenants: in clear text, and without the index entries of
@@ -47,7 +74,7 @@ pub(crate) fn opened_rows(
     Ok(opened)
 }
 
-pub(crate) fn readable(opened: Result<Cow<'_, [u8]>, Failure>) -> Result<Vec<u8>, Fault> {
+fn readable(opened: Result<Cow<'_, [u8]>, Failure>) -> Result<Vec<u8>, Fault> {
     opened.map(Cow::into_owned).map_err(|failure| match failure {
         Failure::Fault(fault) => fault,
         Failure::Bug(_) | Failure::Refused(_) => panic!("a sandbox has stored {failure:?}"),

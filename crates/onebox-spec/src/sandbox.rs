@@ -508,8 +508,9 @@ impl Sandbox {
     fn recorded_events(&self, tenant: TenantId) -> Vec<EncodedEvent> {
         let recorded = self.executor.recorded().iter();
         let clear = |id, bytes: &[u8]| match self.service.personal_fields() {
-            Some(fields) => personal::readable(fields.open_event(self.state(), tenant, id, bytes))
-                .expect(IN_MEMORY),
+            Some(fields) => {
+                personal::opened(fields, self.state(), tenant, (id, bytes)).expect(IN_MEMORY)
+            }
             None => bytes.to_vec(),
         };
         recorded.map(|(event, bytes)| EncodedEvent { event, bytes: clear(event, bytes) }).collect()

@@ -12,6 +12,7 @@ mod catches;
 mod effects;
 mod flow;
 mod globals;
+mod handles;
 mod hooks;
 pub(crate) mod host;
 mod legacy;

@@ -5,6 +5,7 @@
 
 mod async_functions;
 mod built_ins;
+mod handle_check;
 mod identifiers;
 mod inputs;
 mod missing_globals;

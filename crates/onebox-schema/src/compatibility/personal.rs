@@ -1,4 +1,5 @@
-//! Checks changes of the mark `personal`. Code without the mark would show sealed values as text.
+//! Checks changes of the marks `personal` and `person_kind`. Code without the first would show sealed
+//! values as text, and an erasure would miss the values of another kind.
 
 use std::collections::BTreeSet;
 
@@ -6,6 +7,7 @@ use super::Comparison;
 use crate::declaration::Declaration;
 use crate::lock::{Lock, LockedField};
 use crate::model::Model;
+use crate::model::owners::FIRST_KIND;
 use crate::{SchemaError, options};
 
 /// Nodes of the release serve beside a new Rust build, so the build must not seal their events
@@ -70,6 +72,23 @@ fn has_marks(lock: &Lock, types: &BTreeSet<&str>) -> bool {
 }
 
 impl Comparison<'_> {
+    /// Returns the kind for which the old schema has sealed values. A lock of edition 2026 does not
+    /// list the fields with `person`.
+    fn stored_kind<'f>(&self, message: &str, [old, new]: [&'f LockedField; 2]) -> Option<&'f str> {
+        if !old.person_kind.is_empty() {
+            let is_first =
+                old.person_kind == FIRST_KIND && self.new.edition_since_version.is_none();
+            return (!is_first).then_some(&old.person_kind);
+        }
+        let was_sealed = !new.person_kind.is_empty()
+            && self.old.edition_since_version.is_none()
+            && has_marks(
+                self.old,
+                &self.old.types_in(self.old.messages.keys().filter(|it| *it == message)),
+            );
+        was_sealed.then_some(FIRST_KIND)
+    }
+
     /// A request keeps its mark, too, because `cancel` would not find its sealed timers.
     pub(super) fn check_kept_mark(
         &self,
@@ -77,8 +96,18 @@ impl Comparison<'_> {
         number: u32,
         [old, new]: [&LockedField; 2],
     ) -> Result<(), SchemaError> {
-        let stored = self.new.stored_messages();
-        if !old.personal || new.personal || !self.new.types_in(stored).contains(message) {
+        let is_stored = || self.new.types_in(self.new.stored_messages()).contains(message);
+        if let Some(kind) = self.stored_kind(message, [old, new])
+            && kind != new.person_kind
+            && is_stored()
+        {
+            return Err(self.field(message, number).error(format!(
+                "field `{}` of {message} has stored values of the person_kind {kind:?}, and an \
+                 erasure would miss them; write `(onebox.field).person_kind = {kind:?}`",
+                new.name
+            )));
+        }
+        if !old.personal || new.personal || !is_stored() {
             return Ok(());
         }
         Err(self.field(message, number).error(format!(

@@ -9,7 +9,15 @@ pub(crate) fn text(model: &Model, public: &Model) -> String {
     let text = |(call, public): (&OutsideCall, &OutsideCall)| {
         let OutsideCall { endpoint, verb, path, is_form, refusals, deadline_seconds, .. } = public;
         let OutsideCall {
-            headers, retry_header, retry_if, at_most_once, lists, times, body, ..
+            headers,
+            retry_header,
+            retry_if,
+            at_most_once,
+            lists,
+            times,
+            body,
+            omit,
+            ..
         } = public;
         let error = public.error.as_ref().map_or("", |error| error.full_name());
         let renamed = nested_fields(&call.request).into_iter().filter(declares_json_name);
@@ -25,7 +33,7 @@ pub(crate) fn text(model: &Model, public: &Model) -> String {
              error: {error:?}, headers: &{headers:?}, retry_header: {retry_header:?}, \
              retry_if: &{retry_if:?}, at_most_once: {at_most_once}, body: {body:?}, \
              lists: onebox_private::Lists::{lists:?}, times: onebox_private::CallTimes::{times:?}, \
-             with_json_name: &{renamed:?} }}.encode(&CALL_DESCRIPTORS, self)\n}}\n}}\n{parser}",
+             omit: &{omit:?}, with_json_name: &{renamed:?} }}.encode(&CALL_DESCRIPTORS, self)\n}}\n}}\n{parser}",
             parser = error_parser(model, call, error),
             request = model.rust_path(call.request.full_name()),
             response = model.rust_path(call.response.full_name()),

@@ -91,9 +91,11 @@ fn table_text(id: u32, table: &LockedTable) -> String {
 
 fn message_text(name: &str, message: &LockedMessage) -> String {
     let mut text = format!("message {name}");
-    for (number, LockedField { name, kind, label, new_id, personal, api }) in &message.fields {
+    for (number, field) in &message.fields {
+        let LockedField { name, kind, label, new_id, personal, person_kind, api } = field;
         let (new_id, api) = (flag(*new_id, "new_id"), api_text(api));
-        let personal = flag(*personal, "personal");
+        let mut personal = flag(*personal, "personal").to_string();
+        personal.extend((!person_kind.is_empty()).then(|| format!(" person_kind={person_kind}")));
         let _ = write!(text, "\n  {number} {name} {kind} {label}{new_id}{personal}{api}");
     }
     for (first, last) in &message.reserved {
@@ -304,8 +306,12 @@ impl LockReader {
                             ((*name).to_owned(), (*kind).to_owned(), (*label).to_owned());
                         let new_id = rest.first() == Some(&"new_id");
                         let personal = rest.first() == Some(&"personal");
-                        let api = parse_api(&rest[usize::from(new_id || personal)..])?;
-                        let field = LockedField { name, kind, label, new_id, personal, api };
+                        let rest = &rest[usize::from(new_id || personal)..];
+                        let of_person = rest.first().and_then(|it| it.strip_prefix("person_kind="));
+                        let api = parse_api(&rest[usize::from(of_person.is_some())..])?;
+                        let person_kind = of_person.unwrap_or_default().to_owned();
+                        let field =
+                            LockedField { name, kind, label, new_id, personal, person_kind, api };
                         unless_duplicate(message.fields.insert(number.parse().ok()?, field))
                     }
                     _ => None,

@@ -33,6 +33,7 @@ pub struct OutsideCall {
     pub lists: Lists,
     pub times: Times,
     pub body: String,
+    pub omit: Vec<String>,
 }
 
 /// Returns all calls, in declaration order.
@@ -116,6 +117,7 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
         lists,
         times,
         body: options.body,
+        omit: options.omit,
     };
     if options.lists.is_some() && call.has_json_body() {
         return Err("`lists` applies to forms and queries; remove it, or add `form: true`".into());
@@ -144,7 +146,17 @@ fn find_error(
 
 fn check_body(call: &OutsideCall) -> Result<(), String> {
     let templates = call.headers.concat() + &call.path;
-    let is_in_body = |it: &FieldDescriptor| !templates.contains(&format!("{{{}}}", it.name()));
+    let is_in_template = |name: &str| templates.contains(&format!("{{{name}}}"));
+    let is_invalid =
+        |it: &&String| call.request.get_field_by_name(it).is_none() || is_in_template(it);
+    if let Some(name) = call.omit.iter().find(is_invalid) {
+        return Err(format!(
+            "`omit` has {name:?}; name a field that is in neither the path nor a header"
+        ));
+    }
+    let is_in_body = |it: &FieldDescriptor| {
+        !is_in_template(it.name()) && call.omit.iter().all(|name| name != it.name())
+    };
     match &Vec::from_iter(call.request.fields().filter(is_in_body))[..] {
         _ if call.body.is_empty() => Ok(()),
         [only] if only.name() == call.body && call.has_json_body() => Ok(()),

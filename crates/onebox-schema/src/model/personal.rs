@@ -1,11 +1,11 @@
-//! Validates the fields marked `personal` and `person`.
+//! Validates the fields marked `personal`, and those that name a person.
 
 use std::collections::BTreeSet;
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use super::secrets::first_field;
-use super::{Method, Model, Table, inner_message, value_kind};
+use super::{Method, Model, Table, value_kind};
 use crate::declaration::Declaration;
 use crate::{SchemaError, keep, options};
 
@@ -20,16 +20,6 @@ impl Model {
 pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
     for field in model.messages.iter().flat_map(|message| message.fields()) {
         errors.extend(problem_of(model, &field).map(|problem| error(&field, problem)));
-    }
-    for event in &model.events {
-        errors.extend(without_person(&event.message, &mut BTreeSet::new()).map(|field| {
-            let problem = format!(
-                "is personal, but event {} does not name its person; mark the field with the id \
-                 `[(onebox.field).person = true]`",
-                event.message.name()
-            );
-            error(&field, &problem)
-        }));
     }
     for table in &model.tables {
         keep(check_table(model, table), errors);
@@ -72,22 +62,6 @@ fn problem_of(model: &Model, field: &FieldDescriptor) -> Option<&'static str> {
     })
 }
 
-/// Returns a personal field for which neither its message nor an enclosing one has a `person`.
-fn without_person(
-    message: &MessageDescriptor,
-    seen: &mut BTreeSet<String>,
-) -> Option<FieldDescriptor> {
-    if !seen.insert(message.full_name().to_owned())
-        || message.fields().any(|field| options::field(&field).person)
-    {
-        return None;
-    }
-    message.fields().find_map(|field| match options::field(&field).personal {
-        true => Some(field),
-        false => without_person(&inner_message(&field)?, seen),
-    })
-}
-
 fn check_table(model: &Model, table: &Table) -> Result<(), SchemaError> {
     for field in table.row.fields() {
         let is_personal = options::field(&field).personal;
@@ -123,6 +97,6 @@ fn check_function(model: &Model, method: &Method) -> Result<(), SchemaError> {
     Err(method.descriptor.option_error(options::METHOD, message))
 }
 
-fn error(field: &FieldDescriptor, problem: &str) -> SchemaError {
+pub(super) fn error(field: &FieldDescriptor, problem: &str) -> SchemaError {
     field.error(format!("field `{}` {problem}", field.name()))
 }

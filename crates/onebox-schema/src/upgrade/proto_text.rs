@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::tokens::{Token, has_words, level, split};
+use crate::model::owners::FIRST_KIND;
 
 const OPTIONS_FILE: &str = "onebox/options.proto";
 /// The template of edition 2026 has these comments above the options that the upgrade removes.
@@ -97,6 +98,23 @@ impl ProtoText {
             Some(_) => [left, right].concat(),
             None => [before, right].concat(),
         };
+    }
+
+    /// Replaces each mark `person` by the kind that keeps its ids and keys. Returns their number.
+    pub(super) fn name_person_kinds(&mut self) -> usize {
+        let tokens = split(&self.text);
+        let is_mark = |at: &usize| {
+            [":", "="].iter().any(|sign| has_words(&tokens, *at, &["person", sign, "true"]))
+        };
+        let marks = (1..tokens.len())
+            .filter(is_mark)
+            .map(|at| [at, at + 2].map(|it| tokens[it].start..tokens[it].end));
+        let marks = Vec::from_iter(marks);
+        for [name, value] in marks.iter().rev().cloned() {
+            self.text.replace_range(value, &format!("{FIRST_KIND:?}"));
+            self.text.replace_range(name, "person_kind");
+        }
+        marks.len()
     }
 
     pub(super) fn import_options(&mut self) {

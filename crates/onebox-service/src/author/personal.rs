@@ -4,12 +4,14 @@
 //! can copy it. Every other stored message is an `envelope`, which opens without a schema.
 //!
 //! Reading order: `fields` finds the values with the help of `descriptors` and `encoding`, `sealer`
-//! seals them for one request, `owners` finds their persons, and `rows` guards the tables.
+//! seals them for one request, `rows` guards the tables, and `handles` the bodies of workflows.
+//! `owners` lists the values that a request has met, from which `legacy` guesses undeclared owners.
 
 pub(crate) mod descriptors;
 pub(crate) mod encoding;
 pub(crate) mod envelope;
 pub(crate) mod fields;
+pub(crate) mod handles;
 pub(crate) mod legacy;
 pub(crate) mod owners;
 pub(crate) mod rows;

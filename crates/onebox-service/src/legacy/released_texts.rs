@@ -80,7 +80,10 @@ fn has_words(reason: Reason, message: &str) -> bool {
                 || message.ends_with("is partly forgotten; run `imports forget` again")
                 || message.ends_with("do the same, or its rows would take effect again")
         }
-        Reason::ValueTaken | Reason::IndexLoading | Reason::CallKeysUncertain => false,
+        Reason::ValueTaken
+        | Reason::IndexLoading
+        | Reason::CallKeysUncertain
+        | Reason::CallOfErasedPerson => false,
         Reason::KeyTooLong => begins("a value in the request is too long for a table key"),
     }
 }

@@ -101,7 +101,7 @@ pub struct Run {
     /// The compensations that the function has registered. Always 0 in a run of format 4.
     #[prost(uint32, tag = "19")]
     pub compensations: u32,
-    /// True if the run is parked because a restore may have swapped the keys of its calls.
+    /// True if the run is parked because a restore or an erasure may have swapped its steps' persons.
     #[prost(bool, tag = "20")]
     pub has_uncertain_keys: bool,
     /// The time of the restore after which an operator has accepted these keys, in microseconds.
@@ -111,6 +111,9 @@ pub struct Run {
     /// for edition 2026 and for Rust. Another value needs format 6, like the bundle that writes it.
     #[prost(uint32, tag = "22")]
     pub edition: u32,
+    /// The function sees handles in place of personal values. Needs format 6.
+    #[prost(bool, tag = "23")]
+    pub has_handles: bool,
 }
 
 /// The kind of an entry. An *input* comes from outside, and a *step* from the function.

@@ -24,7 +24,7 @@ pub const OUTSIDE_CALL_BYTES_MAX: usize = 256 * 1024;
 pub const WAITING_OUTSIDE_CALLS_MAX: u64 = 10_000_000;
 
 /// A message with the option `(onebox.call)`. Generated code implements this trait.
-pub trait EndpointRequest: Message + Sized {
+pub trait EndpointRequest: Message + Default {
     /// The full name of the request.
     const FULL_NAME: &'static str;
     /// The name of the endpoint in the settings.

@@ -10,16 +10,16 @@ use prost::Message;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::person::{self, Persons};
 use crate::storage::row_numbers::UNLISTED_KEY;
-use crate::values::failure::{Abort, or_abort};
+use crate::values::failure::{Abort, or_abort, or_fail};
 use crate::{
-    Apply, Code, Fault, Format, KeyspaceMut, Read, Refusal, Resource, Rows, TenantId, Time, Tx,
-    format,
+    Apply, Code, Failure, Fault, Format, KeyspaceMut, Read, Refusal, Resource, Rows, TenantId,
+    Time, Tx, format,
 };
 
 /// The event that erases a person.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PersonErased {
-    /// The id of the person.
+    /// The id of the person, after its kind.
     #[prost(string, tag = "1")]
     pub person: String,
     /// The address of the key in the keyring. Absent without a keyring, and so in specs.
@@ -31,6 +31,11 @@ impl PersonErased {
     /// Returns the event that [`Tx::erase_person`] records in a spec.
     pub fn new(person: impl Display) -> PersonErased {
         PersonErased { person: person.to_string(), address: None }
+    }
+
+    /// Like [`PersonErased::new`], in a schema with several kinds of persons.
+    pub fn of_kind(kind: &str, id: impl Display) -> PersonErased {
+        PersonErased::new(person::of_kind(kind, &id.to_string()))
     }
 
     /// Writes the rows of the erasure. A repetition keeps the first time.
@@ -66,8 +71,46 @@ impl Tx<'_> {
     /// on, and accept no new values. After the commit, the nodes destroy the key of the person.
     ///
     /// A repetition records nothing. Pass an id of the type `bytes` in lowercase hexadecimal.
-    pub fn erase_person(&mut self, person: impl Display) {
-        let person = person.to_string();
+    ///
+    /// # Panics
+    /// If the schema has several kinds of persons.
+    pub fn erase_person(&mut self, id: impl Display) {
+        self.erase_identified(self.identify_person(None, &id));
+    }
+
+    /// Like [`Tx::erase_person`], with the `person_kind` of the id.
+    ///
+    /// # Panics
+    /// If the schema lacks the kind.
+    pub fn erase_person_of_kind(&mut self, kind: &str, id: impl Display) {
+        self.erase_identified(self.identify_person(Some(kind), &id));
+    }
+
+    /// Returns true if a person of this tenant is erased.
+    ///
+    /// # Panics
+    /// If the schema has several kinds of persons.
+    pub fn is_person_erased(&self, id: impl Display) -> bool {
+        self.is_identified_erased(&self.identify_person(None, &id))
+    }
+
+    /// Like [`Tx::is_person_erased`], with the `person_kind` of the id.
+    ///
+    /// # Panics
+    /// If the schema lacks the kind.
+    pub fn is_person_of_kind_erased(&self, kind: &str, id: impl Display) -> bool {
+        self.is_identified_erased(&self.identify_person(Some(kind), &id))
+    }
+
+    fn identify_person(&self, kind: Option<&str>, id: &dyn Display) -> String {
+        let id = id.to_string();
+        let person = self.with_sealer(|sealer, _| Ok(sealer.fields.person(kind, &id)));
+        let without_marks = || Ok(kind.map_or_else(|| id.clone(), |it| person::of_kind(it, &id)));
+        or_fail(person.unwrap_or_else(without_marks).map_err(|it| Failure::Bug(it.message)))
+    }
+
+    fn erase_identified(&mut self, person: String) {
+        self.with_sealer(|sealer, space| sealer.require_format_of(space, &person));
         let space = self.keyspace();
         let has_format = or_abort(format::active(space))
             .require(Format::V5, "the erasure of a person")
@@ -82,11 +125,9 @@ impl Tx<'_> {
         }
     }
 
-    /// Returns true if a person of this tenant is erased.
-    pub fn is_person_erased(&self, person: impl Display) -> bool {
+    fn is_identified_erased(&self, person: &str) -> bool {
         self.access().charge(Resource::RowsRead, 1);
-        let person = person.to_string();
         let persons = or_abort(Persons::of(self.keyspace(), self.tenant()));
-        person::check_id(&person).is_ok() && or_abort(persons.is_erased(self.keyspace(), &person))
+        person::check_id(person).is_ok() && or_abort(persons.is_erased(self.keyspace(), person))
     }
 }

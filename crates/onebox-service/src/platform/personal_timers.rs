@@ -35,6 +35,7 @@ pub(crate) fn cancel_equal(tx: &mut Tx<'_>, clear: &AnyRequest, kept: &AnyReques
         if !fields.has(name) {
             return Ok(equal);
         }
+        sealer.forbid_handles(name, &clear.value)?;
         let identity = u128::from(identity_of(fields, clear));
         let unsealed = timer::get(space, sealer.tenant, TimerId::of(clear))?;
         let mut similar = Vec::from_iter(unsealed.map(|it| it.identity()));

@@ -61,7 +61,7 @@ pub fn fire(
     let request = timer.request.as_ref().map_or(&[][..], |request| &request.value);
     let fired = timer.fired(context.now).map_err(Failure::Refused)?;
     run(service, method, request, keyspace, context, recorded, |tx| {
-        tx.set_after_erasure(AfterErasure::Omit);
+        tx.begin_stored_work();
         tx.planned = Wake::of(request).is_none().then_some(Time(timer.planned));
         tx.record(fired);
     })
@@ -185,6 +185,12 @@ fn run_feature(
     tx: &mut Tx<'_>,
 ) -> Result<Vec<u8>, Failure> {
     tx.access().restrict(info.limits);
+    tx.configure_sealer(|sealer| {
+        // A refusal would lose the payment that a reply, a message or a webhook reports.
+        if tx.caller().service().is_some() || service.webhook(method).is_some() {
+            sealer.after_erasure = AfterErasure::Omit;
+        }
+    });
     let request = personal::open_request(tx, info.request, request)?;
     let outcome = function::execute(service, method, tx, &request);
     tx.access().charge_outcome(outcome)

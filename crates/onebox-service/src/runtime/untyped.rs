@@ -163,14 +163,6 @@ pub fn seal(tx: &mut Tx<'_>, event: &EventInfo, clear: &[u8]) -> Option<Vec<u8>>
     tx.seal_event(event.id, clear)
 }
 
-/// Reports the result of a workflow's transaction, whose type the journal does not state.
-pub fn note_personal_values(tx: &Tx<'_>, name: &str, clear: &[u8]) {
-    tx.with_sealer(|sealer, _| {
-        sealer.note(name, clear);
-        Ok(())
-    });
-}
-
 /// Like [`Tx::record`], after [`seal`]. The caller must apply the event to the returned rows.
 pub fn record<'t>(
     tx: &'t mut Tx<'_>,

@@ -8,14 +8,16 @@
 //! destruction of the key then makes them unreadable in all old copies.
 
 mod keys;
+mod kind;
 mod token;
 mod tree;
 
 use prost::Message;
 
 pub use self::keys::PersonKeys;
+pub use self::kind::{FIRST_KIND, display, kind_and_id, of_kind};
 use self::token::Header;
-pub use self::token::{MARK, is_sealed, person_of};
+pub use self::token::{MARK, erased_token, is_sealed, owner_of_value, person_of};
 pub use self::tree::{KeyAddress, PersonTree};
 use super::keyspace::{self, PLATFORM_TABLE};
 use super::row_numbers::{ERASED_PERSON, SEALING, TENANT_NAME};
@@ -23,6 +25,8 @@ use crate::{Code, Failure, Fault, FaultKind, Keyspace, KeyspaceMut, Refusal, Ten
 
 /// The length of the id of a person, as text.
 pub const PERSON_BYTES_MAX: usize = 128;
+/// The length of the name of a kind of person.
+const KIND_BYTES_MAX: usize = 32;
 
 /// The row that selects the keys of new values. An encrypted cluster needs none.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -134,7 +138,7 @@ impl Persons {
         let Some((header, encrypted)) = body.as_deref().and_then(Header::split) else {
             return Ok(Opened::NotSealed);
         };
-        if header.generation < self.sealing.generation {
+        if header.generation < self.sealing.generation || token::is_erased(encrypted) {
             return Ok(Opened::Erased);
         }
         // A forged token must not cause a fault in a cluster without a keyring.
@@ -258,7 +262,9 @@ pub fn withheld_token(stored: &[u8], content: &[u8]) -> String {
 /// # Errors
 /// The id is empty or too long.
 pub fn check_id(person: &str) -> Result<(), Refusal> {
-    if (1..=PERSON_BYTES_MAX).contains(&person.len()) { Ok(()) } else { Err(invalid_id()) }
+    let (kind, id) = kind_and_id(person);
+    let is_valid = (1..=PERSON_BYTES_MAX).contains(&id.len()) && kind.len() <= KIND_BYTES_MAX;
+    if is_valid { Ok(()) } else { Err(invalid_id()) }
 }
 
 fn invalid_id() -> Refusal {
@@ -305,8 +311,8 @@ impl From<SealError> for Failure {
             SealError::Erased(person) => Failure::Refused(Refusal::platform(
                 Code::FailedPrecondition,
                 format!(
-                    "the person {person:?} is erased; leave the personal fields empty, or use \
-                     another id"
+                    "the person {:?} is erased; leave the personal fields empty, or use another id",
+                    display(&person)
                 ),
             )),
             SealError::InvalidPerson => Failure::Refused(invalid_id()),

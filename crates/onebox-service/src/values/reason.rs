@@ -69,8 +69,10 @@ reasons! {
     ValueTaken = 15, "VALUE_TAKEN", AlreadyExists;
     /// The node has yet to load an index on a personal field.
     IndexLoading = 20, "INDEX_LOADING", Unavailable;
-    /// A restore may have swapped the idempotency keys of a run's calls.
+    /// A restore or an erasure may have changed the person of a step or of its idempotency key.
     CallKeysUncertain = 21, "CALL_KEYS_UNCERTAIN", FailedPrecondition;
+    /// A run with work for other persons does not catch the failed call of an erased person.
+    CallOfErasedPerson = 25, "CALL_OF_ERASED_PERSON", FailedPrecondition;
 }
 
 impl Reason {

@@ -65,9 +65,16 @@ impl Session {
                     (self.unsigned(&arguments[0])?, self.record(tx, &arguments[1..])?);
                 return Ok(machine.boolean(signal(tx, run, event, bytes)));
             }
-            Operation::ErasePerson => tx.erase_person(self.text(&arguments[0])?),
+            Operation::ErasePerson => match self.optional(&arguments[1], Self::text)? {
+                Some(kind) => tx.erase_person_of_kind(&kind, self.text(&arguments[0])?),
+                None => tx.erase_person(self.text(&arguments[0])?),
+            },
             Operation::IsPersonErased => {
-                return Ok(machine.boolean(tx.is_person_erased(self.text(&arguments[0])?)));
+                let id = self.text(&arguments[0])?;
+                return Ok(machine.boolean(match self.optional(&arguments[1], Self::text)? {
+                    Some(kind) => tx.is_person_of_kind_erased(&kind, id),
+                    None => tx.is_person_erased(id),
+                }));
             }
             Operation::CancelWorkflow => {
                 return Ok(machine.boolean(tx.cancel_workflow(self.unsigned(&arguments[0])?)));

@@ -46,6 +46,7 @@ impl Session {
         drive(&Definition {
             request: self.schema.info.methods[position].request,
             retention: retention.unwrap_or_else(|stopped| self.unwind(stopped)),
+            has_handles: self.schema.edition >= Edition::E2027,
             function: &|flow, start| Rc::clone(self).begin(flow, position, start),
             clean_up: &|flow| Rc::clone(self).clean_up(flow),
         })
@@ -63,6 +64,7 @@ impl Session {
             Edition::E2027 => 2027,
         };
         self.is_legacy_run.set(untyped::pin_edition(flow, edition) == 0);
+        self.shows_handles.set(untyped::has_handles(flow) && self.schema.has_handles());
         Box::pin(async move {
             let request = self.decode(&self.schema.methods[position].request, &start.data);
             let begun = request.and_then(|it| {
@@ -155,8 +157,10 @@ impl Session {
             Operation::Rejections => return machine.array(machine.unhandled_rejections()),
             Operation::Transact => {
                 let shape = self.optional(third, Self::shape)?;
-                let result = untyped::transact(flow, &self.text(first)?, |tx| {
-                    let returned = self.enter(Entry::Work, [second], &mut Scope::Feature(tx));
+                let returns = shape.as_deref().map_or("", |it| &it.public_full_name[..]);
+                let result = untyped::transact(flow, &self.text(first)?, returns, |tx| {
+                    let work = || self.enter(Entry::Work, [second], &mut Scope::Feature(tx));
+                    let returned = self.with_handles(false, work);
                     self.close_scans();
                     // A unique index refuses only this step.
                     machine.unwind_if(onebox_service::untyped::is_value_taken);
@@ -164,10 +168,6 @@ impl Session {
                     returned
                         .and_then(|it| self.outcome(shape.as_deref(), &it))
                         .unwrap_or_else(|stopped| resume_unwind(Box::new(stopped)))
-                        .inspect(|result| {
-                            let name = shape.as_deref().map_or("", |it| &it.public_full_name[..]);
-                            onebox_service::untyped::note_personal_values(tx, name, result);
-                        })
                 });
                 return self.settled(Some(result), shape);
             }
@@ -215,8 +215,8 @@ impl Session {
     fn call<'m>(&'m self, flow: &Flow<'_>, arguments: &Arguments<'m>) -> Result<u64, Stopped> {
         if let Some(endpoint) = &self.target(&arguments[0])?.endpoint {
             let (_, request) = self.request(arguments)?;
-            return Ok(untyped::call_endpoint(flow, &request, |reply| {
-                endpoint.call(&self.schema.info, request.clone(), reply)
+            return Ok(untyped::call_endpoint(flow, &request, |clear, reply| {
+                endpoint.call(&self.schema.info, clear, reply)
             }));
         }
         let (tenant, message) = self.sent_message(arguments)?;

@@ -128,6 +128,8 @@ impl Session {
                 self.use_hook(tx, operation, arguments)
             }
             (FindScript | RunScript | InstallScript, _) => cannot("use a hook"),
+            (OpenPersonal, Scope::Feature(tx)) => self.open_personal(tx, &arguments[0]),
+            (OpenPersonal, _) => cannot("open a personal value"),
             (Group, Scope::Compaction(stream)) => self.use_group(stream, arguments),
             (Group, _) => cannot("use a group"),
             (Now, Scope::Conversion | Scope::Compaction(_)) => cannot("read the time"),

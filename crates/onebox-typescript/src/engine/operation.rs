@@ -24,7 +24,7 @@ functions! {
     DryRun Attempt EventCount KeepRefusal FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
-    ContinueWith Group
+    OpenPersonal ContinueWith Group
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange ContinueAs Complete Fail
     ResultArrival SignalArrival DropSleep IsOfFormat4 HasUndoneLocally Rejections
@@ -34,7 +34,7 @@ functions! {
     /// A function of the runtime.
     Entry:
     Start Finish Run Apply ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf PreparedStep
-    Convert Restore Compact DateDifferences
+    Convert Restore Compact DateDifferences ToHandle FromHandle
     Retention Begin Advance Work CleanUp Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

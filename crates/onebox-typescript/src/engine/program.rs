@@ -158,8 +158,8 @@ impl Program {
         let machine = Machine::new(operation::names(&self.schema.shapes.properties), START);
         let session = Session::new(self, machine, false);
         let has_rules = !rules::described(self.schema).is_empty();
-        let missing = self
-            .run_top_level(&session, [runtime(parts, self.globals, has_rules), script.as_ref()?]);
+        let runtime = runtime(parts, self.globals, [has_rules, self.schema.has_handles()]);
+        let missing = self.run_top_level(&session, [runtime, script.as_ref()?]);
         let missing = missing.map_err(|stopped| session.describe(stopped))?;
         Ok((session, missing))
     }
@@ -192,11 +192,17 @@ impl Program {
     }
 }
 
-fn runtime(parts: usize, globals: Globals, has_rules: bool) -> &'static Bytecode {
-    static COMPILED: [[[OnceLock<Bytecode>; 2]; 3]; RUNTIME.len()] =
+fn runtime(
+    parts: usize,
+    globals: Globals,
+    [has_rules, has_handles]: [bool; 2],
+) -> &'static Bytecode {
+    static COMPILED: [[[OnceLock<Bytecode>; 4]; 3]; RUNTIME.len()] =
         [const { [const { [const { OnceLock::new() }; _] }; _] }; _];
-    COMPILED[parts - 1][globals as usize][usize::from(has_rules)].get_or_init(|| {
+    let options = usize::from(has_rules) + 2 * usize::from(has_handles);
+    COMPILED[parts - 1][globals as usize][options].get_or_init(|| {
         let rules = if has_rules { include_str!("runtime/rules.js") } else { "" };
+        let handles = if has_handles { include_str!("runtime/handles.js") } else { "" };
         let added = match globals {
             Globals::Absent => "",
             Globals::AtTopLevel => {
@@ -216,7 +222,7 @@ fn runtime(parts: usize, globals: Globals, has_rules: bool) -> &'static Bytecode
             super::globals::compile();
         }
         let source = format!(
-            "({{ Start(host, description) {{ {} {rules} {added} return root; }} }})",
+            "({{ Start(host, description) {{ {} {rules} {added} {handles} return root; }} }})",
             RUNTIME[..parts].concat()
         );
         Machine::new([].into_iter(), START)

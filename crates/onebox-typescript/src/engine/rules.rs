@@ -19,6 +19,7 @@ use super::session::Session;
 use crate::limits::{GROUP_KEY_BYTES_MAX, REQUEST};
 use crate::message::shape::{Integer, Kind};
 use crate::schema::LoadedSchema;
+use crate::schema::table::Table;
 
 pub(crate) struct Rules(pub(crate) Arc<Program>);
 
@@ -55,6 +56,7 @@ impl TableScript for Rules {
         let schema = self.0.schema;
         let old = schema.table(table);
         self.run(|session| {
+            session.shows_handles.set(session.converts_with_handles(old));
             let row = session.decode(&old.layout.row, row)?;
             let rows = session.run_conversion(Entry::Convert, table, &row)?;
             let mut new = ConvertedRows::new();
@@ -72,6 +74,7 @@ impl TableScript for Rules {
         let schema = self.0.schema;
         let old = schema.table(table);
         self.run(|session| {
+            session.shows_handles.set(session.converts_with_handles(old));
             let machine = session.machine();
             let rows = machine.array(old.successors.iter().map(|id| match new.get(id) {
                 Some(row) => session.decode(&schema.table(*id).layout.row, row),
@@ -92,6 +95,7 @@ impl TableScript for Rules {
     fn compact(&self, event: EventId, bytes: &[u8], stream: &mut Compactor<'_>) -> bool {
         let event = &self.0.schema.events[self.position(event)];
         self.run(|session| {
+            session.shows_handles.set(session.schema.has_handles());
             let arguments = [
                 &session.machine().string(&event.name)?,
                 &session.decode(&event.shape, bytes)?,
@@ -105,6 +109,10 @@ impl TableScript for Rules {
 }
 
 impl Session {
+    fn converts_with_handles(&self, source: &Table) -> bool {
+        self.applies_with_handles(|| source.info.lifetime.replaced_in.unwrap_or(u32::MAX))
+    }
+
     fn run_conversion<'m>(
         self: &'m Rc<Self>,
         direction: Entry,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use onebox_quickjs::{Cause, Machine, Stopped, Value as Js};
-use onebox_service::{Code, Outcome, Refusal, Rows, Tx, untyped};
+use onebox_service::{Code, Outcome, Read, Refusal, Rows, Tx, untyped};
 
 use super::flow::FlowState;
 use super::host::Scope;
@@ -43,6 +43,8 @@ pub(crate) struct Session {
     pub(super) flow: RefCell<FlowState>,
     /// True in the execution of a run that has the rules of edition 2026.
     pub(super) is_legacy_run: Cell<bool>,
+    /// True while the messages for the script have handles in their personal fields.
+    pub(super) shows_handles: Cell<bool>,
 }
 
 impl Session {
@@ -59,6 +61,7 @@ impl Session {
             scans: RefCell::default(),
             flow: RefCell::default(),
             is_legacy_run: Cell::default(),
+            shows_handles: Cell::default(),
         })
     }
 
@@ -139,8 +142,10 @@ impl Session {
             ids.items().iter().for_each(|id| untyped::note_new_id(rows, id.integer() as u64));
         }
         self.absent_fields.clear();
-        let arguments = [&self.number(position), &self.to_script(shape, event)?];
-        self.enter(Entry::Apply, arguments, &mut Scope::Apply(rows)).map(drop)
+        self.with_handles(self.applies_with_handles(|| rows.version()), || {
+            let arguments = [&self.number(position), &self.to_script(shape, event)?];
+            self.enter(Entry::Apply, arguments, &mut Scope::Apply(rows)).map(drop)
+        })
     }
 
     /// Runs a function, and discards its effects. Returns true if it fits the budget and its steps.

@@ -6,7 +6,7 @@ use onebox_quickjs::{Stopped, Value as Js};
 use onebox_service::dialogue::{SpecStep, StepKind};
 use onebox_service::spec::{Given, Then, empty_spec, with_roles};
 use onebox_service::timer::{AnyRequest, TimerCancelled};
-use onebox_service::{Address, EncodedEvent, MethodId, PersonErased, Spec};
+use onebox_service::{Address, EncodedEvent, MethodId, Spec};
 use oxc_sourcemap::SourceMap;
 use prost::Message as _;
 
@@ -81,9 +81,7 @@ impl Session {
                 &Address::new(&self.text(first)?, &self.text(&arguments[1])?).caller().name,
             ),
             "given" => spec.given.push(Given::Event(self.encoded_event(arguments)?)),
-            "givenErased" => {
-                spec.given.push(Given::Event(PersonErased::new(self.text(first)?).into()))
-            }
+            "givenErased" => spec.given.push(Given::Event(self.erasure_of_spec(arguments)?.into())),
             "givenRequest" => spec.given.push(request(0)?),
             "givenRequestBy" => spec.push_given_by(&with_roles(&self.text(first)?), request(1)?),
             "givenResponse" | "givenRefusal" => spec.given.push(Given::Event(self.expected(
@@ -121,7 +119,7 @@ impl Session {
             |at: usize| self.optional(&arguments[at], Self::text).map(Option::unwrap_or_default);
         Ok(match call {
             "records" => self.encoded_event(arguments)?,
-            "erases" => PersonErased::new(text(0)?).into(),
+            "erases" => self.erasure_of_spec(arguments)?.into(),
             "installs" => self.installation(arguments)?.into(),
             "schedules" | "schedulesOn" => self.timer(arguments)?.into(),
             "cancels" => TimerCancelled { request: Some(self.timer_identity(arguments)?) }.into(),

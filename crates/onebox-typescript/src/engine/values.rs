@@ -34,8 +34,13 @@ impl Session {
         let machine = self.machine();
         let object = machine.object()?;
         for (position, field) in shape.fields.iter().enumerate() {
-            let (value, item) =
-                (at(message, position), |value| self.item_to_script(&field.kind, value));
+            let value = at(message, position);
+            let is_handle =
+                field.is_personal && field.label != Label::Map && self.shows_handles.get();
+            let item = |value| match self.item_to_script(&field.kind, value)? {
+                stored if is_handle => self.helper(Entry::ToHandle, [&stored]),
+                converted => Ok(converted),
+            };
             let converted = match field.label {
                 Label::Optional | Label::Oneof(_) if matches!(value, Value::Absent) => {
                     if !field.is_inherited {
@@ -274,32 +279,50 @@ impl<'m> Reading<'m> {
 
     fn field(&mut self, field: &Field, value: &Js<'m>) -> Read<Value> {
         match field.label {
-            Label::Plain | Label::Optional | Label::Oneof(_) => self.item(&field.kind, value),
+            Label::Plain | Label::Optional | Label::Oneof(_) => self.item_of(field, value),
             Label::List | Label::PackedList if value.kind() != JsKind::Array => {
                 wrong_type("an array", value)
             }
-            Label::List | Label::PackedList => self.items(&field.kind, value).map(Value::List),
+            Label::List | Label::PackedList => self.items(field, value).map(Value::List),
             Label::Map => match self.session.helper(Entry::FromMap, [value])? {
                 entries if entries.kind() == JsKind::Array => {
-                    self.items(&field.kind, &entries).and_then(|it| self.map(it))
+                    self.items(field, &entries).and_then(|it| self.map(it))
                 }
                 _ => wrong_type("a Map", value),
             },
         }
     }
 
-    fn items(&mut self, kind: &Kind, array: &Js<'m>) -> Read<Vec<Value>> {
+    fn items(&mut self, field: &Field, array: &Js<'m>) -> Read<Vec<Value>> {
         array
             .items()?
             .enumerate()
             .map(|(position, item)| {
-                self.item(kind, &item?).map_err(|it| it.inside(&format!("[{position}]")))
+                self.item_of(field, &item?).map_err(|it| it.inside(&format!("[{position}]")))
             })
             .collect()
     }
 
+    /// Like [`Reading::item`]. A personal field also accepts a handle.
+    #[inline]
+    fn item_of(&mut self, field: &Field, value: &Js<'m>) -> Read<Value> {
+        if field.is_personal
+            && field.label != Label::Map
+            && let Some(stored) = self.session.content_of_handle(value)?
+        {
+            return self.item(&field.kind, &stored);
+        }
+        self.item(&field.kind, value)
+    }
+
     fn item(&mut self, kind: &Kind, value: &Js<'m>) -> Read<Value> {
         let read = match (kind, value.kind()) {
+            (Kind::Text | Kind::Bytes, JsKind::Object)
+                if self.session.content_of_handle(value)?.is_some() =>
+            {
+                let remedy = "mark the field `personal`, or use the value in a feature";
+                return misfit(format!("is the handle of a personal value; {remedy}"));
+            }
             (Kind::Integer(declared), _) => Value::Integer(integer(*declared, value)?),
             (Kind::Bool, JsKind::Boolean(is_true)) => Value::Integer(is_true.into()),
             (Kind::Bool, _) => return wrong_type("a boolean", value),

@@ -61,6 +61,7 @@ pub(crate) struct Field {
     /// The field receives the response to a message, to which no rules apply.
     pub(crate) is_reply: bool,
     pub(crate) is_secret: bool,
+    /// Also true for the value of a personal map.
     pub(crate) is_personal: bool,
     pub(crate) is_new_id: bool,
     pub(crate) since_version: u32,
@@ -183,7 +184,7 @@ impl Shapes {
             label: label_of(field),
             is_reply: reply.is_some_and(|reply| reply.numbers.0 == field.number()),
             is_secret: options.secret,
-            is_personal: options.personal,
+            is_personal: options.personal || is_value_of_personal_map(field),
             is_new_id: options.new_id,
             since_version: options.since_version,
             rules: options.has_rules().then(|| rules_of(options)),
@@ -232,6 +233,13 @@ pub(crate) fn camel_case(name: &str) -> String {
     let mut words = name.split('_').filter(|word| !word.is_empty());
     let first = words.next().unwrap_or(name).to_owned();
     words.fold(first, |text, word| text + &word[..1].to_ascii_uppercase() + &word[1..])
+}
+
+fn is_value_of_personal_map(field: &FieldDescriptor) -> bool {
+    let entry = field.parent_message();
+    let is_map = |it: &FieldDescriptor| it.kind().as_message() == Some(entry);
+    let owner = entry.parent_message().filter(|_| entry.is_map_entry() && field.name() == "value");
+    owner.and_then(|it| it.fields().find(is_map)).is_some_and(|map| options::field(&map).personal)
 }
 
 fn label_of(field: &FieldDescriptor) -> Label {

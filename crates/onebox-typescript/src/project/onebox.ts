@@ -1,7 +1,8 @@
 // The API of onebox for a service. Each build writes this file. Do not edit.
 
 import "./outside.js";
-import type { $HasWholeRows, $OtherNames, $Reads, $Writes } from "./schema.ts";
+import type { $Handle, $HasHandles, $HasWholeRows, $OtherNames, $PersonKind } from "./schema.ts";
+import type { $Reads, $SealedReads, $Writes } from "./schema.ts";
 
 declare const types: unique symbol;
 type Constant<Kind, T, Response = unknown> = string & { readonly [types]: [Kind, T, Response] };
@@ -25,17 +26,44 @@ export type Struct = Record<string, unknown>;
 /** Any JSON value, including `null`. */
 export type Value = unknown;
 
+declare const personal: unique symbol;
+/** The value of a personal field, as a feature or a query reads it. It is empty after an erasure. */
+export type Personal<T> = T & { readonly [personal]?: [T] };
+/** A personal value in code that runs again later. That code can only pass it on. */
+export interface Handle<T> {
+  readonly [types]: ["handle", T];
+}
+/** A message as `apply` and the body of a workflow see it: with a handle for each personal value. */
+export type Sealed<T> = $HasHandles extends true ? WithHandles<T> : T;
+type WithHandles<T> = T extends unknown
+  ? typeof personal extends keyof T
+    ? $Handle<ValueOf<T>>
+    : T extends Uint8Array
+      ? T
+      : T extends Map<infer Key, infer Value>
+        ? Map<Key, WithHandles<Value>>
+        : T extends object
+          ? { [Field in keyof T]: WithHandles<T[Field]> }
+          : T
+  : never;
+type ValueOf<T> = T extends string ? string : Uint8Array;
+/** The id of a person. The kind is optional while the schema has only one. */
+export type Person = [id: bigint | number | string | Uint8Array, ...kind: $PersonKind];
+
 /** A message that the code writes. An omitted field has its default. */
 export type Input<T> = NoInfer<Partly<T>>;
-type Partly<T> = T extends Uint8Array
-  ? T
-  : T extends (infer Item)[]
-    ? readonly Partly<Item>[]
-    : T extends Map<infer Key, infer Value>
-      ? ReadonlyMap<Key, Partly<Value>>
-      : T extends object
-        ? { [Field in keyof T]?: Partly<T[Field]> | Inherited<Field> } & Copied<Renamed<T>>
-        : T;
+type Partly<T> = T extends string | Uint8Array
+  ? typeof personal extends keyof T
+    ? ValueOf<T> | $Handle<ValueOf<T>>
+    : T
+  : Composed<T>;
+type Composed<T> = T extends (infer Item)[]
+  ? readonly Partly<Item>[]
+  : T extends Map<infer Key, infer Value>
+    ? ReadonlyMap<Key, Partly<Value>>
+    : T extends object
+      ? { [Field in keyof T]?: Partly<T[Field]> | Inherited<Field> } & Copied<Renamed<T>>
+      : T;
 /** The fields of a message, by the other names that they have or had. */
 type Renamed<T> = {
   [Field in keyof T & keyof $OtherNames as Exclude<$OtherNames[Field], keyof T>]: Field;
@@ -122,14 +150,15 @@ export interface Tables extends $Reads {
 }
 
 /** The access of `apply`. */
-export type Rows = Tables & $Writes;
+export type Rows = $Writes &
+  ($HasHandles extends true ? Omit<Tables, keyof $Reads> & $SealedReads : Tables);
 
 /** Both directions must depend only on their argument, and keep the key and the indexed fields. */
 export interface Conversion<Row, NewRows> {
   /** Returns at most one row for each new table, by the name of the table. */
-  convert(row: Row): WholeRows<NewRows>;
+  convert(row: Sealed<Row>): WholeRows<NewRows>;
   /** Returns the old row, for `migrate back`. There is at least one new row. */
-  restore(rows: NewRows): WholeRow<Row>;
+  restore(rows: Sealed<NewRows>): WholeRow<Row>;
 }
 
 /** The compacted stream of one tenant, while a rule runs. */
@@ -142,7 +171,7 @@ export interface Compactor {
 
 /** The events with one stage and one key. */
 export interface Group {
-  last<T>(type: Event<T>): T | undefined;
+  last<T>(type: Event<T>): Sealed<T> | undefined;
   push<T>(type: Event<T>, event: Input<T>): void;
   keepOnly<T>(type: Event<T>, event: Input<T>): void;
   clear(): void;
@@ -213,8 +242,10 @@ export interface Tx extends Reader {
   signalWorkflow<T>(run: bigint, type: Event<T>, event: Input<T>): boolean;
   cancelWorkflow(run: bigint): boolean;
   /** Empties all personal fields of a person for ever, also in old events and backups. */
-  erasePerson(id: bigint | number | string | Uint8Array): void;
-  isPersonErased(id: bigint | number | string | Uint8Array): boolean;
+  erasePerson(...person: Person): void;
+  isPersonErased(...person: Person): boolean;
+  /** Returns the value behind a handle of the workflow, or `undefined` if its person is erased. */
+  openPersonal<T>(handle: $Handle<T>): T | undefined;
   /** Executes the next step of large work soon after this request. */
   continueWith<T>(method: Method<T, unknown>, request: Input<T>): void;
   /** Runs `work`. If it throws, undoes its events, timers and messages, and throws the error. */
@@ -295,15 +326,19 @@ export interface Flow {
   newId(): bigint;
   random(): bigint;
   /** Begins a call at once. `await` returns its response, or throws a `FlowError`. */
-  call<T, R>(method: Callable<T, R>, request: Input<T>, how?: { tenant?: string }): CallStep<R>;
+  call<T, R>(
+    method: Callable<T, R>,
+    request: Input<T>,
+    how?: { tenant?: string },
+  ): CallStep<Sealed<R>>;
   /** Runs `work` once, like a feature. It must not change an outer variable. */
   transact(name: string, work: (tx: Tx) => undefined | void): void;
-  transact<T>(name: string, result: Message<T>, work: (tx: Tx) => Input<T>): T;
+  transact<T>(name: string, result: Message<T>, work: (tx: Tx) => Input<T>): Sealed<T>;
   record<T>(type: Event<T>, event: Input<T>): void;
   sleep(duration: Duration): Step<void>;
   sleepUntil(time: Timestamp): Step<void>;
   /** Waits for the next event of this type from `tx.signalWorkflow`. */
-  signal<T>(type: Event<T>): Step<T>;
+  signal<T>(type: Event<T>): Step<Sealed<T>>;
   /** Fails with DEADLINE_EXCEEDED if the step takes longer. */
   within<T>(duration: Duration, step: Step<T>): Step<T>;
   /** Returns an object with only the first result. The other steps consume no signal. */
@@ -325,7 +360,7 @@ type Output<Response> = Response extends { response?: infer T } ? T : never;
 export interface Given<Request, Response> {
   about(markdown: string): this;
   given<T>(type: Event<T>, event: Input<T>, ...more: Input<T>[]): this;
-  givenErased(person: bigint | number | string | Uint8Array): this;
+  givenErased(...person: Person): this;
   givenRequest<T>(method: Method<T, unknown>, request: Input<T>): this;
   givenRequestBy<T>(user: string, method: Method<T, unknown>, request: Input<T>): this;
   givenResponse<T, R>(call: Callable<T, R>, request: Input<T>, response: Input<R>): this;
@@ -359,7 +394,7 @@ export interface Spec {
     how?: { catchUp?: boolean },
   ): Spec;
   installs(hook: Hook<unknown, unknown>, source: string): Spec;
-  erases(person: bigint | number | string | Uint8Array): Spec;
+  erases(...person: Person): Spec;
   cancels<T>(method: Method<T, unknown>, request: Input<T>): Spec;
   sends<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): Spec;
   /** Expects an outside call, or any call of a workflow. */
@@ -429,14 +464,14 @@ interface Api {
     run: (reader: Reader, request: NoInfer<T>) => Exactly<Given, NoInfer<R>>,
   ): void;
   /** Writes the rows of an event. The result must depend only on the event and on rows. */
-  apply<T>(type: Event<T>, run: (rows: Rows, event: NoInfer<T>) => void): void;
+  apply<T>(type: Event<T>, run: (rows: Rows, event: NoInfer<Sealed<T>>) => void): void;
   /** Converts the rows of a table to those of the tables that are `converted_from` it. */
   convert<T, N>(row: Converted<T, N>, conversion: NoInfer<Conversion<T, N>>): void;
   /** The rule of an event with the option `compact`. An event that it adds to no group is dropped. */
-  compact<T>(type: Event<T>, rule: (stream: Compactor, event: NoInfer<T>) => void): void;
+  compact<T>(type: Event<T>, rule: (stream: Compactor, event: NoInfer<Sealed<T>>) => void): void;
   workflow<T, R>(
     method: Method<T, R>,
-    run: (flow: Flow, request: NoInfer<T>) => Promise<Input<Output<R>>>,
+    run: (flow: Flow, request: NoInfer<Sealed<T>>) => Promise<Input<Output<R>>>,
     options?: { retention?: Duration },
   ): void;
   /** Ends the request, and undoes its events. */

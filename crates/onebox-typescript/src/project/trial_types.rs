@@ -19,6 +19,8 @@ pub(super) struct Diagnostic {
     pub(super) line: usize,
     /// From 1, in units of UTF-16.
     pub(super) column: usize,
+    /// The number after `TS`.
+    pub(super) code: u32,
     pub(super) message: String,
 }
 
@@ -55,15 +57,16 @@ pub(super) fn diagnose(folder: &Path, schema: &str) -> io::Result<Vec<Diagnostic
     if diagnostics.is_empty() { Err(error) } else { Ok(diagnostics) }
 }
 
-fn parse(output: &str) -> Vec<Diagnostic> {
-    let form = Regex::new(r"(?m)^(\S.*?)\((\d+),(\d+)\): error TS\d+: (.*)");
+pub(super) fn parse(output: &str) -> Vec<Diagnostic> {
+    let form = Regex::new(r"(?m)^(\S.*?)\((\d+),(\d+)\): error TS(\d+): (.*)");
     let form = form.expect("the pattern is valid");
     let all = form.captures_iter(output).filter_map(|parts| {
         Some(Diagnostic {
             file: parts[1].to_owned(),
             line: parts[2].parse().ok()?,
             column: parts[3].parse().ok()?,
-            message: parts[4].to_owned(),
+            code: parts[4].parse().ok()?,
+            message: parts[5].to_owned(),
         })
     });
     all.filter(|it| !it.file.starts_with("generated/") && !it.file.ends_with(".json")).collect()

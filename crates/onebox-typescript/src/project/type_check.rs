@@ -6,12 +6,13 @@ use std::path::Path;
 use onebox_schema::model::{Edition, Model};
 
 use super::trial_types::{Diagnostic, diagnose, read_model};
-use super::{renames, tools, types};
+use super::{handle_check, renames, tools, types};
 
 pub(crate) fn check_types(folder: &Path) -> io::Result<()> {
     let mut model = read_model(folder)?;
     if model.edition >= Edition::E2027 {
-        return tools::run_tsc(folder, "tsconfig.json");
+        tools::run_tsc(folder, "tsconfig.json")?;
+        return if types::has_handles(&model) { handle_check::check(folder) } else { Ok(()) };
     }
     model.edition = Edition::E2027;
     check_older_edition(folder, &model)?;

@@ -7,6 +7,7 @@ use std::fmt::Write;
 
 use onebox_schema::model::well_known::Form;
 use onebox_schema::model::{Edition, KeyField, Method, Model, Table};
+use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
@@ -32,7 +33,10 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
          import type * as onebox from \"./onebox.ts\";\n",
         model.package
     );
-    let names = Names(identifiers::of_declarations(model));
+    let names = Names {
+        by_full_name: identifiers::of_declarations(model),
+        has_handles: has_handles(model),
+    };
     let has_whole_rows = model.edition >= Edition::E2027;
     let whole = if has_whole_rows { stored_messages(model) } else { Vec::new() };
     for owner in [model].into_iter().chain(&model.imports) {
@@ -60,13 +64,39 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
         }
     }
     let _ = writeln!(text, "\nexport type $HasWholeRows = {has_whole_rows};");
-    let (reads, writes): (String, String) = model.tables.iter().map(|it| names.table(it)).unzip();
+    text.push_str(&personal_types(model, &names));
+    let reads = String::from_iter(model.tables.iter().map(|it| names.reads(it, false)));
+    let writes = String::from_iter(model.tables.iter().map(|it| names.writes(it)));
     Ok(text
         + &format!(
             "\nexport interface $Reads {{\n{reads}}}\n\nexport interface $Writes {{\n{writes}}}\n\n\
              export interface $OtherNames {{\n{}}}\n",
             other_names(model)
         ))
+}
+
+/// The declaration of the type that stands for a personal value in `apply` and in workflows.
+pub(super) const HANDLE: &str = "export type $Handle<T> = onebox.Handle<T>;";
+
+/// A schema of edition 2026 has no kinds, even when a check tries the newer types.
+pub(super) fn has_handles(model: &Model) -> bool {
+    model.has_personal_fields() && model.edition_since_version != u32::MAX
+}
+
+fn personal_types(model: &Model, names: &Names) -> String {
+    let kinds = Vec::from_iter(model.person_kinds().iter().map(|kind| format!("{kind:?}")));
+    let kind = match &kinds[..] {
+        all if all.is_empty() || model.edition < Edition::E2027 => String::new(),
+        [only] => format!("kind?: {only}"),
+        all => format!("kind: {}", all.join(" | ")),
+    };
+    let tables = model.tables.iter().filter(|_| names.has_handles);
+    format!(
+        "export type $HasHandles = {};\n{HANDLE}\nexport type $PersonKind = [{kind}];\n\n\
+         export interface $SealedReads {{\n{}}}\n",
+        names.has_handles,
+        String::from_iter(tables.map(|table| names.reads(table, true)))
+    )
 }
 
 /// Returns the part of a method's type with which `schedule` and `cancel` demand the whole key.
@@ -121,12 +151,15 @@ pub(super) fn other_names(model: &Model) -> String {
     String::from_iter(unions.map(|(name, union)| format!("  {name:?}: {union};\n")))
 }
 
-/// The names in TypeScript, by the full names in the schema.
-struct Names(BTreeMap<String, String>);
+struct Names {
+    /// The names in TypeScript, by the full names in the schema.
+    by_full_name: BTreeMap<String, String>,
+    has_handles: bool,
+}
 
 impl Names {
     fn of(&self, full_name: &str) -> String {
-        self.0[full_name].clone()
+        self.by_full_name[full_name].clone()
     }
 
     /// Returns the type of the values that stand for a message in a script.
@@ -191,12 +224,16 @@ impl Names {
     }
 
     fn field(&self, field: &FieldDescriptor) -> String {
+        self.field_or_handle(field, self.has_handles && options::field(field).personal)
+    }
+
+    fn field_or_handle(&self, field: &FieldDescriptor, is_personal: bool) -> String {
         let single = match field.kind() {
             Kind::Message(entry) if field.is_map() => {
                 return format!(
                     "globalThis.Map<{}, {}>",
                     self.field(&entry.map_entry_key_field()),
-                    self.field(&entry.map_entry_value_field())
+                    self.field_or_handle(&entry.map_entry_value_field(), is_personal)
                 );
             }
             Kind::Message(message) => &self.value(&message),
@@ -213,43 +250,56 @@ impl Names {
             Kind::String => "string",
             Kind::Bytes => "globalThis.Uint8Array",
         };
+        let single = if is_personal { &format!("onebox.Personal<{single}>") } else { single };
         format!("{single}{}", if field.is_list() { "[]" } else { "" })
     }
 
-    /// Returns the members of a table for reading, and for writing.
-    fn table(&self, table: &Table) -> (String, String) {
-        let (name, row) = (camel_case(&table.name), self.of(table.row.full_name()));
-        let kind = |it: &KeyField| {
-            self.field(&table.row.get_field_by_name(&it.name).expect("the row has its keys"))
+    fn key_type(&self, table: &Table, field: &KeyField) -> String {
+        let field = table.row.get_field_by_name(&field.name).expect("the row has its keys");
+        self.field_or_handle(&field, false)
+    }
+
+    fn labels(&self, table: &Table, fields: &[KeyField]) -> Vec<String> {
+        let label = |it: &KeyField| {
+            format!("{}: {}", identifiers::argument(&it.name), self.key_type(table, it))
         };
-        let labels = |fields: &[KeyField]| {
-            Vec::from_iter(
-                fields
-                    .iter()
-                    .map(|it| format!("{}: {}", identifiers::argument(&it.name), kind(it))),
-            )
-        };
-        let reads = String::from_iter(accessors(table).iter().map(|accessor| {
+        fields.iter().map(label).collect()
+    }
+
+    /// Returns the member of a table for reading. Code with handles cannot look up a personal value.
+    fn reads(&self, table: &Table, with_handles: bool) -> String {
+        let row = self.of(table.row.full_name());
+        let row = if with_handles { format!("onebox.Sealed<{row}>") } else { row };
+        let reads = String::from_iter(accessors(table).iter().filter_map(|accessor| {
             let fields = key_fields(table).nth(accessor.index).expect("the table has the index");
-            let mut arguments = labels(&fields[..accessor.arguments]);
+            let given = &fields[..accessor.arguments];
+            if with_handles && given.iter().any(|it| it.is_personal) {
+                return None;
+            }
+            let mut arguments = self.labels(table, given);
             if let Access::Range = accessor.kind {
-                arguments
-                    .push(format!("range: onebox.Range<{}>", kind(&fields[accessor.arguments])));
+                let bound = self.key_type(table, &fields[accessor.arguments]);
+                arguments.push(format!("range: onebox.Range<{bound}>"));
             }
             let result = match accessor.kind {
                 Access::Get => format!("{row} | undefined"),
                 Access::Scan | Access::Range => format!("onebox.Scan<{row}>"),
                 Access::IsComplete => "boolean".to_owned(),
             };
-            format!("    {}(...key: [{}]): {result};\n", accessor.name, arguments.join(", "))
+            Some(format!("    {}(...key: [{}]): {result};\n", accessor.name, arguments.join(", ")))
         }));
-        let types = format!("<{row}, [{}]>", labels(&table.key).join(", "));
-        let writes = if accessors(table).iter().any(|it| it.name == "update") {
+        format!("  {}: {{\n{reads}  }};\n", camel_case(&table.name))
+    }
+
+    /// Returns the member of a table for writing.
+    fn writes(&self, table: &Table) -> String {
+        let (name, row) = (camel_case(&table.name), self.of(table.row.full_name()));
+        let types = format!("<{row}, [{}]>", self.labels(table, &table.key).join(", "));
+        if accessors(table).iter().any(|it| it.name == "update") {
             format!("  {name}: onebox.Writes{types};\n")
         } else {
             format!("  {name}: onebox.Writes{types} & onebox.Updates{types};\n")
-        };
-        (format!("  {name}: {{\n{reads}  }};\n"), writes)
+        }
     }
 }
 

@@ -79,6 +79,7 @@ pub(super) fn load(model: &Model, public: &Model, shapes: &mut Shapes) -> BTreeM
             lists: lists_of(public.lists),
             times: times_of(public.times),
             body: leak(&public.body),
+            omit: Vec::from_iter(public.omit.iter().map(|it| leak(it))).leak(),
             with_json_name: Vec::from_iter(renamed.map(|it| leak(&it.public_full_name()))).leak(),
         };
         let endpoint = Some(Endpoint {

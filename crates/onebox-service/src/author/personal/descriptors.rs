@@ -35,6 +35,7 @@ const SECRET: u32 = 2;
 const PERSONAL: u32 = 13;
 const PERSON: u32 = 14;
 const PERSONAL_SINCE: u32 = 15;
+const PERSON_KIND: u32 = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mark {
@@ -53,6 +54,8 @@ pub(super) struct Field {
     pub(super) has_presence: bool,
     pub(super) mark: Mark,
     pub(super) personal_since: u32,
+    /// The option `person_kind`, or empty.
+    pub(super) person_kind: String,
 }
 
 /// The declarations of a schema and its imports, by their full names.
@@ -113,6 +116,8 @@ fn read_field(message: &str, field: &[u8]) -> Field {
     let options = Vec::from_iter(options).concat();
     let marks = [(SECRET, Mark::Secret), (PERSONAL, Mark::Personal), (PERSON, Mark::Person)];
     let mark = marks.into_iter().find(|(option, _)| number(&options, *option) == Some(1));
+    let person_kind = name(&options, PERSON_KIND);
+    let unmarked = if person_kind.is_empty() { Mark::None } else { Mark::Person };
     let kind = number(field, FIELD_TYPE).and_then(|it| Type::try_from(it as i32).ok());
     Field {
         full_name: format!("{message}.{}", name(field, NAME)),
@@ -120,7 +125,8 @@ fn read_field(message: &str, field: &[u8]) -> Field {
         type_name: name(field, FIELD_TYPE_NAME),
         has_presence: number(field, FIELD_LABEL) == Some(Label::Repeated as u32)
             || number(field, FIELD_ONEOF).is_some(),
-        mark: mark.map_or(Mark::None, |(_, mark)| mark),
+        mark: mark.map_or(unmarked, |(_, mark)| mark),
+        person_kind,
         personal_since: number(&options, PERSONAL_SINCE).unwrap_or(0),
     }
 }

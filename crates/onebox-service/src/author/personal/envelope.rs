@@ -88,7 +88,7 @@ impl Header {
     }
 
     /// Inserts the values that `open` returns into the message.
-    pub(super) fn fill<E>(
+    pub(crate) fn fill<E>(
         &self,
         message: &[u8],
         mut open: impl FnMut(&SealedValue) -> Result<Vec<u8>, E>,

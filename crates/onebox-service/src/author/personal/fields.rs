@@ -10,7 +10,8 @@ use prost_types::field_descriptor_proto::Type;
 use super::descriptors::{Declarations, Field, Mark};
 use super::encoding::{self, Edit, NESTING_MAX, Value, rewrite};
 use super::owners::Owners;
-use crate::{EventId, Failure, Schema};
+use crate::person::{self, FIRST_KIND};
+use crate::{Code, Edition, EventId, Failure, Refusal, Schema};
 
 /// The personal fields of a schema and its imports. Each `name` is the full name of a message.
 #[derive(Debug)]
@@ -20,6 +21,11 @@ pub struct PersonalFields {
     personal: BTreeSet<String>,
     events: BTreeMap<u32, String>,
     rows: BTreeMap<u32, &'static str>,
+    /// True from edition 2027 on, in which onebox guesses no owner.
+    pub(crate) declares_owners: bool,
+    /// The kinds of persons. Edition 2026 treats the kinds of an imported schema as one.
+    kinds: BTreeSet<String>,
+    pub(super) has_index: bool,
     /// The full name of each generated message, by the name of its Rust type.
     rust_types: OnceLock<BTreeMap<&'static str, &'static str>>,
 }
@@ -29,7 +35,7 @@ pub struct PersonalFields {
 pub struct PersonalValue<'v> {
     /// The full name of the field.
     pub field: &'v str,
-    /// The id in the nearest field `person` that is set.
+    /// The person in the nearest field `person_kind` that is set.
     pub person: Option<&'v str>,
     /// The value as the message has it: clear, or a token.
     pub value: &'v [u8],
@@ -56,12 +62,13 @@ impl Leaf<'_> {
         Edit::canonical(value, self.field.has_presence)
     }
 
-    fn public(&self) -> PersonalValue<'_> {
+    pub(super) fn public(&self) -> PersonalValue<'_> {
         PersonalValue { field: &self.field.full_name, person: self.person, value: self.value }
     }
 }
 
 type EditLeaf<'e, E> = dyn FnMut(Leaf<'_>) -> Result<Edit, E> + 'e;
+type FillEmpty<'e, E> = dyn FnMut(&str, u32) -> Result<Option<Vec<u8>>, E> + 'e;
 
 impl PersonalFields {
     /// Returns `None` for a schema without personal fields. Unlike
@@ -91,7 +98,15 @@ impl PersonalFields {
         let events = schema.events.iter().map(|it| (it.id.0, format!("{package}.{}", it.name)));
         let events = events.collect();
         let rows = schema.tables.iter().map(|table| (table.id, table.row)).collect();
+        let declares_owners = schema.edition() >= Edition::E2027;
+        let ids = declared.messages.values().flat_map(BTreeMap::values);
+        let ids = ids.filter(|field| field.mark == Mark::Person);
+        let kinds = ids.map(|field| kind_of(field, declares_owners).to_owned()).collect();
+        let mut indexes = schema.tables.iter().flat_map(|table| table.indexes);
         (!personal.is_empty()).then_some(PersonalFields {
+            declares_owners,
+            kinds,
+            has_index: indexes.any(|index| index.personal != 0),
             declared,
             personal,
             events,
@@ -109,6 +124,29 @@ impl PersonalFields {
     /// Returns the full name of a generated message.
     pub(super) fn name_of_rust_type(&self, type_name: &str) -> Option<&'static str> {
         self.rust_types.get()?.get(type_name).copied()
+    }
+
+    /// Returns the kinds of persons, in alphabetical order.
+    pub fn kinds(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.kinds.iter().map(String::as_str)
+    }
+
+    /// Returns the person with an id. The kind is optional while the schema has only one.
+    ///
+    /// # Errors
+    /// The schema lacks the kind, or has several.
+    pub fn person(&self, kind: Option<&str>, id: &str) -> Result<String, Refusal> {
+        let kinds = || Vec::from_iter(self.kinds()).join(", ");
+        let problem = match kind {
+            None | Some(FIRST_KIND) if !self.declares_owners || self.kinds.is_empty() => {
+                return Ok(id.to_owned());
+            }
+            Some(kind) if self.kinds.contains(kind) => return Ok(person::of_kind(kind, id)),
+            Some(kind) => format!("{kind:?} is no kind of person; the schema has: {}", kinds()),
+            None if self.kinds.len() == 1 => return Ok(person::of_kind(&kinds(), id)),
+            None => format!("each kind of person has its own ids; name one of: {}", kinds()),
+        };
+        Err(Refusal::platform(Code::InvalidArgument, problem))
     }
 
     /// Returns true if a message has a personal field, at any depth.
@@ -260,6 +298,44 @@ impl PersonalFields {
         persons
     }
 
+    /// Sets each empty personal field for which `value_of` returns a value. It receives the person
+    /// of the field, and its `personal_since`. Absent fields and messages stay absent.
+    pub(super) fn fill_empty<E>(
+        &self,
+        name: &str,
+        bytes: &[u8],
+        outer_person: Option<&str>,
+        path: &mut Vec<u32>,
+        value_of: &mut FillEmpty<'_, E>,
+    ) -> Result<Option<Vec<u8>>, E> {
+        let Some(fields) = self.declared.messages.get(name).filter(|_| self.has(name)) else {
+            return Ok(None);
+        };
+        let own_person = self.own_person(name, bytes);
+        let person = own_person.as_deref().or(outer_person);
+        let is_value = |field: &Field| field.mark == Mark::Personal && field.kind != Type::Message;
+        let mut filled = rewrite(bytes, path, |path, number, value| {
+            Ok(Edit::of(match (fields.get(&number), person) {
+                (Some(field), _) if field.kind == Type::Message => {
+                    self.fill_empty(&field.type_name, value, person, path, value_of)?
+                }
+                (Some(field), Some(person)) if is_value(field) && value.is_empty() => {
+                    value_of(person, field.personal_since)?
+                }
+                _ => None,
+            }))
+        })?;
+        for (number, field) in fields.iter().filter(|it| is_value(it.1) && !it.1.has_presence) {
+            if let Some(person) = person
+                && encoding::fields(bytes).all(|it| it.0 != *number)
+                && let Some(value) = value_of(person, field.personal_since)?
+            {
+                prost::encoding::bytes::encode(*number, &value, filled.get_or_insert(bytes.into()));
+            }
+        }
+        Ok(filled)
+    }
+
     pub(super) fn edit_personal<'b, E>(
         &self,
         name: &str,
@@ -306,11 +382,12 @@ impl PersonalFields {
         })
     }
 
-    fn own_person(&self, name: &str, bytes: &[u8]) -> Option<String> {
+    /// Returns the person that the outermost level of a message names.
+    pub(crate) fn own_person(&self, name: &str, bytes: &[u8]) -> Option<String> {
         let fields = self.declared.messages.get(name)?;
         let (number, field) = fields.iter().find(|(_, field)| field.mark == Mark::Person)?;
         let (_, value) = encoding::fields(bytes).filter(|it| it.0 == *number).last()?;
-        Some(match (value, field.kind) {
+        let id = match (value, field.kind) {
             (Value::Number(0) | Value::Delimited([]), _) => return None,
             (Value::Number(id), Type::Int32 | Type::Sfixed32) => (id as i32).to_string(),
             (Value::Number(id), Type::Int64 | Type::Sfixed64) => (id as i64).to_string(),
@@ -322,7 +399,8 @@ impl PersonalFields {
                 id.iter().map(|it| format!("{it:02x}")).collect()
             }
             (Value::Delimited(id), _) => String::from_utf8_lossy(id).into_owned(),
-        })
+        };
+        Some(if self.declares_owners { person::of_kind(kind_of(field, true), &id) } else { id })
     }
 
     fn field(&self, name: &str, number: u32) -> Option<&Field> {
@@ -332,4 +410,8 @@ impl PersonalFields {
     fn fields<'f>(&'f self, name: &str) -> impl Iterator<Item = &'f Field> + use<'f> {
         self.declared.messages.get(name).into_iter().flat_map(BTreeMap::values)
     }
+}
+
+fn kind_of(id: &Field, declares_owners: bool) -> &str {
+    if declares_owners && !id.person_kind.is_empty() { &id.person_kind } else { FIRST_KIND }
 }

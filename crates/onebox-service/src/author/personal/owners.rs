@@ -7,12 +7,12 @@ use std::ops::Range;
 
 use super::fields::PersonalFields;
 
-/// Persons for whom one value is sealed, if its message names none. Each erasure removes the value.
+/// Persons whose values one outside call has, and for whom edition 2026 seals one value.
 pub const OWNERS_MAX: usize = 4;
 /// A shorter value equals other text by chance.
 const EVIDENCE_BYTES_MIN: usize = 3;
 /// Replaces a personal value in the text of an error.
-const OMITTED: &str = "(personal)";
+pub(super) const OMITTED: &str = "(personal)";
 
 #[derive(Default)]
 pub(crate) struct Owners {
@@ -20,12 +20,10 @@ pub(crate) struct Owners {
     pub(super) values: BTreeMap<Vec<u8>, BTreeSet<String>>,
     /// All persons that the request has met.
     pub(crate) persons: BTreeSet<String>,
-    /// The persons that the reply of the current message or call names.
-    pub(crate) preferred: BTreeSet<String>,
 }
 
 impl Owners {
-    pub(super) fn note(&mut self, value: &[u8], persons: impl IntoIterator<Item = String>) {
+    pub(crate) fn note(&mut self, value: &[u8], persons: impl IntoIterator<Item = String>) {
         let owners = self.values.entry(normalized(value)).or_default();
         for person in persons {
             self.persons.insert(person.clone());

@@ -1,16 +1,17 @@
 //! Opens the rows that features and queries read, and checks the rows that `apply` writes.
 //!
-//! Invariant: `apply` and migrations only copy personal values, and only into personal fields. The
-//! check needs no key. The leader runs it before it logs an event, so followers skip it for the
+//! Invariant: `apply` and migrations only copy personal values, and only into personal fields of
+//! the same person. The check needs no key. The leader runs it before it logs an event, so followers skip it for the
 //! serving version of `apply`.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use super::fields::PersonalFields;
+use super::fields::{PersonalFields, PersonalValue};
+use super::handles::other_owner;
 use super::sealer::{AfterErasure, Sealer};
-use crate::person::{MARK, is_sealed};
+use crate::person::{self, MARK, is_sealed, owner_of_value};
 use crate::storage::keyspace;
 use crate::values::failure::{or_abort, or_fail};
 use crate::{EventId, Failure, Keyspace, TenantId, Tx};
@@ -56,7 +57,7 @@ impl PersonalAccess {
     /// Lets the code copy the personal values of a stored message.
     pub(crate) fn accept(&self, name: &str, stored: &[u8]) {
         let sealer = &mut *self.sealer.borrow_mut();
-        sealer.fields.visit(name, stored, &mut |it| sealer.copyable.extend([it.value.to_vec()]));
+        sealer.fields.visit(name, stored, &mut |it| accept(sealer, it));
     }
 
     /// Like [`PersonalAccess::accept`], for an event.
@@ -78,7 +79,7 @@ impl PersonalAccess {
         if user.has_clear_values() {
             return or_abort(sealer.open_fields(space, name, value, user == RowUser::Feature));
         }
-        sealer.fields.visit(name, value, &mut |it| sealer.copyable.extend([it.value.to_vec()]));
+        sealer.fields.visit(name, value, &mut |it| accept(sealer, it));
         Cow::Borrowed(value)
     }
 
@@ -103,6 +104,16 @@ impl PersonalAccess {
                      value in the feature"
                 )));
             }
+            // A rebuild of edition 2026 repeats copies that were accepted at their time.
+            let is_checked = sealer.fields.declares_owners
+                || (leaf.person.is_some() && !self.allows_clear_values);
+            if leaf.is_personal()
+                && is_checked
+                && let Some(owner) = other_person(leaf.public())
+                && !sealer.misplaced.contains(&(leaf.person.map(str::to_owned), leaf.value.into()))
+            {
+                return Err(other_owner(writer, field, &owner, leaf.person));
+            }
             if !leaf.is_personal() && has_token(&sealer, leaf.value) {
                 return Err(Failure::Bug(format!(
                     "{writer} has copied a personal value into {field}; mark that field \
@@ -112,6 +123,19 @@ impl PersonalAccess {
             Ok(super::encoding::Edit::Keep)
         }));
     }
+}
+
+/// Lets the code copy a stored value. A row from before the check of owners may stay as it is.
+fn accept(sealer: &mut Sealer, stored: PersonalValue<'_>) {
+    sealer.copyable.insert(stored.value.to_vec());
+    if other_person(stored).is_some() {
+        sealer.misplaced.insert((stored.person.map(str::to_owned), stored.value.to_vec()));
+    }
+}
+
+/// Returns the owner of a value, unless its message names that person.
+fn other_person(stored: PersonalValue<'_>) -> Option<String> {
+    owner_of_value(stored.value).filter(|owner| Some(&owner[..]) != stored.person)
 }
 
 fn row_name(sealer: &Sealer, key: &[u8]) -> Option<&'static str> {
@@ -137,10 +161,20 @@ impl Tx<'_> {
         Some(or_fail(work(&mut personal.sealer.borrow_mut(), self.keyspace())))
     }
 
-    pub(crate) fn set_after_erasure(&self, treatment: AfterErasure) {
+    /// Changes the sealer if the schema has personal fields.
+    #[inline]
+    pub(crate) fn configure_sealer(&self, change: impl FnOnce(&mut Sealer)) {
         if let Some(personal) = &self.access().personal {
-            personal.sealer.borrow_mut().after_erasure = treatment;
+            change(&mut personal.sealer.borrow_mut());
         }
+    }
+
+    /// Marks the request as a timer or a wake. No caller could react to its refusal.
+    pub(crate) fn begin_stored_work(&self) {
+        self.configure_sealer(|sealer| {
+            sealer.after_erasure = AfterErasure::Omit;
+            sealer.guesses.is_stored_work = true;
+        });
     }
 
     /// Returns the stored form of an event, unless it is the event itself.
@@ -159,8 +193,15 @@ impl Tx<'_> {
     /// Returns true if an erased person has this id. That happens to an unused id after a restore.
     #[inline]
     pub(crate) fn is_id_erased(&self, id: u64) -> bool {
-        let is_erased =
-            self.with_sealer(|it, space| Ok(it.keys(space)?.is_erased(space, &id.to_string())?));
+        let is_erased = self.with_sealer(|sealer, space| {
+            let fields = sealer.fields;
+            for kind in fields.kinds() {
+                if sealer.is_erased(space, Some(&person::of_kind(kind, &id.to_string())))? {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        });
         is_erased.unwrap_or(false)
     }
 }

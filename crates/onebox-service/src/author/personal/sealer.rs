@@ -1,20 +1,22 @@
 //! Seals and opens the messages of one request.
 //!
-//! Invariant: a personal value whose person is unknown is never stored. Work that needs the value
-//! fails, and a mere record omits it. Only values from before their mark stay clear.
+//! Invariant: a value is sealed for the person that its message names. A value without a person is
+//! never stored: work that needs it fails, and a mere record omits it.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 
 use prost::Message;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::encoding::{Edit, Value};
 use super::envelope::{Header, OpenedValue, SealedValue, is_envelope};
-use super::fields::PersonalFields;
-use super::legacy::STAND_IN;
-use super::owners::{OWNERS_MAX, Owners};
-use crate::person::{Opened, Persons, SealError, person_of};
+use super::fields::{Leaf, PersonalFields};
+use super::handles::{Handles, PLACEHOLDER};
+use super::legacy::{Guesses, STAND_IN, has_stand_in};
+use super::owners::{OMITTED, OWNERS_MAX, Owners};
+use crate::person::{self, MARK, Opened, Persons, SealError, erased_token, person_of};
 use crate::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, format, version};
 
 /// Bytes that the sealing of personal values adds to a request, a response or a message.
@@ -23,7 +25,7 @@ pub const SEALING_BYTES_MAX: usize = 256 * 1024;
 /// The reason why a message is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// The log and retries. Copies in fields without a mark are sealed, too.
+    /// The log and retries.
     Record,
     /// A later request needs the values.
     Work,
@@ -38,8 +40,6 @@ pub(crate) enum AfterErasure {
     Refuse,
     /// Such a value is omitted, because no caller could react to a refusal.
     Omit,
-    /// In addition, envelopes open with stand-ins.
-    StandIn,
 }
 
 /// The personal values that one request has met.
@@ -50,10 +50,17 @@ pub struct Sealer {
     pub(crate) after_erasure: AfterErasure,
     /// The number of values that were erased or not stored.
     pub(crate) missing: usize,
-    /// The journal of the current run lacks values.
-    pub(crate) is_journal_erased: bool,
+    pub(crate) handles: Handles,
+    pub(crate) guesses: Guesses,
+    /// The owner of the values for which the current message names none: the person of its reply,
+    /// of its handles, or of the call that it answers.
+    pub(crate) default_owner: Option<String>,
+    /// The persons for whom the request has recorded values.
+    subjects: BTreeSet<String>,
     /// The personal values that `apply` has received, and may copy.
     pub(super) copyable: BTreeSet<Vec<u8>>,
+    /// Those of them whose stored message names another person than their owner, with that person.
+    pub(super) misplaced: BTreeSet<(Option<String>, Vec<u8>)>,
     /// The values from before their mark in the rows that the request has read.
     pub(super) unsealed: BTreeSet<Vec<u8>>,
     keys: Option<Persons>,
@@ -75,8 +82,12 @@ impl Sealer {
             owners: Owners::default(),
             after_erasure: AfterErasure::Refuse,
             missing: 0,
-            is_journal_erased: false,
+            handles: Handles::default(),
+            guesses: Guesses { is_enabled: !fields.declares_owners, ..Guesses::default() },
+            default_owner: None,
+            subjects: BTreeSet::new(),
             copyable: BTreeSet::new(),
+            misplaced: BTreeSet::new(),
             unsealed: BTreeSet::new(),
             keys: None,
             has_format: false,
@@ -90,7 +101,7 @@ impl Sealer {
 
     /// Returns the text of an error without the personal values of the request.
     pub fn scrub(&self, text: &str) -> String {
-        self.owners.scrub(text)
+        self.handles.scrub(self.owners.scrub(text), OMITTED)
     }
 
     /// Returns a request or a response as the log stores it.
@@ -103,6 +114,8 @@ impl Sealer {
         name: &str,
         clear: Cow<'b, [u8]>,
     ) -> Result<Cow<'b, [u8]>, Fault> {
+        // A sign-up has no id yet. It belongs to the person that it has created.
+        self.default_owner = self.subjects.first().filter(|_| self.subjects.len() == 1).cloned();
         Ok(self.seal_or_omit(space, name, &clear, Purpose::Record)?.map_or(clear, Cow::Owned))
     }
 
@@ -139,6 +152,20 @@ impl Sealer {
         Ok(self.seal_message(space, name, &clear, Purpose::Work)?.unwrap_or(clear))
     }
 
+    /// Like [`Sealer::seal_work`], for a message that can contain handles.
+    pub(crate) fn seal_step(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        data: &[u8],
+    ) -> Result<Vec<u8>, Failure> {
+        let clear = self.open_handles(space, name, data)?.into_owned();
+        self.default_owner = self.handles.implied_owner.take();
+        let sealed = self.seal_work(space, name, clear);
+        self.default_owner = None;
+        sealed
+    }
+
     /// Returns a refusal as it is stored for retries. `encode` puts its text and its detail into
     /// the fields with these numbers.
     ///
@@ -151,10 +178,15 @@ impl Sealer {
         [text_field, detail_field]: [u32; 2],
         encode: impl FnOnce(Refusal) -> Vec<u8>,
     ) -> Result<Vec<u8>, Fault> {
+        let named = self.fields.own_person(refusal.kind, &refusal.detail);
+        self.subjects.clear();
         refusal.detail = self.seal_record(space, refusal.kind, refusal.detail.into())?.into_owned();
         let mut text = SealedValue::default();
         if self.owners.is_quoted_in(refusal.message.as_bytes()) {
-            let owners = self.owners.of_derived(refusal.message.as_bytes());
+            let owners = match self.guesses.is_enabled {
+                true => self.guess_owners_of_text(refusal.message.as_bytes()),
+                false => Vec::from_iter(named),
+            };
             let sealed = self.seal_value(space, refusal.message.as_bytes(), &owners);
             text = unless_refused(sealed)?.unwrap_or_default();
             refusal.message = self.scrub(&refusal.message);
@@ -182,8 +214,7 @@ impl Sealer {
         let clear = header.fill::<Fault>(message, |sealed| {
             let Some(OpenedValue { value, owners }) = sealed.open(self.keys(space)?, space)? else {
                 self.missing += 1;
-                let has_stand_in = self.after_erasure == AfterErasure::StandIn;
-                return Ok(if has_stand_in { STAND_IN.to_vec() } else { Vec::new() });
+                return Ok(if self.guesses.has_stand_ins { STAND_IN.to_vec() } else { Vec::new() });
             };
             // A logged request must run again as it ran at first, without these persons.
             if !header.is_record {
@@ -231,25 +262,82 @@ impl Sealer {
         &mut self,
         space: &dyn Keyspace,
         name: &str,
-        clear: &'b [u8],
+        event: &'b [u8],
     ) -> Result<Cow<'b, [u8]>, Failure> {
         let fields = self.fields;
-        self.note(name, clear);
-        fields.edit_personal(name, clear, &mut |leaf| {
-            let since = leaf.field.personal_since;
-            let stored = match leaf.person {
-                _ if since > 0 && version::active(space)? < since => leaf.value.to_vec(),
-                Some(person) if self.after_erasure == AfterErasure::Refuse => {
-                    self.require_format(space)?;
-                    let sealed = self.keys(space)?.seal(space, person, leaf.value);
-                    sealed.inspect_err(|_| self.missing += 1)?.into_bytes()
-                }
-                Some(person) => self.seal_value(space, leaf.value, &[person.to_owned()])?.token,
-                None => return Err(unnamed_person(&leaf.field.full_name)),
+        if !fields.has(name) {
+            self.note(name, event);
+            return self.open_handles(space, name, event);
+        }
+        let clear = self.open_handles(space, name, event)?;
+        self.note(name, &clear);
+        let sealed = fields.edit_personal::<Failure>(name, &clear, &mut |leaf| {
+            let Some(person) = leaf.person else {
+                return match is_before(space, leaf.field.personal_since)? {
+                    true => Ok(Edit::Keep),
+                    false => Err(self.unnamed_person(&leaf.field.full_name)),
+                };
             };
-            self.copyable.insert(stored.clone());
-            Ok(leaf.set(stored))
+            self.subjects.insert(person.to_owned());
+            if is_before(space, leaf.field.personal_since)? {
+                return Ok(Edit::Keep);
+            }
+            if self.after_erasure == AfterErasure::Omit {
+                return Ok(
+                    leaf.set(self.seal_value(space, leaf.value, &[person.to_owned()])?.token)
+                );
+            }
+            self.require_format_of(space, person)?;
+            let sealed = self.keys(space)?.seal(space, person, leaf.value);
+            Ok(leaf.set(sealed.inspect_err(|_| self.missing += 1)?.into_bytes()))
+        })?;
+        let sealed = self.mark_erased(space, name, &sealed)?.unwrap_or_else(|| sealed.into_owned());
+        fields.visit(name, &sealed, &mut |it| self.copyable.extend([it.value.to_vec()]));
+        Ok(Cow::Owned(sealed))
+    }
+
+    /// Puts an erased token into each empty field of an erased person. In an index, the empty value
+    /// would collide with that of another erased person, and lookups would find it.
+    fn mark_erased(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        event: &[u8],
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        let fields = self.fields;
+        if !fields.has_index {
+            return Ok(None);
+        }
+        let mut salt = xxh3_64(event);
+        fields.fill_empty(name, event, None, &mut Vec::new(), &mut |person, since| {
+            salt = salt.wrapping_add(1);
+            let is_erased = !is_before(space, since)? && self.is_erased(space, Some(person))?;
+            Ok(is_erased.then(|| erased_token(person, salt).into_bytes()))
         })
+    }
+
+    /// Fills the empty fields of an erased person, so that the sealing reports them as omitted.
+    pub(crate) fn with_placeholders(
+        &mut self,
+        space: &dyn Keyspace,
+        name: &str,
+        clear: &[u8],
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        let fields = self.fields;
+        fields.fill_empty(name, clear, None, &mut Vec::new(), &mut |person, _| {
+            Ok(self.is_erased(space, Some(person))?.then(|| PLACEHOLDER.to_vec()))
+        })
+    }
+
+    pub(crate) fn is_erased(
+        &mut self,
+        space: &dyn Keyspace,
+        person: Option<&str>,
+    ) -> Result<bool, Fault> {
+        let Some(person) = person.filter(|it| person::check_id(it).is_ok()) else {
+            return Ok(false);
+        };
+        self.keys(space)?.is_erased(space, person)
     }
 
     /// Keeps the values and persons of a clear message as evidence.
@@ -257,18 +345,18 @@ impl Sealer {
         self.owners.note_message(self.fields, name, clear);
     }
 
-    /// Notes the result of a transaction in Rust. Only a mark identifies a part of a personal value,
-    /// so the text of a type without marks is an error.
-    pub(crate) fn note_result(
-        &mut self,
+    /// Returns the full name of the result of a transaction in Rust, or an empty name. Only a mark
+    /// identifies a personal value, so the text of a type without marks is an error.
+    pub(crate) fn type_of_result(
+        &self,
         transaction: &str,
         type_name: &str,
-        clear: &[u8],
-    ) -> Result<(), Failure> {
-        if let Some(name) = self.fields.name_of_rust_type(type_name) {
-            self.note(name, clear);
-        } else if self.owners.has_values()
-            && super::encoding::fields(clear).any(|it| matches!(it.1, Value::Delimited(_)))
+        result: &[u8],
+    ) -> Result<&'static str, Failure> {
+        let name = self.fields.name_of_rust_type(type_name);
+        if name.is_none()
+            && self.owners.has_values()
+            && super::encoding::fields(result).any(|it| matches!(it.1, Value::Delimited(_)))
         {
             return Err(Failure::Bug(format!(
                 "the transaction `{transaction}` returns {type_name} in a run with personal \
@@ -276,7 +364,7 @@ impl Sealer {
                  and mark its personal fields (see docs/build/personal-data.md)"
             )));
         }
-        Ok(())
+        Ok(name.unwrap_or_default())
     }
 
     /// Like [`Sealer::seal_message`], but omits the values instead of a refusal.
@@ -312,23 +400,11 @@ impl Sealer {
         let mut header = Header { is_record: purpose == Purpose::Record, ..Header::default() };
         let mut added_bytes = 0;
         let message = fields.edit::<Failure>(name, clear, &mut |leaf| {
-            let is_copy = header.is_record && leaf.is_unmarked() && self.owners.is_copy(leaf.value);
-            let owners = match leaf.person {
-                _ if is_copy => self.owners.of(leaf.value),
-                _ if !leaf.is_personal() => return Ok(Edit::Keep),
-                Some(person) => vec![person.to_owned()],
-                None if purpose == Purpose::Work => {
-                    self.needed_owners(leaf.value, &leaf.field.full_name)?
-                }
-                None => self.owners.of(leaf.value),
+            let owners = match self.guesses.is_enabled {
+                true => self.guess_owners((name, clear), &leaf, purpose)?,
+                false => self.declared_owner(&leaf, purpose)?,
             };
-            let is_older = match purpose {
-                Purpose::Work => self.may_have_older_values(),
-                Purpose::Record | Purpose::Result => self.unsealed.contains(leaf.value),
-            };
-            if owners.is_empty() && is_older {
-                return Ok(Edit::Keep);
-            }
+            let Some(owners) = owners else { return Ok(Edit::Keep) };
             let sealed = SealedValue {
                 path: leaf.path.to_vec(),
                 has_presence: leaf.field.has_presence,
@@ -344,6 +420,19 @@ impl Sealer {
         Ok((!header.values.is_empty()).then(|| header.wrap(&message)))
     }
 
+    /// Returns `None` for a field without the mark, and no person for a value that is omitted.
+    fn declared_owner(
+        &self,
+        leaf: &Leaf<'_>,
+        purpose: Purpose,
+    ) -> Result<Option<Vec<String>>, Failure> {
+        match leaf.person.or(self.default_owner.as_deref()) {
+            _ if !leaf.is_personal() => Ok(None),
+            None if purpose == Purpose::Work => Err(self.unnamed_person(&leaf.field.full_name)),
+            owner => Ok(Some(Vec::from_iter(owner.map(str::to_owned)))),
+        }
+    }
+
     /// Seals a value for all of its owners. Omits it if it has none, or if one is erased.
     pub(crate) fn seal_value(
         &mut self,
@@ -352,10 +441,10 @@ impl Sealer {
         owners: &[String],
     ) -> Result<SealedValue, Failure> {
         self.require_format(space)?;
-        let has_stand_in = self.after_erasure == AfterErasure::StandIn
-            && clear.windows(STAND_IN.len()).any(|it| it.eq_ignore_ascii_case(STAND_IN));
-        let mut token = if has_stand_in || owners.is_empty() { Vec::new() } else { clear.to_vec() };
+        let is_omitted = owners.is_empty() || (self.guesses.has_stand_ins && has_stand_in(clear));
+        let mut token = if is_omitted { Vec::new() } else { clear.to_vec() };
         for person in owners {
+            self.require_format_of(space, person)?;
             token = match self.keys(space)?.seal(space, person, &token) {
                 Err(SealError::Erased(_)) => Vec::new(),
                 sealed => sealed?.into_bytes(),
@@ -374,6 +463,27 @@ impl Sealer {
         Ok(())
     }
 
+    /// Like [`Sealer::require_format`]. An older release would derive another key for a kind.
+    pub(crate) fn require_format_of(
+        &mut self,
+        space: &dyn Keyspace,
+        person: &str,
+    ) -> Result<(), Failure> {
+        if self.fields.declares_owners && person.contains(MARK) {
+            let checked = format::active(space)?.require(Format::V6, "a kind of person");
+            checked.map_err(|it| Failure::Refused(Refusal::platform(Code::Unimplemented, it)))?;
+        }
+        self.require_format(space)
+    }
+
+    pub(crate) fn unnamed_person(&self, field: &str) -> Failure {
+        let option = if self.fields.declares_owners { "person_kind" } else { "person" };
+        Failure::Bug(format!(
+            "{field} has a personal value, but its message names no person; set a field with \
+             `(onebox.field).{option}` to an id that is not 0 or empty"
+        ))
+    }
+
     pub(crate) fn keys(&mut self, space: &dyn Keyspace) -> Result<&Persons, Fault> {
         let keys = self.keys.take().map_or_else(|| Persons::of(space, self.tenant), Ok)?;
         Ok(self.keys.insert(keys))
@@ -388,11 +498,9 @@ fn unless_refused<T>(result: Result<T, Failure>) -> Result<Option<T>, Fault> {
     }
 }
 
-pub(crate) fn unnamed_person(field: &str) -> Failure {
-    Failure::Bug(format!(
-        "{field} has a personal value, but its message names no person; set a field with \
-         `(onebox.field).person` to an id that is not 0 or empty"
-    ))
+/// Returns true while the active version of `apply` precedes the `personal_since` of a field.
+fn is_before(space: &dyn Keyspace, since: u32) -> Result<bool, Fault> {
+    Ok(since > 0 && version::active(space)? < since)
 }
 
 fn too_many_values(name: &str) -> Failure {

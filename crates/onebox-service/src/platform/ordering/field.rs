@@ -12,7 +12,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
 use crate::Schema;
-use crate::person::person_of;
+use crate::person::{display, person_of};
 use crate::platform::delivery::CommittedEvent;
 
 const NAME_BYTES_MAX: usize = 200;
@@ -105,6 +105,7 @@ impl OrderingField {
         let shown = numbers.iter().fold(&event.data[..], inner);
         let stored = event.sealed.as_ref().map(|it| numbers.iter().fold(&it.data[..], inner));
         let person = stored.filter(|stored| *stored != shown).and_then(person_of);
+        let person = person.as_deref().map(display);
         person.unwrap_or_else(|| text(Type::try_from(*kind).unwrap_or(Type::Bytes), shown))
     }
 }

@@ -9,7 +9,6 @@ use prost::Message;
 
 use super::{OWNERS_MAX, Sealer, identity, is_envelope, open_stored};
 use crate::author::personal::envelope::Header;
-use crate::author::personal::legacy::unknown_person;
 use crate::author::personal::sealer::Purpose;
 use crate::person::Persons;
 use crate::platform::message::{MessageSent, RETURNED, Receipt, ReplyTemplate};
@@ -86,6 +85,8 @@ impl Sealer {
         template.request.value = self.open(space, &template.request.value)?.into_owned();
         self.note(template.request.name(), &template.request.value);
         let header = Header::split(&sent.request.value).map(|(header, _)| header);
+        self.default_owner = fields.own_person(sent.request.name(), &request);
+        self.guesses.is_enabled |= header.as_ref().is_some_and(|it| !it.result_owners.is_empty());
         // Like all data from before a mark, the result of such a call stays clear.
         let is_before_mark = header.is_none()
             && self.owners.persons.is_empty()
@@ -147,6 +148,11 @@ impl Sealer {
         space: &dyn Keyspace,
         EndpointCalled { request, reply, http, .. }: &mut EndpointCalled,
     ) -> Result<(), Failure> {
+        if !self.guesses.is_enabled
+            && let Some(filled) = self.with_placeholders(space, request.name(), &request.value)?
+        {
+            request.value = filled;
+        }
         self.seal_with_reply(space, request, reply, &http.returns)?;
         let split = Header::split(&request.value).filter(|it| !it.0.values.is_empty());
         let Some((mut header, message)) = split else { return Ok(()) };
@@ -181,26 +187,31 @@ impl Sealer {
         returns: &str,
     ) -> Result<(), Failure> {
         let fields = self.fields;
-        let mut named = fields.persons(reply.request.name(), &reply.request.value);
-        named.extend(fields.persons(request.name(), &request.value));
-        self.prefer(named);
         let mut result_owners = Vec::new();
-        if !fields.names_all_persons(returns) {
-            result_owners = self.owners.select(&self.owners.persons);
-            if self.has_only_erased_persons() {
-                // No value can be sealed for the empty id.
-                result_owners.push(String::new());
+        let needs_result_owner = !fields.names_all_persons(returns);
+        if self.guesses.is_enabled {
+            let mut named = fields.persons(reply.request.name(), &reply.request.value);
+            named.extend(fields.persons(request.name(), &request.value));
+            self.prefer(named);
+            if needs_result_owner {
+                result_owners =
+                    self.guess_result_owners((request.name(), &request.value), returns)?;
             }
-            if result_owners.is_empty()
-                && !self.is_about_older_values(request.name(), &request.value)
-            {
-                return Err(unknown_person(returns));
+        } else {
+            let of_reply = fields.own_person(reply.request.name(), &reply.request.value);
+            let is_named = fields.own_person(request.name(), &request.value).is_some();
+            if needs_result_owner && of_reply.is_none() && !is_named {
+                return Err(self.unnamed_person(&format!("the result of {}", request.name())));
             }
+            self.default_owner = self.handles.implied_owner.take().or(of_reply);
+        }
+        if needs_result_owner {
             self.require_format(space)?;
         }
-        self.seal_request(space, request, result_owners)?;
-        self.seal_request(space, &mut reply.request, Vec::new())?;
-        self.owners.preferred.clear();
+        let sealed = self.seal_request(space, request, result_owners);
+        self.default_owner = None;
+        sealed.and_then(|()| self.seal_request(space, &mut reply.request, Vec::new()))?;
+        self.guesses.preferred.clear();
         Ok(())
     }
 
@@ -213,6 +224,7 @@ impl Sealer {
         if is_envelope(&request.value) {
             return Ok(());
         }
+        self.forbid_handles(request.name(), &request.value)?;
         let sealed = self.seal_work(space, request.name(), request.value.clone())?;
         if is_envelope(&sealed) || !result_owners.is_empty() {
             let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
@@ -220,10 +232,5 @@ impl Sealer {
             request.value = Header { identity, result_owners, ..header }.wrap(message);
         }
         Ok(())
-    }
-
-    pub(crate) fn prefer(&mut self, persons: BTreeSet<String>) {
-        self.owners.persons.extend(persons.iter().cloned());
-        self.owners.preferred = persons;
     }
 }

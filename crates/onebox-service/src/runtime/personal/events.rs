@@ -6,7 +6,6 @@ use std::borrow::Cow;
 use prost::Message;
 
 use super::{PersonalFields, Sealer, calls, is_envelope, open_stored};
-use crate::author::personal::sealer::unnamed_person;
 use crate::platform::journal::{Entry, EntryKind, WorkflowAdvanced};
 use crate::platform::message::MessageSent;
 use crate::platform::outside_call::EndpointCalled;
@@ -14,7 +13,7 @@ use crate::platform::personal_timers;
 use crate::platform::timer::{
     AnyRequest, TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet,
 };
-use crate::{Event, EventId, Failure, Keyspace, TenantId, Tx};
+use crate::{Event, EventId, Failure, Keyspace, PersonErased, TenantId, Tx, person};
 
 /// Receives the full name of a message, which is empty if it is unknown, and the message.
 type EachMessage<'e> = dyn FnMut(&str, &mut Vec<u8>) -> Result<(), Failure> + 'e;
@@ -33,6 +32,12 @@ impl PersonalFields {
     ) -> Result<Cow<'b, [u8]>, Failure> {
         if let Some(name) = self.event_name(id) {
             return self.open(space, tenant, name, bytes);
+        }
+        if id == PersonErased::ID {
+            return edit(bytes, |it: &mut PersonErased| {
+                it.person = person::display(&it.person);
+                Ok(())
+            });
         }
         let mut event = Cow::Borrowed(bytes);
         if id == EndpointCalled::ID {
@@ -131,7 +136,7 @@ impl Sealer {
         request: &mut AnyRequest,
     ) -> Result<(), Failure> {
         self.fields.replace(request.name(), &request.value, &mut |it| {
-            it.person.map(|_| Vec::new()).ok_or_else(|| unnamed_person(it.field))
+            it.person.map(|_| Vec::new()).ok_or_else(|| self.unnamed_person(it.field))
         })?;
         self.seal_request(space, request, Vec::new())
     }
@@ -143,15 +148,18 @@ impl Sealer {
     ) -> Result<(), Failure> {
         let fields = self.fields;
         for entry in entries.iter_mut().filter(|entry| !is_envelope(&entry.data)) {
-            let clear = std::mem::take(&mut entry.data);
-
             entry.data = match entry.kind() {
-                EntryKind::Transaction => self.seal_untyped(space, clear)?,
-                _ => self.seal_work(space, &fields.type_of_entry(&run.workflow, entry), clear)?,
+                // The transaction has sealed its result, whose type the journal does not state.
+                EntryKind::Transaction if run.has_handles => continue,
+                EntryKind::Transaction => {
+                    self.seal_untyped(space, std::mem::take(&mut entry.data))?
+                }
+                _ => {
+                    self.seal_step(space, &fields.type_of_entry(&run.workflow, entry), &entry.data)?
+                }
             };
         }
-        let response = std::mem::take(&mut run.response);
-        run.response = self.seal_work(space, fields.output_name(&run.workflow), response)?;
+        run.response = self.seal_step(space, fields.output_name(&run.workflow), &run.response)?;
         run.reason = self.scrub(&run.reason);
         run.problem = self.scrub(&run.problem);
         Ok(())

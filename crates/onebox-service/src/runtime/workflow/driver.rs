@@ -6,6 +6,7 @@ use std::cell::RefMut;
 use std::pin::{Pin, pin};
 use std::task::{Context, Waker};
 
+use super::erased_calls;
 use super::error::{FlowError, FlowResult};
 use super::flow::Flow;
 use super::replay::{Replay, stop};
@@ -14,7 +15,8 @@ use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
 
 use crate::simulation_hooks::mutant::mutant;
-use crate::{Code, Duration, Read, Time, Tx};
+use crate::values::failure::or_abort;
+use crate::{Code, Duration, Format, Read, Refusal, Time, Tx, format};
 
 /// The execution of a workflow's function. Its result is encoded.
 pub type Execution<'f> = Pin<Box<dyn Future<Output = FlowResult<Vec<u8>>> + 'f>>;
@@ -25,10 +27,19 @@ pub struct Definition<'d> {
     pub request: &'d str,
     /// The time for which an ended run is kept.
     pub retention: Duration,
+    /// The function of a new run sees handles in place of personal values.
+    pub has_handles: bool,
     /// Begins the function with the first entry of the journal.
     pub function: &'d dyn for<'f> Fn(&'f Flow<'_>, Entry) -> Execution<'f>,
     /// Takes the last steps of a cancelled function, before the compensations.
     pub clean_up: &'d dyn for<'f> Fn(&'f Flow<'_>) -> Execution<'f>,
+}
+
+impl Definition<'_> {
+    /// Returns [`Run::has_handles`] for a new journal.
+    pub(super) fn begins_with_handles(&self, tx: &Tx<'_>) -> bool {
+        self.has_handles && or_abort(format::active(tx.keyspace())) >= Format::V6
+    }
 }
 
 /// Passes all inputs to the function, and records its new steps. `event` has the run and its new
@@ -40,6 +51,9 @@ pub(super) fn advance<'t>(
 ) -> (Tx<'t>, Run) {
     let stored_next = event.run.next - event.entries.len() as u64;
     let flow = open(tx, event);
+    if let Some(journal) = &flow.replay.borrow().sealed.clear {
+        journal.check_order();
+    }
     // The end of the execution drops the sleeps for which the function still waits.
     let dropped_sleeps = {
         let future = pin!(drive(workflow, &flow));
@@ -65,10 +79,24 @@ pub(super) fn advance<'t>(
         tx.cancel_encoded(Wake::request(&event.run, WakeAction::Result, step));
     }
     if let Some(request) = continuation {
+        event.run.has_handles |= workflow.begins_with_handles(&tx);
+        tx.configure_sealer(|sealer| sealer.guesses.is_enabled = !event.run.has_handles);
         event = continued(event.run, tx.now(), request, received.untaken.into_iter().chain(inputs));
         tx.record(Wake::timer(&event.run, WakeAction::Continue, tx.now()));
     }
-    let run = event.run.clone();
+    let mut run = event.run.clone();
+    if run.has_handles {
+        let response = tx.with_sealer(|it, space| {
+            let fields = it.fields;
+            Ok((
+                it.readable(space, fields.output_name(&run.workflow), &run.response)?,
+                it.scrub(&run.reason),
+            ))
+        });
+        if let Some(readable) = response {
+            (run.response, run.reason) = readable;
+        }
+    }
     store(workflow, &mut tx, event);
     (tx, run)
 }
@@ -136,11 +164,14 @@ async fn drive(workflow: &Definition<'_>, flow: &Flow<'_>) {
     let end = first(input(flow, &[EntryKind::Cancel]), function).await;
     match end {
         Either::Left(_) => {
-            fail(&mut run_of(flow), FlowError::new(Code::Aborted.name(), "the run was cancelled"));
+            fail(flow, FlowError::new(Code::Aborted.name(), "the run was cancelled"));
             // The run ends as cancelled, also after a refused step of its cleanup.
             drop((workflow.clean_up)(flow).await);
         }
-        Either::Right(Err(error)) => fail(&mut run_of(flow), error),
+        Either::Right(Err(error)) => {
+            erased_calls::check(flow, &error);
+            fail(flow, error);
+        }
         Either::Right(Ok(response)) => {
             run_of(flow).response = response;
             return run_of(flow).set_state(RunState::Completed);
@@ -150,13 +181,27 @@ async fn drive(workflow: &Definition<'_>, flow: &Flow<'_>) {
     run_of(flow).set_state(RunState::Failed);
 }
 
-fn fail(run: &mut Run, error: FlowError) {
+fn fail(flow: &Flow<'_>, error: FlowError) {
+    let run = &mut *run_of(flow);
     // Nothing of a run is stored before its first wait, so its request can still be refused.
     if let (0, 0, Some(refusal)) = (run.first, run.consumed, error.original) {
-        stop(*refusal);
+        stop(without_handles(&flow.tx.borrow(), *refusal));
     }
     (run.refusal, run.reason) = (error.refusal, error.reason);
     run.set_state(RunState::Compensating);
+}
+
+fn without_handles(tx: &Tx<'_>, mut refusal: Refusal) -> Refusal {
+    tx.with_sealer(|sealer, space| {
+        if sealer.handles.occur_in(&refusal.detail)
+            || sealer.handles.occur_in(refusal.message.as_bytes())
+        {
+            refusal.message = sealer.scrub(&refusal.message);
+            refusal.detail = sealer.readable(space, refusal.kind, &refusal.detail)?;
+        }
+        Ok(())
+    });
+    refusal
 }
 
 async fn compensate(flow: &Flow<'_>) {

@@ -12,6 +12,7 @@ use std::rc::Rc;
 use prost::Message;
 
 use super::error::{FlowError, FlowResult};
+use super::personal::{open_request, seal_result};
 use super::replay::{Replay, stop};
 use super::step::{Received, Step, check_success, data_of};
 use super::uncertain_keys;
@@ -62,12 +63,27 @@ impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     const CALL_NAME: &'static str = R::FULL_NAME;
     const IS_OUTSIDE: bool = true;
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64)) {
-        record_call(tx, EndpointCalled::new(self, reply), key);
+        let clear = open_request(tx, R::FULL_NAME, &self.encode_to_vec());
+        let clear = clear.map(|it| R::decode(&it[..]).expect("a value has the type of its field"));
+        record_call(tx, EndpointCalled::new(clear.as_ref().unwrap_or(self), reply), key);
     }
 }
 
 fn send_message(tx: &mut Tx<'_>, to: To<'_>, request: &impl Sendable, reply: ReplyTemplate) {
-    tx.record_message(to, MessageSent { reply: Some(reply), ..MessageSent::new(to, request) });
+    send_encoded(tx, to, MessageSent::new(to, request), reply);
+}
+
+/// Records the message of a step, which can have handles.
+pub(super) fn send_encoded(
+    tx: &mut Tx<'_>,
+    to: To<'_>,
+    mut message: MessageSent,
+    reply: ReplyTemplate,
+) {
+    if let Some(clear) = open_request(tx, message.request.name(), &message.request.value) {
+        message.request.value = clear;
+    }
+    tx.record_message(to, MessageSent { reply: Some(reply), ..message });
 }
 
 type Compensation =
@@ -163,7 +179,7 @@ impl<'a> Flow<'a> {
             self.replay.borrow_mut().draw_key(&tx, &mut step)
         };
         if is_outside {
-            uncertain_keys::check(&self.transaction(), &self.replay.borrow(), &step.name);
+            uncertain_keys::check(&self.transaction(), &self.replay.borrow(), &step);
         }
         let entry = self.take_step(step, |tx, run, _| {
             send(tx, Wake::reply(run), (Time(run.started_at), random));
@@ -215,8 +231,8 @@ impl<'a> Flow<'a> {
     ) -> FlowResult<T> {
         let entry = self.take_transaction(name, |tx| {
             let result = work(tx)?.encode_to_vec();
-            tx.with_sealer(|sealer, _| sealer.note_result(name, type_name::<T>(), &result));
-            Ok(result)
+            let of = tx.with_sealer(|it, _| it.type_of_result(name, type_name::<T>(), &result));
+            Ok(seal_result(tx, of.unwrap_or_default(), result))
         })?;
         Ok(data_of(&entry))
     }
@@ -227,7 +243,7 @@ impl<'a> Flow<'a> {
         work: impl FnOnce(&mut Tx<'_>) -> Outcome<Vec<u8>>,
     ) -> FlowResult<Entry> {
         let mut original = None;
-        let entry =
+        let mut entry =
             self.take_step(
                 Entry::new(EntryKind::Transaction, name),
                 |tx, _, step| match nested::run(tx, self.caller, |mut tx| {
@@ -245,6 +261,9 @@ impl<'a> Flow<'a> {
                     }
                 },
             );
+        self.transaction().configure_sealer(|sealer| {
+            entry.data = sealer.handles.hand_out(std::mem::take(&mut entry.data));
+        });
         check_success(&entry).map(|()| entry).map_err(|error| FlowError { original, ..error })
     }
 
@@ -398,6 +417,7 @@ impl<'a> Flow<'a> {
         effect: impl FnOnce(&mut Tx<'a>, &Run, &mut Entry),
     ) -> Entry {
         let mut tx = self.transaction();
+        self.replay.borrow().align(&tx, &mut step);
         if let Some(stored) = self.replay.borrow_mut().stored(&step) {
             return stored;
         }
@@ -429,5 +449,5 @@ fn call_entry(name: &str, request: &impl Message) -> Entry {
 /// Erased values are empty, and can collide in a unique index. The run then repeats with stand-ins.
 fn may_be_erased_value(tx: &Tx<'_>, refusal: &Refusal) -> bool {
     Reason::ValueTaken.explains(refusal)
-        && tx.with_sealer(|sealer, _| Ok(sealer.is_journal_erased)) == Some(true)
+        && tx.with_sealer(|sealer, _| Ok(sealer.guesses.is_journal_erased)) == Some(true)
 }

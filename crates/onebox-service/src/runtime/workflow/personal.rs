@@ -1,8 +1,9 @@
-//! Opens the personal values of a journal for a replay.
+//! Prepares the personal values of a journal for a replay, and seals those of new steps.
 //!
 //! Invariant: an erasure changes neither the steps that a run has taken nor the idempotency keys of
-//! its calls, and no key confirms a guess afterwards. A key is therefore drawn without the personal
-//! values. The journal keeps it, because the retry of a compensation chooses by these values.
+//! its calls, and no key confirms a guess afterwards. A key is therefore drawn from the call with its
+//! owner, but without its personal values. The journal keeps it, because the retry of a compensation
+//! chooses by these values.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,10 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::draws::Purpose;
+use super::legacy::ClearJournal;
 use crate::author::personal::envelope::{Header, is_envelope, open_stored};
 use crate::author::personal::fields::PersonalFields;
 use crate::person::person_of;
-use crate::platform::journal::{Entry, EntryKind};
+use crate::platform::journal::{Entry, EntryKind, Run};
 use crate::values::failure::or_abort;
 use crate::{Format, Read, Tx, format};
 
@@ -21,28 +23,39 @@ use crate::{Format, Read, Tx, format};
 #[derive(Default)]
 pub(super) struct SealedCalls {
     fields: Option<&'static PersonalFields>,
-    /// The journal lacks values.
-    is_erased: bool,
     /// The headers of the calls, by the numbers of their entries.
     headers: BTreeMap<u64, Header>,
+    /// Present for a run of edition 2026, whose function sees clear values.
+    pub(super) clear: Option<ClearJournal>,
 }
 
 impl SealedCalls {
-    /// Replaces the data of each entry by its clear text.
-    pub(super) fn open(tx: &Tx<'_>, workflow: &str, entries: &mut [Entry]) -> SealedCalls {
+    /// Replaces the data of each entry by the form that the function sees. The entries from the
+    /// position `stored` on are new, and can be clear.
+    pub(super) fn open(
+        tx: &Tx<'_>,
+        run: &Run,
+        entries: &mut [Entry],
+        stored: usize,
+    ) -> SealedCalls {
         let sealed = entries.iter().filter(|it| it.kind() == EntryKind::Call);
         let headers = sealed.filter_map(|it| Some((it.number, Header::split(&it.data)?.0)));
         let mut calls = SealedCalls { headers: headers.collect(), ..SealedCalls::default() };
         tx.with_sealer(|sealer, space| {
-            let missing = sealer.missing;
-            for entry in entries.iter_mut() {
-                entry.data = sealer.open(space, &entry.data)?.into_owned();
-                let name = sealer.fields.type_of_entry(workflow, entry);
-                sealer.note(&name, &entry.data);
-            }
-            sealer.is_journal_erased = sealer.missing > missing;
-            calls.is_erased = sealer.is_journal_erased;
             calls.fields = Some(sealer.fields);
+            sealer.guesses.is_enabled = !run.has_handles;
+            if !run.has_handles {
+                calls.clear = Some(ClearJournal::open(sealer, space, run, entries)?);
+                return Ok(());
+            }
+            for (position, entry) in entries.iter_mut().enumerate() {
+                let mut data = std::mem::take(&mut entry.data);
+                if position >= stored {
+                    let name = sealer.fields.type_of_entry(&run.workflow, entry);
+                    data = sealer.seal_work(space, &name, data)?;
+                }
+                entry.data = sealer.handles.hand_out(data);
+            }
             Ok(())
         });
         // A build without the marks continues the runs of a newer one.
@@ -72,17 +85,22 @@ impl SealedCalls {
         call: &mut Entry,
         draw: impl FnOnce(Purpose<'_>) -> u64,
     ) -> u64 {
-        let purpose = Purpose::new(&call.name, &call.data);
         let sealed = tx.with_sealer(|sealer, space| {
             if !sealer.fields.has(&call.name) || format::active(space)? < Format::V5 {
                 return Ok(None);
             }
             sealer.prefer(sealer.fields.persons(&call.name, &call.data));
-            let sealed = sealer.seal_work(space, &call.name, call.data.clone());
-            sealer.owners.preferred.clear();
-            sealed.map(Some)
+            let sealed = sealer.seal_step(space, &call.name, &call.data);
+            sealer.guesses.preferred.clear();
+            let sealed = sealed?;
+            // A replay draws from the stored call, in which a constant has become a handle, too.
+            let replayed = self.clear.is_none().then(|| sealer.handles.hand_out(sealed.clone()));
+            Ok(Some((sealed, replayed)))
         });
-        let Some(sealed) = sealed.flatten() else { return draw(purpose) };
+        let Some((sealed, replayed)) = sealed.flatten() else {
+            return draw(Purpose::new(&call.name, &call.data));
+        };
+        let purpose = Purpose::new(&call.name, replayed.as_ref().unwrap_or(&call.data));
         let blank = self.blank(&call.name, &call.data);
         let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
         let persons = hash_of_persons(&header);
@@ -92,11 +110,45 @@ impl SealedCalls {
         identity
     }
 
-    pub(super) fn is_same_request(&self, stored: &Entry, step: &Entry) -> bool {
-        stored.data == step.data
-            || (self.is_erased
-                && self.blank(&stored.name, &stored.data) == self.blank(&step.name, &step.data))
+    /// Returns true if the function has repeated a stored call, apart from erased values.
+    pub(super) fn is_same_request(&self, tx: &Tx<'_>, stored: &Entry, step: &Entry) -> bool {
+        let is_same = tx.with_sealer(|sealer, space| {
+            Ok(match &self.clear {
+                Some(clear) => clear.is_same_request(sealer.fields, stored, step),
+                None => {
+                    sealer.readable(space, &stored.name, &stored.data)?
+                        == sealer.readable(space, &step.name, &step.data)?
+                }
+            })
+        });
+        is_same.unwrap_or(false)
     }
+}
+
+/// Returns a request of the function with clear values, or `None` if it has no handles.
+pub(super) fn open_request(tx: &Tx<'_>, name: &str, request: &[u8]) -> Option<Vec<u8>> {
+    let opened = tx.with_sealer(|sealer, space| sealer.open_handles(space, name, request))?;
+    match opened {
+        Cow::Owned(clear) => Some(clear),
+        Cow::Borrowed(_) => None,
+    }
+}
+
+/// Returns the result of a transaction as its entry keeps it. `name` is the full name of its type.
+pub(super) fn seal_result(tx: &Tx<'_>, name: &str, result: Vec<u8>) -> Vec<u8> {
+    let sealed = tx.with_sealer(|sealer, space| {
+        if sealer.guesses.is_enabled {
+            sealer.note(name, &result);
+            return Ok(None);
+        }
+        sealer.seal_step(space, name, &result).map(Some)
+    });
+    sealed.flatten().unwrap_or(result)
+}
+
+/// Returns the persons of the sealed values in an entry or a call. `None` stands for an omitted value.
+pub(super) fn owners_in(header: &Header) -> impl Iterator<Item = Option<String>> {
+    header.values.iter().map(|value| person_of(&value.token))
 }
 
 /// Returns `None` unless a call has values, each of one person. An erasure keeps the result.

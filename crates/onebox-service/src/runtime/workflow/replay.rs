@@ -28,7 +28,7 @@ pub(super) struct Replay {
     pub(super) received: u64,
     pub(super) draws: Draws,
     pub(super) lookups: Rc<RefCell<Lookups>>,
-    sealed: SealedCalls,
+    pub(super) sealed: SealedCalls,
 }
 
 impl Replay {
@@ -37,8 +37,9 @@ impl Replay {
         for entry in stored.extract_if(.., |entry| entry.kind() == EntryKind::Lookups) {
             lookups.borrow_mut().add_stored(&entry.data).expect("the rows of workflows are valid");
         }
+        let count = stored.len();
         stored.extend(event.entries.iter().cloned());
-        let sealed = SealedCalls::open(tx, &event.run.workflow, &mut stored);
+        let sealed = SealedCalls::open(tx, &event.run, &mut stored, count);
         let (inputs, steps) = stored.into_iter().partition(Entry::is_input);
         Replay { event, inputs, steps, received: 0, draws: Draws::default(), lookups, sealed }
     }
@@ -88,7 +89,18 @@ impl Replay {
 
     /// Returns true if this step is the next one of the journal.
     pub(super) fn has_next(&self, step: &Entry) -> bool {
-        self.due_step().is_some_and(|stored| is_same(&self.sealed, stored, step))
+        self.due_step().is_some_and(|stored| is_same(stored, step))
+    }
+
+    /// Gives a call the data of the stored one, if they differ only in the form of personal values.
+    pub(super) fn align(&self, tx: &Tx<'_>, step: &mut Entry) {
+        if let Some(stored) = self.due_step().filter(|_| step.kind() == EntryKind::Call)
+            && (stored.kind, &stored.name) == (step.kind, &step.name)
+            && stored.data != step.data
+            && self.sealed.is_same_request(tx, stored, step)
+        {
+            step.data.clone_from(&stored.data);
+        }
     }
 
     /// Returns the stored entry of a step, or `None` if the step is new.
@@ -149,10 +161,10 @@ fn journal_is_full(run: u64) -> String {
 }
 
 /// The length of a sleep may change, and an event may get a new name.
-fn is_same(sealed: &SealedCalls, stored: &Entry, step: &Entry) -> bool {
+fn is_same(stored: &Entry, step: &Entry) -> bool {
     (stored.kind, stored.event, &stored.tenant) == (step.kind, step.event, &step.tenant)
         && (step.kind() == EntryKind::Wait || stored.name == step.name)
-        && (step.kind() != EntryKind::Call || sealed.is_same_request(stored, step))
+        && (step.kind() != EntryKind::Call || stored.data == step.data)
 }
 
 fn describe(step: &Entry) -> String {

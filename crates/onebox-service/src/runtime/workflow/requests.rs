@@ -16,7 +16,6 @@ use super::wake::{Wake, WakeAction};
 use super::{Workflow, WorkflowMethod, driver, inbox, uncertain_keys};
 use crate::author::context::{RecordedEvents, unlimited};
 use crate::author::personal::envelope::open_stored;
-use crate::author::personal::sealer::AfterErasure;
 use crate::platform::journal::{
     Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
 };
@@ -25,8 +24,8 @@ use crate::runtime::prefetch::{Empty, Overlay};
 use crate::runtime::{execute, nested};
 use crate::values::failure::{Abort, guarded, or_abort};
 use crate::{
-    Apply, Code, Failure, Format, Outcome, Read, Reader, Refusal, Request, Service, TenantId, Time,
-    Tx, format,
+    Apply, Code, Failure, Format, Outcome, Read, Reader, Reason, Refusal, Request, Service,
+    TenantId, Time, Tx, format,
 };
 
 /// Microseconds until a run that a temporary refusal or a full outbox has parked tries again.
@@ -57,6 +56,7 @@ fn definition<W: Workflow>() -> Definition<'static> {
     Definition {
         request: W::Request::NAME,
         retention: W::RETENTION,
+        has_handles: W::HAS_HANDLES,
         function: &function::<W>,
         clean_up: &clean_up,
     }
@@ -80,6 +80,7 @@ pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> O
         started_at: tx.now().0,
         seed: tx.random(),
         format: if format > Format::V4 { format.0 } else { 0 },
+        has_handles: workflow.begins_with_handles(tx),
         ..Run::default()
     });
     event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Start, "") });
@@ -114,7 +115,8 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
         WakeAction::Skip => run.has_failed_compensation.then_some(EntryKind::Skip),
     };
     let has_stand_ins = wake.action() == WakeAction::Continue && wake.step == WITH_STAND_INS;
-    tx.set_after_erasure(if has_stand_ins { AfterErasure::StandIn } else { AfterErasure::Omit });
+    tx.begin_stored_work();
+    tx.configure_sealer(|sealer| sealer.guesses.has_stand_ins = has_stand_ins);
     let (caller, mut event) = (run.starter(), WorkflowAdvanced::of(run));
     if let Some(kind) = kind {
         inbox::append(tx, &mut event, wake.into_input(kind));
@@ -122,13 +124,19 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
     let advanced =
         nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance(workflow, tx, event.clone()))));
     let Err(failure) = advanced else { return };
-    if uncertain_keys::explains(&failure) || !may_stem_from_erasure(tx, &failure) {
+    if !may_stem_from_erasure(tx, &failure) {
         park(tx, event, failure);
     } else if !has_stand_ins {
         // The function may have tested whether a value is empty.
         let request = Some(Wake::request(&event.run, WakeAction::Continue, WITH_STAND_INS));
         tx.record(TimerSet { at: Some(tx.now().into()), request, ..TimerSet::default() });
         tx.record(event);
+    } else if tx.with_sealer(|sealer, _| Ok(sealer.guesses.has_living_persons)) == Some(true) {
+        let problem = format!(
+            "{NEEDS_ERASED_VALUES}, because its steps would then concern other persons; complete \
+             its work, and abandon it"
+        );
+        park(tx, event, Failure::Refused(Refusal::platform(Code::FailedPrecondition, problem)));
     } else if event.run.compensations == 0 && event.run.format > 0 {
         abort(workflow, tx, event.run, NEEDS_ERASED_VALUES);
     } else {
@@ -143,9 +151,11 @@ fn may_stem_from_erasure(tx: &Tx<'_>, failure: &Failure) -> bool {
     let is_lasting = match failure {
         Failure::Fault(_) => false,
         Failure::Bug(_) => true,
+        Failure::Refused(it) if Reason::CallOfErasedPerson.explains(it) => false,
+        _ if uncertain_keys::explains(failure) => false,
         Failure::Refused(it) => !it.is_temporary() && it.code != Code::ResourceExhausted,
     };
-    is_lasting && tx.with_sealer(|sealer, _| Ok(sealer.is_journal_erased)) == Some(true)
+    is_lasting && tx.with_sealer(|sealer, _| Ok(sealer.guesses.is_journal_erased)) == Some(true)
 }
 
 /// Executes a wake for a method that is no workflow in this build.

@@ -1,24 +1,34 @@
 //! Parks a restored run before a call whose idempotency key may differ from that of the lost call.
 //!
 //! Calls that differ only in personal values receive their keys by order, which a restore can change.
-//! Invariant: a restored run sends at most the first of them, until an operator accepts the risk.
+//! Invariant: until an operator accepts the risk, a restored run sends at most the first of them, and
+//! only if its person is certain.
 
 use super::replay::{Replay, stop};
-use crate::platform::journal::Run;
+use crate::author::personal::envelope::is_envelope;
+use crate::platform::journal::{Entry, Run};
 use crate::values::failure::or_abort;
 use crate::{Failure, Read, Reason, Time, Tx, restore_time};
 
 /// Ends the execution unless the key that the run has just drawn for an outside call is safe.
-pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &str) {
+pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
     let run = &replay.event.run;
+    if replay.is_replaying() || !(replay.draws.depends_on_order || is_envelope(&call.data)) {
+        return;
+    }
+    let Some(restored_at) = last_restore(tx, run).filter(|at| at.0 != run.accepted_restore) else {
+        return;
+    };
+    let clear = replay.sealed.clear.as_ref();
     if replay.draws.depends_on_order
-        && !replay.is_replaying()
-        && last_restore(tx, run).is_some_and(|at| at.0 != run.accepted_restore)
+        || clear.is_some_and(|journal| journal.may_have_served_another(call, restored_at))
     {
         stop(Reason::CallKeysUncertain.refusal(format!(
-            "the calls `{call}` of this run differ only in personal values, so a restore may have \
+            "the calls `{}` of this run differ only in personal values, so a restore may have \
              swapped their idempotency keys; look up the lost calls at the provider; `retry` this \
-             run by its id if it makes them in the same order, or else `abandon` it"
+             run by its id if it makes them for the same persons in the same order, or else \
+             `abandon` it",
+            call.name
         )));
     }
 }
@@ -31,6 +41,7 @@ pub(super) fn explains(failure: &Failure) -> bool {
 /// Lets a run that [`check`] has parked make all its calls, until the next restore.
 pub(super) fn accept(tx: &Tx<'_>, run: &mut Run) {
     if run.has_uncertain_keys {
+        tx.configure_sealer(|sealer| sealer.guesses.is_order_accepted = true);
         run.accepted_restore = last_restore(tx, run).unwrap_or_default().0;
     }
 }

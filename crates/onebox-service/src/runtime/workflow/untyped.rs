@@ -8,8 +8,9 @@ use std::rc::Rc;
 
 pub use super::driver::{Definition, Execution};
 use super::error::FlowResult;
-use super::flow::Flow;
+use super::flow::{Flow, send_encoded};
 pub use super::lookups::Lookups;
+use super::personal::{open_request, seal_result};
 use super::replay::stop;
 pub use super::requests::{encode_response, resume_run, start_run, visible_run};
 use super::step::check_success;
@@ -23,9 +24,7 @@ use crate::{Code, EventInfo, Outcome, Refusal, Time, To, Tx};
 /// Calls a method.
 pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
     let step = Entry { tenant: message.to.tenant.clone(), ..call_entry(&message.request) };
-    let send = |tx: &mut Tx<'_>, reply| {
-        tx.record_message(to, MessageSent { reply: Some(reply), ..message })
-    };
+    let send = |tx: &mut Tx<'_>, reply| send_encoded(tx, to, message, reply);
     match to {
         To::SameTenant => flow.take_call(step, false, |tx, reply, _| send(tx, reply)),
         To::Tenant(_) => flow.take_step(step, |tx, run, _| send(tx, Wake::reply(run))).number,
@@ -36,9 +35,13 @@ pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
 pub fn call_endpoint(
     flow: &Flow<'_>,
     request: &AnyRequest,
-    call: impl FnOnce(ReplyTemplate) -> Outcome<EndpointCalled>,
+    call: impl FnOnce(AnyRequest, ReplyTemplate) -> Outcome<EndpointCalled>,
 ) -> u64 {
-    flow.take_call(call_entry(request), true, |tx, reply, key| record_call(tx, call(reply), key))
+    flow.take_call(call_entry(request), true, |tx, reply, key| {
+        let clear = open_request(tx, request.name(), &request.value);
+        let value = clear.unwrap_or_else(|| request.value.clone());
+        record_call(tx, call(AnyRequest::new(request.name(), value), reply), key);
+    })
 }
 
 /// Begins a sleep. `until` receives the current time.
@@ -100,12 +103,19 @@ pub fn has_undone_locally(flow: &Flow<'_>) -> bool {
     flow.has_undone_locally()
 }
 
-/// Like [`Flow::transact`].
+/// See [`Run::has_handles`](crate::journal::Run::has_handles).
+pub fn has_handles(flow: &Flow<'_>) -> bool {
+    flow.replay.borrow().event.run.has_handles
+}
+
+/// Like [`Flow::transact`]. `returns` is the full name of the result, or empty.
 pub fn transact(
     flow: &Flow<'_>,
     name: &str,
+    returns: &str,
     work: impl FnOnce(&mut Tx<'_>) -> Outcome<Vec<u8>>,
 ) -> FlowResult<Vec<u8>> {
+    let work = |tx: &mut Tx<'_>| work(tx).map(|result| seal_result(tx, returns, result));
     flow.take_transaction(name, work).map(|entry| entry.data)
 }
 

@@ -5,6 +5,7 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
+use super::token::MARK;
 use super::tree::{KeyAddress, PersonTree, Secret, child};
 
 /// The cache has the secrets of subtrees with this height, so neighbouring ids share an entry.
@@ -51,12 +52,13 @@ impl PersonKeys {
 
     /// Returns the address of a person in the tenant with this name.
     ///
-    /// The numbers below 2^32 of a tenant have consecutive addresses. Their paths in the tree
-    /// overlap, so their erasures add few secrets.
+    /// The numbers below 2^32 of a tenant and a kind have consecutive addresses. Their paths in the
+    /// tree overlap, so their erasures add few secrets.
     #[must_use]
     pub fn address(&self, tenant: &str, person: &str) -> KeyAddress {
-        let number = person.parse::<u32>().ok().filter(|_| !person.starts_with(['0', '+']));
-        let text = if number.is_some() { "" } else { person };
+        let (kind, id) = person.split_at(person.find(MARK).map_or(0, |at| at + MARK.len()));
+        let number = id.parse::<u32>().ok().filter(|_| !id.starts_with(['0', '+']));
+        let text = if number.is_some() { kind } else { person };
         // UTF-8 has no byte 0xff.
         let input = [tenant.as_bytes(), &[0xff], text.as_bytes()].concat();
         let hash = blake3::keyed_hash(&self.0.address_key, &input);

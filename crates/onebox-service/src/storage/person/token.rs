@@ -19,6 +19,8 @@ pub const MARK: &str = "\u{fdd0}";
 const PADDED_BYTES: usize = 32;
 const END: u8 = 0x80;
 const NONCE: [u8; 12] = [0; 12];
+/// An erased token has a number of this length in place of its value.
+const SALT_BYTES: usize = 8;
 
 /// The clear part of a token.
 #[derive(Clone, Copy)]
@@ -42,6 +44,27 @@ pub fn person_of(stored: &[u8]) -> Option<String> {
     Header::split(&body(stored)?).map(|(header, _)| header.person.to_owned())
 }
 
+/// Like [`person_of`], but returns `None` for an [`erased_token`], which has no value.
+#[must_use]
+pub fn owner_of_value(stored: &[u8]) -> Option<String> {
+    let body = body(stored)?;
+    let (header, encrypted) = Header::split(&body)?;
+    (!is_erased(encrypted)).then(|| header.person.to_owned())
+}
+
+/// Returns the token that stands for a value of an erased person. Tokens with different salts
+/// differ, so they collide in no unique index.
+#[must_use]
+pub fn erased_token(person: &str, salt: u64) -> String {
+    let mut body = Header { is_protected: false, generation: 0, person }.encode();
+    body.extend(salt.to_le_bytes());
+    encode(body)
+}
+
+pub(super) fn is_erased(encrypted: &[u8]) -> bool {
+    encrypted.len() == SALT_BYTES
+}
+
 pub(super) fn seal(secret: &Secret, tenant: &str, header: Header<'_>, clear: &[u8]) -> String {
     let mut padded = vec![0; (clear.len() + 1).next_multiple_of(PADDED_BYTES)];
     padded[..clear.len()].copy_from_slice(clear);
@@ -49,6 +72,10 @@ pub(super) fn seal(secret: &Secret, tenant: &str, header: Header<'_>, clear: &[u
     let mut body = header.encode();
     let encrypted = cipher(secret, &body, tenant).encrypt(&NONCE.into(), &padded[..]);
     body.extend(encrypted.expect("values are below 64 GiB"));
+    encode(body)
+}
+
+fn encode(mut body: Vec<u8>) -> String {
     body.extend(checksum(&body));
     let mut token = MARK.to_owned();
     URL_SAFE_NO_PAD.encode_string(body, &mut token);

@@ -126,8 +126,8 @@ const tx = {
   callEndpoint: (call, request, it) => host.CallEndpoint(call, request, ...it.reply),
   signalWorkflow: host.SignalWorkflow,
   cancelWorkflow: host.CancelWorkflow,
-  erasePerson: (id) => host.ErasePerson(personOf(id)),
-  isPersonErased: (id) => host.IsPersonErased(personOf(id)),
+  erasePerson: (id, kind) => host.ErasePerson(personOf(id), kind),
+  isPersonErased: (id, kind) => host.IsPersonErased(personOf(id), kind),
   continueWith: (method, request) => host.ContinueWith(host.Now(), method, request),
   runOrUndo(work) {
     /** @type {{ value?: Foreign, error?: unknown }} */

@@ -12,8 +12,8 @@ const flattened = {
   schedules: (at, method, request, it) => [[at, method, request, it?.every, it?.catchUp]],
   schedulesOn: (...values) => [onCalendar(...values)],
   sends: (method, request, it) => [[method, request, it?.tenant, ...(it?.reply ?? [])]],
-  erases: (id) => [[personOf(id)]],
-  givenErased: (id) => [[personOf(id)]],
+  erases: (id, kind) => [[personOf(id), kind]],
+  givenErased: (id, kind) => [[personOf(id), kind]],
   calls: (method, request, it) => [[method, request, it?.tenant]],
 };
 

@@ -1,0 +1,81 @@
+//! Parks a run that would fail only because one of its persons is erased.
+//!
+//! A call with the values of an erased person is not sent. A loop over customers without a `catch`
+//! would end there, skip the remaining customers, and undo the steps of the earlier ones.
+//!
+//! Invariant: such a failure ends a run only if the run concerns nobody else, or after a cancellation.
+
+use std::collections::BTreeSet;
+
+use super::error::FlowError;
+use super::flow::Flow;
+use super::personal::owners_in;
+use super::replay::stop;
+use crate::author::personal::envelope::Header;
+use crate::author::personal::legacy::named_in;
+use crate::author::personal::sealer::Sealer;
+use crate::platform::journal::{Entry, EntryKind, Run};
+use crate::{Fault, Keyspace, Reason};
+
+/// Ends the execution if the function has failed with the error of such a call.
+pub(super) fn check(flow: &Flow<'_>, error: &FlowError) {
+    let replay = flow.replay.borrow();
+    if replay.is_replaying() || replay.inputs.iter().any(|it| it.kind() == EntryKind::Cancel) {
+        return;
+    }
+    let received = flow.received.borrow();
+    let results = received.results.values();
+    let failed = results.filter(|it| (&it.refusal, &it.reason) == (&error.refusal, &error.reason));
+    let steps = BTreeSet::from_iter(failed.map(|result| result.step));
+    if steps.is_empty() {
+        return;
+    }
+    let run = &replay.event.run;
+    let call = flow.tx.borrow().with_sealer(|it, space| Ok(harmful_call(it, space, run, &steps)?));
+    if let Some(Entry { number, name, .. }) = call.flatten() {
+        stop(Reason::CallOfErasedPerson.refusal(format!(
+            "the call `{name}` in entry {number} has failed with {}, and its person is erased; the \
+             run would end without its steps for other persons; catch that error in the workflow \
+             and `retry` the run, or `cancel` it",
+            error.refusal
+        )));
+    }
+}
+
+/// Returns the call of an erased person among these steps, unless the run is that person's own.
+fn harmful_call(
+    sealer: &mut Sealer,
+    space: &dyn Keyspace,
+    run: &Run,
+    steps: &BTreeSet<u64>,
+) -> Result<Option<Entry>, Fault> {
+    let fields = sealer.fields;
+    let mut erased = BTreeSet::new();
+    let (mut has_living, mut is_own, mut found) = (false, false, None);
+    let journal = run.journal(space, sealer.tenant)?;
+    for entry in &journal {
+        let (header, message) =
+            Header::split(&entry.data).unwrap_or((Header::default(), &entry.data));
+        let mut persons = fields.persons(&fields.type_of_entry(&run.workflow, entry), message);
+        persons.extend(owners_in(&header).flatten());
+        let mut is_erased = owners_in(&header).any(|owner| owner.is_none());
+        // A call of edition 2026 has empty values instead, and need not name its person.
+        is_erased |=
+            !run.has_handles && !erased.is_empty() && persons.is_empty() && fields.has(&entry.name);
+        for person in persons {
+            if sealer.is_erased(space, Some(&person))? {
+                is_erased = true;
+                erased.insert(person);
+            } else {
+                has_living = true;
+            }
+        }
+        is_own |= is_erased && entry.kind() == EntryKind::Start;
+        if is_erased && entry.kind() == EntryKind::Call && steps.contains(&entry.number) {
+            found = Some(entry.clone());
+        }
+    }
+    let mut starts = journal.iter().take(1).filter(|_| !run.has_handles);
+    is_own |= starts.any(|start| erased.is_empty() || !named_in(&erased, &start.data).is_empty());
+    Ok(found.filter(|_| has_living || !is_own))
+}

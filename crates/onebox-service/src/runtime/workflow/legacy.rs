@@ -1,0 +1,173 @@
+//! Replays a run of edition 2026, whose function sees clear values, and empty ones after an erasure.
+//!
+//! Such a function can sort or filter by these values, so an erasure can give its steps to other
+//! persons:
+//!
+//! ```text
+//! before:  ann, bob, cat | dan      the journal has three calls
+//! after:   "",  ann, bob | cat      dan is erased; cat would be billed again
+//! ```
+//!
+//! Invariant: a run continues only if each step certainly has its former person. Otherwise it is
+//! parked.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::personal::owners_in;
+use super::replay::stop;
+use crate::author::personal::envelope::Header;
+use crate::author::personal::fields::PersonalFields;
+use crate::author::personal::legacy::{STAND_IN, has_stand_in, named_in};
+use crate::author::personal::owners::Owners;
+use crate::author::personal::sealer::Sealer;
+use crate::person::erased_at;
+use crate::platform::journal::{Entry, EntryKind, Run};
+use crate::{Fault, Keyspace, Reason, Time, restore_time};
+
+/// The persons in the journal of a run.
+#[derive(Default)]
+pub(super) struct ClearJournal {
+    /// The journal lacks values.
+    is_erased: bool,
+    /// The readable values that the function has received.
+    living: Owners,
+    /// The calls that lack values, by the numbers of their entries.
+    incomplete_calls: BTreeSet<u64>,
+    /// The log time of the first entry with a value of each person.
+    first_met: BTreeMap<String, u64>,
+    /// The log time and the request of the start.
+    start: (u64, Vec<u8>),
+    /// An erasure may have changed the order of steps that the journal cannot compare.
+    has_uncertain_order: bool,
+}
+
+impl ClearJournal {
+    /// Replaces the data of each entry by its clear text.
+    pub(super) fn open(
+        sealer: &mut Sealer,
+        space: &dyn Keyspace,
+        run: &Run,
+        entries: &mut [Entry],
+    ) -> Result<ClearJournal, Fault> {
+        let mut journal = ClearJournal::default();
+        let mut received = Vec::new();
+        // The first entry from which the function has several persons, one of whom is erased.
+        let mut mixed_from = None;
+        for (position, entry) in entries.iter_mut().enumerate() {
+            let header = Header::split(&entry.data).map(|it| it.0).unwrap_or_default();
+            for owner in owners_in(&header).flatten() {
+                journal.first_met.entry(owner).or_insert(entry.time);
+            }
+            let missing = sealer.missing;
+            entry.data = sealer.open(space, &entry.data)?.into_owned();
+            let name = sealer.fields.type_of_entry(&run.workflow, entry);
+            sealer.note(&name, &entry.data);
+            journal.is_erased |= sealer.missing > missing;
+            if entry.kind() != EntryKind::Call {
+                received.extend(header.values);
+            } else if sealer.missing > missing {
+                journal.incomplete_calls.insert(entry.number);
+            }
+            if entry.kind() == EntryKind::Start {
+                journal.start = (entry.time, entry.data.clone());
+            }
+            if journal.is_erased && journal.first_met.len() > 1 {
+                mixed_from.get_or_insert(position);
+            }
+        }
+        sealer.guesses.is_journal_erased = journal.is_erased;
+        for value in received.iter().filter(|_| journal.is_erased) {
+            if let Some(opened) = value.open(sealer.keys(space)?, space)? {
+                sealer.guesses.has_living_persons = true;
+                journal.living.note(&opened.value, opened.owners);
+            }
+        }
+        if let Some(position) = mixed_from
+            && sealer.guesses.has_living_persons
+            && !sealer.guesses.is_order_accepted
+        {
+            journal.has_uncertain_order =
+                journal.has_unchecked_steps(sealer, space, &entries[position + 1..])?;
+        }
+        Ok(journal)
+    }
+
+    /// A replay compares only the name of a transaction. Returns true if transactions precede the last
+    /// erasure, and neither a call nor a later step confirms their order.
+    fn has_unchecked_steps(
+        &self,
+        sealer: &Sealer,
+        space: &dyn Keyspace,
+        entries: &[Entry],
+    ) -> Result<bool, Fault> {
+        // After a restore, only the keyring can have an erasure.
+        let mut last_erasure = restore_time::of(space, sealer.tenant)?;
+        for person in self.first_met.keys() {
+            last_erasure = last_erasure.max(erased_at(space, sealer.tenant, person)?);
+        }
+        let persons = BTreeSet::from_iter(self.first_met.keys().cloned());
+        let is_checked = |call: &Entry| {
+            call.kind() == EntryKind::Call
+                && (sealer.fields.has(&call.name) || !named_in(&persons, &call.data).is_empty())
+        };
+        let mut steps = entries.iter().filter(|entry| !entry.is_input());
+        Ok(entries.iter().any(|entry| entry.kind() == EntryKind::Transaction)
+            && steps.all(|step| Some(Time(step.time)) <= last_erasure && !is_checked(step)))
+    }
+
+    /// Ends the execution if an erasure may have changed the person of a transaction.
+    pub(super) fn check_order(&self) {
+        if self.has_uncertain_order {
+            stop(Reason::CallKeysUncertain.refusal(
+                "one of the persons of this run is erased, and the function now sees empty values \
+                 for that person; `retry` this run by its id if the order of its steps does not \
+                 depend on personal values, or else `abandon` it",
+            ));
+        }
+    }
+
+    /// Returns true if a step has each readable value of a stored call, and has no value of a living
+    /// person in place of an erased one.
+    pub(super) fn is_same_request(
+        &self,
+        fields: &PersonalFields,
+        stored: &Entry,
+        step: &Entry,
+    ) -> bool {
+        if !self.is_erased
+            || fields.blank(&stored.name, &stored.data) != fields.blank(&step.name, &step.data)
+        {
+            return false;
+        }
+        let [kept, repeated] = [stored, step].map(|call| {
+            let mut values = Vec::new();
+            fields.visit(&call.name, &call.data, &mut |it| {
+                values.push((it.field.to_owned(), it.value.to_vec()));
+            });
+            values
+        });
+        let mut kept = kept.iter().filter(|(_, value)| value != STAND_IN).peekable();
+        let is_incomplete = self.incomplete_calls.contains(&stored.number);
+        let fits = repeated.iter().all(|it| {
+            kept.next_if_eq(&it).is_some()
+                || has_stand_in(&it.1)
+                || (is_incomplete && self.living.sources_of(&it.1).is_empty())
+        });
+        fits && kept.next().is_none()
+    }
+
+    /// Returns true if a lost call with the same key may have been for another person. The key of a
+    /// call that does not name its person is the same for everybody.
+    pub(super) fn may_have_served_another(&self, call: &Entry, restored_at: Time) -> bool {
+        let Some((header, message)) = Header::split(&call.data) else { return false };
+        let owners = BTreeSet::from_iter(owners_in(&header).flatten());
+        let (started_at, request) = &self.start;
+        let is_known = |owner: &String| {
+            self.first_met.get(owner).is_some_and(|at| *at < restored_at.0)
+                || (*started_at <= restored_at.0 && named_in(&owners, request).contains(owner))
+        };
+        let is_certain =
+            owners.iter().all(is_known) && self.first_met.keys().all(|it| owners.contains(it));
+        !owners.is_empty() && !is_certain && named_in(&owners, message).is_empty()
+    }
+}

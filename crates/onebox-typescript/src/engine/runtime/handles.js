@@ -1,0 +1,66 @@
+// @ts-check
+// The handles that `apply` and the body of a workflow receive in place of personal values.
+//
+// Such code runs again later, when the value can be erased. It may therefore only pass a handle on.
+
+/** @returns {never} */
+function misuseHandle() {
+  throw new TypeError(
+    "this code can only pass a personal value on; compare or convert it in a feature, or in " +
+      "flow.transact with tx.openPersonal()",
+  );
+}
+
+class Handle {
+  #stored;
+
+  /** @param {Foreign} stored */
+  constructor(stored) {
+    this.#stored = stored;
+  }
+
+  /** @param {Foreign} value */
+  static is(value) {
+    return typeof value === "object" && value !== null && #stored in value;
+  }
+
+  /** @param {Foreign} value */
+  static content(value) {
+    return Handle.is(value) ? value.#stored : undefined;
+  }
+}
+
+// `handle.length` or `handle.startsWith` would otherwise be `undefined`.
+const textMembers = ["length", "0", ...Object.getOwnPropertyNames(String.prototype)];
+for (const name of [...textMembers, "toJSON", Symbol.toPrimitive, Symbol.iterator]) {
+  if (name !== "constructor") Object.defineProperty(Handle.prototype, name, { get: misuseHandle });
+}
+
+// These functions compare by identity, and would silently miss an equal value.
+/** @type {[Foreign, string[]][]} */
+const searches = [
+  [Array.prototype, ["includes", "indexOf", "lastIndexOf"]],
+  [Map.prototype, ["get", "has", "set", "delete"]],
+  [Set.prototype, ["add", "has", "delete"]],
+];
+for (const [prototype, names] of searches) {
+  for (const name of names) {
+    const search = prototype[name];
+    /** @type {Code} */
+    prototype[name] = function (...values) {
+      if (Handle.is(values[0])) misuseHandle();
+      return Reflect.apply(search, this, values);
+    };
+  }
+}
+
+/** Equal tokens share a handle, so `===` in unchecked code works within one person. */
+const handles = new Map();
+
+root.ToHandle = (stored) => {
+  const key = typeof stored === "string" ? stored : `[${stored.join()}`;
+  if (!handles.has(key)) handles.set(key, Object.freeze(new Handle(stored)));
+  return handles.get(key);
+};
+root.FromHandle = Handle.content;
+tx.openPersonal ??= (handle) => host.OpenPersonal(Handle.is(handle) ? Handle.content(handle) : handle);
