@@ -284,6 +284,7 @@ scalars! {
     f64: |text| number(text, "a number"),
     String: |text| Ok(text.to_owned()),
     Text: |text| Ok(text.into()),
+    crate::personal::Personal: |text| Ok(text.into()),
     Timestamp: |text| Timestamp::read_time_or_date(text),
     Duration: |text| Duration::read(text).map_err(|_| "a duration in seconds like 90s"),
     Vec<u8>: |text| bytes(text),

@@ -11,6 +11,7 @@ pub mod json;
 pub mod json_values;
 pub mod load;
 pub mod outside_call;
+pub mod personal;
 pub mod rules;
 pub mod run_specs;
 pub mod saved_journals;

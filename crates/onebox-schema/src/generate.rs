@@ -20,6 +20,7 @@ mod json;
 mod key_fields;
 mod literals;
 mod messages;
+mod personal;
 mod renamed;
 mod rules;
 pub(crate) mod sendable;
@@ -74,6 +75,7 @@ fn head(package: &str) -> String {
          clippy::nursery, rustdoc::all, deprecated, non_snake_case)]\n\
          pub mod schema {{\n\
          use ::onebox::private as onebox_private;\n\
+         use ::onebox::private::StoredText as _;\n\
          use ::onebox::private::{{pbjson, prost, serde}};\n"
     )
 }
@@ -89,7 +91,8 @@ fn package_text(model: &Model, package: &str, mut code: String) -> String {
     let name = model.generator_name(package).and_then(|name| name.rsplit('.').next());
     format!(
         "/// The messages of the imported package `{package}`.\npub mod {} {{\n\
-         use super::{{onebox_private, pbjson, prost, serde}};\n{code}}}\n",
+         use super::{{onebox_private, pbjson, prost, serde}};\n\
+         use ::onebox::private::StoredText as _;\n{code}}}\n",
         name.expect("each generated package has a name"),
     )
 }

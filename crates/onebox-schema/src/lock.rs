@@ -45,6 +45,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
+use crate::model::owners::FIRST_KIND;
 use crate::model::{
     Edition, KeyField, Method, Model, Retirable, is_optional, names, shape, type_text,
 };
@@ -159,7 +160,7 @@ pub(crate) struct LockedField {
     pub(crate) label: String,
     pub(crate) new_id: bool,
     pub(crate) personal: bool,
-    /// The option `person_kind`, or empty.
+    /// The option `person_kind`. Empty for the kind of edition 2026, whose locks do not list it.
     pub(crate) person_kind: String,
     pub(crate) api: FieldApi,
 }
@@ -403,7 +404,9 @@ impl Lock {
             label,
             new_id: options::field(field).new_id,
             personal: options::field(field).personal,
-            person_kind: options::field(field).person_kind,
+            person_kind: Some(options::field(field).person_kind)
+                .filter(|it| it != FIRST_KIND)
+                .unwrap_or_default(),
             api: field_api(field),
         }
     }

@@ -68,6 +68,8 @@ pub struct Model {
     pub json_numbers: bool,
     /// In Rust, strings have the type `Text`.
     pub has_inline_text: bool,
+    /// In Rust, personal strings have the type `Personal`.
+    pub has_personal_type: bool,
     /// All messages of the package, including nested messages, without map entries. The used
     /// messages of shared packages follow, except in an imported schema.
     pub messages: Vec<MessageDescriptor>,
@@ -286,6 +288,7 @@ pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
         model.imports.push(Model {
             json_numbers: model.json_numbers,
             has_inline_text: model.has_inline_text,
+            has_personal_type: model.has_personal_type,
             ..import
         });
     }
@@ -329,6 +332,7 @@ fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaE
         versions,
         json_numbers: options.json_numbers,
         has_inline_text: options.inline_text.unwrap_or(edition >= Edition::E2027),
+        has_personal_type: edition >= Edition::E2027,
         messages,
         enums,
         methods,

@@ -6,6 +6,7 @@
 #[doc(hidden)]
 pub use legacy::*;
 pub use onebox_api::load::{Load, ServiceClient};
+pub use onebox_api::personal::{OpenPersonal, Personal};
 pub use onebox_api::saved_journals::check_workflows;
 pub use onebox_api::scenario::{Check, Scenario, ServiceClients};
 #[cfg(feature = "functions")]
@@ -42,9 +43,9 @@ pub mod private;
 pub mod prelude {
     pub use crate::{
         Apply, CanvasProtected, CanvasWiped, CanvasWritten, Code, Compact, Compactor, Convert,
-        Duration, Entropy, Feature, Missed, NewRows, Outcome, Prepare, Protection, Query, Read,
-        Reader, Refusal, Rows, ScriptInstalled, Signer, Spec, Time, Timestamp, To, Tx, events,
-        refuse, spec,
+        Duration, Entropy, Feature, Missed, NewRows, OpenPersonal, Outcome, Prepare, Protection,
+        Query, Read, Reader, Refusal, Rows, ScriptInstalled, Signer, Spec, Time, Timestamp, To, Tx,
+        events, refuse, spec,
     };
     #[cfg(feature = "hooks")]
     pub use crate::{ScriptError, Scripts};

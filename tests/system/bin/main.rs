@@ -3,6 +3,7 @@
 
 mod endless_service;
 mod members;
+mod office;
 mod provider_webhooks;
 
 use std::process::ExitCode;
@@ -10,6 +11,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     match std::env::args().next().unwrap_or_default().rsplit('/').next() {
         Some("members") => members::main(),
+        Some("office") => office::main(),
         Some("provider-webhooks") => provider_webhooks::main(),
         _ => endless_service::main(),
     }

@@ -18,6 +18,7 @@ mod migrated_persons;
 mod migrations;
 mod nodes;
 mod outer_variables;
+mod owners;
 mod personal;
 mod ports;
 mod projects;

@@ -2,7 +2,8 @@
 //! a search of the files would find a clear value.
 
 mod call_keys;
-mod mailer;
+mod guessed_runs;
+pub(super) mod mailer;
 
 use std::fs;
 use std::process::Command;

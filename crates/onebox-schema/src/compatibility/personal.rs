@@ -72,21 +72,19 @@ fn has_marks(lock: &Lock, types: &BTreeSet<&str>) -> bool {
 }
 
 impl Comparison<'_> {
-    /// Returns the kind for which the old schema has sealed values. A lock of edition 2026 does not
-    /// list the fields with `person`.
-    fn stored_kind<'f>(&self, message: &str, [old, new]: [&'f LockedField; 2]) -> Option<&'f str> {
-        if !old.person_kind.is_empty() {
-            let is_first =
-                old.person_kind == FIRST_KIND && self.new.edition_since_version.is_none();
-            return (!is_first).then_some(&old.person_kind);
+    /// Returns the kind for which the old schema has sealed values, if a field now has another one.
+    fn former_kind<'f>(&self, message: &str, [old, new]: [&'f LockedField; 2]) -> Option<&'f str> {
+        if old.person_kind == new.person_kind {
+            return None;
         }
-        let was_sealed = !new.person_kind.is_empty()
-            && self.old.edition_since_version.is_none()
-            && has_marks(
-                self.old,
-                &self.old.types_in(self.old.messages.keys().filter(|it| *it == message)),
-            );
-        was_sealed.then_some(FIRST_KIND)
+        if !old.person_kind.is_empty() {
+            return Some(&old.person_kind);
+        }
+        // An event or a row with personal fields has had an owner, which the lock does not list.
+        let rows = self.old.tables.values().map(|table| &table.row);
+        let own = self.old.types_in(self.old.messages.keys().filter(|it| *it == message));
+        let has_owner = self.old.types_in(self.old.events.values().chain(rows)).contains(message);
+        (has_owner && has_marks(self.old, &own)).then_some(FIRST_KIND)
     }
 
     /// A request keeps its mark, too, because `cancel` would not find its sealed timers.
@@ -97,8 +95,7 @@ impl Comparison<'_> {
         [old, new]: [&LockedField; 2],
     ) -> Result<(), SchemaError> {
         let is_stored = || self.new.types_in(self.new.stored_messages()).contains(message);
-        if let Some(kind) = self.stored_kind(message, [old, new])
-            && kind != new.person_kind
+        if let Some(kind) = self.former_kind(message, [old, new])
             && is_stored()
         {
             return Err(self.field(message, number).error(format!(

@@ -103,7 +103,14 @@ fn refusal_text(model: &Model, refusal: &Refusal) -> String {
         let _ = match piece {
             Piece::Text(literal) => writeln!(text, "text.push_str({literal:?});"),
             Piece::Field(field) => {
-                writeln!(text, "onebox_private::fill(&mut text, &self.{});", names::field(field))
+                let declared = refusal.message.get_field_by_name(field);
+                let is_personal = declared.is_some_and(|it| super::personal::has_type(model, &it));
+                let shown = if is_personal { ".as_str()" } else { "" };
+                writeln!(
+                    text,
+                    "onebox_private::fill(&mut text, &self.{}{shown});",
+                    names::field(field)
+                )
             }
         };
     }

@@ -1,12 +1,13 @@
 //! Prepares the descriptors for prost and pbjson: only the used types, under their Rust names.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use heck::ToUpperCamelCase;
 use prost_reflect::{EnumDescriptor, FileDescriptor, MessageDescriptor};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
 
 use super::literals::Literals;
+use super::personal;
 use crate::model::{Model, names};
 use crate::public_names::{self, PublicName};
 
@@ -14,11 +15,18 @@ pub(super) struct Renamed<'m> {
     model: &'m Model,
     pub(super) files: Vec<FileDescriptorProto>,
     pub(super) literals: Literals,
+    /// The full names in `files` of the fields with the type `Personal`, and prost's paths of them.
+    pub(super) personal: BTreeMap<String, String>,
 }
 
 impl Renamed<'_> {
     pub(super) fn of(model: &Model) -> Renamed<'_> {
-        let mut renamed = Renamed { model, files: Vec::new(), literals: Literals::default() };
+        let mut renamed = Renamed {
+            model,
+            files: Vec::new(),
+            literals: Literals::default(),
+            personal: BTreeMap::new(),
+        };
         for file in model.service.parent_pool().files() {
             if let Some(package) = model.generator_name(file.package_name()) {
                 renamed.add_file(&file, package);
@@ -60,6 +68,10 @@ impl Renamed<'_> {
                 let json_name = public_names::json_name(&field);
                 proto.name = Some(self.literals.marked_field(&name, &public, &json_name));
                 proto.json_name = Some(json_name);
+            }
+            if !field.is_map() && personal::has_type(self.model, &field) {
+                let path = personal::path_of_type(message, &full_name, proto.name());
+                self.personal.insert(format!("{full_name}.{}", proto.name()), path);
             }
             if let Some(kind) = &mut proto.type_name {
                 *kind = format!(".{}", self.full_name(kind.trim_start_matches('.')));

@@ -331,7 +331,9 @@ pub(super) fn field_value(message: &str, field: &KeyField) -> String {
 /// Like [`field_value`], but an `Option` if the field can be absent.
 pub(super) fn indexed_value(message: &str, field: &KeyField) -> String {
     let member = format!("{message}.{}", names::field(&field.name));
-    if field.is_optional && matches!(field.kind, KeyKind::Text | KeyKind::Bytes) {
+    if field.is_optional && field.kind == KeyKind::Text {
+        format!("{member}.as_ref().map(|text| text.as_str())")
+    } else if field.is_optional && field.kind == KeyKind::Bytes {
         format!("{member}.as_deref()")
     } else if field.kind == KeyKind::Time {
         member

@@ -8,19 +8,16 @@ use prost_reflect::{FieldDescriptor, MessageDescriptor};
 use prost_types::FileDescriptorProto;
 
 use super::renamed::Renamed;
-use super::{debug, json};
+use super::{debug, json, personal};
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::model::well_known::{self, BUILT_IN, Form};
 use crate::model::{Model, is_optional, is_scalar, is_singular, names, value_kind};
 
-/// Path of prost in the generated module, which depends only on the `onebox` crate.
-const PROST_PATH: &str = "::onebox::private::prost";
-const PROST_WITH_TEXT_PATH: &str = "::onebox::private::prost_with_text";
-
 /// Returns the code of the own, the imported and the shared types, by the name of their package.
 pub(super) fn by_package(model: &Model) -> Result<BTreeMap<String, String>, SchemaError> {
     all_messages(model).try_for_each(check_accessors)?;
+    personal::check(model)?;
     let failed =
         |error| model.service.parent_file().error(format!("cannot generate code: {error}"));
     generate(model).map_err(failed)
@@ -31,15 +28,20 @@ pub(super) fn all_messages(model: &Model) -> impl Iterator<Item = &MessageDescri
 }
 
 fn generate(model: &Model) -> io::Result<BTreeMap<String, String>> {
-    let Renamed { mut files, literals, .. } = Renamed::of(model);
+    let Renamed { mut files, literals, personal, .. } = Renamed::of(model);
     let pool = model.service.parent_pool();
     // The generators look up the types of all fields, and generate nothing for external ones.
     let built_in = pool.files().filter(|file| file.package_name() == well_known::PACKAGE);
     files.extend(built_in.map(|file| file.file_descriptor_proto().clone()));
     let mut json = pbjson_texts(model, &files)?;
+    let retyped = personal.keys().cloned().collect();
+    for file in &mut files {
+        let package = file.package().to_owned();
+        personal::retype(&mut file.message_type, &package, &retyped);
+    }
     let requests =
         files.into_iter().map(|it| (Module::from_protobuf_package_name(it.package()), it));
-    let mut types = prost_config(model).generate(requests.collect())?;
+    let mut types = prost_config(model).bytes(personal.values()).generate(requests.collect())?;
     let mut packages = BTreeMap::new();
     for file in pool.files() {
         let package = file.package_name();
@@ -60,7 +62,13 @@ fn prost_config(model: &Model) -> prost_build::Config {
     for (name, _) in BUILT_IN {
         config.extern_path(format!(".{name}"), model.rust_path(name));
     }
-    let prost = if model.has_inline_text { PROST_WITH_TEXT_PATH } else { PROST_PATH };
+    // The generated module depends only on the crate `onebox`.
+    let prost = match (model.has_inline_text, personal::is_used(model)) {
+        (false, false) => "::onebox::private::prost",
+        (true, false) => "::onebox::private::prost_with_text",
+        (false, true) => "::onebox::private::prost_with_personal",
+        (true, true) => "::onebox::private::prost_with_text_and_personal",
+    };
     config.prost_path(prost).btree_map(["."]).skip_debug(paths(model, debug::lacks_derived));
     config
 }

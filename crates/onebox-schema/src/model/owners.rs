@@ -97,12 +97,15 @@ fn suggested_mark(model: &Model) -> String {
 
 /// Returns the messages besides events that onebox keeps for later requests, each with its role.
 ///
-/// The request of a caller is exempt, because a sign-up has no id yet.
+/// The request of a caller is exempt, because a sign-up has no id yet. The rows of an upgraded service
+/// are exempt, because its versions of `apply` cannot change, and each sealed value has its owner.
 fn other_stored_messages(model: &Model) -> Vec<(&'static str, MessageDescriptor)> {
-    let mut stored = Vec::from_iter(model.tables.iter().map(|it| ("row", it.row.clone())));
+    let is_upgraded = model.person_kinds().iter().eq([FIRST_KIND]);
+    let rows = model.tables.iter().map(|it| it.row.clone());
+    let mut stored = Vec::from_iter(rows.clone().filter(|_| !is_upgraded).map(|it| ("row", it)));
     stored.extend(model.refusals.iter().map(|it| ("refusal", it.message.clone())));
     stored.extend(model.calls.iter().map(|it| ("call", it.request.clone())));
-    let mut used = Vec::from_iter(model.events.iter().map(|it| it.message.clone()));
+    let mut used = Vec::from_iter(model.events.iter().map(|it| it.message.clone()).chain(rows));
     for method in &model.methods {
         let [request, response] = [method.descriptor.input(), method.descriptor.output()];
         if method.is_workflow() {
@@ -110,7 +113,8 @@ fn other_stored_messages(model: &Model) -> Vec<(&'static str, MessageDescriptor)
         } else if method.timer_key().is_some() {
             stored.push(("the timer's request", request.clone()));
         }
-        if !method.read_only {
+        // The run of one person can return the handles of that person.
+        if !(method.read_only || (method.is_workflow() && names_person(&request))) {
             stored.push(("the stored response", response.clone()));
         }
         used.extend([request, response]);

@@ -67,3 +67,77 @@ fn a_further_mark_waits_for_the_end_of_a_released_migration() {
     compile_text(&schema(2, both), Some(&marked)).unwrap();
     compile_text(&schema(1, both), Some(&released(["", ""]))).unwrap();
 }
+
+const CUSTOMER: &str = r#"[(onebox.field).person_kind = "customer"]"#;
+
+/// Returns a schema of edition 2027 whose method has these options.
+fn declared(method: &str, messages: &str) -> String {
+    format!(
+        "service S {{ option (onebox.service).edition = 2027; rpc F(Q) returns (A) {{ {method} }} \
+         }} {messages}"
+    )
+}
+
+#[test]
+fn edition_2027_demands_the_owner_of_each_stored_value() {
+    let name = format!("string name = 1 {PERSONAL};");
+    let plain = "message Q {} message A {}";
+    let call = |options: &str, fields: &str, other: &str| {
+        format!(
+            "{plain} message C {{ option (onebox.call) = {{ endpoint: \"e\" post: \"/\" returns: \
+             \"R\" {options} }}; {fields} }} {other}"
+        )
+    };
+    let owned = format!("{name} uint64 id = 2 {CUSTOMER};");
+    let table = r#"option (onebox.table) = { id: 1 name: "rows" key: ["id"] };"#;
+    let refusal = r#"option (onebox.refusal) = { code: NOT_FOUND message: "no" };"#;
+    let timer = "option (onebox.method).timer = {};";
+    for (method, messages, expected) in [
+        ("", format!("{plain} message M {{ uint64 id = 1 {PERSON}; }}"), CUSTOMER),
+        ("", format!("{plain} message M {{ {table} {name} uint64 id = 2; }}"), "row M does not"),
+        ("", format!("{plain} message M {{ {refusal} {name} }}"), "remove the field"),
+        ("", format!("message Q {{}} message A {{ {name} }}"), "stored response A"),
+        (timer, format!("message Q {{ {name} }} message A {{}}"), "timer's request Q"),
+        ("", call("", &name, "message R {}"), "list it in `omit`"),
+        ("", call("", "", &format!("message R {{ {name} }}")), "the person of its result"),
+        ("", call("omit: \"it\"", &owned, "message R {}"), "`omit` has \"it\""),
+        (
+            "",
+            call("error: \"E\"", &owned, &format!("message R {{}} message E {{ {name} }}")),
+            "`reason`",
+        ),
+        (
+            "",
+            call("", "repeated P all = 1;", &format!("message R {{}} message P {{ {owned} }}")),
+            "for each",
+        ),
+    ] {
+        check(&declared(method, &messages), None, expected);
+    }
+    let sign_up = format!("message Q {{ {name} }} message A {{ {owned} }}");
+    compile_text(&declared("", &sign_up), None).unwrap();
+    let query = format!("message Q {{ {name} }} message A {{ {name} }}");
+    compile_text(&declared("option (onebox.method).read_only = true;", &query), None).unwrap();
+}
+
+#[test]
+fn stored_values_keep_their_kind_of_person() {
+    let event = |mark: &str| {
+        format!(
+            "message Q {{}} message A {{}} message E {{ option (onebox.event).id = 1; uint64 id = 1 \
+             {mark}; string name = 2 {PERSONAL}; }}"
+        )
+    };
+    let lock = compile_text(&declared("", &event(CUSTOMER)), None).unwrap().lock;
+    let renamed = declared("", &event(&CUSTOMER.replace("customer", "client")));
+    check(&renamed, Some(&lock), "has stored values of the person_kind \"customer\"");
+
+    let old = |mark| declared("", &event(mark)).replace("edition = 2027", "edition = 2026");
+    check(&old(CUSTOMER), None, "run `onebox upgrade` first");
+    let released = release(&compile_text(&old(PERSON), None).unwrap().lock);
+    let upgraded =
+        released.replacen("newest_version", "edition 2027 since_version 1\nnewest_version", 1);
+    check(&declared("", &event(CUSTOMER)), Some(&upgraded), "person_kind = \"person\"");
+    let first = declared("", &event(&CUSTOMER.replace("customer", "person")));
+    compile_text(&first, Some(&upgraded)).unwrap();
+}

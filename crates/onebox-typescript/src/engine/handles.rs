@@ -58,7 +58,7 @@ impl Session {
             JsKind::Uint8Array => {
                 tx.open_personal_bytes(&stored.to_bytes()?).map(|it| machine.bytes(&it))
             }
-            _ => tx.open_personal(&self.text(stored)?).map(|it| machine.string(&it)),
+            _ => tx.open_handle(&self.text(stored)?).map(|it| machine.string(&it)),
         };
         clear.unwrap_or_else(|| Ok(machine.undefined()))
     }

@@ -106,20 +106,20 @@ fn a_restored_run_repeats_its_keys_after_an_erasure_and_without_the_activation_o
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_restored_run_with_another_order_does_not_repeat_a_call_under_a_new_key() {
+fn a_restored_run_does_not_use_the_key_of_another_person() {
     let (site, server) = Site::start("personal-swapped-keys", "forward");
     site.mail(&server, 1);
     server.stop();
 
     let server = site.restore("restored");
-    site.mail(&server, 2);
+    site.hold(&server, 2);
     // An erased value in the journal must not end the run instead.
     act(&server, 2, "erase");
     site.hold(&server, 1);
     site.run(&format!("workflows retry --all --at http://{}", server.address()));
     site.workflows(&server, "abandon");
     await_condition("the run ends", || site.workflows(&server, "show").contains("ABORTED"));
-    assert_eq!(site.mailer.keys().len(), 2);
+    assert_eq!(site.mailer.keys().len(), 1);
 }
 
 #[test]

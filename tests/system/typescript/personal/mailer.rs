@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 use crate::setup::client::text;
 
-pub(super) struct Mailer {
-    pub(super) endpoints: String,
+pub(crate) struct Mailer {
+    pub(crate) endpoints: String,
     mails: Mutex<Vec<Value>>,
 }
 
 impl Mailer {
-    pub(super) fn start() -> Arc<Mailer> {
+    pub(crate) fn start() -> Arc<Mailer> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoints = format!("mail=http://{}", listener.local_addr().unwrap());
         let mailer = Arc::new(Mailer { endpoints, mails: Mutex::default() });
@@ -30,13 +30,18 @@ impl Mailer {
     }
 
     /// Returns the texts of all attempts with this kind.
-    pub(super) fn texts(&self, kind: &str) -> Vec<String> {
+    pub(crate) fn texts(&self, kind: &str) -> Vec<String> {
         let mails = self.mails.lock().unwrap();
         mails.iter().filter(|it| it["kind"] == kind).map(|it| text(&it["text"]).into()).collect()
     }
 
+    /// Returns the bodies of all attempts, each with its `key`.
+    pub(crate) fn mails(&self) -> Vec<Value> {
+        self.mails.lock().unwrap().clone()
+    }
+
     /// Returns the idempotency keys of all attempts.
-    pub(super) fn keys(&self) -> Vec<String> {
+    pub(crate) fn keys(&self) -> Vec<String> {
         self.mails.lock().unwrap().iter().map(|it| text(&it["key"]).into()).collect()
     }
 
@@ -48,7 +53,7 @@ impl Mailer {
         stream.read_exact(&mut body).ok()?;
         let mut mail: Value = serde_json::from_slice(&body).ok()?;
         mail["key"] = lines.iter().find_map(|line| line.strip_prefix("idempotency-key: ")).into();
-        let status = text(&mail["kind"]).parse().unwrap_or(200);
+        let status = mail["kind"].as_str().and_then(|it| it.parse().ok()).unwrap_or(200);
         let body = json!({ "text": format!("Re: {}", mail["text"].as_str().unwrap_or_default()) })
             .to_string();
         self.mails.lock().unwrap().push(mail);

@@ -161,14 +161,15 @@ impl Sealer {
 }
 
 impl Tx<'_> {
-    /// Returns the text behind a personal field that the body of a workflow has received, or `None`
-    /// if its person is erased. Call it inside [`Flow::transact`](crate::workflow::Flow::transact).
-    pub fn open_personal(&self, handle: &str) -> Option<String> {
+    /// Like [`Tx::open_personal_bytes`], for a text.
+    #[doc(hidden)]
+    pub fn open_handle(&self, handle: &str) -> Option<String> {
         let clear = self.open_personal_bytes(handle.as_bytes())?;
         Some(String::from_utf8_lossy(&clear).into_owned())
     }
 
-    /// Like [`Tx::open_personal`], for a field of the type `bytes`.
+    /// Returns the bytes behind a personal field that the body of a workflow has received, or `None`
+    /// if its person is erased. Call it inside [`Flow::transact`](crate::workflow::Flow::transact).
     pub fn open_personal_bytes(&self, handle: &[u8]) -> Option<Vec<u8>> {
         let opened =
             self.with_sealer(|sealer, space| Ok(or_abort(sealer.open_handle(space, handle))));

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use super::fields::{PersonalFields, PersonalValue};
 use super::handles::other_owner;
 use super::sealer::{AfterErasure, Sealer};
-use crate::person::{self, MARK, is_sealed, owner_of_value};
+use crate::person::{self, FIRST_KIND, MARK, is_sealed, kind_and_id, owner_of_value};
 use crate::storage::keyspace;
 use crate::values::failure::{or_abort, or_fail};
 use crate::{EventId, Failure, Keyspace, TenantId, Tx};
@@ -105,11 +105,12 @@ impl PersonalAccess {
                 )));
             }
             // A rebuild of edition 2026 repeats copies that were accepted at their time.
-            let is_checked = sealer.fields.declares_owners
-                || (leaf.person.is_some() && !self.allows_clear_values);
+            let is_checked = sealer.fields.declares_owners || !self.allows_clear_values;
             if leaf.is_personal()
                 && is_checked
                 && let Some(owner) = other_person(leaf.public())
+                // The rows of an upgraded service need not name their person.
+                && (leaf.person.is_some() || kind_and_id(&owner).0 != FIRST_KIND)
                 && !sealer.misplaced.contains(&(leaf.person.map(str::to_owned), leaf.value.into()))
             {
                 return Err(other_owner(writer, field, &owner, leaf.person));

@@ -161,6 +161,7 @@ impl Sealer {
     ) -> Result<Vec<u8>, Failure> {
         let clear = self.open_handles(space, name, data)?.into_owned();
         self.default_owner = self.handles.implied_owner.take();
+        self.subjects.extend(self.default_owner.clone());
         let sealed = self.seal_work(space, name, clear);
         self.default_owner = None;
         sealed

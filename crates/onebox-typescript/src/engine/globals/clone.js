@@ -14,7 +14,7 @@ function structuredClone(value, options) {
 /** @param {Foreign} value @param {Map<object, object>} copies @returns {Foreign} */
 function clone(value, copies) {
   if (typeof value === "function" || typeof value === "symbol") reject(typeof value);
-  if (Object(value) !== value) return value;
+  if (Object(value) !== value || value[Symbol.toStringTag] === "onebox.Handle") return value;
   if (copies.has(value)) return copies.get(value);
   const inner = (/** @type {Foreign} */ it) => clone(it, copies);
   const builtIn = beginBuiltIn(value, inner);

@@ -19,6 +19,10 @@ class Handle {
     this.#stored = stored;
   }
 
+  get [Symbol.toStringTag]() {
+    return "onebox.Handle";
+  }
+
   /** @param {Foreign} value */
   static is(value) {
     return typeof value === "object" && value !== null && #stored in value;
@@ -63,4 +67,5 @@ root.ToHandle = (stored) => {
   return handles.get(key);
 };
 root.FromHandle = Handle.content;
-tx.openPersonal ??= (handle) => host.OpenPersonal(Handle.is(handle) ? Handle.content(handle) : handle);
+// A run of edition 2026 has clear values instead.
+tx.openPersonal ??= (handle) => host.OpenPersonal(Handle.content(handle) ?? handle);

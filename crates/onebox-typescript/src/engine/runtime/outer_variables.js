@@ -97,7 +97,9 @@
       for (let at = 0; at < parts.length && used < budget; at++) {
         const part = parts[at];
         const isObject = typeof part === "object" ? part !== null : typeof part === "function";
-        if (isObject && !seen.has(part)) visit(part, name, place);
+        // A handle never changes, and no `Set` accepts one.
+        const isHandle = root.FromHandle?.(part) !== undefined;
+        if (isObject && !isHandle && !seen.has(part)) visit(part, name, place);
       }
     }
     valuesByPlace.set(line, earlier + used);

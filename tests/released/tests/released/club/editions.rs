@@ -44,6 +44,8 @@ fn the_rust_project_is_upgraded_despite_interruptions(release: Release) {
     let bill = "rpc Bill(BillRequest) returns (google.protobuf.Empty)";
     let timer = r#"option (onebox.method) = { timer: { key: ["id", "period", "email"] } };"#;
     let new_proto = proto
+        .replace("person = true", r#"person_kind = "person""#)
+        .replace("person: true", r#"person_kind: "person""#)
         .replace(
             r#"table: "members""#,
             r#"table: "members" fields: ["id", "email", "details", "locker"]"#,

@@ -1,0 +1,85 @@
+//! Runs of edition 2026 over several persons, whose function sees empty values after an erasure.
+
+use serde_json::json;
+use test_harness::await_condition;
+
+use super::{Club, FOLDER, Mailer, Project, SERVER};
+use crate::setup::client::Request;
+
+/// The members 1 to 4, whose run has the id 5.
+const NAMES: [&str; 4] = ["Ann", "Bob", "Cat", "Zed"];
+const MAIL: &str = r#"await flow.call(SendMail, { text: name, kind: "loop" });"#;
+
+/// Starts a run that takes `step` for each member in alphabetical order, each after a signal.
+fn start(test: &str, step: &str, mailer: &Mailer) -> Club {
+    let project = Project::of(FOLDER, test);
+    let list = "message Listed { repeated Member all = 1; }\nmessage Letter {";
+    project.edit("members.proto", "message Letter {", list);
+    project.edit("src/members.ts", "import { SignedUp,", "import { Listed, SignedUp,");
+    let each = format!(
+        "const {{ all }} = flow.transact('all', Listed, (tx) => ({{ all: [...tx.members.all()] }}));
+         for (const {{ id, name }} of all.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {{
+           await flow.signal(Noted);
+           {step}
+         }}
+         return {{}};
+         const {{ name }} ="
+    );
+    project.edit("src/members.ts", "const { name } = flow", &format!("{each} flow"));
+    let club = Club::start(project, SERVER, &mailer.endpoints);
+    for name in NAMES {
+        club.post("/members", json!({ "name": name }));
+    }
+    club.post("/welcomes", json!({}));
+    club
+}
+
+fn signal(club: &Club) {
+    club.post("/actions", json!({ "id": 1, "action": "signal", "run": 5 }));
+}
+
+fn await_problem(club: &Club, problem: &str) {
+    await_condition(problem, || club.inspect("workflows show 5").contains(problem));
+}
+
+/// Returns the recipients if a member is erased after two mails.
+fn mails_with_erasure(test: &str, erased: u64, problem: &str) -> Vec<String> {
+    let mailer = Mailer::start();
+    let club = start(test, MAIL, &mailer);
+    (0..2).for_each(|_| signal(&club));
+    await_condition("two results", || club.inspect("workflows show 5").contains("Re: Bob"));
+    club.post("/actions", json!({ "id": erased, "action": "erase" }));
+    (0..2).for_each(|_| signal(&club));
+    await_problem(&club, problem);
+    mailer.texts("loop")
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_erasure_of_a_later_member_repeats_no_mail() {
+    assert_eq!(mails_with_erasure("guessed-later", 4, "catch that error"), ["Ann", "Bob", "Cat"]);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn no_member_takes_the_result_of_an_erased_one() {
+    assert_eq!(mails_with_erasure("guessed-earlier", 2, "concern other persons"), ["Ann", "Bob"]);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn transactions_whose_order_may_have_changed_wait_for_an_operator() {
+    let step = "flow.record(Noted, { id, kind: `bill ${flow.now()}` });";
+    let club = start("guessed-transactions", step, &Mailer::start());
+    let bills = || club.inspect("events").matches("bill ").count();
+    signal(&club);
+    await_condition("Ann is billed", || bills() > 0);
+    let before = bills();
+    club.post("/actions", json!({ "id": 4, "action": "erase" }));
+    signal(&club);
+    await_problem(&club, "if the order of its steps");
+    assert_eq!(bills(), before);
+    club.inspect("workflows retry 5");
+    (0..2).for_each(|_| signal(&club));
+    await_condition("the run ends", || club.send(&Request::get("/welcomes/5"))["done"] == true);
+}
