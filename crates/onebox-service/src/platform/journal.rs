@@ -8,7 +8,9 @@ use prost::{Enumeration, Message};
 use crate::platform::delivery_rows::DeliveryRow;
 use crate::platform::events::PLATFORM_EVENT_ID_MIN;
 use crate::storage::row_numbers;
-use crate::{Apply, Caller, Event, EventId, Fault, Keyspace, KeyspaceMut, Read, Rows, TenantId};
+use crate::{
+    Apply, Caller, Event, EventId, Fault, Keyspace, KeyspaceMut, Read, Reason, Rows, TenantId,
+};
 
 /// Entries in the journal of a workflow's run. Compensations may use as many again.
 pub const JOURNAL_ENTRIES_MAX: u64 = 2_000;
@@ -82,7 +84,7 @@ pub struct Run {
     /// The full name or the code of the refusal with which the function has failed.
     #[prost(string, tag = "13")]
     pub refusal: String,
-    /// The text of that refusal.
+    /// The text of that refusal. Without a refusal, see [`Run::is_parked_by_erasure`].
     #[prost(string, tag = "14")]
     pub reason: String,
     /// The reason why the run is parked.
@@ -228,6 +230,13 @@ impl Run {
     #[must_use]
     pub fn has_ended(&self) -> bool {
         matches!(self.state(), RunState::Completed | RunState::Failed)
+    }
+
+    /// Returns true if the run is parked only because its failure would harm other persons. A
+    /// cancellation lets it fail.
+    #[must_use]
+    pub fn is_parked_by_erasure(&self) -> bool {
+        self.refusal.is_empty() && self.reason == Reason::CallOfErasedPerson.name()
     }
 
     /// Reads the journal.

@@ -295,8 +295,30 @@ impl Tx<'_> {
     ) {
         let key = (self.now(), self.random());
         let reply = ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS);
-        record_call(self, EndpointCalled::new(request, reply), key);
+        let call = typed_call(self, request, None, reply);
+        record_call(self, call, key);
     }
+}
+
+/// Returns the request from which a call is built, unless that is `request` itself. The call of an
+/// erased person then ends without an attempt, and no empty value in its path refuses the feature.
+pub(crate) fn prepared_request(tx: &Tx<'_>, name: &str, request: &[u8]) -> Option<Vec<u8>> {
+    tx.with_sealer(|sealer, space| Ok(sealer.with_placeholders(space, name, request)?))?
+}
+
+/// Creates the event of a call. `opened` is the request with the values of its handles.
+pub(crate) fn typed_call<R: EndpointRequest>(
+    tx: &Tx<'_>,
+    request: &R,
+    opened: Option<Vec<u8>>,
+    reply: ReplyTemplate,
+) -> Outcome<EndpointCalled> {
+    if tx.access().personal.is_none() {
+        return EndpointCalled::new(request, reply);
+    }
+    let clear = opened.unwrap_or_else(|| request.encode_to_vec());
+    let clear = prepared_request(tx, R::FULL_NAME, &clear).unwrap_or(clear);
+    EndpointCalled::new(&R::decode(&clear[..]).expect("a value has the type of its field"), reply)
 }
 
 /// Records a call, or ends the request with a refusal. The time and the number form its key.

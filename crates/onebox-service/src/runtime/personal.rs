@@ -21,6 +21,7 @@ pub use crate::author::personal::envelope::{
 pub use crate::author::personal::fields::{PersonalFields, PersonalValue};
 pub use crate::author::personal::owners::OWNERS_MAX;
 use crate::author::personal::rows::PersonalAccess;
+use crate::author::personal::sealer::AfterErasure;
 pub use crate::author::personal::sealer::{SEALING_BYTES_MAX, Sealer};
 use crate::runtime::workflow::Wake;
 use crate::{BadRequest, Failure, Fault, Keyspace, MethodId, Read, Service, TenantId, Tx};
@@ -119,6 +120,10 @@ pub(super) fn open_request<'r>(
         }
         let clear = sealer.open(space, request)?;
         sealer.note(name, &clear);
+        // Such a request brings no new value, and its refusal would stop the work for everybody.
+        if sealer.fields.declares_owners && *sealer.fields.blank(name, &clear) == *clear {
+            sealer.after_erasure = AfterErasure::Omit;
+        }
         Ok(clear)
     });
     match opened {

@@ -8,7 +8,7 @@ use std::panic::resume_unwind;
 pub use super::unguessable::{SECRET_OF_SPECS, derive_hash_key, draw_entropy};
 use crate::author::table::{AbsentKey, Cursor, Entry, Index, Indexes, keys_of_range, row_of_entry};
 use crate::platform::message::MessageSent;
-use crate::platform::outside_call::{EndpointCalled, record_call};
+use crate::platform::outside_call::{EndpointCalled, prepared_request, record_call};
 use crate::platform::timer::AnyRequest;
 use crate::storage::keyspace::{self, Direction};
 pub use crate::values::failure::is_value_taken;
@@ -210,7 +210,15 @@ pub fn send(tx: &mut Tx<'_>, to: To<'_>, message: MessageSent) {
 }
 
 /// Like [`Tx::call_endpoint`].
-pub fn call_endpoint(tx: &mut Tx<'_>, call: Outcome<EndpointCalled>) {
+pub fn call_endpoint(
+    tx: &mut Tx<'_>,
+    mut request: AnyRequest,
+    call: impl FnOnce(AnyRequest) -> Outcome<EndpointCalled>,
+) {
+    if let Some(prepared) = prepared_request(tx, request.name(), &request.value) {
+        request.value = prepared;
+    }
+    let call = call(request);
     let key = (tx.now(), tx.random());
     record_call(tx, call, key);
 }

@@ -55,10 +55,10 @@ impl Session {
                 let Some(endpoint) = &target.endpoint else {
                     return self.fail(format!("{} lacks the option (onebox.call)", request.name()));
                 };
-                untyped::call_endpoint(
-                    tx,
-                    endpoint.call(&self.schema.info, request, self.reply(target, &arguments[2..])?),
-                );
+                let reply = self.reply(target, &arguments[2..])?;
+                untyped::call_endpoint(tx, request, |it| {
+                    endpoint.call(&self.schema.info, it, reply)
+                });
             }
             Operation::SignalWorkflow => {
                 let (run, (event, bytes)) =

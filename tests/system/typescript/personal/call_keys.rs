@@ -96,10 +96,10 @@ fn a_restored_run_repeats_its_keys_after_an_erasure_and_without_the_activation_o
 
     let server = site.restore("restored");
     act(&server, 1, "erase");
-    site.mail(&server, 1);
-    site.hold(&server, 2);
+    site.hold(&server, 1);
     site.workflows(&server, "retry");
-    await_condition("the held mail arrives", || site.mailer.keys().len() == 5);
+    await_condition("the held mail arrives", || site.mailer.keys().len() == 4);
+    site.mail(&server, 2);
     site.mail(&server, 2);
     assert_eq!(site.mailer.keys()[3..], keys);
 }

@@ -63,7 +63,7 @@ fn the_erasure_of_a_later_member_repeats_no_mail() {
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn no_member_takes_the_result_of_an_erased_one() {
-    assert_eq!(mails_with_erasure("guessed-earlier", 2, "concern other persons"), ["Ann", "Bob"]);
+    assert_eq!(mails_with_erasure("guessed-earlier", 2, "order of its steps"), ["Ann", "Bob"]);
 }
 
 #[test]
@@ -82,4 +82,26 @@ fn transactions_whose_order_may_have_changed_wait_for_an_operator() {
     club.inspect("workflows retry 5");
     (0..2).for_each(|_| signal(&club));
     await_condition("the run ends", || club.send(&Request::get("/welcomes/5"))["done"] == true);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_member_with_an_empty_value_is_not_taken_for_an_erased_one() {
+    let mailer = Mailer::start();
+    let club = start("guessed-empty", MAIL, &mailer);
+    club.project.edit(
+        "src/members.ts",
+        "[...tx.members.all()]",
+        "[tx.members.get(4n)!, { id: 9n }]",
+    );
+    club.run("push --unchecked --at NODE").unwrap();
+    let run = club.post("/welcomes", json!({}))["run"].take();
+    let signal = || club.post("/actions", json!({ "id": 1, "action": "signal", "run": run }));
+    let show = || club.inspect("workflows show 6");
+    signal();
+    await_condition("the result for the empty name", || show().contains("Re: "));
+    club.post("/actions", json!({ "id": 4, "action": "erase" }));
+    signal();
+    await_condition("the run is parked", || show().contains("order of its steps"));
+    assert_eq!(mailer.keys().len(), 1);
 }

@@ -71,7 +71,9 @@ pub fn check_decision(run: &Run, action: WakeAction) -> Result<(), &'static str>
     Err(match action {
         WakeAction::Result | Continue | Expire | Check => "takes no such decision",
         _ if run.has_ended() => "has ended",
-        Cancel if is_parked => "is parked; correct the cause and retry it, or abandon it",
+        Cancel if is_parked && !run.is_parked_by_erasure() => {
+            "is parked; correct the cause and retry it, or abandon it"
+        }
         Cancel if !run.refusal.is_empty() => {
             "has failed already, and its compensations are running"
         }

@@ -25,8 +25,8 @@ pub(crate) struct Guesses {
     pub(crate) has_stand_ins: bool,
     /// The journal of the current run lacks values.
     pub(crate) is_journal_erased: bool,
-    /// That journal also has readable values.
-    pub(crate) has_living_persons: bool,
+    /// That journal also concerns other persons.
+    pub(crate) has_several_persons: bool,
     /// An operator has accepted that an erasure may have changed the order of the run's steps.
     pub(crate) is_order_accepted: bool,
     /// The persons that the current message or call, or its reply, names.

@@ -318,12 +318,16 @@ impl Sealer {
     }
 
     /// Fills the empty fields of an erased person, so that the sealing reports them as omitted.
+    /// Edition 2026 sends a call with empty values instead.
     pub(crate) fn with_placeholders(
         &mut self,
         space: &dyn Keyspace,
         name: &str,
         clear: &[u8],
     ) -> Result<Option<Vec<u8>>, Fault> {
+        if self.guesses.is_enabled {
+            return Ok(None);
+        }
         let fields = self.fields;
         fields.fill_empty(name, clear, None, &mut Vec::new(), &mut |person, _| {
             Ok(self.is_erased(space, Some(person))?.then(|| PLACEHOLDER.to_vec()))

@@ -148,11 +148,6 @@ impl Sealer {
         space: &dyn Keyspace,
         EndpointCalled { request, reply, http, .. }: &mut EndpointCalled,
     ) -> Result<(), Failure> {
-        if !self.guesses.is_enabled
-            && let Some(filled) = self.with_placeholders(space, request.name(), &request.value)?
-        {
-            request.value = filled;
-        }
         self.seal_with_reply(space, request, reply, &http.returns)?;
         let split = Header::split(&request.value).filter(|it| !it.0.values.is_empty());
         let Some((mut header, message)) = split else { return Ok(()) };

@@ -77,5 +77,5 @@ fn harmful_call(
     }
     let mut starts = journal.iter().take(1).filter(|_| !run.has_handles);
     is_own |= starts.any(|start| erased.is_empty() || !named_in(&erased, &start.data).is_empty());
-    Ok(found.filter(|_| has_living || !is_own))
+    Ok(found.filter(|_| has_living || !is_own || sealer.guesses.has_several_persons))
 }

@@ -19,7 +19,7 @@ use super::uncertain_keys;
 use super::wake::{Wake, WakeAction};
 use crate::platform::journal::{Entry, EntryKind, Run, RunState};
 use crate::platform::message::{MessageSent, ReplyTemplate};
-use crate::platform::outside_call::{EndpointCalled, EndpointRequest, record_call};
+use crate::platform::outside_call::{EndpointCalled, EndpointRequest, record_call, typed_call};
 use crate::platform::timer::TimerSet;
 use crate::runtime::nested;
 use crate::values::failure::catch_value_taken;
@@ -63,9 +63,9 @@ impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     const CALL_NAME: &'static str = R::FULL_NAME;
     const IS_OUTSIDE: bool = true;
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64)) {
-        let clear = open_request(tx, R::FULL_NAME, &self.encode_to_vec());
-        let clear = clear.map(|it| R::decode(&it[..]).expect("a value has the type of its field"));
-        record_call(tx, EndpointCalled::new(clear.as_ref().unwrap_or(self), reply), key);
+        let opened = open_request(tx, R::FULL_NAME, &self.encode_to_vec());
+        let call = typed_call(tx, self, opened, reply);
+        record_call(tx, call, key);
     }
 }
 

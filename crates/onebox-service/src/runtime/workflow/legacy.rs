@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::personal::owners_in;
 use super::replay::stop;
+use crate::author::personal::encoding::{self, Value};
 use crate::author::personal::envelope::Header;
 use crate::author::personal::fields::PersonalFields;
 use crate::author::personal::legacy::{STAND_IN, has_stand_in, named_in};
@@ -35,6 +36,8 @@ pub(super) struct ClearJournal {
     incomplete_calls: BTreeSet<u64>,
     /// The log time of the first entry with a value of each person.
     first_met: BTreeMap<String, u64>,
+    /// The log time of the last signal.
+    last_signal: u64,
     /// The log time and the request of the start.
     start: (u64, Vec<u8>),
     /// An erasure may have changed the order of steps that the journal cannot compare.
@@ -51,10 +54,14 @@ impl ClearJournal {
     ) -> Result<ClearJournal, Fault> {
         let mut journal = ClearJournal::default();
         let mut received = Vec::new();
+        let mut named = BTreeSet::new();
+        let mut has_others = false;
         // The first entry from which the function has several persons, one of whom is erased.
         let mut mixed_from = None;
         for (position, entry) in entries.iter_mut().enumerate() {
-            let header = Header::split(&entry.data).map(|it| it.0).unwrap_or_default();
+            let (header, message) = Header::split(&entry.data).unwrap_or_default();
+            // A person whose values are empty has no token, so only the list reveals that person.
+            let has_list = header.values.iter().any(|value| is_in_list(message, &value.path));
             for owner in owners_in(&header).flatten() {
                 journal.first_met.entry(owner).or_insert(entry.time);
             }
@@ -63,6 +70,11 @@ impl ClearJournal {
             let name = sealer.fields.type_of_entry(&run.workflow, entry);
             sealer.note(&name, &entry.data);
             journal.is_erased |= sealer.missing > missing;
+            named.extend(sealer.fields.persons(&name, &entry.data));
+            has_others |= has_list && sealer.missing > missing && entry.kind() != EntryKind::Call;
+            if entry.kind() == EntryKind::Signal {
+                journal.last_signal = entry.time;
+            }
             if entry.kind() != EntryKind::Call {
                 received.extend(header.values);
             } else if sealer.missing > missing {
@@ -71,29 +83,26 @@ impl ClearJournal {
             if entry.kind() == EntryKind::Start {
                 journal.start = (entry.time, entry.data.clone());
             }
-            if journal.is_erased && journal.first_met.len() > 1 {
+            if journal.is_erased && (has_others || journal.first_met.len().max(named.len()) > 1) {
                 mixed_from.get_or_insert(position);
             }
         }
         sealer.guesses.is_journal_erased = journal.is_erased;
+        sealer.guesses.has_several_persons = mixed_from.is_some();
         for value in received.iter().filter(|_| journal.is_erased) {
             if let Some(opened) = value.open(sealer.keys(space)?, space)? {
-                sealer.guesses.has_living_persons = true;
                 journal.living.note(&opened.value, opened.owners);
             }
         }
-        if let Some(position) = mixed_from
-            && sealer.guesses.has_living_persons
-            && !sealer.guesses.is_order_accepted
-        {
+        if let Some(position) = mixed_from.filter(|_| !sealer.guesses.is_order_accepted) {
             journal.has_uncertain_order =
                 journal.has_unchecked_steps(sealer, space, &entries[position + 1..])?;
         }
         Ok(journal)
     }
 
-    /// A replay compares only the name of a transaction. Returns true if transactions precede the last
-    /// erasure, and neither a call nor a later step confirms their order.
+    /// Returns true if steps precede the last erasure, and their comparison cannot confirm their order.
+    /// A replay compares only the name of a transaction, and calls without values are all equal.
     fn has_unchecked_steps(
         &self,
         sealer: &Sealer,
@@ -105,14 +114,33 @@ impl ClearJournal {
         for person in self.first_met.keys() {
             last_erasure = last_erasure.max(erased_at(space, sealer.tenant, person)?);
         }
+        let steps = Vec::from_iter(entries.iter().filter(|entry| !entry.is_input()));
+        if steps.iter().any(|step| Some(Time(step.time)) > last_erasure) {
+            return Ok(false);
+        }
         let persons = BTreeSet::from_iter(self.first_met.keys().cloned());
-        let is_checked = |call: &Entry| {
-            call.kind() == EntryKind::Call
-                && (sealer.fields.has(&call.name) || !named_in(&persons, &call.data).is_empty())
+        let fields = sealer.fields;
+        let shows_person = |call: &Entry| {
+            let mut has_value = false;
+            fields.visit(&call.name, &call.data, &mut |it| {
+                has_value |= !self.living.sources_of(it.value).is_empty();
+            });
+            has_value
+                || !fields.persons(&call.name, &call.data).is_empty()
+                || !named_in(&persons, &call.data).is_empty()
         };
-        let mut steps = entries.iter().filter(|entry| !entry.is_input());
-        Ok(entries.iter().any(|entry| entry.kind() == EntryKind::Transaction)
-            && steps.all(|step| Some(Time(step.time)) <= last_erasure && !is_checked(step)))
+        let calls = steps.iter().filter(|step| step.kind() == EntryKind::Call);
+        let (checked, unchecked): (Vec<&Entry>, Vec<&Entry>) =
+            calls.partition(|it| shows_person(it));
+        Ok(match Vec::from_iter(unchecked.iter().filter(|it| fields.has(&it.name)))[..] {
+            [] => checked.is_empty() && steps.iter().any(|it| it.kind() == EntryKind::Transaction),
+            // The calls after that of the erased person confirm its place.
+            [only] => {
+                !self.incomplete_calls.contains(&only.number)
+                    || checked.last().is_none_or(|last| last.number < only.number)
+            }
+            [..] => true,
+        })
     }
 
     /// Ends the execution if an erasure may have changed the person of a transaction.
@@ -158,16 +186,40 @@ impl ClearJournal {
 
     /// Returns true if a lost call with the same key may have been for another person. The key of a
     /// call that does not name its person is the same for everybody.
-    pub(super) fn may_have_served_another(&self, call: &Entry, restored_at: Time) -> bool {
+    pub(super) fn may_have_served_another(
+        &self,
+        fields: &PersonalFields,
+        call: &Entry,
+        restored_at: Time,
+    ) -> bool {
         let Some((header, message)) = Header::split(&call.data) else { return false };
+        if !fields.persons(&call.name, message).is_empty() {
+            return false;
+        }
         let owners = BTreeSet::from_iter(owners_in(&header).flatten());
         let (started_at, request) = &self.start;
         let is_known = |owner: &String| {
             self.first_met.get(owner).is_some_and(|at| *at < restored_at.0)
                 || (*started_at <= restored_at.0 && named_in(&owners, request).contains(owner))
         };
-        let is_certain =
-            owners.iter().all(is_known) && self.first_met.keys().all(|it| owners.contains(it));
-        !owners.is_empty() && !is_certain && named_in(&owners, message).is_empty()
+        let mut met = self.first_met.keys();
+        // The call of an erased person has no values.
+        if owners.is_empty() {
+            return met.len() > 1 || !met.all(is_known) || self.last_signal >= restored_at.0;
+        }
+        let is_certain = owners.iter().all(is_known) && met.all(|it| owners.contains(it));
+        !is_certain && named_in(&owners, message).is_empty()
     }
+}
+
+/// Returns true if a path leads through an item of a list that has several messages.
+fn is_in_list(message: &[u8], path: &[u32]) -> bool {
+    let [position, rest @ ..] = path else { return false };
+    let Some((number, Value::Delimited(item))) = encoding::fields(message).nth(*position as usize)
+    else {
+        return false;
+    };
+    !rest.is_empty()
+        && (encoding::fields(message).filter(|it| it.0 == number).count() > 1
+            || is_in_list(item, rest))
 }

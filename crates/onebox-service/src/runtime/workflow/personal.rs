@@ -22,7 +22,7 @@ use crate::{Format, Read, Tx, format};
 /// The facts about sealed calls that a replay needs.
 #[derive(Default)]
 pub(super) struct SealedCalls {
-    fields: Option<&'static PersonalFields>,
+    pub(super) fields: Option<&'static PersonalFields>,
     /// The headers of the calls, by the numbers of their entries.
     headers: BTreeMap<u64, Header>,
     /// Present for a run of edition 2026, whose function sees clear values.

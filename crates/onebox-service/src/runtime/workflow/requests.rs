@@ -116,7 +116,11 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
     };
     let has_stand_ins = wake.action() == WakeAction::Continue && wake.step == WITH_STAND_INS;
     tx.begin_stored_work();
-    tx.configure_sealer(|sealer| sealer.guesses.has_stand_ins = has_stand_ins);
+    tx.configure_sealer(|sealer| {
+        sealer.guesses.has_stand_ins = has_stand_ins;
+        // The wake before this one has passed that check.
+        sealer.guesses.is_order_accepted |= has_stand_ins;
+    });
     let (caller, mut event) = (run.starter(), WorkflowAdvanced::of(run));
     if let Some(kind) = kind {
         inbox::append(tx, &mut event, wake.into_input(kind));
@@ -131,7 +135,7 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
         let request = Some(Wake::request(&event.run, WakeAction::Continue, WITH_STAND_INS));
         tx.record(TimerSet { at: Some(tx.now().into()), request, ..TimerSet::default() });
         tx.record(event);
-    } else if tx.with_sealer(|sealer, _| Ok(sealer.guesses.has_living_persons)) == Some(true) {
+    } else if tx.with_sealer(|sealer, _| Ok(sealer.guesses.has_several_persons)) == Some(true) {
         let problem = format!(
             "{NEEDS_ERASED_VALUES}, because its steps would then concern other persons; complete \
              its work, and abandon it"
@@ -185,6 +189,9 @@ fn park(tx: &mut Tx<'_>, mut event: WorkflowAdvanced, failure: Failure) {
         Failure::Fault(fault) => resume_unwind(Box::new(Abort::Fault(fault))),
         Failure::Bug(bug) => format!("the code has panicked: {bug}"),
         Failure::Refused(refusal) => {
+            if Reason::CallOfErasedPerson.explains(&refusal) {
+                Reason::CallOfErasedPerson.name().clone_into(&mut event.run.reason);
+            }
             if refusal.is_temporary() || refusal.code == Code::ResourceExhausted {
                 let at = Time(tx.now().0 + RETRY_AFTER);
                 tx.record(Wake::timer(&event.run, WakeAction::Continue, at));

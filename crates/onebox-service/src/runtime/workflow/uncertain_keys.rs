@@ -19,9 +19,11 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
     let Some(restored_at) = last_restore(tx, run).filter(|at| at.0 != run.accepted_restore) else {
         return;
     };
-    let clear = replay.sealed.clear.as_ref();
+    let clear = replay.sealed.clear.as_ref().zip(replay.sealed.fields);
     if replay.draws.depends_on_order
-        || clear.is_some_and(|journal| journal.may_have_served_another(call, restored_at))
+        || clear.is_some_and(|(journal, fields)| {
+            journal.may_have_served_another(fields, call, restored_at)
+        })
     {
         stop(Reason::CallKeysUncertain.refusal(format!(
             "the calls `{}` of this run differ only in personal values, so a restore may have \

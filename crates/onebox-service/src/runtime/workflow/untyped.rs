@@ -17,7 +17,7 @@ use super::step::check_success;
 use super::wake::Wake;
 use crate::platform::journal::{Entry, EntryKind};
 use crate::platform::message::{MessageSent, ReplyTemplate};
-use crate::platform::outside_call::{EndpointCalled, record_call};
+use crate::platform::outside_call::{EndpointCalled, prepared_request, record_call};
 use crate::platform::timer::AnyRequest;
 use crate::{Code, EventInfo, Outcome, Refusal, Time, To, Tx};
 
@@ -40,6 +40,7 @@ pub fn call_endpoint(
     flow.take_call(call_entry(request), true, |tx, reply, key| {
         let clear = open_request(tx, request.name(), &request.value);
         let value = clear.unwrap_or_else(|| request.value.clone());
+        let value = prepared_request(tx, request.name(), &value).unwrap_or(value);
         record_call(tx, call(AnyRequest::new(request.name(), value), reply), key);
     })
 }
