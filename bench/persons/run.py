@@ -1,27 +1,30 @@
 #!/usr/bin/env python3
-"""Measures the cost of personal fields, of erasures, and of the first lookup after a restart.
+"""Measures the cost of personal fields, of erasures, and of lookups after restarts.
 
 Usage: bench/persons/run.py target/release/onebox-server [--persons N] [--erasures N]
 
-One encrypted node runs the same service without and with personal fields. Needs Linux, and
-esbuild and tsc from tests/system/install/typescript.
+One encrypted node runs the same service without and with personal fields. It then grows to
+three nodes, which restart one after the other. Needs Linux, and esbuild and tsc from
+tests/system/install/typescript.
 """
 
 import argparse
 import base64
 import json
 import os
+import random
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -40,41 +43,59 @@ def only_id(number: int) -> dict[str, object]:
     return {"id": number}
 
 
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        return f"127.0.0.1:{probe.getsockname()[1]}"
+
+
 class Node:
     """The project, the keyring and the data of one node."""
 
-    def __init__(self, server: Path, folder: Path, is_personal: bool) -> None:
+    def __init__(self, server: Path, folder: Path) -> None:
         self.server, self.folder, self.pid = server, folder, 0
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            self.address = f"127.0.0.1:{probe.getsockname()[1]}"
+        self.address, self.peer_address = free_address(), free_address()
         self.environment = {
             "PATH": f"{HERE.parents[1]}/target/node_modules/.bin:{os.environ['PATH']}",
             "ONEBOX_KEYRING": "keys",
             "ONEBOX_MASTER_KEY": "file:master",
             "ONEBOX_LOG_LEVEL": "error",
         }
-        shutil.copytree(HERE / "typescript", folder)
+
+    def create(self, is_personal: bool) -> None:
+        shutil.copytree(HERE / "typescript", self.folder)
         if not is_personal:
-            schema = folder / "persons.proto"
+            schema = self.folder / "persons.proto"
             schema.write_text(schema.read_text().replace(" [(onebox.field).personal = true]", ""))
-        (folder / "master").write_bytes(base64.b64encode(os.urandom(32)))
+        (self.folder / "master").write_bytes(base64.b64encode(os.urandom(32)))
         self.run("build --out service.onebox")
         self.environment["ONEBOX_SERVICE"] = "service.onebox"
         self.run("keyring create")
+
+    def peer(self, name: str) -> "Node":
+        """Returns a node with this project and this keyring, but without data."""
+        node = Node(self.server, self.folder.with_name(name))
+        shutil.copytree(self.folder, node.folder, ignore=shutil.ignore_patterns("data"))
+        node.environment = dict(self.environment)
+        return node
 
     def run(self, line: str) -> None:
         subprocess.check_output([self.server, *line.split()], cwd=self.folder, env=self.environment)
 
     @contextmanager
-    def serving(self) -> Iterator[None]:
+    def running(self) -> Iterator[None]:
         command = [str(self.server), "serve", "--listen", self.address]
         with subprocess.Popen(command, cwd=self.folder, env=self.environment) as process:
             try:
                 self.pid = process.pid
-                self.await_success("/health/ready")
                 yield
             finally:
                 process.terminate()
+
+    @contextmanager
+    def serving(self) -> Iterator[None]:
+        with self.running():
+            self.await_success("/health/ready")
+            yield
 
     def send(self, path: str, body: str | None = None, kind: str = "json") -> tuple[int, bytes]:
         """Returns the status 0 while the node does not listen."""
@@ -152,14 +173,64 @@ def restart(node: Node, persons: int) -> Figures:
         return {
             "restart until ready, s": ready - began,
             "ready until the first lookup, s": time.monotonic() - ready,
+            "start until the first lookup, CPU s": node.cpu_seconds(),
             "slowest write in that time, ms": max(latencies) * 1e3,
             "memory after that time, MiB": node.memory_mib(),
         }
 
 
+def look_up(nodes: list[Node], numbers: range, is_over: threading.Event) -> list[float]:
+    """Looks up addresses at random nodes, ready or not. Returns the seconds until each answer."""
+    latencies: list[float] = []
+    while not is_over.wait(0.01):
+        path = f"/v1/customers?email={customer(random.choice(numbers))['email']}"
+        sent = time.monotonic()
+        while (reply := random.choice(nodes).send(path))[0] != 200:
+            if reply[0] not in (0, 503, 504) or time.monotonic() > sent + WAIT_SECONDS_MAX:
+                raise SystemExit(f"{path} failed: {reply}")
+        latencies.append(time.monotonic() - sent)
+    return latencies
+
+
+def rolling_restart(first: Node, persons: int) -> Figures:
+    """Restarts each of three nodes as soon as the previous one is ready."""
+    nodes = [first, first.peer("second"), first.peer("third")]
+    for node in nodes:
+        node.environment["ONEBOX_PEER_LISTEN"] = node.peer_address
+        node.environment["ONEBOX_PEERS"] = ",".join(it.peer_address for it in nodes)
+    is_over, restarts = threading.Event(), []
+    with ExitStack() as cleanup:
+        processes = [cleanup.enter_context(ExitStack()) for _ in nodes]
+        for node, process in zip(nodes, processes):
+            process.enter_context(node.running())
+        for node in nodes:
+            node.await_success("/health/live")
+        first.run(f"cluster init --at {first.peer_address}")
+        for node in nodes:
+            node.await_success("/health/ready")
+        first.run(f"cluster wait --voters 3 --timeout {WAIT_SECONDS_MAX}s --at {first.peer_address}")
+        first.await_success(f"/v1/customers?email={customer(persons)['email']}")
+        pool = cleanup.enter_context(ThreadPoolExecutor())
+        cleanup.callback(is_over.set)
+        lookups = pool.submit(look_up, nodes, range(1, persons + 1), is_over)
+        for node, process in zip(nodes, processes):
+            process.close()
+            began = time.monotonic()
+            process.enter_context(node.serving())
+            restarts.append(time.monotonic() - began)
+        is_over.set()
+        latencies = lookups.result()
+    return {
+        "rolling restart, longest time until ready, s": max(restarts),
+        "lookups in that restart": len(latencies),
+        "slowest of them, ms": max(latencies) * 1e3,
+    }
+
+
 def measure(server: Path, persons: int, erasures: int, is_personal: bool) -> Figures:
     with tempfile.TemporaryDirectory() as folder:
-        node = Node(server, Path(folder) / "project", is_personal)
+        node = Node(server, Path(folder) / "project")
+        node.create(is_personal)
         with node.serving():
             figures = {
                 "sign-up, CPU µs": node.write("SignUp", range(1, persons + 1), customer),
@@ -168,7 +239,7 @@ def measure(server: Path, persons: int, erasures: int, is_personal: bool) -> Fig
             }
             if is_personal:
                 figures |= erase(node, persons, erasures)
-        return figures | restart(node, persons)
+        return figures | restart(node, persons) | rolling_restart(node, persons)
 
 
 def main() -> None:

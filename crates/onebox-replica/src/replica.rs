@@ -221,6 +221,10 @@ pub struct Status {
     pub obsolete_keys: u64,
     /// The failed writes of the keyring since the last success.
     pub keyring_failures: u64,
+    /// Whether lookups by personal fields wait, because the replica loads its first token map.
+    pub is_loading_tokens: bool,
+    /// The estimated memory of the token maps.
+    pub token_map_bytes: usize,
 }
 
 impl Status {
@@ -458,6 +462,12 @@ impl Replica {
         matches!(self.role, Role::Follower | Role::Leader(_))
     }
 
+    /// Returns true until the replica has loaded its first token map. Without the keyring, it loads
+    /// none.
+    fn is_loading_tokens(&self) -> bool {
+        self.jobs.tokens.is_warming_up() && !self.lacks_keyring
+    }
+
     /// Returns true if writes are rejected for lack of disk space.
     fn is_disk_low(&self) -> bool {
         self.disk_space.is_low() || self.jobs.is_flush_postponed()
@@ -502,6 +512,8 @@ impl Replica {
             format: self.formats.reported(),
             obsolete_keys: self.executor.memory.obsolete_keys.listed,
             keyring_failures: self.keyring_failures,
+            is_loading_tokens: self.is_loading_tokens(),
+            token_map_bytes: self.executor.writer.state.token_map_bytes(),
         }
     }
 

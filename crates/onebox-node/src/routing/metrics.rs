@@ -24,7 +24,7 @@ use crate::partitions::Partitions;
 /// A value of a partition, with its name and its description.
 type StatusGauge = (&'static str, &'static str, fn(&Status) -> u64);
 
-const STATUS_GAUGES: [StatusGauge; 11] = [
+const STATUS_GAUGES: [StatusGauge; 13] = [
     ("leader", "1 if this node leads the partition, otherwise 0", |status| {
         u64::from(status.is_leader)
     }),
@@ -47,6 +47,12 @@ const STATUS_GAUGES: [StatusGauge; 11] = [
     }),
     ("keyring_failures", "Failed writes of the keyring since the last success", |status| {
         status.keyring_failures
+    }),
+    ("personal_index_bytes", "Memory of the map for lookups by personal fields", |status| {
+        status.token_map_bytes as u64
+    }),
+    ("personal_index_loading", "1 while lookups by personal fields wait for that map", |status| {
+        u64::from(status.is_loading_tokens)
     }),
     ("format_active", "Active format of the partition", |status| u64::from(status.format.0)),
     ("format_max", "Newest format that this build supports", |_| u64::from(Format::NEWEST.0)),

@@ -51,8 +51,9 @@ impl Replica {
             Err(format!(
                 "cannot transfer leadership to node {to}: it is shutting down, short of disk \
                  space, has a disk that hangs, a corrupt log or state or a wrong clock, computed a \
-                 disputed result, lacks the keyring, rejoins after an unclean stop, or did not \
-                 take over lately; choose another node, or check the log of node {to}"
+                 disputed result, lacks the keyring, loads its indexes on personal fields, rejoins \
+                 after an unclean stop, or did not take over lately; choose another node, or check \
+                 the log of node {to}"
             ))
         };
         let reply = match result {
@@ -63,11 +64,12 @@ impl Replica {
     }
 
     /// Returns true if this leader must transfer leadership: its node is shutting down, its disk is
-    /// nearly full or hangs, its log is corrupt, it lacks the keyring, or a majority has disputed
-    /// its results.
+    /// nearly full or hangs, its log is corrupt, it lacks the keyring or its token map, or a
+    /// majority has disputed its results.
     pub(super) fn must_resign(&self) -> bool {
         self.draining
             || self.lacks_keyring
+            || self.is_loading_tokens()
             || self.is_disk_low()
             || self.jobs.is_log_corrupt()
 // A successor may have the entries that the upload cannot read.
@@ -129,10 +131,11 @@ impl Replica {
         self.successor().is_some()
     }
 
-    /// Returns true if this leader transfers leadership for lack of disk space or of the keyring.
-    /// Writes are then redirected to the successor instead of being rejected.
+    /// Returns true if this leader transfers leadership for lack of disk space, of the keyring or of
+    /// its token map. Writes are then redirected to the successor instead of being rejected.
     pub(super) fn redirects_writes(&self) -> bool {
-        (self.is_disk_low() || self.lacks_keyring) && self.has_successor()
+        (self.is_disk_low() || self.lacks_keyring || self.is_loading_tokens())
+            && self.has_successor()
     }
 
     /// Transfers leadership to a peer with a correct clock if this leader's clock is wrong.

@@ -32,6 +32,9 @@ pub enum Readiness {
     /// It has a leader, but has not caught up since its start, needs a snapshot, or lacks many
     /// entries, or one entry for long.
     Behind,
+    /// It follows a leader, but cannot look up personal fields yet. A leader in this condition
+    /// transfers its leadership. If no other replica can lead, it is ready for the other requests.
+    LoadingTokens,
 }
 
 impl Readiness {
@@ -65,6 +68,7 @@ impl Replica {
         match status.leader.filter(|leader| *leader != own && members.peers().contains(leader)) {
             None => Readiness::NoLeader,
             Some(_) if self.is_behind(status) => Readiness::Behind,
+            Some(_) if status.is_loading_tokens => Readiness::LoadingTokens,
             Some(leader) => Readiness::Following(leader),
         }
     }

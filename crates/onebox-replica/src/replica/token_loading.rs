@@ -1,5 +1,6 @@
 //! Loads the [`TokenMap`] of a replica in background jobs, for lookups by personal fields.
 //!
+//! Lookups wait for the first map, so the replica avoids the leadership until it has loaded that one.
 //! Followers keep their map complete, too, so a new leader needs no warm-up. A map only grows. The
 //! replica therefore loads a second one from time to time, and drops the first.
 
@@ -30,6 +31,8 @@ const RETIREMENT_TICKS: u64 = 100;
 #[derive(Default)]
 pub(crate) struct TokenLoading {
     is_running: bool,
+    /// The first map of this replica is incomplete, and the schema has an index that needs it.
+    is_warming_up: bool,
     /// No job begins before this tick.
     resume_at: u64,
     /// The scan has passed the tenants up to this id.
@@ -64,6 +67,11 @@ pub struct TokensLoaded {
 }
 
 impl TokenLoading {
+    /// Returns true while lookups may have to wait for the first map.
+    pub(crate) fn is_warming_up(&self) -> bool {
+        self.is_warming_up
+    }
+
     /// Returns a job if one is due.
     pub(crate) fn next_job(
         &mut self,
@@ -82,13 +90,16 @@ impl TokenLoading {
         let retired = self.retired.take_if(|_| ticks >= self.loaded.0 + RETIREMENT_TICKS);
         let next = self.next.as_ref().filter(|(_, needed)| view.position().index >= *needed);
         if serving.is_scanned() && !serving.has_unopened() && next.is_none() && retired.is_none() {
+            self.is_warming_up = false;
             return Ok(None);
         }
         let indexes = personal_indexes(writer.active_schema()?);
         if !serving.is_scanned() && indexes.is_empty() {
             serving.finish_scan();
+            self.is_warming_up = false;
             return Ok(None);
         }
+        self.is_warming_up |= !serving.is_scanned();
         let maps = [serving].into_iter().chain(next.map(|(map, _)| Arc::clone(map))).collect();
         self.is_running = true;
         let last_tenant = self.last_tenant;
@@ -109,6 +120,8 @@ impl TokenLoading {
             result => result?,
         };
         self.last_tenant = loaded.last_tenant;
+        self.is_warming_up &= loaded.has_more_work;
+        state.shrink_row_cache();
         if loaded.has_more_work || loaded.is_busy {
             self.resume_at = ticks;
         }
@@ -137,8 +150,8 @@ impl TokenJob {
     pub(crate) fn run(mut self) -> Result<TokensLoaded, Fault> {
         drop(self.retired.take());
         let unscanned = self.maps.last().filter(|map| !map.is_scanned()).cloned();
-        let mut has_more_work = unscanned.is_some();
-        let has_ended_scan = unscanned.map_or(Ok(false), |map| self.scan(&map))?;
+        let has_ended_scan = unscanned.as_ref().map_or(Ok(false), |map| self.scan(map))?;
+        let mut has_more_work = unscanned.is_some() && !has_ended_scan;
         let mut is_busy = false;
         for map in &self.maps {
             let max = 2 * ENTRIES_PER_JOB_MAX;

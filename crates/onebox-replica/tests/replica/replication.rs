@@ -12,6 +12,7 @@ mod readiness;
 mod recovery;
 mod samples;
 mod snapshot_window;
+mod token_loading;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

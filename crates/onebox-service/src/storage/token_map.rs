@@ -6,13 +6,15 @@
 //! Invariant: the map has every token of an index entry that was written or deleted since its
 //! creation. A scan of any later view therefore finds all others.
 
+mod opened;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
-
+use self::opened::OpenedTokens;
 use super::key_fields::elements;
 use super::keyspace::{self, EachRow, PLATFORM_TABLE};
 use super::row_numbers::TENANT_NAME;
@@ -25,13 +27,17 @@ pub const INLINE_TOKENS_MAX: usize = 512;
 /// A shorter key cannot contain a token.
 pub const KEY_BYTES_MIN: usize = 48;
 
+/// The memory of a token that is not opened yet, for a short value.
+const UNOPENED_BYTES: usize = 128;
+
 type Token = Box<[u8]>;
 
 /// The tokens in the indexes of one state, and possibly others.
 pub struct TokenMap {
-    seed: u64,
     loader: Loader,
     content: Mutex<Content>,
+    /// The writer reads the size without the lock.
+    bytes: AtomicUsize,
 }
 
 /// The part of a process that reads and opens the stored tokens.
@@ -53,30 +59,28 @@ pub struct TokenSource<'s> {
     pub heads: Vec<Vec<u8>>,
 }
 
-#[derive(Default)]
 struct Content {
-    tenants: BTreeMap<TenantId, Tokens>,
-    /// The tokens that are not opened yet, by their hash. No inner map is empty.
-    unopened: BTreeMap<TenantId, BTreeMap<u128, Token>>,
+    opened: OpenedTokens,
+    /// The tokens that are not opened yet. No set is empty.
+    unopened: BTreeMap<TenantId, BTreeSet<Token>>,
+    unopened_count: usize,
     /// The key at which the scan of each index continues.
     positions: BTreeMap<Vec<u8>, Vec<u8>>,
     is_scanned: bool,
-    count: usize,
-}
-
-#[derive(Default)]
-struct Tokens {
-    /// The hashes of the opened tokens.
-    opened: BTreeSet<u128>,
-    /// Each token after the hash of its value.
-    by_value: BTreeSet<(u64, Token)>,
 }
 
 impl TokenMap {
     /// Creates a map that has scanned nothing.
     #[must_use]
     pub fn new(seed: u64, loader: Loader) -> TokenMap {
-        TokenMap { seed, loader, content: Mutex::default() }
+        let content = Content {
+            opened: OpenedTokens::new(seed),
+            unopened: BTreeMap::new(),
+            unopened_count: 0,
+            positions: BTreeMap::new(),
+            is_scanned: false,
+        };
+        TokenMap { loader, content: Mutex::new(content), bytes: AtomicUsize::new(0) }
     }
 
     /// Adds the tokens of a key, if it belongs to an index.
@@ -84,32 +88,62 @@ impl TokenMap {
         let is_entry = |key: &keyspace::KeyParts<'_>| key.table != PLATFORM_TABLE && key.index > 0;
         let Some(key) = keyspace::split(key).filter(is_entry) else { return };
         for token in elements(key.fields).filter_map(token_of) {
-            let hash = xxh3_128_with_seed(token, self.seed);
-            let mut content = self.lock();
-            if content.tenants.get(&key.tenant).is_none_or(|it| !it.opened.contains(&hash)) {
-                content.unopened.entry(key.tenant).or_default().insert(hash, token.into());
+            let content = &mut *self.lock();
+            if !content.opened.contains(key.tenant, token) {
+                let is_new = content.unopened.entry(key.tenant).or_default().insert(token.into());
+                content.unopened_count += usize::from(is_new);
+                self.measure(content);
             }
         }
     }
 
-    /// Notes up to `max` further entries of an index. Returns their number, which is below `max`
-    /// at the end of the index.
+    /// Opens the tokens in up to `max` further entries of an index. Returns the number of entries,
+    /// which is below `max` at the end of the index.
     ///
     /// # Errors
-    /// A row cannot be read.
+    /// A row cannot be read, or the node lacks the keyring.
     pub fn scan(&self, rows: &dyn Keyspace, head: &[u8], max: usize) -> Result<usize, Fault> {
+        let tenant = keyspace::split(head).expect("an index has a head").tenant;
+        let Some(persons) = persons_of(rows, tenant)? else {
+            return self.note_entries(rows, head, max);
+        };
+        // In the order of the index, neighbouring persons share most of the work for their keys.
+        self.visit_entries(rows, head, max, &mut |key| {
+            let texts = elements(&key[head.len()..]).filter_map(text_of);
+            let mut tokens = texts.filter(|text| text.starts_with(person::MARK.as_bytes()));
+            tokens.try_for_each(|token| self.open_token(&persons, tenant, token))
+        })
+    }
+
+    /// Like [`TokenMap::scan`], but leaves the tokens unopened.
+    fn note_entries(&self, rows: &dyn Keyspace, head: &[u8], max: usize) -> Result<usize, Fault> {
+        self.visit_entries(rows, head, max, &mut |key| {
+            self.note(key);
+            Ok(())
+        })
+    }
+
+    fn visit_entries(
+        &self,
+        rows: &dyn Keyspace,
+        head: &[u8],
+        max: usize,
+        each: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+    ) -> Result<usize, Fault> {
         let from = self.lock().positions.get(head).map_or_else(|| head.to_vec(), Vec::clone);
         let end = keyspace::end_of_prefix(head.to_vec());
         let (mut count, mut next) = (0, None);
+        let mut visited = Ok(());
         rows.scan(&from, &end, &mut |key, _| {
             if count == max {
                 next = Some(key.to_vec());
                 return ControlFlow::Break(());
             }
             count += 1;
-            self.note(key);
-            ControlFlow::Continue(())
+            visited = each(key);
+            if visited.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
+        visited?;
         let mut content = self.lock();
         let position = content.positions.entry(head.to_vec()).or_default();
         *position = next.unwrap_or(end).max(std::mem::take(position));
@@ -136,10 +170,10 @@ impl TokenMap {
         let tenants = Vec::from_iter(self.lock().unopened.keys().copied());
         let mut left = max;
         for tenant in tenants {
-            // A token opens only with the name of its tenant, which may not be committed yet.
-            let name = keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, TENANT_NAME, &tenant.0);
-            if left > 0 && (tenant == TenantId::DEFAULT || rows.get(&name)?.is_some()) {
-                left -= self.open(&Persons::of(rows, tenant)?, tenant, left)?;
+            if left > 0
+                && let Some(persons) = persons_of(rows, tenant)?
+            {
+                left -= self.open(&persons, tenant, left)?;
             }
         }
         Ok(max - left)
@@ -147,7 +181,12 @@ impl TokenMap {
 
     /// Returns the number of opened tokens.
     pub fn opened(&self) -> usize {
-        self.lock().count
+        self.lock().opened.len()
+    }
+
+    /// Estimates the memory of the map, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     /// Returns true if any token waits for [`TokenMap::open_noted`].
@@ -157,46 +196,47 @@ impl TokenMap {
 
     /// Returns the number of such tokens of a tenant.
     pub fn unopened(&self, tenant: TenantId) -> usize {
-        self.lock().unopened.get(&tenant).map_or(0, BTreeMap::len)
+        self.lock().unopened.get(&tenant).map_or(0, BTreeSet::len)
     }
 
     /// Adds a token with its value. `None` is for a token that no lookup can find.
     pub(crate) fn add(&self, tenant: TenantId, token: &[u8], value: Option<&[u8]>) {
-        let hash = xxh3_128_with_seed(token, self.seed);
         let content = &mut *self.lock();
-        let tokens = content.tenants.entry(tenant).or_default();
-        content.count += usize::from(tokens.opened.insert(hash));
-        tokens.by_value.extend(value.map(|it| (xxh3_64_with_seed(it, self.seed), token.into())));
+        content.opened.insert(tenant, token, value);
         if let Some(unopened) = content.unopened.get_mut(&tenant) {
-            unopened.remove(&hash);
+            content.unopened_count -= usize::from(unopened.remove(token));
             if unopened.is_empty() {
                 content.unopened.remove(&tenant);
             }
         }
+        self.measure(content);
     }
 
-    /// Returns up to `max` tokens that may have this value.
-    pub(crate) fn candidates(&self, tenant: TenantId, value: &[u8], max: usize) -> Vec<Token> {
-        let hash = xxh3_64_with_seed(value, self.seed);
-        let content = self.lock();
-        let Some(tokens) = content.tenants.get(&tenant) else { return Vec::new() };
-        let equal = tokens.by_value.range((hash, Token::default())..).take_while(|it| it.0 == hash);
-        equal.take(max).map(|(_, token)| token.clone()).collect()
+    /// Returns the beginnings of up to `max` tokens that may have this value. The tokens with one
+    /// such *stem* belong to one person.
+    pub(crate) fn stems(&self, tenant: TenantId, value: &[u8], max: usize) -> Vec<Box<[u8]>> {
+        self.lock().opened.stems(tenant, value).take(max).collect()
     }
 
     /// The tokens stay in `unopened` meanwhile, so that no lookup on another thread misses them.
     fn open(&self, persons: &Persons, tenant: TenantId, max: usize) -> Result<usize, Fault> {
-        let first = |tokens: &BTreeMap<u128, Token>| tokens.values().take(max).cloned().collect();
+        let first = |tokens: &BTreeSet<Token>| tokens.iter().take(max).cloned().collect();
         let tokens: Vec<Token> = self.lock().unopened.get(&tenant).map(first).unwrap_or_default();
-        for token in &tokens {
-            match persons.open(&WithoutErasures, token)? {
-                Opened::Value(value) => self.add(tenant, token, Some(&value)),
-                Opened::Erased | Opened::NotSealed | Opened::Foreign => {
-                    self.add(tenant, token, None);
-                }
-            }
-        }
+        tokens.iter().try_for_each(|token| self.open_token(persons, tenant, token))?;
         Ok(tokens.len())
+    }
+
+    fn open_token(&self, persons: &Persons, tenant: TenantId, token: &[u8]) -> Result<(), Fault> {
+        match persons.open(&WithoutErasures, token)? {
+            Opened::Value(value) => self.add(tenant, token, Some(&value)),
+            Opened::Erased | Opened::NotSealed | Opened::Foreign => self.add(tenant, token, None),
+        }
+        Ok(())
+    }
+
+    fn measure(&self, content: &Content) {
+        let bytes = content.opened.bytes() + content.unopened_count * UNOPENED_BYTES;
+        self.bytes.store(bytes, Ordering::Relaxed);
     }
 
     fn lock(&self) -> MutexGuard<'_, Content> {
@@ -212,7 +252,9 @@ impl TokenSource<'_> {
             Loader::Lookup => usize::MAX,
         };
         for head in self.heads.iter().filter(|_| !self.map.is_scanned()) {
-            if self.map.unopened(tenant) >= max || self.map.scan(self.rows, head, max)? == max {
+            if self.map.unopened(tenant) >= max
+                || self.map.note_entries(self.rows, head, max)? == max
+            {
                 return Ok(false);
             }
         }
@@ -227,10 +269,22 @@ impl fmt::Debug for TokenMap {
     }
 }
 
+/// Returns `None` while the name of the tenant is not committed, because its tokens need the name.
+fn persons_of(rows: &dyn Keyspace, tenant: TenantId) -> Result<Option<Persons>, Fault> {
+    let name = keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, TENANT_NAME, &tenant.0);
+    let has_name = tenant == TenantId::DEFAULT || rows.get(&name)?.is_some();
+    has_name.then(|| Persons::of(rows, tenant)).transpose()
+}
+
 /// Returns the token in an encoded text or byte string. A token has no byte that needs an escape.
 pub(crate) fn token_of(element: &[u8]) -> Option<&[u8]> {
+    text_of(element).filter(|text| person::is_sealed(text))
+}
+
+/// Returns an encoded text or byte string with its escapes.
+fn text_of(element: &[u8]) -> Option<&[u8]> {
     let [0x01 | 0x02, content @ .., 0] = element else { return None };
-    person::is_sealed(content).then_some(content)
+    Some(content)
 }
 
 /// Hides the rows of erasures, because an erasure that is not committed can be undone.

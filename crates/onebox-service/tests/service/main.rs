@@ -18,5 +18,6 @@ mod steps;
 mod structs;
 mod tables;
 mod timers;
+mod token_map;
 mod updates;
 mod workflows;

@@ -16,7 +16,7 @@ pub(super) fn bounds(cache_bytes: usize) -> usize {
     cache_bytes / 16 * 5
 }
 
-/// The writer's rows get all that the indexes and the bounds do not use.
-pub(super) fn rows(cache_bytes: usize, indexes_and_bounds: usize) -> usize {
-    (cache_bytes - blocks(cache_bytes)).saturating_sub(indexes_and_bounds).max(cache_bytes / 16)
+/// The writer's rows get all that the indexes, the bounds and the token maps do not use.
+pub(super) fn rows(cache_bytes: usize, others: usize) -> usize {
+    (cache_bytes - blocks(cache_bytes)).saturating_sub(others).max(cache_bytes / 16)
 }

@@ -305,8 +305,14 @@ impl State {
         known.cache.insert(key, row, || self.row_bytes_max(&known.bounds));
     }
 
+    /// Frees a part of the cache of rows, if the token maps have grown into its share.
+    pub fn shrink_row_cache(&mut self) {
+        let known = &mut *self.known.borrow_mut();
+        known.cache.shrink(self.row_bytes_max(&known.bounds));
+    }
+
     fn row_bytes_max(&self, bounds: &KeyBounds) -> usize {
-        let others = bounds.memory() + self.checkpoint.index_bytes();
+        let others = bounds.memory() + self.checkpoint.index_bytes() + self.token_maps.bytes();
         cache_shares::rows(self.options.cache_bytes, others)
     }
 }

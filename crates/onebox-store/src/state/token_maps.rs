@@ -26,6 +26,10 @@ impl TokenMaps {
         }
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.serving.get().into_iter().chain(&self.next).map(|map| map.bytes()).sum()
+    }
+
     pub(super) fn published(&self) -> Option<Arc<TokenMap>> {
         self.serving.get().cloned()
     }
@@ -35,6 +39,11 @@ impl State {
     /// Returns the map that lookups use.
     pub fn token_map(&self) -> &Arc<TokenMap> {
         self.token_maps.serving.get_or_init(|| self.new_token_map(Loader::Lookup))
+    }
+
+    /// Estimates the memory of the serving and the next map, in bytes.
+    pub fn token_map_bytes(&self) -> usize {
+        self.token_maps.bytes()
     }
 
     /// Creates the next map. A job must load it from views that have the entry which is applied now.

@@ -180,6 +180,7 @@ impl ReplicaHost {
             Readiness::Rejoining => "rejoining after an unclean stop, which needs a majority \
                                      without this node (see docs/operate/durability.md)"
                 .to_owned(),
+            Readiness::LoadingTokens => "loading the indexes on personal fields".to_owned(),
             Readiness::NoLeader | Readiness::Behind => match status.snapshot_progress {
                 Some((_, 0)) => "waiting for a snapshot".to_owned(),
                 Some((rows, of)) => format!("fetching a snapshot: {rows} of {of} rows"),

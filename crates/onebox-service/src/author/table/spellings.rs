@@ -77,22 +77,51 @@ impl<'s> Speller<'s> {
 
     /// Appends each spelling of a value with which an entry continues after `before`.
     fn extend(&self, before: &[u8], element: &[u8], value: &[u8]) -> Vec<Vec<u8>> {
-        let mut candidates = self.candidates(before, value);
-        candidates.insert(value.into());
-        let found = candidates.iter().filter_map(|candidate| {
-            let fields = [before, &with_content(element, candidate)].concat();
-            self.index.holders(self.read, std::slice::from_ref(&fields), 1).first()?;
-            let is_equal = match self.open_token(candidate) {
-                Opened::Value(opened) => opened == value,
-                Opened::Erased => false,
-                Opened::NotSealed | Opened::Foreign => **candidate == *value,
-            };
-            is_equal.then_some(fields)
-        });
-        found.collect()
+        let fields_of = |spelling: &[u8]| [before, &with_content(element, spelling)].concat();
+        let is_held = |fields: &Vec<u8>| {
+            !self.index.holders(self.read, std::slice::from_ref(fields), 1).is_empty()
+        };
+        let stems = self.stems(before, value);
+        let tokens = stems.iter().filter_map(|stem| self.complete(before, element, stem, value));
+        // The entry of a token exists, but it can stand for an absent value.
+        let sealed = tokens.map(|token| fields_of(&token));
+        let mut found =
+            BTreeSet::from_iter(sealed.filter(|it| !self.index.can_be_absent() || is_held(it)));
+        let clear = fields_of(value);
+        if is_held(&clear) && matches!(self.open_token(value), Opened::NotSealed | Opened::Foreign)
+        {
+            found.insert(clear);
+        }
+        found.into_iter().collect()
     }
 
-    fn candidates(&self, before: &[u8], value: &[u8]) -> BTreeSet<Box<[u8]>> {
+    /// Returns the token with this stem and this value, if an entry continues with it after `before`.
+    fn complete(
+        &self,
+        before: &[u8],
+        element: &[u8],
+        stem: &[u8],
+        value: &[u8],
+    ) -> Option<Vec<u8>> {
+        let head = self.key(before);
+        let mut from = [&head[..], &element[..1], stem].concat();
+        let to = keyspace::end_of_prefix(from.clone());
+        loop {
+            let mut first = None;
+            self.read.scan(&from, &to, &mut |key, _| {
+                first = elements(&key[head.len()..]).next().map(<[u8]>::to_vec);
+                ControlFlow::Break(())
+            });
+            let stored = first?;
+            let token = content_of(&stored)?;
+            if matches!(self.open_token(&token), Opened::Value(opened) if opened == value) {
+                return Some(token);
+            }
+            from = keyspace::end_of_prefix([&head[..], &stored].concat());
+        }
+    }
+
+    fn stems(&self, before: &[u8], value: &[u8]) -> BTreeSet<Box<[u8]>> {
         let Some(source) = self.space.token_source(&self.key(&[])) else {
             return self.all_tokens(before);
         };
@@ -100,8 +129,8 @@ impl<'s> Speller<'s> {
         if !or_abort(source.load(self.persons(), tenant)) {
             abort(Reason::IndexLoading.refusal(INDEX_LOADING));
         }
-        let tokens = source.map.candidates(tenant, value, PERSONS_PER_VALUE_MAX + 1);
-        if tokens.len() > PERSONS_PER_VALUE_MAX {
+        let stems = source.map.stems(tenant, value, PERSONS_PER_VALUE_MAX + 1);
+        if stems.len() > PERSONS_PER_VALUE_MAX {
             let Index { number, table, .. } = self.index;
             let message = format!(
                 "cannot read index {number} of table {table}: more than {PERSONS_PER_VALUE_MAX} \
@@ -109,10 +138,10 @@ impl<'s> Speller<'s> {
             );
             abort(Refusal::platform(Code::ResourceExhausted, message));
         }
-        tokens.into_iter().collect()
+        stems.into_iter().collect()
     }
 
-    /// Replaces the map in the small keyspaces of tests.
+    /// Replaces the map in the small keyspaces of tests. A whole token is also a stem.
     fn all_tokens(&self, before: &[u8]) -> BTreeSet<Box<[u8]>> {
         let from = self.key(before);
         let mut tokens = BTreeSet::new();
