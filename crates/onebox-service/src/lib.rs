@@ -74,7 +74,7 @@ pub use storage::format::Format;
 pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
 pub use storage::person::PersonKeys;
 pub use storage::token_map;
-pub use storage::{format, keyspace, person, restore_time, row_numbers, version};
+pub use storage::{format, keyspace, person, restore_time, row_numbers, row_treatment, version};
 pub use values::backoff::Backoff;
 pub use values::budget::{Budget, MethodLimits, Resource, RowCounts};
 pub use values::caller::{ANONYMOUS, Address, Caller};

@@ -9,5 +9,6 @@ pub mod keyspace;
 pub mod person;
 pub mod restore_time;
 pub mod row_numbers;
+pub mod row_treatment;
 pub mod token_map;
 pub mod version;

@@ -13,7 +13,8 @@ use onebox_replica::transfer::snapshot_transfer::read_chunk;
 use onebox_service::delivery::Source;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::migration::progress::TenantProgress;
-use onebox_service::row_numbers::*;
+use onebox_service::row_numbers::{self, ERASED, REMOVING, TENANT_ROW, TIMER};
+use onebox_service::row_treatment::Staging;
 use onebox_service::timer::{Timer, due_key_of_row};
 use onebox_service::workflow::Wake;
 use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, format, person, usage};
@@ -24,21 +25,6 @@ use prost::Message;
 use super::COPY_BYTES;
 use super::stand_ins::StandIns;
 use crate::pipeline::Error;
-
-/// The rows of the platform that stay as they are. None has a secret, or a text of a caller.
-#[rustfmt::skip]
-const KEPT: &[u32] = &[
-    // Tenants, with their moves and erasures.
-    ID_COUNTER, COUNTER, QUOTA, TENANT, TENANT_NAME, PLACEMENT, CREATED_AFTER, SKIPPED_IDS,
-    DEPARTURE, ARRIVAL, RESIDENCE, RESIDENCES_VERSION, RETIRED_IDS,
-    REMOVED, REMOVING, ERASED_NAME, ERASED, ERASED_PERSON, SEALING,
-    // Code, indexes and migrations.
-    SCRIPT, MODULE_REGISTRY, MODULE_CODE, METHOD_MODULE, SERVING_MODULE, UNSTORED_DATA,
-    ACTIVE_VERSION,
-    FILL_NEXT_ROW, FILL_NEXT_TENANT, OUTDATED_ROW, PARTITION_MIGRATION,
-    // The cluster.
-    ENDED, PAUSED, RESTORED_AT, RECOVERED, GROWTH,
-];
 
 /// The data that a staging copy lacks, for the operator.
 #[derive(Debug, Default)]
@@ -126,31 +112,25 @@ impl Writer<'_> {
         key: &[u8],
         value: &[u8],
     ) -> Result<(), Fault> {
-        match parts.index {
-            index if KEPT.contains(&index) => self.put(parts.tenant, key, value)?,
-            TENANT_ROW => {
+        match row_numbers::treatment(parts.index).map_or(Staging::Dropped, |it| it.staging) {
+            Staging::Kept => self.put(parts.tenant, key, value)?,
+            Staging::NewTenantRow => {
                 let new = TenantRow::new(self.stand_ins.hash_key(parts.tenant));
                 let last_event = TenantRow::decode(value).last_event;
                 self.tenants.insert(parts.tenant, TenantRow { last_event, ..new });
             }
-            TENANT_MIGRATION => {
+            Staging::BlankProgress => {
                 let progress = decode::<TenantProgress>(value).without_values();
                 self.state.put(key, &progress.encode_to_vec())?;
             }
-            TIMER => self.add_timer(parts.tenant, decode(value))?,
-            SOURCE => {
+            Staging::BlankTimer => self.add_timer(parts.tenant, decode(value))?,
+            Staging::OnlyPosition => {
                 let Source { service, position, .. } = decode(value);
                 self.state
                     .put(key, &Source { service, position, ..Source::default() }.encode_to_vec())?;
             }
-            API_KEY => self.count("API keys"),
-            SUBSCRIPTION => self.count("subscriptions"),
-            CONSUMER => self.count("Kafka consumers"),
-            MESSAGE => self.count("waiting messages"),
-            OUTSIDE_CALL => self.count("waiting outside calls"),
-            WORKFLOW_RUN => self.count("runs of workflows"),
-            IMPORT => self.count("imports"),
-            _ => {}
+            Staging::Reported(items) => self.count(items),
+            Staging::Dropped => {}
         }
         Ok(())
     }

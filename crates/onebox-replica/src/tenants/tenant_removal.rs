@@ -16,6 +16,7 @@ use onebox_service::keyspace::{self, end_of_prefix};
 use onebox_service::message::Outbox;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::CallQueue;
+use onebox_service::row_treatment::{Move, TenantErasure};
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, row_numbers, timer};
 
 use crate::log::rows::{self, SessionRow, TenantRow};
@@ -83,10 +84,12 @@ pub(crate) fn next_range(
     from: &[u8],
     (rows_max, bytes_max): (u32, u32),
 ) -> Result<Option<RemovedRange>, Fault> {
-    let first_index = match reason(space, tenant)? {
-        Reason::Erased => row_numbers::RESPONSES,
-        Reason::Moved => row_numbers::RESPONSES + 1,
-    };
+    let reason = reason(space, tenant)?;
+    let deleted = row_numbers::with_treatment(|it| {
+        it.tenant_erasure == TenantErasure::Deleted
+            && (reason == Reason::Erased || it.on_move != Move::Expires)
+    });
+    let first_index = deleted.min().expect("a removal deletes some kinds of rows");
     let first = rows::key(tenant, first_index, &()).max(from.to_vec());
     let (mut end, mut rows, mut bytes) = (Vec::new(), 0, 0);
     space.scan(&first, &rows::key(TenantId(tenant.0 + 1), 0, &()), &mut |key, value| {
@@ -116,7 +119,8 @@ pub(crate) fn finish(space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<Re
         let expiry = TenantRow::decode(&row).next_key_expiry;
         rows::delete(space, PLATFORM, row_numbers::NEXT_KEY_EXPIRY, &(expiry.0, id))?;
     }
-    (0..row_numbers::RESPONSES).try_for_each(|index| rows::delete(space, tenant, index, &()))?;
+    row_numbers::with_treatment(|it| it.tenant_erasure == TenantErasure::DeletedLast)
+        .try_for_each(|index| rows::delete(space, tenant, index, &()))?;
     for kind in [Outbox::INDEX, Subscription::INDEX, Consumer::INDEX, CallQueue::INDEX] {
         delete_matching(space, rows::key(PLATFORM, ACTIVE, &(kind, id)), |_| true)?;
     }

@@ -4,7 +4,7 @@
 use prost::Message;
 
 use crate::storage::keyspace::PLATFORM_TABLE;
-use crate::storage::row_numbers::{SCRIPT, TIMER, WORKFLOW_ENTRY, WORKFLOW_RUN};
+use crate::storage::{row_numbers, row_treatment};
 
 /// Tenants in one [`UsageReport`].
 pub const REPORTED_TENANTS_MAX: usize = 100;
@@ -121,17 +121,20 @@ pub struct TenantUsage {
 }
 
 /// Returns true if a row counts towards [`Quota::bytes`]: the rows and index entries of a service's
-/// tables, timers, workflows and scripts. The other rows have their own limits.
+/// tables, and the rows of the platform whose [treatment](row_numbers::treatment) declares it.
 #[must_use]
 #[inline]
 pub fn is_counted(key: &[u8]) -> bool {
     // An integer is encoded as 0x14 plus the number of its bytes, and these bytes.
     const PLATFORM: u8 = 0x14 + PLATFORM_TABLE as u8;
+    let counts = |number| {
+        row_numbers::treatment(number).is_some_and(|it| it.quota == row_treatment::Quota::Counted)
+    };
     let Some((tenant @ 0x15..=0x1c, rest)) = key.split_first() else { return false };
     match rest.get(usize::from(tenant - 0x14)..).unwrap_or_default() {
-        [PLATFORM, 0x15, index, ..] => {
-            [TIMER, SCRIPT, WORKFLOW_RUN, WORKFLOW_ENTRY].contains(&u32::from(*index))
-        }
+        [PLATFORM, 0x14, ..] => counts(0),
+        [PLATFORM, 0x15, low, ..] => counts(u32::from(*low)),
+        [PLATFORM, 0x16, high, low, ..] => counts(u16::from_be_bytes([*high, *low]).into()),
         [PLATFORM, ..] | [] => false,
         [_, ..] => true,
     }

@@ -1,18 +1,46 @@
-//! The numbers of the platform's own rows, in one list.
+//! The kinds of the platform's own rows, in one list: their numbers, and their [`Treatment`].
 //!
 //! The key of such a row is the tuple of a tenant, [`PLATFORM_TABLE`], one of these numbers as the
 //! index, and further fields. FORMAT.md of `onebox-replica` has the fields and the values.
 //!
 //! Invariant: a number is stored data, so it never changes and never gets another meaning. Give a
-//! new kind of row the number after the highest one. A duplicate does not compile.
+//! new kind of row the number after the highest one. A duplicate does not compile, and neither does
+//! a missing or contradictory treatment.
 //!
 //! [`PLATFORM_TABLE`]: crate::storage::keyspace::PLATFORM_TABLE
 
-/// Declares a constant for each number, and an enum with the numbers as its discriminants, which
-/// the compiler requires to be distinct.
+use super::row_treatment::{Export, Move, PersonErasure, Quota, Staging, TenantErasure, Treatment};
+
+/// Declares a constant and a treatment for each number, and an enum with the numbers as its
+/// discriminants, which the compiler requires to be distinct.
 macro_rules! row_numbers {
-    ($($(#[$documentation:meta])+ $name:ident = $number:literal;)+) => {
+    ($(
+        $(#[$documentation:meta])+
+        $name:ident = $number:literal => $on_move:ident, $tenant_erasure:ident,
+        $person_erasure:ident, $export:ident, $quota:ident, $staging:ident $(($items:literal))?;
+    )+) => {
         $($(#[$documentation])+ pub const $name: u32 = $number;)+
+
+        /// All numbers, in the order of their declarations.
+        pub const ALL: &[u32] = &[$($name,)+];
+
+        /// Returns the treatment of a kind of row, or `None` if this build lacks the number.
+        #[must_use]
+        pub const fn treatment(number: u32) -> Option<&'static Treatment> {
+            match number {
+                $($name => Some(&Treatment {
+                    on_move: Move::$on_move,
+                    tenant_erasure: TenantErasure::$tenant_erasure,
+                    person_erasure: PersonErasure::$person_erasure,
+                    export: Export::$export,
+                    quota: Quota::$quota,
+                    staging: Staging::$staging $(($items))?,
+                }),)+
+                _ => None,
+            }
+        }
+
+        $(const _: () = treatment($name).expect("it is declared").check($name);)+
 
         #[allow(dead_code, non_camel_case_types, clippy::upper_case_acronyms)]
         enum EachNumberIsUsedOnce {
@@ -21,176 +49,182 @@ macro_rules! row_numbers {
     };
 }
 
+/// Returns the numbers whose treatment meets a condition, in the order of their declarations.
+pub fn with_treatment(is_match: impl Fn(&Treatment) -> bool) -> impl Iterator<Item = u32> {
+    ALL.iter().copied().filter(move |number| treatment(*number).is_some_and(&is_match))
+}
+
+// NAME = number => move, erasure of the tenant, erasure of a person, export, quota, staging copy;
 row_numbers! {
     // Rows of every tenant.
 
     /// The last id that `new_id()` returned.
-    ID_COUNTER = 0;
+    ID_COUNTER = 0 => Moves, DeletedLast, Impersonal, Skipped, Free, Kept;
     /// The tenant's hash key, its last event, and its counts of idempotency keys and bytes.
-    TENANT_ROW = 1;
+    TENANT_ROW = 1 => Derived, DeletedLast, Impersonal, Skipped, Free, NewTenantRow;
     /// The responses that a session has not acknowledged, by session and sequence number.
-    RESPONSES = 2;
+    RESPONSES = 2 => Expires, Deleted, Sealed, Skipped, Free, Dropped;
     /// The stored outcome of each idempotency key.
-    KEY = 3;
+    KEY = 3 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The idempotency keys, by the time of their expiry.
-    KEY_EXPIRY = 4;
+    KEY_EXPIRY = 4 => Derived, Deleted, FreeText, Skipped, Free, Dropped;
     /// The timers, by id.
-    TIMER = 5;
+    TIMER = 5 => Moves, Deleted, Sealed, Timers, Counted, BlankTimer;
     /// The scripts, by the name of their hook.
-    SCRIPT = 6;
+    SCRIPT = 6 => Moves, Deleted, Impersonal, Skipped, Counted, Kept;
     /// The primary key at which the fill of an added index continues.
-    FILL_NEXT_ROW = 7;
+    FILL_NEXT_ROW = 7 => Moves, Deleted, Impersonal, Skipped, Free, Kept;
     /// The outboxes, by destination.
-    OUTBOX = 8;
+    OUTBOX = 8 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The number of outboxes.
-    OUTBOX_COUNT = 9;
+    OUTBOX_COUNT = 9 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The messages that wait in the outboxes, by destination and number.
-    MESSAGE = 10;
+    MESSAGE = 10 => Moves, Deleted, Sealed, Skipped, Free, Reported("waiting messages");
     /// The results of executed messages, until their sender has stored them.
-    RECEIPT = 11;
+    RECEIPT = 11 => Moves, Deleted, Sealed, Skipped, Free, Dropped;
     /// The last executed message of each outbox of a sender.
-    INBOX = 12;
+    INBOX = 12 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The position in the events of each followed service.
-    SOURCE = 13;
+    SOURCE = 13 => Moves, Deleted, FreeText, Skipped, Free, OnlyPosition;
     /// The subscriptions, by name.
-    SUBSCRIPTION = 14;
+    SUBSCRIPTION = 14 => Moves, Deleted, FreeText, Skipped, Free, Reported("subscriptions");
     /// The events that a subscription has parked.
-    PARKED_EVENT = 15;
+    PARKED_EVENT = 15 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The tenant's own limits. The platform's tenant has the default limits.
-    QUOTA = 32;
+    QUOTA = 32 => Moves, Deleted, Impersonal, Skipped, Free, Kept;
     /// The progress of the tenant in a migration.
-    TENANT_MIGRATION = 50;
+    TENANT_MIGRATION = 50 => Stays, Deleted, FreeText, Skipped, Free, BlankProgress;
     /// The keys of the old rows that are outdated during a conversion.
-    OUTDATED_ROW = 51;
+    OUTDATED_ROW = 51 => Stays, Deleted, Impersonal, Skipped, Free, Kept;
     /// The imports, by name.
-    IMPORT = 57;
+    IMPORT = 57 => Moves, Deleted, FreeText, Skipped, Free, Reported("imports");
     /// The mark of each imported row, by import and row.
-    IMPORT_MARK = 58;
+    IMPORT_MARK = 58 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The number of marks that the tenant's imports have reserved.
-    IMPORT_RESERVATION = 59;
+    IMPORT_RESERVATION = 59 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The runs of workflows, by id.
-    WORKFLOW_RUN = 60;
+    WORKFLOW_RUN = 60 => Moves, Deleted, Sealed, Runs, Counted, Reported("runs of workflows");
     /// The journals of the runs, by run and number.
-    WORKFLOW_ENTRY = 61;
+    WORKFLOW_ENTRY = 61 => Moves, Deleted, Sealed, Runs, Counted, Dropped;
     /// The runs that have not ended, the parked ones last.
-    OPEN_WORKFLOW_RUN = 62;
+    OPEN_WORKFLOW_RUN = 62 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The counts of outside calls, by endpoint.
-    CALL_QUEUE = 63;
+    CALL_QUEUE = 63 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The outside calls without a result, by endpoint and number.
-    OUTSIDE_CALL = 64;
+    OUTSIDE_CALL = 64 => Moves, Deleted, Sealed, Skipped, Free, Reported("waiting outside calls");
     /// The next attempts of these calls, by endpoint, time and number.
-    DUE_CALL = 65;
+    DUE_CALL = 65 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The values of a parallel subscription that have unfinished events.
-    OPEN_VALUE = 68;
+    OPEN_VALUE = 68 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The Kafka consumers, by name.
-    CONSUMER = 70;
+    CONSUMER = 70 => Moves, Deleted, FreeText, Skipped, Free, Reported("Kafka consumers");
     /// The records that a consumer could not read, by consumer, partition and offset.
-    PARKED_RECORD = 71;
+    PARKED_RECORD = 71 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The last consumed event of each series, by consumer, partition and series.
-    SERIES_MARK = 72;
+    SERIES_MARK = 72 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The epoch of each import, and the version of its notes.
-    IMPORT_EPOCH = 81;
+    IMPORT_EPOCH = 81 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The notes of each import.
-    IMPORT_NOTES = 82;
+    IMPORT_NOTES = 82 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The last imports that received notes before their first mark.
-    NEW_IMPORTS = 83;
+    NEW_IMPORTS = 83 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The repairs, by number.
-    REPAIR = 95;
+    REPAIR = 95 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The repairs, by name.
-    REPAIR_NAME = 96;
+    REPAIR_NAME = 96 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The time of the erasure of each erased person, by id.
-    ERASED_PERSON = 85;
+    ERASED_PERSON = 85 => Moves, Deleted, Impersonal, Skipped, Free, Kept;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 
     /// The id of each tenant, by name.
-    TENANT = 16;
+    TENANT = 16 => Stays, Unlinked, Impersonal, Skipped, Free, Kept;
     /// The open sessions.
-    SESSION = 17;
+    SESSION = 17 => Stays, Unlinked, Impersonal, Skipped, Free, Dropped;
     /// The rows of responses that a session has outside of its main tenant.
-    OTHER_RESPONSES = 18;
+    OTHER_RESPONSES = 18 => Stays, Unlinked, Impersonal, Skipped, Free, Dropped;
     /// The sessions, by the time of their expiry.
-    SESSION_EXPIRY = 19;
+    SESSION_EXPIRY = 19 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The tenants, by the earliest expiry of their idempotency keys.
-    NEXT_KEY_EXPIRY = 20;
+    NEXT_KEY_EXPIRY = 20 => Derived, Unlinked, Impersonal, Skipped, Free, Dropped;
     /// The counters of tenants and sessions.
-    COUNTER = 21;
+    COUNTER = 21 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The active version of `apply`.
-    ACTIVE_VERSION = 22;
+    ACTIVE_VERSION = 22 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The partition of each tenant that is assigned to another partition, by name.
-    PLACEMENT = 23;
+    PLACEMENT = 23 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The ended timelines, each with the last entry that it shares with the current timeline.
-    ENDED = 24;
+    ENDED = 24 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// Exists while outgoing work is paused.
-    PAUSED = 25;
+    PAUSED = 25 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The API keys, by id.
-    API_KEY = 26;
+    API_KEY = 26 => Stays, Remains, FreeText, Skipped, Free, Reported("API keys");
     /// The number of changes of API keys.
-    API_KEYS_VERSION = 27;
+    API_KEYS_VERSION = 27 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The timers of all tenants, by due time.
-    DUE = 28;
+    DUE = 28 => Derived, Unlinked, Impersonal, Skipped, Free, Dropped;
     /// The tenant at which the fill of an added index continues. A complete index has no row.
-    FILL_NEXT_TENANT = 29;
+    FILL_NEXT_TENANT = 29 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The first fence of the timeline.
-    FENCED = 30;
+    FENCED = 30 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The outboxes and queues of calls with work, and the webhooks that are not paused, of all tenants.
-    ACTIVE = 31;
+    ACTIVE = 31 => Derived, Unlinked, Impersonal, Skipped, Free, Dropped;
     /// The name of each tenant, by id.
-    TENANT_NAME = 33;
+    TENANT_NAME = 33 => Stays, Unlinked, Impersonal, Skipped, Free, Kept;
     /// The tenant ids whose removal has begun.
-    REMOVED = 36;
+    REMOVED = 36 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The tenant ids whose removal has not ended, with its reason.
-    REMOVING = 37;
+    REMOVING = 37 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The erasures, by the name of their tenant.
-    ERASED_NAME = 38;
+    ERASED_NAME = 38 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The tenant ids whose encryption key can be destroyed.
-    ERASED = 39;
+    ERASED = 39 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The last move out of this partition.
-    DEPARTURE = 40;
+    DEPARTURE = 40 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The last move into this partition from each other partition.
-    ARRIVAL = 41;
+    ARRIVAL = 41 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The residences of the tenants that have moved, by tenant id.
-    RESIDENCE = 42;
+    RESIDENCE = 42 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The number of changes of residences.
-    RESIDENCES_VERSION = 43;
+    RESIDENCES_VERSION = 43 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The number of tenant ids that moves have left behind.
-    RETIRED_IDS = 44;
+    RETIRED_IDS = 44 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// For each tenant, an entry up to which the tenant has no events.
-    CREATED_AFTER = 45;
+    CREATED_AFTER = 45 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The progress of the partition in a migration.
-    PARTITION_MIGRATION = 52;
+    PARTITION_MIGRATION = 52 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The list of the stored modules of functions.
-    MODULE_REGISTRY = 53;
+    MODULE_REGISTRY = 53 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The code of each module, by hash. Parts before the last one also have their offset.
-    MODULE_CODE = 54;
+    MODULE_CODE = 54 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The active module of each method, by the name of the method.
-    METHOD_MODULE = 55;
+    METHOD_MODULE = 55 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The active format.
-    ACTIVE_FORMAT = 56;
+    ACTIVE_FORMAT = 56 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The added partitions, or the defaults that an added partition has inherited.
-    GROWTH = 73;
+    GROWTH = 73 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The module of a pushed service that serves requests.
-    SERVING_MODULE = 74;
+    SERVING_MODULE = 74 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The kinds of data whose first use ends the rollback of such a module.
-    UNSTORED_DATA = 75;
+    UNSTORED_DATA = 75 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The timeline whose archive has begun.
-    BEGUN_ARCHIVE = 76;
+    BEGUN_ARCHIVE = 76 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The nodes that have the keyring of a cluster with the setting `replicas`.
-    ROSTER = 80;
+    ROSTER = 80 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The requests of each session whose results no majority has confirmed.
-    UNCONFIRMED = 78;
+    UNCONFIRMED = 78 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The tenant ids that restores have skipped.
-    SKIPPED_IDS = 79;
+    SKIPPED_IDS = 79 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The last recovery in place.
-    RECOVERED = 77;
+    RECOVERED = 77 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The log time of the last restore or recovery. A tenant that has moved since has a copy.
-    RESTORED_AT = 84;
+    RESTORED_AT = 84 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The keys that seal new values of personal fields.
-    SEALING = 86;
+    SEALING = 86 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The keys of erased persons that `OBSOLETE_KEY` still lacks, by tenant and address.
-    UNLISTED_KEY = 87;
+    UNLISTED_KEY = 87 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The addresses of the keys of erased persons, numbered from 1.
-    OBSOLETE_KEY = 88;
+    OBSOLETE_KEY = 88 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The key of the random values of `crypto`.
-    RANDOM_KEY = 97;
+    RANDOM_KEY = 97 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
 }

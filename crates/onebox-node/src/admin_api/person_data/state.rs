@@ -7,9 +7,10 @@ use onebox_replica::capabilities::workflows::RunFilter;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::{EntryKind, Run};
 use onebox_service::personal::{Opener, Stored};
+use onebox_service::row_treatment::Export;
 use onebox_service::timer::{self, TimerId};
 use onebox_service::workflow::Wake;
-use onebox_service::{Fault, Keyspace, Outcome, keyspace};
+use onebox_service::{Fault, Keyspace, Outcome, keyspace, row_numbers};
 use serde_json::{Value, json};
 
 use super::{Place, Section, response};
@@ -34,22 +35,30 @@ pub(super) fn search(
         ));
     }
     let next = match from {
-        Section::Rows { table, key } => {
-            search.rows(table, &parse_hex(&key, "from")?).map(Place::State)
-        }
-        Section::Timers { id } => search.timers(TimerId(id)).map(Place::State),
+        Section::Rows { table, key } => search.rows(table, &parse_hex(&key, "from")?),
+        Section::Timers { id } => search.timers(TimerId(id)),
         Section::Runs { before } => search.runs(before),
     };
     Ok(response(search.page, Some(next.map_err(unreadable)?)))
 }
 
+/// Returns the beginning of the next section that a kind of platform row declares, or of the log.
+fn place_after(searched: Export) -> Place {
+    let declared = row_numbers::ALL.iter().filter_map(|number| row_numbers::treatment(*number));
+    match declared.map(|it| it.export).filter(|section| *section > searched).min() {
+        Some(Export::Timers) => Place::State(Section::Timers { id: 0 }),
+        Some(Export::Runs) => Place::State(Section::Runs { before: 0 }),
+        Some(Export::Skipped) | None => Place::Log { stay: usize::MAX, entry: u64::MAX },
+    }
+}
+
 impl Search<'_> {
     /// Searches the table with this id, or else the next one.
-    fn rows(&mut self, id: u32, from: &[u8]) -> Result<Section, Fault> {
+    fn rows(&mut self, id: u32, from: &[u8]) -> Result<Place, Fault> {
         let read = self.read;
         let later = read.schema.tables.iter().filter(|table| table.id >= id);
         let Some(table) = later.min_by_key(|table| table.id) else {
-            return Ok(Section::Timers { id: 0 });
+            return Ok(place_after(Export::Skipped));
         };
         let head = head_of(read, table);
         let first = [&head[..], if table.id == id { from } else { &[] }].concat();
@@ -62,19 +71,20 @@ impl Search<'_> {
             });
             if added.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
-        added.map(|()| match self.page.next.take() {
+        added?;
+        Ok(Place::State(match self.page.next.take() {
             Some(key) => Section::Rows { table: table.id, key },
             None => Section::Rows { table: table.id + 1, key: String::new() },
-        })
+        }))
     }
 
-    fn timers(&mut self, from: TimerId) -> Result<Section, Fault> {
+    fn timers(&mut self, from: TimerId) -> Result<Place, Fault> {
         let read = self.read;
-        let mut next = Ok(Section::Runs { before: 0 });
+        let mut next = Ok(place_after(Export::Timers));
         timer::list(&read.view, read.tenant, from, &mut |timer| {
             let (TimerId(id), request) = (timer.id(), timer.request.unwrap_or_default());
             if self.page.admit(&[], request.value.len()).is_break() {
-                next = Ok(Section::Timers { id });
+                next = Ok(Place::State(Section::Timers { id }));
                 return ControlFlow::Break(());
             }
             let name = request.name();
@@ -103,8 +113,8 @@ impl Search<'_> {
             let own = self.own_journal(stored.expect("the view has listed the run"))?;
             self.add("run", &run.workflow, own);
         }
-        let log = Place::Log { stay: usize::MAX, entry: u64::MAX };
-        Ok(list.next.map_or(log, |before| Place::State(Section::Runs { before })))
+        let next = list.next.map(|before| Place::State(Section::Runs { before }));
+        Ok(next.unwrap_or_else(|| place_after(Export::Runs)))
     }
 
     /// Returns a run with only those data of its entries that concern the person, if it has any.

@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use onebox_service::keyspace::PLATFORM_TABLE;
 use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::mutant::mutant;
-use onebox_service::{Fault, Keyspace, TenantId, keyspace, row_numbers, usage};
+use onebox_service::{Fault, Keyspace, TenantId, keyspace, row_numbers, row_treatment, usage};
 use onebox_store::state::State;
 
 use super::{Batch, Move, MoveCommand, Step, prefix};
@@ -208,13 +208,13 @@ impl Export {
 }
 
 fn is_copied(key: &[u8], unused_tables: &[u32]) -> bool {
-    use row_numbers::{KEY, KEY_EXPIRY, OUTDATED_ROW, RESPONSES, TENANT_MIGRATION, TENANT_ROW};
     keyspace::split(key).is_none_or(|parts| match (parts.table, parts.index) {
-        // Responses belong to the sessions of this partition. The destination derives the other two.
-        (PLATFORM_TABLE, RESPONSES | TENANT_ROW | KEY_EXPIRY) => false,
-        (PLATFORM_TABLE, KEY) => !mutant("idempotency keys not moved"),
+        (PLATFORM_TABLE, row_numbers::KEY) if mutant("idempotency keys not moved") => false,
+        (PLATFORM_TABLE, number) => {
+            row_numbers::treatment(number).is_none_or(|it| it.on_move == row_treatment::Move::Moves)
+        }
         // The tenant arrives as before its migration, or as after the wipe.
-        (PLATFORM_TABLE, TENANT_MIGRATION | OUTDATED_ROW) | (SCRATCH_TABLES.., _) => false,
+        (SCRATCH_TABLES.., _) => false,
         (table, _) => !unused_tables.contains(&table),
     })
 }
