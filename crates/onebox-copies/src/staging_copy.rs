@@ -67,7 +67,8 @@ impl Original {
         let stand_ins = StandIns::new(&**target.service(), &original, secret)?;
         let (mut scratch, _) = State::open(self.scratch, options)?;
         let erased = rows::erased_tenants(&original)?;
-        rows::copy(&original, &mut scratch, &stand_ins, &erased, omissions)?;
+        let doubt = rows::copy(&original, &mut scratch, &stand_ins, &erased, omissions)?;
+        let has_arrivals = rows::has_arrivals(&original)?;
         // A checkpoint can be open only once.
         drop(original);
 
@@ -80,6 +81,11 @@ impl Original {
             log_hash = entries.iter().fold(log_hash, hash_after);
             Ok(())
         })?;
+        let has_all_events = history.last_missing().0 == 0 && !has_arrivals;
+        let was_always_sealed = has_all_events && !history.stand_ins.has_met_clear_event();
+        if let Some(error) = doubt.filter(|_| !was_always_sealed) {
+            return Err(error.into());
+        }
         let mut copy = target.begin(partition)?;
         add_rows(&scratch.snapshot(), &CheckpointMetadata { log_hash, ..metadata }, &mut copy)?;
         if history.last_missing().0 > 0 {

@@ -232,4 +232,6 @@ fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     project.edit(PROTO, "message Item {", &format!("{replaced} {NEW} message Item {{"));
     project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
     check_error(restore("with-row"), "table old: its field `name` is personal only in table fresh");
+    project.edit(PROTO, "uint64 item = 1; string name = 5", "uint64 item = 1; string title = 5");
+    check_error(restore("with-row"), "Old.name` may have values from before their marking");
 }

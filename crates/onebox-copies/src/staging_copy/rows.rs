@@ -13,7 +13,7 @@ use onebox_replica::transfer::snapshot_transfer::read_chunk;
 use onebox_service::delivery::Source;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::migration::progress::TenantProgress;
-use onebox_service::row_numbers::{self, ERASED, REMOVING, TENANT_ROW, TIMER};
+use onebox_service::row_numbers::{self, ARRIVAL, ERASED, REMOVING, TENANT_ROW, TIMER};
 use onebox_service::row_treatment::Staging;
 use onebox_service::timer::{Timer, due_key_of_row};
 use onebox_service::workflow::Wake;
@@ -43,6 +43,8 @@ struct Writer<'w> {
     omissions: &'w mut Omissions,
     /// Written at the end, with the new numbers of bytes.
     tenants: BTreeMap<TenantId, TenantRow>,
+    /// See [`copy`].
+    doubt: Option<String>,
 }
 
 /// Returns the tenants whose erasure has begun.
@@ -56,19 +58,25 @@ pub(super) fn erased_tenants(state: &State) -> Result<BTreeSet<TenantId>, Fault>
     Ok(erased)
 }
 
-/// Writes and flushes the rows of the copy into an empty state.
+/// Returns true if a tenant has moved here. Its earlier events are in another partition.
+pub(super) fn has_arrivals(state: &State) -> Result<bool, Fault> {
+    Ok(!rows::all::<u32>(state, ARRIVAL)?.is_empty())
+}
+
+/// Writes and flushes the rows of the copy into an empty state. Returns the error for the case that
+/// the events do not prove the rows free of clear personal values.
 pub(super) fn copy(
     original: &State,
     state: &mut State,
     stand_ins: &StandIns,
     erased: &BTreeSet<TenantId>,
     omissions: &mut Omissions,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     omissions.has_personal_fields |= stand_ins.has_personal_fields();
     state.set_replaying(true);
     // A release without staging copies would start with the settings of production.
     format::set_active(state, format::active(original)?.max(Format::V5))?;
-    let mut writer = Writer { state, stand_ins, omissions, tenants: BTreeMap::new() };
+    let mut writer = Writer { state, stand_ins, omissions, tenants: BTreeMap::new(), doubt: None };
     let mut next = Some(Bytes::new());
     while let Some(after) = next {
         let chunk = read_chunk(&original.snapshot(), after, COPY_BYTES)?;
@@ -84,7 +92,9 @@ pub(super) fn copy(
         writer.commit()?;
         next = chunk.rows.last().filter(|_| !chunk.is_last).map(|row| row.key.clone());
     }
-    Ok(writer.finish()?)
+    let doubt = writer.doubt.take();
+    writer.finish()?;
+    Ok(doubt)
 }
 
 impl Writer<'_> {
@@ -93,7 +103,12 @@ impl Writer<'_> {
             self.count("rows of tables that the schema lacks");
             return Ok(());
         };
-        self.stand_ins.check_marks(table)?;
+        if let Some(doubt) = self.stand_ins.doubt(table) {
+            if !doubt.needs_clear_events {
+                return Err(doubt.error.clone().into());
+            }
+            self.doubt.get_or_insert_with(|| doubt.error.clone());
+        }
         let mut key = keyspace::key(parts.tenant, parts.table, parts.index, &());
         if parts.index == 0 {
             key.extend(parts.fields);

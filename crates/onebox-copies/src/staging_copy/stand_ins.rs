@@ -6,6 +6,7 @@
 //! Invariant: equal stored values get equal tokens in events, rows and index entries, so a rebuild
 //! still gives the stored rows.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use foundationdb_tuple::unpack;
@@ -18,7 +19,7 @@ use onebox_service::{
     EventId, Keyspace, Schema, Service, TableInfo, TenantId, keyspace, person, pushed,
 };
 
-use super::unmarked_tables;
+use super::unmarked_tables::{self, Doubt};
 use crate::pipeline::Error;
 
 pub(super) struct StandIns {
@@ -29,8 +30,10 @@ pub(super) struct StandIns {
     active: Option<&'static PersonalFields>,
     /// The marks of a project that has marked fields since. A field that it lacks can be one of them.
     later: Option<&'static PersonalFields>,
-    /// The error for each table that must have no rows.
-    unmarked_tables: BTreeMap<u32, String>,
+    /// The tables that may have personal values without a mark.
+    unmarked_tables: BTreeMap<u32, Doubt>,
+    /// An event has had a clear personal value, or a text whose mark is unknown.
+    has_met_clear_event: Cell<bool>,
     secret: [u8; 32],
 }
 
@@ -55,6 +58,7 @@ impl StandIns {
             active: PersonalFields::of(data),
             later,
             unmarked_tables,
+            has_met_clear_event: Cell::new(false),
             secret,
         })
     }
@@ -63,9 +67,14 @@ impl StandIns {
         !self.marks.is_empty()
     }
 
-    /// Fails if the marks may not cover the personal values of a table.
-    pub(super) fn check_marks(&self, table: &TableInfo) -> Result<(), Error> {
-        self.unmarked_tables.get(&table.id).map_or(Ok(()), |error| Err(error.clone().into()))
+    /// Returns the reason why the marks may not cover the personal values of a table.
+    pub(super) fn doubt(&self, table: &TableInfo) -> Option<&Doubt> {
+        self.unmarked_tables.get(&table.id)
+    }
+
+    /// Returns true if [`StandIns::event`] has received an event from before a marking.
+    pub(super) fn has_met_clear_event(&self) -> bool {
+        self.has_met_clear_event.get()
     }
 
     pub(super) fn hash_key(&self, tenant: TenantId) -> HashKey {
@@ -88,7 +97,14 @@ impl StandIns {
         }
         // A later version may have recorded further fields.
         let known = self.active.and_then(|it| Some(it.without_retired(it.event_name(id)?, event)));
-        self.message(|marks| marks.event_name(id), known.as_deref().unwrap_or(event))
+        let known = known.as_deref().unwrap_or(event);
+        let mut is_clear = known != event;
+        for marks in &self.marks {
+            let name = marks.event_name(id).unwrap_or_default();
+            marks.visit(name, known, &mut |found| is_clear |= !person::is_sealed(found.value));
+        }
+        self.has_met_clear_event.set(self.has_met_clear_event.get() || is_clear);
+        self.message(|marks| marks.event_name(id), known)
     }
 
     pub(super) fn row(&self, table: &TableInfo, row: &[u8]) -> Vec<u8> {

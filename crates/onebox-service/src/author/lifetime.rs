@@ -25,7 +25,7 @@ impl Lifetime {
         Lifetime { origin: Origin::Empty, replaced_in: None, conversion: None, is_dropped: false };
 
     /// Returns the version whose migration fills the table.
-    pub(crate) fn filled_in(&self) -> Option<u32> {
+    pub fn filled_in(&self) -> Option<u32> {
         match self.origin {
             Origin::Empty => None,
             Origin::Rebuilt(version) | Origin::Converted(Source { version, .. }) => Some(version),

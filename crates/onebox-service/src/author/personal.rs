@@ -16,3 +16,4 @@ pub(crate) mod legacy;
 pub(crate) mod owners;
 pub(crate) mod rows;
 pub(crate) mod sealer;
+mod successors;

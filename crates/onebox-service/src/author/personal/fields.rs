@@ -407,7 +407,7 @@ impl PersonalFields {
         self.declared.messages.get(name)?.get(&number)
     }
 
-    fn fields<'f>(&'f self, name: &str) -> impl Iterator<Item = &'f Field> + use<'f> {
+    pub(super) fn fields<'f>(&'f self, name: &str) -> impl Iterator<Item = &'f Field> + use<'f> {
         self.declared.messages.get(name).into_iter().flat_map(BTreeMap::values)
     }
 }
