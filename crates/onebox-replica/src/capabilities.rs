@@ -244,6 +244,7 @@ impl Memory {
         } = self;
         *moves = Default::default();
         migrations.recent_events.set_active(false);
+        migrations.unique_values = Default::default();
         if !(was_sealed && mutant("undone timers are lost")) {
             timers.forget();
         }

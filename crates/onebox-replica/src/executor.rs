@@ -161,6 +161,7 @@ impl Executor {
     /// The fault of reading a row.
     pub fn seal_entry(&mut self) -> Result<Vec<u8>, Fault> {
         self.memory.moves.end_entry(&self.writer.state);
+        self.memory.migrations.unique_values.end_entry(&self.writer.state)?;
         self.memory.timers.search_again();
         self.writer.seal_entry()
     }

@@ -165,6 +165,45 @@ fn a_split_only_copies_personal_values() {
 }
 
 #[test]
+fn a_rebuild_stops_at_the_equal_unique_values_of_two_persons() {
+    let _turn = turn();
+    let node = Node::start("equal-persons");
+    let rename = |id: u32, name: &str| {
+        let member = json!({ "id": id, "mail": format!("Mail-{id}"), "name": name });
+        node.server.connect().succeed(&Request::post("/save", &member));
+    };
+    let unique_name = "rebuilt_in_version: 2 index: { fields: 'name' unique: true }";
+    let tables = [[FIRST, "replaced_in_version: 2"], [BY_NOTE, unique_name]];
+    let rebuilt = version([1, 2], &tables, &REBUILT.replace("< 3", "< 2"));
+    rename(4, "Name-2");
+    let error = node.push(&rebuilt, "--migrate").unwrap_err();
+    assert!(error.contains(r#"("", 2) and ("", 4) of table t4"#), "{error}");
+    assert!(!error.contains("Name-2"), "{error}");
+    check_error(node.run("indexes check"), "table t4, index by_name");
+
+    // Neither the duplicate of the past nor the value of an erased person stops the rebuild.
+    rename(4, "Name-1");
+    node.run("migrate cancel").unwrap();
+    node.run("migrate start").unwrap();
+    assert_eq!(node.run("indexes check").unwrap(), "no duplicates\n");
+
+    // The old version accepts a duplicate after the search.
+    let problem = r#"("", 3) and ("", 4) of table t4"#;
+    rename(4, "Name-3");
+    await_condition("the tenant has the problem", || {
+        node.run("migrate status").unwrap_or_else(|text| text).contains(problem)
+    });
+
+    // A switch searches again, because the leader has not watched the tables since the last one.
+    rename(4, "Name-4");
+    node.run("migrate cancel").unwrap();
+    node.push(&rebuilt, "--migrate").unwrap();
+    node.run("migrate back").unwrap();
+    rename(4, "Name-3");
+    check_error(node.run("migrate switch --force"), problem);
+}
+
+#[test]
 fn a_rebuild_keeps_erasures_and_lookups_and_hides_no_duplicates() {
     let _turn = turn();
     let node = Node::start("rebuilt-persons");

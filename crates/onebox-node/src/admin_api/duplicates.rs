@@ -1,6 +1,7 @@
-//! The operation `duplicates`: searches the added unique indexes of a tenant, in bounded steps.
+//! The operation `duplicates`: searches the unique indexes of a tenant, in bounded steps.
 
 use onebox_admin::{Duplicate, DuplicatePage, DuplicateQuery};
+use onebox_service::migration::uniqueness::searchable_indexes;
 use onebox_service::personal::Stored;
 use onebox_service::table::inspection::{self, find_duplicates};
 use onebox_service::{Failure, Keyspace, Outcome, Reason, version};
@@ -13,7 +14,8 @@ use super::{TenantRead, unreadable};
 pub(super) fn list(read: &TenantRead, query: DuplicateQuery) -> Outcome<DuplicatePage> {
     let from = parse_hex(&query.from, "from")?;
     let mut left = SEARCHED_ITEMS_MAX;
-    let search = match find_duplicates(read.schema, &read.view, read.tenant, &from, &mut left) {
+    let indexes = searchable_indexes(read.schema, &read.view, read.tenant).map_err(unreadable)?;
+    let search = match find_duplicates(&indexes, &read.view, read.tenant, &from, &mut left) {
         Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(&refusal) => {
             let waits_for = Some("an index on a personal field".to_owned());
             return Ok(DuplicatePage { next: Some(query.from), waits_for, ..Default::default() });

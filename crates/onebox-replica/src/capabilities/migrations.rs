@@ -16,6 +16,7 @@ pub(crate) mod pushes;
 pub(crate) mod recent_events;
 pub(crate) mod schedule;
 pub(crate) mod steps;
+pub(crate) mod unique_values;
 
 use onebox_service::migration::progress::{EventPosition, PartitionProgress, TenantProgress};
 use onebox_service::migration::step::Replay;

@@ -15,6 +15,7 @@ pub mod pushes;
 mod rebuild;
 pub(crate) mod shape;
 pub mod step;
+pub mod uniqueness;
 
 use std::ops::RangeInclusive;
 

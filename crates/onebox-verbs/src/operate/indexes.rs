@@ -1,4 +1,4 @@
-//! `indexes check`: lists the duplicates in added unique indexes.
+//! `indexes check`: lists the duplicates in unique indexes that are added, or have a personal field.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -30,7 +30,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Waits for the added unique indexes, and lists their duplicates; by default in all tenants
+    /// Waits for added indexes, and lists the duplicates in unique ones; by default in all tenants
     Check(Form),
 }
 

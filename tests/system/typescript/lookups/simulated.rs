@@ -10,7 +10,7 @@ use onebox_service::Table;
 use onebox_service::keyspace::unpack_first;
 use onebox_service::mutant::enable_mutant;
 use onebox_service::older_build::OlderBuild;
-use onebox_service::table::inspection::find_duplicates;
+use onebox_service::table::inspection::{find_duplicates, unenforced_unique};
 use onebox_simulator::Capability::{Backups, Confirmation, Moves, Upgrade};
 use onebox_simulator::{Capability, Options, Verdict};
 use test_harness::number_from;
@@ -136,8 +136,9 @@ fn check_duplicates(state: &Reader<'_>, all: &[Member]) -> Result<(), String> {
     let expected = BTreeSet::from_iter(groups.into_iter().map(|((index, _), ids)| (index, ids)));
     let (mut found, mut next) = (Vec::new(), Some(Vec::new()));
     let space = state.lend_keyspace().unwrap();
+    let indexes = unenforced_unique(Lookups.schema());
     while let Some(from) = next {
-        let search = match find_duplicates(Lookups.schema(), space, state.tenant(), &from, &mut 3) {
+        let search = match find_duplicates(&indexes, space, state.tenant(), &from, &mut 3) {
             // The simulator has injected it.
             Err(onebox_service::Failure::Fault(_)) => return Ok(()),
             result => result.unwrap(),

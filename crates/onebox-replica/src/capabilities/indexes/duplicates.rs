@@ -1,11 +1,11 @@
-//! The metric and the problem of duplicates in added unique indexes.
+//! The metric and the problem of duplicates in unique indexes.
 //!
 //! No row lists the duplicates, so the [census](crate::capabilities::census) searches the indexes.
 
 use std::collections::BTreeSet;
 
 use onebox_service::migration::Migration;
-use onebox_service::table::inspection::{added_unique, find_duplicates};
+use onebox_service::table::inspection::{UniqueIndex, find_duplicates, unenforced_unique};
 use onebox_service::{Failure, Fault, FaultKind, Keyspace, Schema, TenantId};
 
 use crate::capabilities::monitor::{Gauge, Monitor, Part, Problem};
@@ -16,7 +16,7 @@ pub(crate) const DUPLICATES: Monitor<String> = Monitor {
     part: Part::Indexes,
     gauges: &[Gauge {
         name: "index_duplicates",
-        about: "Values that several rows have in an added unique index",
+        about: "Values that several rows have in a unique index",
         value: |_| 1,
     }],
     problem: |index, tenant| {
@@ -34,7 +34,7 @@ pub(crate) const DUPLICATES: Monitor<String> = Monitor {
 /// A search through one tenant after the other.
 #[derive(Debug, Default)]
 pub(crate) struct DuplicateSearch {
-    /// `None` if the schema has no added unique index.
+    /// `None` if the schema has no [index to watch](watched).
     schema: Option<&'static Schema>,
     /// The tenants without duplicates. Only a migration can add new ones to a complete index.
     clean: BTreeSet<TenantId>,
@@ -46,7 +46,7 @@ pub(crate) struct DuplicateSearch {
 impl DuplicateSearch {
     pub(crate) fn set_schema(&mut self, schema: &'static Schema) {
         if !self.schema.is_some_and(|known| std::ptr::eq(known, schema)) {
-            let schema = (!added_unique(schema).is_empty()).then_some(schema);
+            let schema = (!watched(schema).is_empty()).then_some(schema);
             *self = DuplicateSearch { schema, ..DuplicateSearch::default() };
         }
     }
@@ -68,7 +68,8 @@ impl DuplicateSearch {
         };
         let from = self.position.take().filter(|it| it.0 == tenant).map(|it| it.1);
         self.has_found &= from.is_some();
-        let search = match find_duplicates(schema, space, tenant, &from.unwrap_or_default(), left) {
+        let position = from.unwrap_or_default();
+        let search = match find_duplicates(&watched(schema), space, tenant, &position, left) {
             Ok(search) => search,
             Err(Failure::Fault(fault)) if fault.kind != FaultKind::Keyring => return Err(fault),
             // The next census tries again, and the verb reports the error.
@@ -86,11 +87,19 @@ impl DuplicateSearch {
     }
 }
 
-/// Returns true if a pending migration replaces a table with an added unique index. The writes that
-/// keep that table current for the way back are not checked.
+/// Returns the added unique indexes, and those on personal fields in replaced tables. Only a migration
+/// writes the other ones unchecked, and it stops at their duplicates.
+fn watched(schema: &Schema) -> Vec<UniqueIndex> {
+    let mut indexes = unenforced_unique(schema);
+    indexes.retain(|index| index.is_added() || index.table.lifetime.replaced_in.is_some());
+    indexes
+}
+
+/// Returns true if a pending migration replaces a table with a watched index. The writes that keep
+/// that table current for the way back are not checked.
 fn can_gain_duplicates(schema: &'static Schema, space: &dyn Keyspace) -> Result<bool, Fault> {
     let Some(Migration { version, .. }) = Migration::pending(schema, space)? else {
         return Ok(false);
     };
-    Ok(added_unique(schema).iter().any(|(table, _)| table.lifetime.replaced_in == Some(version)))
+    Ok(watched(schema).iter().any(|index| index.table.lifetime.replaced_in == Some(version)))
 }

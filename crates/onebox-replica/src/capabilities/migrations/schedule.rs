@@ -4,15 +4,16 @@
 
 use std::collections::BTreeSet;
 
-use onebox_service::migration::progress::{PartitionProgress, Stage, TenantProgress};
+use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, TenantProgress};
 use onebox_service::migration::step::{self, Action, Quantum, Work};
 use onebox_service::migration::{Kind, Migration};
 use onebox_service::{Fault, TenantId, Time};
 
 use super::commands::{find_tenant, is_present};
 use super::steps::{is_migration_held, last_event, take_migration_step};
+use super::unique_values::Verdict;
 use crate::capabilities::seam::{EntryContext, LeaderContext};
-use crate::limits::REPLAY_EVENTS_MAX;
+use crate::limits::{MIGRATION_PROBLEM_BYTES_MAX, REPLAY_EVENTS_MAX};
 use crate::protocol::notice::Notice;
 use crate::tenants::directory;
 use crate::writer::turn_time;
@@ -105,6 +106,7 @@ impl Schedule {
         let is_rebuilding = stage == Stage::Running && kind == Some(Kind::Rebuild);
         entry.memory.migrations.recent_events.set_active(is_rebuilding);
         entry.memory.migrations.comparison.set_active(is_rebuilding);
+        entry.memory.migrations.unique_values.set_migration(pending.filter(|_| is_rebuilding));
         if stage == Stage::Idle {
             self.wait(ticks);
             return Ok(None);
@@ -138,9 +140,9 @@ impl Schedule {
         {
             self.last = tenant.0;
             let quantum = Quantum { rows_max: (rows_max - rows) as u32, bytes_max };
-            match next_action(entry, current, tenant, quantum)? {
-                Some(action) => {
-                    rows += (take_migration_step(entry, tenant, action)? as u64).max(STEP_ROWS_MIN);
+            match work(entry, current, tenant, quantum)? {
+                Some(done) => {
+                    rows += (done as u64).max(STEP_ROWS_MIN);
                     entry.writer.time.add(turn_time::Work::Platform);
                 }
                 None => drop(self.busy.remove(&tenant)),
@@ -172,6 +174,31 @@ impl Schedule {
     }
 }
 
+/// Takes the next step of a tenant, or continues the search for duplicates that precedes that step.
+/// Returns the number of rows, or `None` if no work is possible now.
+fn work(
+    entry: &mut EntryContext<'_>,
+    current: &Current,
+    tenant: TenantId,
+    quantum: Quantum,
+) -> Result<Option<usize>, Fault> {
+    let Some(action) = next_action(entry, current, tenant, quantum)? else { return Ok(None) };
+    let row = TenantProgress::read(&entry.writer.state, tenant)?;
+    let leads_to_switch = matches!(
+        step::next_work(current.kind, &current.partition, row.as_ref()),
+        Some(Work::Compare | Work::Enter(Phase::Switched))
+    );
+    if leads_to_switch && matches!(action, Action::Advance(_)) {
+        let entries = quantum.rows_max as usize;
+        match entry.memory.migrations.unique_values.search(&entry.writer.state, tenant, entries)? {
+            Verdict::Clean => {}
+            Verdict::Advanced => return Ok(Some(entries)),
+            Verdict::Waits => return Ok(None),
+        }
+    }
+    take_migration_step(entry, tenant, action).map(Some)
+}
+
 /// Returns the next step of a tenant, if one is possible now.
 fn next_action(
     entry: &mut EntryContext<'_>,
@@ -181,8 +208,13 @@ fn next_action(
 ) -> Result<Option<Action>, Fault> {
     let row = TenantProgress::read(&entry.writer.state, tenant)?;
     let work = step::next_work(current.kind, &current.partition, row.as_ref());
-    if work.is_none() || !is_present(&entry.writer.state, tenant)? {
+    let duplicate = entry.memory.migrations.unique_values.problem(tenant, row.as_ref());
+    if (work.is_none() && duplicate.is_none()) || !is_present(&entry.writer.state, tenant)? {
         return Ok(None);
+    }
+    if let Some(problem) = duplicate {
+        let end = problem.floor_char_boundary(MIGRATION_PROBLEM_BYTES_MAX);
+        return Ok(Some(Action::Fail(problem[..end].to_owned())));
     }
     if work != Some(Work::AwaitEvents) {
         return Ok(Some(Action::Advance(quantum)));

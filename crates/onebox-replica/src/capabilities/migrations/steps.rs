@@ -11,6 +11,7 @@ use super::comparison::Comparison;
 use super::copied_steps;
 use super::recent_events::RecentEvents;
 use super::schedule::Schedule;
+use super::unique_values::UniqueValues;
 use crate::capabilities::seam::{Build, EntryContext, Place, PlatformRecord};
 use crate::capabilities::versions;
 use crate::limits::MIGRATION_PROBLEM_BYTES_MAX;
@@ -28,6 +29,7 @@ pub(crate) struct MigrationMemory {
     pub(crate) schedule: Schedule,
     pub(crate) recent_events: RecentEvents,
     pub(crate) comparison: Comparison,
+    pub(crate) unique_values: UniqueValues,
 }
 
 impl MigrationMemory {

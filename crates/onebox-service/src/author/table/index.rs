@@ -5,7 +5,8 @@
 //! another token for each person.
 //!
 //! Invariant: only a new request checks these two kinds. A follower may lack the keys of persons,
-//! and a rebuild passes through the duplicates of the past.
+//! and a rebuild passes through the duplicates of the past. The leader searches the result of a
+//! rebuild instead.
 
 use std::ops::ControlFlow;
 

@@ -1,5 +1,5 @@
-//! Reads the indexes of a tenant for operators: the duplicates in added unique indexes, and the
-//! entries with a personal value.
+//! Reads the indexes of a tenant for operators: the duplicates in unique indexes, and the entries
+//! with a personal value.
 //!
 //! No row lists the duplicates, because a follower could not compute it for a personal field.
 
@@ -20,7 +20,44 @@ pub const DUPLICATE_ROWS_MAX: usize = 10;
 /// The duplicates after which a step of a search ends.
 const DUPLICATES_PER_STEP_MAX: usize = 20;
 /// A lookup costs about as much as scanning so many entries.
-const LOOKUP_COST: usize = 8;
+pub const LOOKUP_COST: usize = 8;
+
+/// A unique index whose keys do not prevent duplicates: it is added, or has a personal field.
+#[derive(Debug, Clone, Copy)]
+pub struct UniqueIndex {
+    /// The table.
+    pub table: &'static TableInfo,
+    /// The number of the index.
+    pub number: u32,
+}
+
+impl UniqueIndex {
+    /// Returns true if the index has a `since_version`.
+    pub fn is_added(self) -> bool {
+        self.index().added.is_some()
+    }
+
+    fn index(self) -> Index {
+        Index::of(self.table, self.number)
+    }
+
+    /// Lists the first rows among `keys`, unless there is only one.
+    fn duplicate(self, mut keys: Vec<Bytes>) -> Option<Duplicate> {
+        let Index { added, info, .. } = self.index();
+        let index = added.map(|it| it.name).or(info.map(|it| it.name))?;
+        let has_more = keys.len() > DUPLICATE_ROWS_MAX;
+        keys.sort();
+        keys.truncate(DUPLICATE_ROWS_MAX);
+        (keys.len() > 1).then_some(Duplicate { table: self.table, index, keys, has_more })
+    }
+}
+
+/// Each pushed version has its own tables, even if they are equal.
+impl PartialEq for UniqueIndex {
+    fn eq(&self, other: &UniqueIndex) -> bool {
+        std::ptr::eq(self.table, other.table) && self.number == other.number
+    }
+}
 
 /// Rows with equal values in a unique index.
 #[derive(Debug)]
@@ -54,12 +91,42 @@ pub fn added_unique(schema: &Schema) -> Vec<(&'static TableInfo, &'static AddedI
     unique
 }
 
-/// Searches from a position on, which is empty at first. Subtracts the entries from `left`.
+/// Returns each [`UniqueIndex`], in the order of their keys.
+pub fn unenforced_unique(schema: &Schema) -> Vec<UniqueIndex> {
+    let added = added_unique(schema).into_iter();
+    let mut all = Vec::from_iter(added.map(|(table, it)| UniqueIndex { table, number: it.number }));
+    for table in schema.tables {
+        let personal = (1..).zip(table.indexes).filter(|(_, it)| it.unique && it.personal != 0);
+        all.extend(personal.map(|(number, _)| UniqueIndex { table, number }));
+    }
+    all.sort_by_key(|index| (index.table.id, index.number));
+    all
+}
+
+/// Returns the rows that share the values of an entry. The index must not be an added one.
+///
+/// # Errors
+/// As for [`find_duplicates`].
+pub fn duplicate_at(
+    unique: UniqueIndex,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    stored: &[u8],
+) -> Result<Option<Duplicate>, Failure> {
+    with_reader(space, tenant, |reader| {
+        let speller = Speller::new(reader, reader.keyspace(), unique.index());
+        let spellings = speller.stored(&speller.open(stored)?);
+        unique.duplicate(unique.index().holders(reader, &spellings, DUPLICATE_ROWS_MAX + 1))
+    })
+}
+
+/// Searches indexes in the order of their keys, from a position on, which is empty at first.
+/// Subtracts the entries from `left`.
 ///
 /// # Errors
 /// A row cannot be read, or an index on a personal field is not loaded.
 pub fn find_duplicates(
-    schema: &Schema,
+    indexes: &[UniqueIndex],
     space: &dyn Keyspace,
     tenant: TenantId,
     position: &[u8],
@@ -67,15 +134,15 @@ pub fn find_duplicates(
 ) -> Result<Search, Failure> {
     with_reader(space, tenant, |reader| {
         let mut search = Search::default();
-        for (table, added) in added_unique(schema) {
-            let head = foundationdb_tuple::pack(&(table.id, added.number));
+        for unique @ UniqueIndex { table, number } in indexes.iter().copied() {
+            let head = foundationdb_tuple::pack(&(table.id, number));
             let is_replaced = table.lifetime.replaced_in.is_some_and(|it| it <= reader.version());
             let from = position.max(&head[..]).strip_prefix(&head[..]);
             let Some(from) = from.filter(|_| !is_replaced) else { continue };
-            let next = if Index::of(table, added.number).is_complete(reader) {
-                search.read_index(reader, (table, added), from, left)
+            let next = if unique.index().is_complete(reader) {
+                search.read_index(reader, unique, from, left)
             } else {
-                search.incomplete = Some(added);
+                search.incomplete = unique.index().added;
                 Some(from.to_vec())
             };
             if let Some(next) = next {
@@ -92,11 +159,11 @@ impl Search {
     fn read_index(
         &mut self,
         reader: &Reader<'_>,
-        (table, added): (&'static TableInfo, &AddedIndex),
+        unique: UniqueIndex,
         from: &[u8],
         left: &mut usize,
     ) -> Option<Vec<u8>> {
-        let index = Index::of(table, added.number);
+        let index = unique.index();
         let (suspects, next) = suspects(reader, index, from, left);
         let speller = Speller::new(reader, reader.keyspace(), index);
         for stored in suspects {
@@ -104,15 +171,12 @@ impl Search {
                 return Some(stored);
             }
             let spellings = speller.open(&stored).map(|it| speller.stored(&it)).unwrap_or_default();
-            let mut keys = index.holders(reader, &spellings, DUPLICATE_ROWS_MAX + 1);
+            let keys = index.holders(reader, &spellings, DUPLICATE_ROWS_MAX + 1);
             // The search passes each spelling, and reports the value at the first one.
             let mut used =
                 spellings.chunks(1).filter(|it| !index.holders(reader, it, 1).is_empty());
             if keys.len() > 1 && used.next().is_some_and(|first| first[0] == stored) {
-                let has_more = keys.len() > DUPLICATE_ROWS_MAX;
-                keys.sort();
-                keys.truncate(DUPLICATE_ROWS_MAX);
-                self.duplicates.push(Duplicate { table, index: added.name, keys, has_more });
+                self.duplicates.extend(unique.duplicate(keys));
             }
         }
         next
@@ -131,7 +195,9 @@ fn suspects(
     let (mut suspects, mut next) = (Vec::<Vec<u8>>::new(), None);
     let mut last = Vec::new();
     read.scan(&[&head[..], from].concat(), &end, &mut |key, primary| {
-        let fields = &key[head.len()..key.len() - primary.len()];
+        // Only the entries of an added index end with the primary key, unless a value is absent.
+        let suffix = if index.added.is_some() { primary.len() } else { 0 };
+        let fields = &key[head.len()..key.len() - suffix];
         *left = left.saturating_sub(if index.personal == 0 { 1 } else { LOOKUP_COST });
         // The next step begins after these fields, so the last entry is always a suspect.
         let is_suspect = index.personal != 0 || last == fields || *left == 0;
