@@ -238,21 +238,25 @@ impl Replay<'_> {
         }
         let Some(change) = recorded.compare(&got, events) else { return Ok(()) };
         let has_missed_values = events.sealer.as_ref().is_some_and(|it| it.has_missed_values());
-        let case = || Box::new(recorded.case(service, method, got, events));
-        if service.personal_fields().is_none() {
-            self.report.add(recorded.method, change, id, || Detail::Case(case()));
-            return Ok(());
+        let case = || Box::new(recorded.case(service, method, got.clone(), events));
+        let mut opened = None;
+        let mut is_incomplete = false;
+        if service.personal_fields().is_some() {
+            // Equal values have other bytes after a new mark or a new keyring.
+            let case = opened.insert(case());
+            is_incomplete = personal::open_case(service, state, case)?;
+            if case.recorded == case.got {
+                return Ok(());
+            }
         }
-        // Equal values have other bytes after a new mark or a new keyring.
-        let mut case = case();
-        let is_incomplete = personal::open_case(service, state, &mut case)?;
-        if case.recorded == case.got {
-            return Ok(());
-        }
-        if has_missed_values || is_incomplete {
+        if has_missed_values
+            || is_incomplete
+            || traced::meets_later_erasure((service, limits), state, method, recorded)?
+        {
             *self.report.skipped.entry(Skip::Erased).or_default() += 1;
         } else {
-            self.report.add(recorded.method, change, id, || Detail::Case(case));
+            let detail = || Detail::Case(opened.unwrap_or_else(case));
+            self.report.add(recorded.method, change, id, detail);
         }
         Ok(())
     }

@@ -30,7 +30,8 @@ pub struct Report {
 pub enum Skip {
     /// The log lacks the secret fields of the request.
     Secrets,
-    /// The request needs personal values that are erased, or were not stored.
+    /// The request needs personal values that are erased or were not stored, or it tests a person
+    /// who was erased later.
     Erased,
     /// A timer or a message has failed, and the cause may be outside of the feature.
     Interrupted,

@@ -1,13 +1,14 @@
-//! Finds the rows that a request needs, for its export as a spec.
+//! Finds the rows that a request needs, for its export as a spec, and the erasures that it meets.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use onebox_replica::Executor;
+use onebox_replica::{Executor, Limits};
 use onebox_service::execute::RecordedEvents;
 use onebox_service::keyspace::EachRow;
+use onebox_service::person::{self, Persons};
 use onebox_service::token_map::TokenSource;
-use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId, PersonKeys};
+use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, MethodId, PersonKeys, Service};
 use onebox_store::state::State;
 use prost::Message;
 
@@ -35,6 +36,31 @@ pub(super) fn export(
     }
     super::personal::open_case(service, &executor.writer.state, &mut case)?;
     Ok(case)
+}
+
+/// Returns true if a request finds a person erased only because the keyring is newer than the rows.
+pub(super) fn meets_later_erasure(
+    (service, limits): (&dyn Service, &Limits),
+    state: &mut State,
+    method: MethodId,
+    recorded: &Recorded<'_>,
+) -> Result<bool, Fault> {
+    if state.person_keys().is_none() {
+        return Ok(false);
+    }
+    let (keys, mut events) = (RefCell::default(), RecordedEvents::default());
+    state.with_rollback(|state| {
+        let mut traced = Traced { state, keys: &keys };
+        recorded.run(service, method, limits, &mut traced, &mut events).map(drop)
+    })?;
+    for (tenant, id) in keys.into_inner().iter().filter_map(|key| person::erased_by_key(key)) {
+        if person::erased_at(state, tenant, &id)?.is_none()
+            && Persons::of(state, tenant)?.is_erased(state, &id)?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// A state that notes the keys of all reads.

@@ -158,8 +158,9 @@ impl Persons {
     pub fn is_erased(&self, space: &dyn Keyspace, person: &str) -> Result<bool, Fault> {
         // A staging copy may give the ids of its original to other persons.
         let keys = self.keys.as_ref().filter(|_| self.sealing.generation == 0);
-        Ok(keys.is_some_and(|keys| keys.is_destroyed(keys.address(&self.name, person)))
-            || erased_at(space, self.tenant, person)?.is_some())
+        // The row comes first, so that a replay sees which persons a request has tested.
+        Ok(erased_at(space, self.tenant, person)?.is_some()
+            || keys.is_some_and(|keys| keys.is_destroyed(keys.address(&self.name, person))))
     }
 
     /// Returns the address of the key that an erasure must destroy, unless the keys are public.

@@ -70,8 +70,7 @@ fn open_and_continue(
 /// Applies the archived entries again, and replays their requests.
 fn verify_archive(machine: &Machine) {
     compare_digests(machine, "verification.txt", &machine.run("archive verify"));
-    // In the other tenants, a replay of `Leave` finds its person erased already.
-    machine.run("replay --tenant default");
+    machine.run("replay");
 }
 
 fn finish_runs(client: &Client) {
