@@ -1,8 +1,12 @@
 //! Fingerprints of `apply`: for each event in the specs, a hash of the rows that it finds and a
 //! hash of the rows that it leaves. If the second hash changes for the same first one, then `apply`
 //! gives old events another meaning.
+//!
+//! Events are applied with their personal values in clear text. An erasure frees no such value, so a
+//! spec that uses it again gets a second run, with sealed events.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow};
 
 use onebox_service::dialogue::SpecStep;
@@ -11,11 +15,11 @@ use onebox_service::keyspace::{EachRow, tenant_of};
 use onebox_service::spec::{Given, Then};
 use onebox_service::{
     Budget, Bytes, EncodedEvent, Fault, Format, Keyspace, KeyspaceMut, Service, Spec, TenantId,
-    format, version,
+    format, person, version,
 };
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::{Catalogue, older_event};
+use crate::{Catalogue, older_event, personal};
 
 /// An event in a state: the name of the event, the version of `apply`, and a hash of the event and
 /// of all rows of the tenant before it.
@@ -49,12 +53,18 @@ fn collect(
     let mut fingerprints = BTreeMap::new();
     for spec in service.specs() {
         for version in service.versions().filter(|version| *version <= version_max) {
-            let mut run = Run { service, spec: &spec, version, catalogue, rows: Rows::default() };
+            let mut rows = Rows::default();
             // The hashes include rows of the platform, so a later format would change apply.lock.
             let oldest = if service.personal_fields().is_some() { Format::V5 } else { Format::V4 };
-            let _ = format::set_active(&mut run.rows, oldest);
-            let _ = version::set_active(&mut run.rows, version);
-            run.apply_all(budget, &mut fingerprints);
+            let _ = format::set_active(&mut rows, oldest);
+            let _ = version::set_active(&mut rows, version);
+            for clear_values in [Some(BTreeMap::new()), None] {
+                let rows = rows.clone();
+                let mut run = Run { service, spec: &spec, version, catalogue, rows, clear_values };
+                if run.apply_all(budget, &mut fingerprints) != Err(Stop::NeedsSealing) {
+                    break;
+                }
+            }
         }
     }
     fingerprints
@@ -67,11 +77,26 @@ struct Run<'s> {
     /// With a catalogue, the run leaves out the events and fields of later versions.
     catalogue: Option<&'s Catalogue>,
     rows: Rows,
+    /// Each personal value of the applied events, with its persons. `None` if events are sealed.
+    clear_values: Option<BTreeMap<Vec<u8>, BTreeSet<String>>>,
+}
+
+/// The reason why a run has ended early.
+#[derive(PartialEq)]
+enum Stop {
+    /// An event or a request has failed, or needs timers.
+    Failed,
+    /// The clear value of an erased person may be in the way.
+    NeedsSealing,
 }
 
 impl Run<'_> {
     /// Applies the given events, then the expected ones. Stops at the first failure.
-    fn apply_all(&mut self, budget: Budget, into: &mut BTreeMap<EventInState, Fingerprint>) {
+    fn apply_all(
+        &mut self,
+        budget: Budget,
+        into: &mut BTreeMap<EventInState, Fingerprint>,
+    ) -> Result<(), Stop> {
         let tenant = TenantId::DEFAULT;
         let context = Context {
             tenant,
@@ -81,10 +106,10 @@ impl Run<'_> {
             caller: &onebox_service::ANONYMOUS,
         };
         for (position, given) in self.spec.given.iter().enumerate() {
-            let result = match given {
+            match given {
                 // The timers that would fire here are not part of this run.
-                Given::Wait(_) => return,
-                Given::Event(event) => self.apply(event, into),
+                Given::Wait(_) => return Err(Stop::Failed),
+                Given::Event(event) => self.apply(event, into)?,
                 Given::Request(method, request) => {
                     let caller = &self.spec.sender_at(position);
                     let (service, context) = (self.service, &Context { caller, ..context });
@@ -104,23 +129,26 @@ impl Run<'_> {
                             result = run(&mut self.rows);
                         }
                     }
-                    result
+                    if result.is_err() {
+                        self.rows = before;
+                        let mut owners = self.clear_values.iter().flatten().map(|(_, it)| it);
+                        let is_blocked = owners.any(|persons| self.blocks_value(persons));
+                        return Err(if is_blocked { Stop::NeedsSealing } else { Stop::Failed });
+                    }
                 }
-            };
-            if result.is_err() {
-                return;
             }
         }
         if let Then::Returns { events, .. } = &self.spec.then {
-            let _ = events.iter().try_for_each(|event| self.apply(event, into));
+            events.iter().try_for_each(|event| self.apply(event, into))?;
         }
+        Ok(())
     }
 
     fn apply(
         &mut self,
         event: &EncodedEvent,
         into: &mut BTreeMap<EventInState, Fingerprint>,
-    ) -> Result<(), ()> {
+    ) -> Result<(), Stop> {
         // A given result is not delivered. The first hash identifies the rows without its effect.
         if SpecStep::of(event).is_some() {
             return Ok(());
@@ -130,11 +158,12 @@ impl Run<'_> {
             None => Some(event.clone()),
         };
         let Some(event) = recorded else { return Ok(()) };
+        let bytes = self.stored_form(&event)?;
         let mut before = self.rows.hash();
-        before.update(&event.bytes);
-        let facts = std::iter::once((event.event, &event.bytes[..]));
+        before.update(&bytes);
+        let facts = std::iter::once((event.event, &bytes[..]));
         execute::apply(self.service, facts, &mut self.rows, TenantId::DEFAULT, self.spec.at)
-            .map_err(drop)?;
+            .map_err(|_| Stop::Failed)?;
         let events = self.service.schema().events;
         // The events of timers belong to onebox.
         if let Some(info) = events.iter().find(|info| info.id == event.event) {
@@ -142,6 +171,37 @@ impl Run<'_> {
                 .or_insert_with(|| (self.rows.hash().digest(), self.spec.name.clone()));
         }
         Ok(())
+    }
+
+    fn stored_form<'e>(&mut self, event: &'e EncodedEvent) -> Result<Cow<'e, [u8]>, Stop> {
+        let clear = Cow::Borrowed(&event.bytes[..]);
+        let Some(fields) = self.service.personal_fields() else { return Ok(clear) };
+        let Some(known) = &self.clear_values else {
+            let sealed =
+                personal::sealed(self.service, &self.rows, TenantId::DEFAULT, (event.event, clear));
+            return sealed.map(|(_, bytes)| bytes).map_err(|_| Stop::Failed);
+        };
+        let mut values = Vec::new();
+        fields.visit(fields.event_name(event.event).unwrap_or_default(), &clear, &mut |found| {
+            values.extend(found.person.map(|person| (found.value.to_vec(), person.to_owned())));
+        });
+        if values.iter().filter_map(|(value, _)| known.get(value)).any(|it| self.blocks_value(it)) {
+            return Err(Stop::NeedsSealing);
+        }
+        let known = self.clear_values.get_or_insert_default();
+        for (value, person) in values {
+            known.entry(value).or_default().insert(person);
+        }
+        Ok(clear)
+    }
+
+    /// Returns true if one of the persons is erased, and a unique index may keep its clear value.
+    fn blocks_value(&self, persons: &BTreeSet<String>) -> bool {
+        let is_erased = |id: &String| {
+            matches!(person::erased_at(&self.rows, TenantId::DEFAULT, id), Ok(Some(_)))
+        };
+        let mut indexes = self.service.schema().tables.iter().flat_map(|table| table.indexes);
+        persons.iter().any(is_erased) && indexes.any(|index| index.unique && index.personal != 0)
     }
 }
 

@@ -8,9 +8,10 @@ use std::sync::mpsc::{self, TryRecvError};
 
 use onebox_service::token_map::INLINE_TOKENS_MAX;
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition};
+use test_harness::{Server, await_condition, transcript};
 
 use super::nodes::{Addresses, Nodes};
+use super::staging::{mark_names, new_project};
 use super::{Project, check_error};
 use crate::api::events::Stream;
 use crate::setup::client::Request;
@@ -68,6 +69,28 @@ fn a_push_adds_unique_indexes_and_marks_indexed_fields_under_load() {
     }
     check(2);
     nodes.await_equal_digests();
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_spec_that_reuses_the_value_of_an_erased_person_has_its_fingerprints() {
+    let project = new_project("reused-value");
+    mark_names(&project);
+    let spec = r#"specs(AddItem, (spec) => [
+      spec("an erasure frees the name")
+        .given(ItemAdded, { item: 7n, name: "Plum" })
+        .givenErased(7n)
+        .when({ name: "Plum" })
+        .returns({ item: 8n })
+        .records(ItemAdded, { item: 8n, name: "Plum" }),"#;
+    project.edit("src/add_item.ts", "specs(AddItem, (spec) => [", spec);
+    project.run("build").unwrap();
+    project.edit("schema.lock", "newest_version 1", "released 1\nnewest_version 1");
+    let (code, text) = transcript(project.command(&[]).arg("check"));
+    assert!(code == Some(0) && !text.contains("panicked"), "{text}");
+
+    project.edit("src/add_item.ts", "id: item,", "id: item === 8n ? 9n : item,");
+    check_error(project.run("check"), "the meaning of old events has changed");
 }
 
 fn check_duplicates(project: &Project, node: &Server) {
