@@ -208,7 +208,8 @@ def rolling_restart(first: Node, persons: int) -> Figures:
         first.run(f"cluster init --at {first.peer_address}")
         for node in nodes:
             node.await_success("/health/ready")
-        first.run(f"cluster wait --voters 3 --timeout {WAIT_SECONDS_MAX}s --at {first.peer_address}")
+        wait = f"cluster wait --voters 3 --timeout {WAIT_SECONDS_MAX}s"
+        first.run(f"{wait} --at {first.peer_address}")
         first.await_success(f"/v1/customers?email={customer(persons)['email']}")
         pool = cleanup.enter_context(ThreadPoolExecutor())
         cleanup.callback(is_over.set)

@@ -2,8 +2,8 @@
 //! hash of the rows that it leaves. If the second hash changes for the same first one, then `apply`
 //! gives old events another meaning.
 //!
-//! Events are applied with their personal values in clear text. An erasure frees no such value, so a
-//! spec that uses it again gets a second run, with sealed events.
+//! Events are applied with their personal values in clear text. An erasure frees no such value, so
+//! a spec that uses it again gets a second run, with sealed events.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,9 +3,9 @@
 //! Such a value can be the key of its row, so no token can replace it. A copy without the rows would
 //! contradict its events. The restore therefore fails if such a table has a row.
 //!
-//! `apply` cannot write a token into an unmarked field. Without an event from before the marking, no
-//! table therefore has a clear personal value. With one, a replaced table is free of them only if a
-//! successor continues each of its unmarked texts.
+//! `apply` cannot write a token into an unmarked field. Without an event from before the marking,
+//! no table therefore has a clear personal value. With one, a replaced table is free of them only
+//! if a successor continues each of its unmarked texts.
 
 use std::collections::BTreeMap;
 

@@ -131,8 +131,8 @@ impl Replica {
         self.successor().is_some()
     }
 
-    /// Returns true if this leader transfers leadership for lack of disk space, of the keyring or of
-    /// its token map. Writes are then redirected to the successor instead of being rejected.
+    /// Returns true if this leader transfers leadership for lack of disk space, of the keyring or
+    /// of its token map. Writes are then redirected to the successor instead of being rejected.
     pub(super) fn redirects_writes(&self) -> bool {
         (self.is_disk_low() || self.lacks_keyring || self.is_loading_tokens())
             && self.has_successor()

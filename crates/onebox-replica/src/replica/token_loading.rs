@@ -1,8 +1,8 @@
 //! Loads the [`TokenMap`] of a replica in background jobs, for lookups by personal fields.
 //!
-//! Lookups wait for the first map, so the replica avoids the leadership until it has loaded that one.
-//! Followers keep their map complete, too, so a new leader needs no warm-up. A map only grows. The
-//! replica therefore loads a second one from time to time, and drops the first.
+//! Lookups wait for the first map, so the replica avoids the leadership until it has loaded that
+//! one. Followers keep their map complete, too, so a new leader needs no warm-up. A map only grows.
+//! The replica therefore loads a second one from time to time, and drops the first.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! `indexes check`: lists the duplicates in unique indexes that are added, or have a personal field.
+//! `indexes check`: lists the duplicates in unique indexes that are added, or have a personal
+//! field.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

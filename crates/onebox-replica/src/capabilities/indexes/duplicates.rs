@@ -87,8 +87,8 @@ impl DuplicateSearch {
     }
 }
 
-/// Returns the added unique indexes, and those on personal fields in replaced tables. Only a migration
-/// writes the other ones unchecked, and it stops at their duplicates.
+/// Returns the added unique indexes, and those on personal fields in replaced tables. Only a
+/// migration writes the other ones unchecked, and it stops at their duplicates.
 fn watched(schema: &Schema) -> Vec<UniqueIndex> {
     let mut indexes = unenforced_unique(schema);
     indexes.retain(|index| index.is_added() || index.table.lifetime.replaced_in.is_some());

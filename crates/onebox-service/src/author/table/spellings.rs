@@ -95,7 +95,8 @@ impl<'s> Speller<'s> {
         found.into_iter().collect()
     }
 
-    /// Returns the token with this stem and this value, if an entry continues with it after `before`.
+    /// Returns the token with this stem and this value, if an entry continues with it after
+    /// `before`.
     fn complete(
         &self,
         before: &[u8],
