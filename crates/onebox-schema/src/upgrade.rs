@@ -23,7 +23,7 @@ use crate::declaration::Declaration;
 use crate::legacy::{absent_times, first_format};
 use crate::load::{Checked, Texts};
 use crate::lock::edition::{APPLY_LOCK, RUNTIME_LOCK};
-use crate::model::{Edition, Model, Table, published_fields, services};
+use crate::model::{Edition, Method, Model, Table, published_fields, services};
 use crate::{SchemaError, SchemaErrors, options, source};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,6 +93,12 @@ impl SchemaFiles {
                 let why = "that kind keeps the ids and keys of the stored persons";
                 edits.push(format!(
                     "replaced `person` by `person_kind = \"person\"`, because {why}"
+                ));
+            }
+            if model.has_personal_fields() && model.methods.iter().any(Method::is_workflow) {
+                let why = "new runs no longer seal a personal value in a field without the mark";
+                edits.push(format!(
+                    "check the marks in each result of `flow.transact`, because {why}"
                 ));
             }
             changes.extend(edits.iter().map(|edit| format!("{name}: {edit}")));

@@ -239,7 +239,9 @@ fn the_check_names_each_line_that_compares_or_tests_a_handle() {
 fn a_handle_that_escapes_the_types_throws() {
     let project = Project::of(FOLDER, "owners-throws");
     let old = r#"{ ...customer, note: "" }"#;
-    for mistake in ["`${name}`", "name.length", "JSON.stringify(name)", "[name].includes(name)"] {
+    for mistake in
+        ["`${name}`", "name.length", "JSON.stringify(name)", "Map.groupBy([1], () => name)"]
+    {
         let new = format!("(({{ name }}) => ({mistake}, {old}))(customer)");
         project.edit("src/office.ts", old, &new);
         check_error(project.run("spec"), "can only pass a personal value on");

@@ -295,29 +295,31 @@ impl Tx<'_> {
     ) {
         let key = (self.now(), self.random());
         let reply = ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS);
-        let call = typed_call(self, request, None, reply);
+        let call = typed_call(self, request, reply);
         record_call(self, call, key);
     }
 }
 
-/// Returns the request from which a call is built, unless that is `request` itself. The call of an
+/// Returns the request from which a call is built: with the values of its handles. The call of an
 /// erased person then ends without an attempt, and no empty value in its path refuses the feature.
-pub(crate) fn prepared_request(tx: &Tx<'_>, name: &str, request: &[u8]) -> Option<Vec<u8>> {
-    tx.with_sealer(|sealer, space| Ok(sealer.with_placeholders(space, name, request)?))?
+pub(crate) fn prepared_request(tx: &Tx<'_>, name: &str, request: Vec<u8>) -> Vec<u8> {
+    let prepared = tx.with_sealer(|sealer, space| {
+        let clear = sealer.open_handles(space, name, &request)?;
+        Ok(sealer.with_placeholders(space, name, &clear)?.unwrap_or_else(|| clear.into_owned()))
+    });
+    prepared.unwrap_or(request)
 }
 
-/// Creates the event of a call. `opened` is the request with the values of its handles.
+/// Creates the event of a call from its prepared request.
 pub(crate) fn typed_call<R: EndpointRequest>(
     tx: &Tx<'_>,
     request: &R,
-    opened: Option<Vec<u8>>,
     reply: ReplyTemplate,
 ) -> Outcome<EndpointCalled> {
     if tx.access().personal.is_none() {
         return EndpointCalled::new(request, reply);
     }
-    let clear = opened.unwrap_or_else(|| request.encode_to_vec());
-    let clear = prepared_request(tx, R::FULL_NAME, &clear).unwrap_or(clear);
+    let clear = prepared_request(tx, R::FULL_NAME, request.encode_to_vec());
     EndpointCalled::new(&R::decode(&clear[..]).expect("a value has the type of its field"), reply)
 }
 

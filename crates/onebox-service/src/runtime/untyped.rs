@@ -215,9 +215,8 @@ pub fn call_endpoint(
     mut request: AnyRequest,
     call: impl FnOnce(AnyRequest) -> Outcome<EndpointCalled>,
 ) {
-    if let Some(prepared) = prepared_request(tx, request.name(), &request.value) {
-        request.value = prepared;
-    }
+    let value = std::mem::take(&mut request.value);
+    request.value = prepared_request(tx, request.name(), value);
     let call = call(request);
     let key = (tx.now(), tx.random());
     record_call(tx, call, key);

@@ -38,7 +38,10 @@ impl Session {
             let is_handle =
                 field.is_personal && field.label != Label::Map && self.shows_handles.get();
             let item = |value| match self.item_to_script(&field.kind, value)? {
-                stored if is_handle => self.helper(Entry::ToHandle, [&stored]),
+                // A test of truth in a library then has the same result as without the mark.
+                stored if is_handle && !Value::bytes(value).is_empty() => {
+                    self.helper(Entry::ToHandle, [&stored])
+                }
                 converted => Ok(converted),
             };
             let converted = match field.label {

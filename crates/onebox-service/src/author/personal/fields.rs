@@ -25,7 +25,8 @@ pub struct PersonalFields {
     pub(crate) declares_owners: bool,
     /// The kinds of persons. Edition 2026 treats the kinds of an imported schema as one.
     kinds: BTreeSet<String>,
-    pub(super) has_index: bool,
+    /// The short names of the personal fields in indexes, and whether such an index is unique.
+    indexed: BTreeSet<(&'static str, bool)>,
     /// The full name of each generated message, by the name of its Rust type.
     rust_types: OnceLock<BTreeMap<&'static str, &'static str>>,
 }
@@ -68,7 +69,7 @@ impl Leaf<'_> {
 }
 
 type EditLeaf<'e, E> = dyn FnMut(Leaf<'_>) -> Result<Edit, E> + 'e;
-type FillEmpty<'e, E> = dyn FnMut(&str, u32) -> Result<Option<Vec<u8>>, E> + 'e;
+type FillEmpty<'e, E> = dyn FnMut(&str, &Field) -> Result<Option<Vec<u8>>, E> + 'e;
 
 impl PersonalFields {
     /// Returns `None` for a schema without personal fields. Unlike
@@ -102,11 +103,18 @@ impl PersonalFields {
         let ids = declared.messages.values().flat_map(BTreeMap::values);
         let ids = ids.filter(|field| field.mark == Mark::Person);
         let kinds = ids.map(|field| kind_of(field, declares_owners).to_owned()).collect();
-        let mut indexes = schema.tables.iter().flat_map(|table| table.indexes);
+        let mut indexed = BTreeSet::new();
+        for table in schema.tables {
+            for (number, index) in (1..).zip(table.indexes).filter(|it| it.1.personal != 0) {
+                let mut added = table.added_indexes.iter();
+                let is_unique = index.unique || added.any(|it| it.number == number && it.is_unique);
+                indexed.extend(index.fields.iter().map(|field| (field.name, is_unique)));
+            }
+        }
         (!personal.is_empty()).then_some(PersonalFields {
             declares_owners,
             kinds,
-            has_index: indexes.any(|index| index.personal != 0),
+            indexed,
             declared,
             personal,
             events,
@@ -299,7 +307,7 @@ impl PersonalFields {
     }
 
     /// Sets each empty personal field for which `value_of` returns a value. It receives the person
-    /// of the field, and its `personal_since`. Absent fields and messages stay absent.
+    /// and the field. Absent fields and messages stay absent.
     pub(super) fn fill_empty<E>(
         &self,
         name: &str,
@@ -320,7 +328,7 @@ impl PersonalFields {
                     self.fill_empty(&field.type_name, value, person, path, value_of)?
                 }
                 (Some(field), Some(person)) if is_value(field) && value.is_empty() => {
-                    value_of(person, field.personal_since)?
+                    value_of(person, field)?
                 }
                 _ => None,
             }))
@@ -328,7 +336,7 @@ impl PersonalFields {
         for (number, field) in fields.iter().filter(|it| is_value(it.1) && !it.1.has_presence) {
             if let Some(person) = person
                 && encoding::fields(bytes).all(|it| it.0 != *number)
-                && let Some(value) = value_of(person, field.personal_since)?
+                && let Some(value) = value_of(person, field)?
             {
                 prost::encoding::bytes::encode(*number, &value, filled.get_or_insert(bytes.into()));
             }
@@ -380,6 +388,29 @@ impl PersonalFields {
             }
             Some(_) | None => Ok(Edit::Keep),
         })
+    }
+
+    /// Returns true if the value of an event's field can reach an index. In edition 2026, `apply` can
+    /// test for an empty value, so only a namesake of a field in a unique index counts.
+    pub(super) fn may_be_indexed(&self, field: &Field) -> bool {
+        let name = field.full_name.rsplit('.').next().unwrap_or_default();
+        match self.declares_owners {
+            true => !self.indexed.is_empty(),
+            false => self.indexed.iter().any(|it| *it == (name, true)),
+        }
+    }
+
+    /// Returns true for a schema of edition 2027 that has only the persons of edition 2026.
+    pub(super) fn is_upgraded(&self) -> bool {
+        self.declares_owners && self.kinds().eq([FIRST_KIND])
+    }
+
+    /// Returns a message without the id of the person at its outermost level.
+    pub(crate) fn without_person(&self, name: &str, bytes: &[u8]) -> Vec<u8> {
+        let is_id =
+            |number: &u32| self.field(name, *number).is_some_and(|it| it.mark == Mark::Person);
+        let others = encoding::fields(bytes).map(|it| it.0).filter(|number| !is_id(number));
+        encoding::select(bytes, &Vec::from_iter(others))
     }
 
     /// Returns the person that the outermost level of a message names.

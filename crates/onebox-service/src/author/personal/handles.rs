@@ -135,7 +135,7 @@ impl Sealer {
         Ok(readable.into_owned())
     }
 
-    /// Fails for a timer, a message or a call of a transaction that contains a handle.
+    /// Fails if the request of a timer to cancel contains a handle.
     pub(crate) fn forbid_handles(&self, name: &str, bytes: &[u8]) -> Result<(), Failure> {
         if !self.handles.occur_in(bytes) {
             return Ok(());

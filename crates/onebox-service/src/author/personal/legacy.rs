@@ -31,6 +31,20 @@ pub(crate) struct Guesses {
     pub(crate) is_order_accepted: bool,
     /// The persons that the current message or call, or its reply, names.
     pub(crate) preferred: BTreeSet<String>,
+    /// The persons that the events of the request name.
+    pub(super) recorded_persons: BTreeSet<String>,
+    /// The stored values in these events.
+    pub(super) recorded_values: BTreeSet<Vec<u8>>,
+}
+
+impl Guesses {
+    /// Returns true if `apply` gives the value of another row to the person of its event, as for a
+    /// guest who becomes a customer. Otherwise a row can have values of several persons, such as an
+    /// order with the name of its courier.
+    pub(super) fn changes_owner(&self, leaf: &Leaf<'_>) -> bool {
+        leaf.person.is_some_and(|person| self.recorded_persons.contains(person))
+            && !self.recorded_values.contains(leaf.value)
+    }
 }
 
 pub(crate) fn has_stand_in(value: &[u8]) -> bool {
@@ -86,6 +100,13 @@ impl Sealer {
             Purpose::Record | Purpose::Result => self.unsealed.contains(leaf.value),
         };
         Ok((!owners.is_empty() || !is_older).then_some(owners))
+    }
+
+    /// The rows of an upgraded service need not name their person. Returns the owner of such a value,
+    /// if the request has read it for exactly one person.
+    pub(super) fn owner_in_upgraded_row(&self, value: &[u8]) -> Option<String> {
+        let owners = self.owners.of_equal(value).filter(|it| it.len() == 1)?;
+        owners.first().filter(|_| self.fields.is_upgraded()).cloned()
     }
 
     /// Returns the persons of the text of a refusal.

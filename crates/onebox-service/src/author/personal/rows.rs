@@ -104,8 +104,7 @@ impl PersonalAccess {
                      value in the feature"
                 )));
             }
-            // A rebuild of edition 2026 repeats copies that were accepted at their time.
-            let is_checked = sealer.fields.declares_owners || !self.allows_clear_values;
+            let is_checked = sealer.fields.declares_owners || sealer.guesses.changes_owner(&leaf);
             if leaf.is_personal()
                 && is_checked
                 && let Some(owner) = other_person(leaf.public())

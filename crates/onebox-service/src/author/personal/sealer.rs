@@ -42,6 +42,22 @@ pub(crate) enum AfterErasure {
     Omit,
 }
 
+/// The response of a call within its reply, which can name another person.
+pub(crate) struct CallResult {
+    /// The position of the response among the encoded fields of the reply.
+    pub(crate) position: u32,
+    /// The person of the call.
+    pub(crate) owner: String,
+    pub(crate) person_of_reply: Option<String>,
+}
+
+impl CallResult {
+    /// Returns true for a value of the response, unless the response names its own person.
+    fn covers(&self, leaf: &Leaf<'_>) -> bool {
+        leaf.path.first() == Some(&self.position) && leaf.person == self.person_of_reply.as_deref()
+    }
+}
+
 /// The personal values that one request has met.
 pub struct Sealer {
     pub(crate) fields: &'static PersonalFields,
@@ -55,6 +71,7 @@ pub struct Sealer {
     /// The owner of the values for which the current message names none: the person of its reply,
     /// of its handles, or of the call that it answers.
     pub(crate) default_owner: Option<String>,
+    pub(crate) result: Option<CallResult>,
     /// The persons for whom the request has recorded values.
     subjects: BTreeSet<String>,
     /// The personal values that `apply` has received, and may copy.
@@ -85,6 +102,7 @@ impl Sealer {
             handles: Handles::default(),
             guesses: Guesses { is_enabled: !fields.declares_owners, ..Guesses::default() },
             default_owner: None,
+            result: None,
             subjects: BTreeSet::new(),
             copyable: BTreeSet::new(),
             misplaced: BTreeSet::new(),
@@ -266,6 +284,9 @@ impl Sealer {
         event: &'b [u8],
     ) -> Result<Cow<'b, [u8]>, Failure> {
         let fields = self.fields;
+        if !fields.declares_owners {
+            self.guesses.recorded_persons.extend(fields.persons(name, event));
+        }
         if !fields.has(name) {
             self.note(name, event);
             return self.open_handles(space, name, event);
@@ -293,7 +314,12 @@ impl Sealer {
             Ok(leaf.set(sealed.inspect_err(|_| self.missing += 1)?.into_bytes()))
         })?;
         let sealed = self.mark_erased(space, name, &sealed)?.unwrap_or_else(|| sealed.into_owned());
-        fields.visit(name, &sealed, &mut |it| self.copyable.extend([it.value.to_vec()]));
+        fields.visit(name, &sealed, &mut |it| {
+            self.copyable.insert(it.value.to_vec());
+            if !fields.declares_owners {
+                self.guesses.recorded_values.insert(it.value.to_vec());
+            }
+        });
         Ok(Cow::Owned(sealed))
     }
 
@@ -306,13 +332,12 @@ impl Sealer {
         event: &[u8],
     ) -> Result<Option<Vec<u8>>, Fault> {
         let fields = self.fields;
-        if !fields.has_index {
-            return Ok(None);
-        }
         let mut salt = xxh3_64(event);
-        fields.fill_empty(name, event, None, &mut Vec::new(), &mut |person, since| {
+        fields.fill_empty(name, event, None, &mut Vec::new(), &mut |person, field| {
             salt = salt.wrapping_add(1);
-            let is_erased = !is_before(space, since)? && self.is_erased(space, Some(person))?;
+            let is_erased = fields.may_be_indexed(field)
+                && !is_before(space, field.personal_since)?
+                && self.is_erased(space, Some(person))?;
             Ok(is_erased.then(|| erased_token(person, salt).into_bytes()))
         })
     }
@@ -431,8 +456,14 @@ impl Sealer {
         leaf: &Leaf<'_>,
         purpose: Purpose,
     ) -> Result<Option<Vec<String>>, Failure> {
-        match leaf.person.or(self.default_owner.as_deref()) {
+        let of_result = self.result.as_ref().filter(|it| it.covers(leaf)).map(|it| &it.owner[..]);
+        match of_result.or(leaf.person).or(self.default_owner.as_deref()) {
             _ if !leaf.is_personal() => Ok(None),
+            None if purpose == Purpose::Work
+                && let Some(owner) = self.owner_in_upgraded_row(leaf.value) =>
+            {
+                Ok(Some(vec![owner]))
+            }
             None if purpose == Purpose::Work => Err(self.unnamed_person(&leaf.field.full_name)),
             owner => Ok(Some(Vec::from_iter(owner.map(str::to_owned)))),
         }

@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use prost::Message;
 
 use super::{OWNERS_MAX, Sealer, identity, is_envelope, open_stored};
+use crate::author::personal::encoding;
 use crate::author::personal::envelope::Header;
-use crate::author::personal::sealer::Purpose;
+use crate::author::personal::sealer::{CallResult, Purpose};
 use crate::person::Persons;
 use crate::platform::message::{MessageSent, RETURNED, Receipt, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, HttpCall};
@@ -86,6 +87,16 @@ impl Sealer {
         self.note(template.request.name(), &template.request.value);
         let header = Header::split(&sent.request.value).map(|(header, _)| header);
         self.default_owner = fields.own_person(sent.request.name(), &request);
+        let reply = &template.request;
+        self.result = self.default_owner.clone().map(|owner| CallResult {
+            position: encoding::fields(&reply.value).count() as u32,
+            owner,
+            person_of_reply: fields.own_person(reply.name(), &reply.value),
+        });
+        // Only edition 2026 has stored a call whose values or whose result have guessed owners.
+        fields.visit(reply.name(), &reply.value, &mut |it| {
+            self.guesses.is_enabled |= it.person.is_none()
+        });
         self.guesses.is_enabled |= header.as_ref().is_some_and(|it| !it.result_owners.is_empty());
         // Like all data from before a mark, the result of such a call stays clear.
         let is_before_mark = header.is_none()
@@ -101,6 +112,7 @@ impl Sealer {
             return Ok(sent.into_reply(service, &receipt));
         }
         if Wake::of(&template.request.value).is_some() {
+            self.result = None;
             let sealed = self.seal_or_omit(space, returns, &receipt.response, Purpose::Result)?;
             receipt.response = sealed.unwrap_or(receipt.response);
             return Ok(sent.into_reply(service, &receipt));
@@ -219,7 +231,6 @@ impl Sealer {
         if is_envelope(&request.value) {
             return Ok(());
         }
-        self.forbid_handles(request.name(), &request.value)?;
         let sealed = self.seal_work(space, request.name(), request.value.clone())?;
         if is_envelope(&sealed) || !result_owners.is_empty() {
             let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));

@@ -129,6 +129,24 @@ impl Sealer {
         }
     }
 
+    /// Opens the handles that a transaction has put into a timer, a message or the reply of a call.
+    fn open_handles_of_work<'b>(
+        &mut self,
+        space: &dyn Keyspace,
+        id: EventId,
+        event: &'b [u8],
+    ) -> Result<Cow<'b, [u8]>, Failure> {
+        let is_work = [TimerSet::ID, MessageSent::ID, EndpointCalled::ID].contains(&id);
+        if !is_work || !self.handles.occur_in(event) {
+            return Ok(Cow::Borrowed(event));
+        }
+        let fields = self.fields;
+        fields.edit_messages(id, event, &mut |name, message| {
+            *message = self.open_handles(space, name, message)?.into_owned();
+            Ok(())
+        })
+    }
+
     /// The person is part of the identity of a timer, so the request must name it.
     fn seal_timer(
         &mut self,
@@ -167,14 +185,15 @@ impl Sealer {
 }
 
 /// Seals an event that a request records. A timer replaces the other forms of its request.
-pub(super) fn seal_recorded(tx: &mut Tx<'_>, id: EventId, clear: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn seal_recorded(tx: &mut Tx<'_>, id: EventId, event: &[u8]) -> Option<Vec<u8>> {
+    let clear = &*tx.with_sealer(|sealer, space| sealer.open_handles_of_work(space, id, event))?;
     let sealed = tx.with_sealer(|sealer, space| sealer.seal_event(space, id, clear))?;
     if id == TimerSet::ID {
         let [request, stored] =
             [clear, &sealed[..]].map(|it| TimerSet::decode(it).unwrap_or_default().identity());
         personal_timers::cancel_equal(tx, &request, &stored);
     }
-    (*sealed != *clear).then(|| sealed.into_owned())
+    (*sealed != *event).then(|| sealed.into_owned())
 }
 
 fn edit<E: Event>(

@@ -3,7 +3,8 @@
 //! A call with the values of an erased person is not sent. A loop over customers without a `catch`
 //! would end there, skip the remaining customers, and undo the steps of the earlier ones.
 //!
-//! Invariant: such a failure ends a run only if the run concerns nobody else, or after a cancellation.
+//! Invariant: such a failure ends a run only after a cancellation. A run of edition 2026 also fails if
+//! it has met no other person, because its code may rely on that.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +36,7 @@ pub(super) fn check(flow: &Flow<'_>, error: &FlowError) {
     if let Some(Entry { number, name, .. }) = call.flatten() {
         stop(Reason::CallOfErasedPerson.refusal(format!(
             "the call `{name}` in entry {number} has failed with {}, and its person is erased; the \
-             run would end without its steps for other persons; catch that error in the workflow \
+             run could end without its steps for other persons; catch that error in the workflow \
              and `retry` the run, or `cancel` it",
             error.refusal
         )));
@@ -75,7 +76,11 @@ fn harmful_call(
             found = Some(entry.clone());
         }
     }
-    let mut starts = journal.iter().take(1).filter(|_| !run.has_handles);
-    is_own |= starts.any(|start| erased.is_empty() || !named_in(&erased, &start.data).is_empty());
-    Ok(found.filter(|_| has_living || !is_own || sealer.guesses.has_several_persons))
+    let names_erased =
+        |start: &Entry| erased.is_empty() || !named_in(&erased, &start.data).is_empty();
+    is_own |= journal.first().is_some_and(names_erased);
+    // A run that has continued as a new one may have met other persons before.
+    is_own &= run.first == 0;
+    Ok(found
+        .filter(|_| run.has_handles || has_living || !is_own || sealer.guesses.has_several_persons))
 }

@@ -63,8 +63,7 @@ impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     const CALL_NAME: &'static str = R::FULL_NAME;
     const IS_OUTSIDE: bool = true;
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64)) {
-        let opened = open_request(tx, R::FULL_NAME, &self.encode_to_vec());
-        let call = typed_call(tx, self, opened, reply);
+        let call = typed_call(tx, self, reply);
         record_call(tx, call, key);
     }
 }

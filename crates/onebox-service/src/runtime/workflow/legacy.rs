@@ -129,11 +129,14 @@ impl ClearJournal {
                 || !fields.persons(&call.name, &call.data).is_empty()
                 || !named_in(&persons, &call.data).is_empty()
         };
+        if steps.iter().any(|step| step.kind() == EntryKind::Transaction) {
+            return Ok(true);
+        }
         let calls = steps.iter().filter(|step| step.kind() == EntryKind::Call);
         let (checked, unchecked): (Vec<&Entry>, Vec<&Entry>) =
             calls.partition(|it| shows_person(it));
         Ok(match Vec::from_iter(unchecked.iter().filter(|it| fields.has(&it.name)))[..] {
-            [] => checked.is_empty() && steps.iter().any(|it| it.kind() == EntryKind::Transaction),
+            [] => false,
             // The calls after that of the erased person confirm its place.
             [only] => {
                 !self.incomplete_calls.contains(&only.number)
@@ -162,8 +165,16 @@ impl ClearJournal {
         stored: &Entry,
         step: &Entry,
     ) -> bool {
+        // After an upgrade, the function names the person of a call that is under way.
+        let mut request = step.data.clone();
+        if fields.declares_owners && fields.own_person(&stored.name, &stored.data).is_none() {
+            request = fields.without_person(&step.name, &request);
+        }
+        if request == stored.data {
+            return true;
+        }
         if !self.is_erased
-            || fields.blank(&stored.name, &stored.data) != fields.blank(&step.name, &step.data)
+            || fields.blank(&stored.name, &stored.data) != fields.blank(&step.name, &request)
         {
             return false;
         }

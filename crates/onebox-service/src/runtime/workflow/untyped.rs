@@ -10,7 +10,7 @@ pub use super::driver::{Definition, Execution};
 use super::error::FlowResult;
 use super::flow::{Flow, send_encoded};
 pub use super::lookups::Lookups;
-use super::personal::{open_request, seal_result};
+use super::personal::seal_result;
 use super::replay::stop;
 pub use super::requests::{encode_response, resume_run, start_run, visible_run};
 use super::step::check_success;
@@ -38,9 +38,7 @@ pub fn call_endpoint(
     call: impl FnOnce(AnyRequest, ReplyTemplate) -> Outcome<EndpointCalled>,
 ) -> u64 {
     flow.take_call(call_entry(request), true, |tx, reply, key| {
-        let clear = open_request(tx, request.name(), &request.value);
-        let value = clear.unwrap_or_else(|| request.value.clone());
-        let value = prepared_request(tx, request.name(), &value).unwrap_or(value);
+        let value = prepared_request(tx, request.name(), request.value.clone());
         record_call(tx, call(AnyRequest::new(request.name(), value), reply), key);
     })
 }

@@ -40,28 +40,38 @@ for (const name of [...textMembers, "toJSON", Symbol.toPrimitive, Symbol.iterato
   if (name !== "constructor") Object.defineProperty(Handle.prototype, name, { get: misuseHandle });
 }
 
-// These functions compare by identity, and would silently miss an equal value.
-/** @type {[Foreign, string[]][]} */
-const searches = [
-  [Array.prototype, ["includes", "indexOf", "lastIndexOf"]],
-  [Map.prototype, ["get", "has", "set", "delete"]],
-  [Set.prototype, ["add", "has", "delete"]],
-];
-for (const [prototype, names] of searches) {
-  for (const name of names) {
-    const search = prototype[name];
-    /** @type {Code} */
-    prototype[name] = function (...values) {
-      if (Handle.is(values[0])) misuseHandle();
-      return Reflect.apply(search, this, values);
-    };
+/** These functions compare by identity, and would silently miss an equal value. */
+function guardSearches() {
+  /** @type {[Foreign, string[]][]} */
+  const searches = [
+    [Array.prototype, ["includes", "indexOf", "lastIndexOf"]],
+    [Map.prototype, ["get", "has", "set", "delete"]],
+    [Set.prototype, ["add", "has", "delete"]],
+  ];
+  for (const [prototype, names] of searches) {
+    for (const name of names) {
+      const search = prototype[name];
+      /** @type {Code} */
+      prototype[name] = function (...values) {
+        if (Handle.is(values[0])) misuseHandle();
+        return Reflect.apply(search, this, values);
+      };
+    }
   }
+  const { groupBy } = Map;
+  /** @type {Code} */
+  const keyOf = (key) => (Handle.is(key) ? misuseHandle() : key);
+  /** @type {Foreign} */ (Map).groupBy = /** @type {Code} */ (
+    (items, select) => groupBy.call(Map, items, (item, at) => keyOf(select(item, at)))
+  );
 }
 
 /** Equal tokens share a handle, so `===` in unchecked code works within one person. */
 const handles = new Map();
 
 root.ToHandle = (stored) => {
+  // The guards slow down each `Map`, so a request without handles has none.
+  if (handles.size === 0) guardSearches();
   const key = typeof stored === "string" ? stored : `[${stored.join()}`;
   if (!handles.has(key)) handles.set(key, Object.freeze(new Handle(stored)));
   return handles.get(key);
