@@ -20,6 +20,7 @@ import (
 // execution implements forms.Platform with one node.
 type execution struct {
 	*cluster.Cluster
+	*bank
 	provider *outside.Provider
 	node     *cluster.Machine
 	journal  *os.File
@@ -28,6 +29,9 @@ type execution struct {
 	deployed           []string
 	versions, requests int
 	clockAhead         time.Duration
+	// tenant receives all requests. Each of its moves leads to the other of two partitions.
+	tenant string
+	moves  int
 }
 
 func (o options) newExecution(name string) (*execution, error) {
@@ -45,11 +49,13 @@ func (o options) newExecution(name string) (*execution, error) {
 		journal.Close()
 		return nil, err
 	}
-	return &execution{Cluster: c, provider: outside.NewProvider(), journal: journal}, nil
+	return &execution{Cluster: c, bank: newBank(), provider: outside.NewProvider(), journal: journal,
+		tenant: "default"}, nil
 }
 
 func (e *execution) close() {
-	e.Close()
+	e.Cluster.Close()
+	e.bank.Close()
 	e.provider.Close()
 	e.journal.Close()
 	if e.finding() == nil {

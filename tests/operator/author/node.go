@@ -31,12 +31,17 @@ func (e *execution) found() (err error) {
 }
 
 func (e *execution) Restart(now time.Time) error {
-	e.narrate("start the node at %s", now.Format(time.RFC3339))
-	e.node.Kill()
+	e.narrate("set the clock to %s", now.Format(time.RFC3339))
 	e.clockAhead = time.Until(now).Truncate(time.Second) + time.Second
+	return e.Crash()
+}
+
+func (e *execution) Crash() error {
+	e.narrate("start the node")
+	e.node.Kill()
 	e.node.Settings = []string{
 		fmt.Sprintf("ONEBOX_CLOCK_AHEAD_SECONDS=%d", e.clockAhead/time.Second),
-		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL,
+		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL + ",bank=" + e.bank.URL,
 		"ONEBOX_HEARTBEAT_MS=50",
 	}
 	if err := e.Start(e.node); err != nil {
@@ -50,7 +55,8 @@ func (e *execution) Restart(now time.Time) error {
 
 func (e *execution) Call(x forms.Exchange) (forms.Object, error) {
 	e.requests++
-	request := cluster.Request{Path: "/v1/" + x.Method, Body: x.Request, Key: fmt.Sprint(e.requests)}
+	request := cluster.Request{Tenant: e.tenant, Path: "/v1/" + x.Method, Body: x.Request,
+		Key: cmp.Or(x.Key, fmt.Sprint(e.requests))}
 	var reply cluster.Reply
 	report.Await(e.Report.Patience, func() error {
 		reply = e.Send(request)
@@ -66,6 +72,10 @@ func (e *execution) Call(x forms.Exchange) (forms.Object, error) {
 
 func (e *execution) ExpectEffects(want map[string]int) error {
 	return forms.CompareCounts("effects at the provider", e.provider.Effects(), want)
+}
+
+func (e *execution) Await(condition func() error) error {
+	return report.Await(e.Report.Patience, condition)
 }
 
 func (e *execution) Settle(condition func() error) (violation error) {
@@ -92,7 +102,8 @@ func (e *execution) idle() error {
 		Outboxes []struct{ Waiting json.Number }
 	}
 	for _, route := range []string{"admin/outside-calls", "messages", "admin/timers"} {
-		if err := e.Send(cluster.Request{Path: "/onebox/v1/" + route}).Decode(&work); err != nil {
+		request := cluster.Request{Tenant: e.tenant, Path: "/onebox/v1/" + route}
+		if err := e.Send(request).Decode(&work); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@
 package forms
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -21,6 +22,7 @@ type program struct {
 	Jobs           []*job
 	Actions        []action
 	Labels         []*label
+	Persons        personCode
 }
 
 // data is the model of everything that outlives a push.
@@ -33,6 +35,7 @@ type data struct {
 	// notes has the count of each text, by part.
 	notes   map[string]map[string]int
 	effects map[string]int
+	personData
 }
 
 type author struct {
@@ -84,6 +87,11 @@ func Execute(p Plan, platform Platform, r *report.Report) {
 		}
 	}()
 	a.require(platform.Deploy(a.files(a.program)))
+	for _, f := range a.forms() {
+		if f.prepare != nil {
+			f.prepare(a)
+		}
+	}
 	for _, step := range p.Steps {
 		r.BeginStep(step.Name)
 		a.random = plan.Random(step.Seed)
@@ -116,6 +124,9 @@ func (a *author) audit() {
 }
 
 func (a *author) require(violation error) {
+	if violation != nil && a.check == persons {
+		violation = fmt.Errorf("%s: %w", a.invariant(), violation)
+	}
 	if !a.report.Check(report.Check(a.check), violation) {
 		panic(abort{})
 	}

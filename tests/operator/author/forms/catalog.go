@@ -23,6 +23,8 @@ type form struct {
 	draw func(*author)
 	// write adds to the source of each version.
 	write func(*author, *program, *source)
+	// prepare runs before the first step.
+	prepare func(*author)
 	// elapse brings the model to the current time.
 	elapse func(*author)
 	// audit compares the stored data with the model, after each edit and at the end.

@@ -24,8 +24,8 @@ func init() {
 func (a *author) hasOldRules() bool { return a.has(editions) && !a.program.Is2027 }
 
 // upgradeProgram describes the result of `onebox upgrade`, from which later edits continue.
-func upgradeProgram(_ *author, next *program) bool {
-	if next.Is2027 {
+func upgradeProgram(a *author, next *program) bool {
+	if next.Is2027 || next.Persons.HasMarks && !a.canMarkIn2027(next) {
 		return false
 	}
 	next.Is2027 = true

@@ -77,6 +77,10 @@ func Draw(seed uint64, mix Mix) Plan {
 		}
 	}
 	upgradeRound := randomFor(seed, upgrade).IntN(max(1, mix.Edits-1))
+	marksRound := randomFor(seed, addMarks).IntN(max(1, mix.Edits/2))
+	if marksRound == upgradeRound {
+		marksRound++
+	}
 	for round := range max(1, mix.Edits) {
 		var edit []string
 		related := requests
@@ -88,6 +92,11 @@ func Draw(seed uint64, mix Mix) Plan {
 			// An upgrade concerns the data of all parts.
 			edit, related = []string{upgrade}, requests
 			add(30, requests...)
+		}
+		if edit != nil && round == marksRound && slices.Contains(p.Forms, addMarks) {
+			// No erasure can precede this edit.
+			edit, related = []string{addMarks}, within(requests, persons)
+			add(10, related...)
 		}
 		add(10, requests...)
 		add(random.IntN(8), related...)

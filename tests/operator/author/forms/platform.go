@@ -5,6 +5,7 @@ package forms
 import (
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -35,12 +36,64 @@ type Platform interface {
 	ExpectEffects(map[string]int) error
 	// Settle waits for the end of the background work, and returns the result of the condition.
 	Settle(condition func() error) error
+	// Await waits until the condition holds, also during background work.
+	Await(condition func() error) error
+
+	Operator
+	Bank
 }
+
+// Operator runs the commands of the manual on the service.
+type Operator interface {
+	// Erase takes an empty kind if the schema has only one.
+	Erase(id, kind string) error
+	ActivateKeyring() error
+	// Crash kills the node, and starts it with the same clock.
+	Crash() error
+	Backup() error
+	// Restore replaces the data of the node by the last backup.
+	Restore() error
+	// CreateTenant directs all later requests to a tenant that can move.
+	CreateTenant() error
+	MoveTenant() error
+	ShowRun(id any) (RunView, error)
+	AbandonRun(id any) error
+	// Print returns the output of a verb such as `log`.
+	Print(verb string) (string, error)
+}
+
+// RunView is a run as an operator sees it. Text also has the journal.
+type RunView struct{ State, Problem, Reason, Text string }
+
+// Bank is the endpoint of the calls with personal fields.
+type Bank interface {
+	// DelayDebits is in force until ReleaseDebits.
+	DelayDebits(Delay)
+	HasDelayedDebit() bool
+	ReleaseDebits()
+	// Debits returns how often the bank has executed each request.
+	Debits() map[Debit]int
+}
+
+// Delay makes the bank execute calls and hold their responses, or else reject them with 429.
+type Delay struct {
+	// Contact selects the calls, unless it is empty.
+	Contact   string
+	Throttles bool
+}
+
+// Debit is the body of a call to the bank. Only the contact is personal.
+type Debit struct{ Reference, Customer, Contact string }
+
+// Code is the result of the call. It identifies the request, and does not show the contact.
+func (d Debit) Code() string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(toJSON(d)))) }
 
 // Exchange is a request with its right response.
 type Exchange struct {
 	Method  string
 	Request Object
+	// Key is the idempotency key, by default a new one.
+	Key string
 	// IsAudit keeps the request out of the history.
 	IsAudit bool
 

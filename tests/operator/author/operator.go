@@ -1,0 +1,90 @@
+// The commands of an operator: erasures, the keyring, restores, moves and the repair of runs.
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+
+	"onebox/operator/author/forms"
+	"onebox/operator/cluster"
+)
+
+// operate runs a verb, and adds it to the history.
+func (e *execution) operate(verb string, arguments ...any) error {
+	result := e.RunAt(cluster.Place{Machine: e.node}, verb, arguments...)
+	e.narrate("$ %s %v\n%s", verb, arguments, indent(result.Text))
+	return result.Err
+}
+
+func (e *execution) Erase(id, kind string) error {
+	arguments := []any{id, "--tenant", e.tenant, "--yes"}
+	if kind != "" {
+		arguments = append(arguments, "--kind", kind)
+	}
+	if !e.HasKeyring() {
+		arguments = append(arguments, "--rows-only")
+	}
+	return e.operate("person erase", arguments...)
+}
+
+func (e *execution) ActivateKeyring() error {
+	if err := cmp.Or(e.AddKeyring(), e.Crash()); err != nil {
+		return err
+	}
+	return e.operate("keyring activate")
+}
+
+func (e *execution) Backup() error {
+	os.Remove(e.Path("backup"))
+	return e.operate("backup", "--to", e.Path("backup"))
+}
+
+// Restore keeps the keyring of the node.
+func (e *execution) Restore() error {
+	e.node.Kill()
+	if err := os.RemoveAll(e.node.Data()); err != nil {
+		return err
+	}
+	if err := e.operate("restore", "--from", e.Path("backup"), "--data", e.node.Data()); err != nil {
+		return err
+	}
+	if err := e.Crash(); err != nil {
+		return err
+	}
+	return e.operate("resume")
+}
+
+func (e *execution) CreateTenant() error {
+	e.tenant = "acme"
+	body := forms.Object{"name": e.tenant, "partition": 0}
+	return e.Send(cluster.Request{Path: "/onebox/v1/tenants", Body: body}).Err()
+}
+
+func (e *execution) MoveTenant() error {
+	if e.moves == 0 {
+		if err := e.operate("cluster add-partitions", "--total", 2, "--yes"); err != nil {
+			return err
+		}
+	}
+	e.moves++
+	return e.operate("tenant move", e.tenant, "--to-partition", e.moves%2)
+}
+
+func (e *execution) ShowRun(id any) (run forms.RunView, err error) {
+	reply := e.Send(cluster.Request{Tenant: e.tenant,
+		Path: fmt.Sprint("/onebox/v1/admin/workflows?run=", id)})
+	err = reply.Decode(&run)
+	run.Text = reply.Body
+	return run, err
+}
+
+func (e *execution) AbandonRun(id any) error {
+	return e.operate("workflows abandon", id, "--tenant", e.tenant)
+}
+
+func (e *execution) Print(verb string) (string, error) {
+	result := e.Run(verb, "--tenant", e.tenant)
+	return result.Text, result.Err
+}
