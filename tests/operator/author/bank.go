@@ -49,6 +49,9 @@ func (b *bank) serve(response http.ResponseWriter, request *http.Request) {
 		}
 	}
 	response.Header().Set("Content-Type", "application/json")
+	if first.IsDeclined() {
+		response.WriteHeader(http.StatusPaymentRequired)
+	}
 	json.NewEncoder(response).Encode(forms.Object{"code": first.Code(), "holder": first.Contact})
 }
 

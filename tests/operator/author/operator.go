@@ -84,7 +84,15 @@ func (e *execution) AbandonRun(id any) error {
 	return e.operate("workflows abandon", id, "--tenant", e.tenant)
 }
 
-func (e *execution) Print(verb string) (string, error) {
-	result := e.Run(verb, "--tenant", e.tenant)
-	return result.Text, result.Err
+func (e *execution) PrintRecords() (text string, err error) {
+	verbs := []string{"events --tenant " + e.tenant, "timers --tenant " + e.tenant, "log"}
+	if e.moves > 0 {
+		verbs = append(verbs, "log --partition 1")
+	}
+	for _, verb := range verbs {
+		result := e.Run(verb)
+		text += result.Text + "\n"
+		err = cmp.Or(err, result.Err)
+	}
+	return text, err
 }

@@ -94,6 +94,25 @@ func (e *execution) pushFolder(edit, folder string) (refusal string, err error) 
 	return "", e.release(folder)
 }
 
+func (e *execution) Migrate(files forms.Files) error {
+	folder, err := e.writeProject(files)
+	if err != nil {
+		return err
+	}
+	place := inProject(folder)
+	if err := e.CopyKeyring(e.node, place.Machine); err != nil {
+		return err
+	}
+	for _, verb := range []string{"push --migrate", "migrate finish --wipe-after 1s"} {
+		result := e.RunAt(place, verb)
+		e.narrate("\n%s in %s\n%s", verb, filepath.Base(folder), indent(result.Text))
+		if result.Err != nil {
+			return result.Err
+		}
+	}
+	return e.release(folder)
+}
+
 func (e *execution) Rollback() (refusal string, err error) {
 	e.narrate("\nrollback of %s", filepath.Base(e.active()))
 	if refusal, err = e.attempt(e.active(), "rollback"); refusal == "" && err == nil {

@@ -22,26 +22,28 @@ func (r *recorder) Restart(time.Time) error             { return nil }
 func (r *recorder) ExpectEffects(map[string]int) error  { return nil }
 func (r *recorder) Settle(condition func() error) error { return condition() }
 
-func (r *recorder) Await(func() error) error     { return nil }
-func (r *recorder) Erase(_, _ string) error      { return nil }
-func (r *recorder) ActivateKeyring() error       { return nil }
-func (r *recorder) Crash() error                 { return nil }
-func (r *recorder) Backup() error                { return nil }
-func (r *recorder) Restore() error               { return nil }
-func (r *recorder) CreateTenant() error          { return nil }
-func (r *recorder) MoveTenant() error            { return nil }
-func (r *recorder) ShowRun(any) (RunView, error) { return RunView{}, nil }
-func (r *recorder) AbandonRun(any) error         { return nil }
-func (r *recorder) Print(string) (string, error) { return "", nil }
-func (r *recorder) DelayDebits(Delay)            {}
-func (r *recorder) HasDelayedDebit() bool        { return true }
-func (r *recorder) ReleaseDebits()               {}
-func (r *recorder) Debits() map[Debit]int        { return nil }
+func (r *recorder) Await(func() error) error      { return nil }
+func (r *recorder) Erase(_, _ string) error       { return nil }
+func (r *recorder) ActivateKeyring() error        { return nil }
+func (r *recorder) Migrate(Files) error           { return nil }
+func (r *recorder) Crash() error                  { return nil }
+func (r *recorder) Backup() error                 { return nil }
+func (r *recorder) Restore() error                { return nil }
+func (r *recorder) CreateTenant() error           { return nil }
+func (r *recorder) MoveTenant() error             { return nil }
+func (r *recorder) ShowRun(any) (RunView, error)  { return RunView{}, nil }
+func (r *recorder) AbandonRun(any) error          { return nil }
+func (r *recorder) PrintRecords() (string, error) { return "", nil }
+func (r *recorder) DelayDebits(Delay)             {}
+func (r *recorder) HasDelayedDebit() bool         { return true }
+func (r *recorder) ReleaseDebits()                {}
+func (r *recorder) Debits() map[Debit]int         { return nil }
 
 func (r *recorder) Push(edit string, files Files) (string, error) {
 	r.lines = append(r.lines, toJSON(files))
-	refuses := r.refusesAll || find(edit).isRisky || find(edit).refusal != ""
-	return when(refuses && !r.acceptsAll, "src/shop.ts(1,1): `hidden`, person_kind"), nil
+	f := find(edit)
+	refuses := r.refusesAll || f != nil && (f.isRisky || f.refusal != "")
+	return when(refuses && !r.acceptsAll, "src/shop.ts(1,1): `hidden`, person_kind, `reason`, "+lacksOwner), nil
 }
 
 func (r *recorder) Upgrade(files Files) (string, error) { return r.Push(upgrade, files) }

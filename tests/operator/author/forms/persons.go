@@ -18,6 +18,10 @@ const (
 	personKind = "person-kind"
 	addMarks   = "add-marks"
 	oldHabits  = "old-habits"
+
+	// lacksOwner and namesCode match the refusals of wrong edits.
+	lacksOwner = "does not name its person"
+	namesCode  = `src/shop\.ts[:(]\d+`
 )
 
 func init() {
@@ -29,14 +33,14 @@ func init() {
 		// The first version of a plan with this form has no marks.
 		form{name: addMarks, edit: markFields, percent: 40},
 		// Edition 2026 accepts these forms, and edition 2027 refuses them. They prevent an upgrade.
-		form{name: oldHabits, percent: 50},
+		form{name: oldHabits, percent: 40},
 	)
 	register(personKind,
 		form{name: "two-kinds"},
-		personMistake("forget-owner", "person_kind", func(a *author, c *personCode) {
-			c.Ownerless = pick(a, []string{"Customer", "CustomerSaved", "Entry", "Entered"})
+		personMistake("forget-owner", lacksOwner, func(a *author, c *personCode) {
+			c.Ownerless = pick(a, []string{"Book", "CustomerSaved", "Entry", "Entered"})
 		}),
-		form{name: "change-kind", refusal: "kind", edit: func(_ *author, next *program) bool {
+		form{name: "change-kind", refusal: "person_kind", edit: func(_ *author, next *program) bool {
 			next.Persons.CustomerKind = "client"
 			return next.Is2027 && next.Persons.HasMarks
 		}},
@@ -50,9 +54,13 @@ type personCode struct {
 	// Contact is the field of a customer that calls carry: the unique email, or the shared name.
 	Contact                 string
 	OmitsOwner, OpensHandle bool
+	Migration               migration
 
 	// Edition 2027 refuses these habits if the fields have marks.
-	ComparesInApply, SortsInBody, HasOwnerlessCall, TestsHandle bool
+	ComparesInApply, SortsInBody, TestsHandle bool
+	HasOwnerlessCall, HasPersonalDecline      bool
+	// HasSender adds a personal field with a value of nobody to the call.
+	HasSender bool
 	// Ownerless names a message whose owner lacks its mark.
 	Ownerless string
 }
@@ -98,21 +106,24 @@ func drawPersons(a *author) {
 	isOld := !a.program.Is2027
 	hasKinds := !isOld && a.has("two-kinds")
 	*c = personCode{
-		CustomerKind:     either(hasKinds, "customer", "person"),
-		GuestKind:        either(hasKinds, "guest", "person"),
-		Contact:          either(a.oneIn(2), "email", "name"),
-		OmitsOwner:       a.has(personKind) && a.has("omit-owner"),
-		OpensHandle:      !isOld && a.has("open-handle"),
-		ComparesInApply:  isOld && a.has("compare-in-apply"),
-		SortsInBody:      isOld && a.has("sort-in-body"),
-		HasOwnerlessCall: isOld && a.has("ownerless-call"),
+		CustomerKind:       either(hasKinds, "customer", "person"),
+		GuestKind:          either(hasKinds, "guest", "person"),
+		Contact:            either(a.oneIn(2), "email", "name"),
+		OmitsOwner:         a.has(personKind) && a.has("omit-owner"),
+		OpensHandle:        !isOld && a.has("open-handle"),
+		ComparesInApply:    isOld && a.has("compare-in-apply"),
+		SortsInBody:        isOld && a.has("sort-in-body"),
+		HasOwnerlessCall:   isOld && a.has("ownerless-call"),
+		HasSender:          isOld && a.has("constant-sender"),
+		HasPersonalDecline: isOld && a.has("personal-decline"),
 	}
 	c.HasMarks = !a.has(addMarks) && (isOld || a.has(personKind))
 }
 
 func (a *author) canMarkIn2027(p *program) bool {
 	c := p.Persons
-	return a.has(personKind) && !c.ComparesInApply && !c.SortsInBody && !c.HasOwnerlessCall
+	return a.has(personKind) && !c.ComparesInApply && !c.SortsInBody && !c.HasOwnerlessCall &&
+		!c.HasPersonalDecline
 }
 
 func markFields(a *author, next *program) bool {
@@ -159,23 +170,22 @@ func (p *program) ownerOfKind(kind, message, name string) string {
 
 // writePersons declares the tables. Timers, replies and runs record their results as entries.
 func writePersons(_ *author, p *program, s *source) {
-	const table = `option (onebox.table) = { id: %d name: %q key: [%s]%s }`
+	const table = `option (onebox.table) = { id: %d name: %q key: [%s] }`
 	email := p.personal("string email = 2")
 	customer := []string{email, p.personal("string name = 3"), "uint32 payments = 4"}
-	s.message("Customer", slices.Concat([]string{fmt.Sprintf(table, 13, "customers", `"id"`,
-		"\n    index: [{ fields: [\"email\"] unique: true }, { fields: [\"name\"] }]"),
-		p.owner("Customer", "id")}, customer)...)
+	p.writeCustomers(s, customer)
+	s.message("ShownCustomer", slices.Insert(customer, 0, p.owner("", "id"))...)
 	s.event("CustomerSaved", 13, 1, slices.Insert(customer, 0, p.owner("CustomerSaved", "id"))...)
-	s.message("Guest", fmt.Sprintf(table, 14, "guests", `"id"`, ""),
+	s.message("Guest", fmt.Sprintf(table, 14, "guests", `"id"`),
 		p.ownerOfKind(p.Persons.GuestKind, "Guest", "id"), email)
-	s.message("Book", fmt.Sprintf(table, 15, "books", `"id"`, ""),
+	s.message("Book", fmt.Sprintf(table, 15, "books", `"id"`),
 		p.owner("Book", "id"), p.personal("repeated string addresses = 2"))
 	entry := []string{"string subject = 2", "string result = 3", p.personal("string memo = 4")}
-	s.message("Entry", slices.Concat([]string{fmt.Sprintf(table, 16, "entries", `"id", "subject"`, ""),
+	s.message("Entry", slices.Concat([]string{fmt.Sprintf(table, 16, "entries", `"id", "subject"`),
 		p.owner("Entry", "id")}, entry, []string{"uint32 count = 5"})...)
 	s.event("Entered", 14, 1, slices.Insert(entry, 0, p.owner("Entered", "id"))...)
 	s.method(rpc{name: "ShowPersons", returns: "Persons", options: readOnly})
-	s.message("Persons", "repeated Customer customers = 1", "repeated Guest guests = 2",
+	s.message("Persons", "repeated ShownCustomer customers = 1", "repeated Guest guests = 2",
 		"repeated Book books = 3", "repeated Entry entries = 4")
 	s.codef(`apply(CustomerSaved, (rows, customer) => rows.customers.put(customer));
 

@@ -21,11 +21,16 @@ func init() {
 		form{name: "collect", write: writeCollect, request: collect, weight: 2},
 		form{name: "delay-debits", percent: 95},
 		form{name: "omit-owner", percent: 50},
-		personMistake("forget-call-owner", "person_kind", func(_ *author, c *personCode) {
+		personMistake("forget-call-owner", lacksOwner, func(_ *author, c *personCode) {
 			c.Ownerless = "CreateDebit"
 		}),
+		personMistake("mark-decline", "`reason`", func(_ *author, c *personCode) {
+			c.HasPersonalDecline = true
+		}),
 	)
-	register(oldHabits, form{name: "ownerless-call"})
+	register("collect", form{name: "declined-debit"})
+	register(oldHabits, form{name: "ownerless-call"}, form{name: "personal-decline"})
+	register("ownerless-call", form{name: "constant-sender", percent: 40})
 }
 
 // debit is one call to the bank, and the entry that records its result.
@@ -48,12 +53,17 @@ type debit struct {
 
 func writeDebit(_ *author, p *program, s *source) {
 	lines := []string{fmt.Sprintf(`option (onebox.call) = {
-    endpoint: "bank" post: "/debits" returns: "DebitReceipt"%s
+    endpoint: "bank" post: "/debits" returns: "DebitReceipt" error: "Decline"%s
   }`, when(p.omitsOwner(), ` omit: ["customer"]`))}
 	if !p.Persons.HasOwnerlessCall {
 		lines = append(lines, p.owner("CreateDebit", "customer"))
 	}
-	s.message("CreateDebit", append(lines, "string reference = 2", p.personal("string contact = 3"))...)
+	lines = append(lines, "string reference = 2", p.personal("string contact = 3"))
+	if p.Persons.HasSender {
+		lines = append(lines, p.personal("string sender = 4"))
+	}
+	s.message("CreateDebit", lines...)
+	s.message("Decline", either(p.Persons.HasPersonalDecline, p.personal("string holder = 2"), "string code = 1"))
 	s.message("DebitReceipt", "string code = 1", p.personal("string holder = 2"))
 }
 
@@ -61,7 +71,8 @@ func (p *program) omitsOwner() bool { return p.hasHandles() && p.Persons.OmitsOw
 
 // debitCode is the request of a call, from the variables id, reference and contact.
 func (c personCode) debitCode() string {
-	return "{ " + when(!c.HasOwnerlessCall, "customer: id, ") + "reference, contact }"
+	return "{ " + when(!c.HasOwnerlessCall, "customer: id, ") + "reference, contact" +
+		when(c.HasSender, `, sender: "The Shop"`) + " }"
 }
 
 // planDebit reads the contact of the person, as the service does at this moment.
@@ -106,7 +117,8 @@ func idsOf(parties []*person) []string { return each(parties, func(p *person) st
 func writeCollect(_ *author, p *program, s *source) {
 	s.method(rpc{name: "Collect", request: []string{"repeated string ids = 1", "string reference = 2"}})
 	s.method(rpc{name: "Collected", options: `allow: ["service:shop"]`, request: []string{
-		p.owner("", "id"), "string reference = 2", "DebitReceipt response = 3", "string refusal = 4"}})
+		p.owner("", "id"), "string reference = 2", "DebitReceipt response = 3", "string refusal = 4",
+		"string reason = 5"}})
 	s.codef(`feature(Collect, (tx, { ids, reference }) => {
   for (const id of ids) {
     const contact = tx.customers.get(id)!.%s;
@@ -117,7 +129,7 @@ func writeCollect(_ *author, p *program, s *source) {
 
 feature(Collected, (tx, { id, reference, response, refusal }) => {
   const customer = tx.customers.get(id)!;
-  const memo = "Receipt for " + response?.holder;
+  const memo = "Receipt for " + (response?.holder ?? "nobody");
   tx.record(CustomerSaved, { ...customer, payments: customer.payments + 1 });
   tx.record(Entered, { id, subject: reference, result: response?.code ?? refusal, memo });
   return {};
@@ -126,10 +138,10 @@ feature(Collected, (tx, { id, reference, response, refusal }) => {
 
 func collect(a *author) {
 	parties := a.drawParties(partiesMax)
-	reference := fmt.Sprint("collection", len(a.debits))
+	reference := fmt.Sprint("collection", len(a.debits), when(a.oneIn(2) && a.sometimes("declined-debit"), " "+declined))
 	for _, p := range parties {
 		d := a.planDebit(p, reference)
-		d.memo = "Receipt for " + d.Contact
+		d.memo = "Receipt for " + either(d.IsDeclined(), "nobody", d.Contact)
 		a.begin(d)
 	}
 	delays := a.sometimes("delay-debits") && slices.ContainsFunc(parties, (*person).isLiving)
@@ -156,6 +168,10 @@ func (a *author) judgeDebits(tables personTables, executed map[Debit]int) error 
 		request, err := d.judge(got)
 		if err != nil {
 			faults = append(faults, err.Error())
+		}
+		if d.isOrphaned && d.IsDeclined() {
+			// The result does not show which request the bank has received.
+			request, got = nil, nil
 		}
 		if request != nil {
 			required[*request]++

@@ -189,11 +189,9 @@ func (a *author) searchOutputs() {
 			}
 		}
 	}
-	for _, verb := range []string{"log", "events", "timers"} {
-		text, err := a.platform.Print(verb)
-		a.require(err)
-		search("`"+verb+"`", text)
-	}
+	text, err := a.platform.PrintRecords()
+	a.require(err)
+	search("`events`, `timers` or `log`", text)
 	for _, b := range a.billings {
 		if b.hasErasedMember() && a.now.Sub(b.begunAt) < runRetention {
 			view, err := a.platform.ShowRun(b.id)

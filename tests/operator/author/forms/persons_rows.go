@@ -36,9 +36,6 @@ func init() {
 	}))
 }
 
-// namesCode matches an error of tsc or of the check that names a line.
-const namesCode = `src/shop\.ts[:(]\d+`
-
 // savedRequest is a request whose response has personal fields.
 type savedRequest struct {
 	Exchange

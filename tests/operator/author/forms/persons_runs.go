@@ -26,7 +26,7 @@ func init() {
 		}},
 		form{name: "uncaught-failure"},
 		form{name: "open-handle", percent: 50},
-		personMistake("forget-result-owner", "person_kind", func(_ *author, c *personCode) {
+		personMistake("forget-result-owner", lacksOwner, func(_ *author, c *personCode) {
 			c.Ownerless = "Member"
 		}),
 		personMistake("sort-handles", namesCode, func(_ *author, c *personCode) { c.SortsInBody = true }),

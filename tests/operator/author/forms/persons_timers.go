@@ -17,7 +17,7 @@ func init() {
 		}})
 	register("reminders",
 		form{name: "cancel-reminder", request: cancelReminder},
-		personMistake("forget-timer-owner", "person_kind", func(_ *author, c *personCode) {
+		personMistake("forget-timer-owner", lacksOwner, func(_ *author, c *personCode) {
 			c.Ownerless = "RemindRequest"
 		}),
 	)

@@ -78,7 +78,10 @@ func Draw(seed uint64, mix Mix) Plan {
 	}
 	upgradeRound := randomFor(seed, upgrade).IntN(max(1, mix.Edits-1))
 	marksRound := randomFor(seed, addMarks).IntN(max(1, mix.Edits/2))
-	if marksRound == upgradeRound {
+	if slices.Contains(p.Forms, oldHabits) {
+		// Edition 2027 would refuse the marks.
+		marksRound = 0
+	} else if marksRound == upgradeRound {
 		marksRound++
 	}
 	for round := range max(1, mix.Edits) {

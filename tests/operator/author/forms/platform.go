@@ -29,6 +29,8 @@ type Platform interface {
 	// Upgrade runs `onebox upgrade` on the files, and pushes its result.
 	Upgrade(Files) (refusal string, err error)
 	Rollback() (refusal string, err error)
+	// Migrate pushes a version with a migration, and finishes the migration.
+	Migrate(Files) error
 	Restart(now time.Time) error
 	// Call returns the response, and the result of Judge.
 	Call(Exchange) (Object, error)
@@ -58,8 +60,8 @@ type Operator interface {
 	MoveTenant() error
 	ShowRun(id any) (RunView, error)
 	AbandonRun(id any) error
-	// Print returns the output of a verb such as `log`.
-	Print(verb string) (string, error)
+	// PrintRecords returns the output of the verbs `events`, `timers` and `log`.
+	PrintRecords() (string, error)
 }
 
 // RunView is a run as an operator sees it. Text also has the journal.
@@ -86,7 +88,12 @@ type Delay struct {
 type Debit struct{ Reference, Customer, Contact string }
 
 // Code is the result of the call. It identifies the request, and does not show the contact.
-func (d Debit) Code() string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(toJSON(d)))) }
+func (d Debit) Code() string {
+	return either(d.IsDeclined(), "http.402", fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(toJSON(d)))))
+}
+
+// IsDeclined reports whether the bank responds with 402.
+func (d Debit) IsDeclined() bool { return strings.HasSuffix(d.Reference, declined) }
 
 // Exchange is a request with its right response.
 type Exchange struct {

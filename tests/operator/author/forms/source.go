@@ -48,7 +48,7 @@ const readOnly = "read_only: true"
 
 var (
 	api = strings.Fields(
-		"apply asRefusal feature hours isFlowError minutes query refuse toDate workflow")
+		"apply asRefusal convert feature hours isFlowError minutes query refuse toDate workflow")
 	word = regexp.MustCompile(`\w+`)
 )
 
@@ -116,7 +116,8 @@ func (a *author) files(p *program) Files {
 	files := Files{
 		"package.json":  packageFile,
 		"tsconfig.json": compilerFile,
-		"shop.proto": fmt.Sprintf(schemaFile, when(p.Is2027, "edition: 2027 "), p.Version,
+		"shop.proto": fmt.Sprintf(schemaFile,
+			when(p.Is2027, "edition: 2027 ")+p.Persons.Migration.oldestVersion(), p.Version,
 			quoted(p.RetiredMethods), s.methods, s.messages),
 		"src/shop.ts": imports("#onebox", api) + imports("#schema", s.names) + s.code,
 	}
