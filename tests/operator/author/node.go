@@ -25,7 +25,8 @@ func (e *execution) found() (err error) {
 	if err := e.Restart(forms.Origin); err != nil {
 		return err
 	}
-	key := e.Run("keys create", "author", "--role", "admin", "--at", e.node.Data())
+	key := e.Run("keys create", "author", "--role", "admin", "--role", "events",
+		"--at", e.node.Data())
 	e.Token = key.Out
 	return key.Err
 }

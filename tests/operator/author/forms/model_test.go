@@ -43,7 +43,8 @@ func (r *recorder) Push(edit string, files Files) (string, error) {
 	r.lines = append(r.lines, toJSON(files))
 	f := find(edit)
 	refuses := r.refusesAll || f != nil && (f.isRisky || f.refusal != "")
-	return when(refuses && !r.acceptsAll, "src/shop.ts(1,1): `hidden`, person_kind, `reason`, "+lacksOwner), nil
+	const refusal = "src/shop.ts(1,1): `hidden`, person_kind, `reason`, " + lacksOwner
+	return when(refuses && !r.acceptsAll, refusal), nil
 }
 
 func (r *recorder) Upgrade(files Files) (string, error) { return r.Push(upgrade, files) }

@@ -221,7 +221,9 @@ type personTables struct {
 }
 
 func (t personTables) entry(p *person, subject string) *entry {
-	i := slices.IndexFunc(t.Entries, func(e entry) bool { return e.ID == p.id && e.Subject == subject })
+	i := slices.IndexFunc(t.Entries, func(e entry) bool {
+		return e.ID == p.id && e.Subject == subject
+	})
 	if i < 0 {
 		return nil
 	}

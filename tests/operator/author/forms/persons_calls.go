@@ -63,7 +63,8 @@ func writeDebit(_ *author, p *program, s *source) {
 		lines = append(lines, p.personal("string sender = 4"))
 	}
 	s.message("CreateDebit", lines...)
-	s.message("Decline", either(p.Persons.HasPersonalDecline, p.personal("string holder = 2"), "string code = 1"))
+	s.message("Decline",
+		either(p.Persons.HasPersonalDecline, p.personal("string holder = 2"), "string code = 1"))
 	s.message("DebitReceipt", "string code = 1", p.personal("string holder = 2"))
 }
 
@@ -111,11 +112,14 @@ func (a *author) drawParties(countMax int) (parties []*person) {
 	return parties
 }
 
-func idsOf(parties []*person) []string { return each(parties, func(p *person) string { return p.id }) }
+func idsOf(parties []*person) []string {
+	return each(parties, func(p *person) string { return p.id })
+}
 
 // writeCollect has a reply that records a derived value, and the whole customer again.
 func writeCollect(_ *author, p *program, s *source) {
-	s.method(rpc{name: "Collect", request: []string{"repeated string ids = 1", "string reference = 2"}})
+	s.method(rpc{name: "Collect",
+		request: []string{"repeated string ids = 1", "string reference = 2"}})
 	s.method(rpc{name: "Collected", options: `allow: ["service:shop"]`, request: []string{
 		p.owner("", "id"), "string reference = 2", "DebitReceipt response = 3", "string refusal = 4",
 		"string reason = 5"}})
@@ -138,7 +142,8 @@ feature(Collected, (tx, { id, reference, response, refusal }) => {
 
 func collect(a *author) {
 	parties := a.drawParties(partiesMax)
-	reference := fmt.Sprint("collection", len(a.debits), when(a.oneIn(2) && a.sometimes("declined-debit"), " "+declined))
+	isDeclined := a.oneIn(2) && a.sometimes("declined-debit")
+	reference := fmt.Sprint("collection", len(a.debits), when(isDeclined, " "+declined))
 	for _, p := range parties {
 		d := a.planDebit(p, reference)
 		d.memo = "Receipt for " + either(d.IsDeclined(), "nobody", d.Contact)
@@ -148,7 +153,8 @@ func collect(a *author) {
 	if delays {
 		a.platform.DelayDebits(Delay{Throttles: a.oneIn(2)})
 	}
-	a.call(Exchange{Method: "Collect", Request: Object{"ids": idsOf(parties), "reference": reference}})
+	a.call(Exchange{Method: "Collect",
+		Request: Object{"ids": idsOf(parties), "reference": reference}})
 	if delays {
 		a.require(a.platform.Await(func() error {
 			return report.Expect(a.platform.HasDelayedDebit(), "the bank has no call of %s", reference)
@@ -176,7 +182,10 @@ func (a *author) judgeDebits(tables personTables, executed map[Debit]int) error 
 		if request != nil {
 			required[*request]++
 		}
-		if d.mayBeSent && (request == nil || *request != d.Debit) {
+		// FAILED_PRECONDITION states that the call had no effect, which only a restore can make untrue.
+		isDenied := got != nil && got.Result == "FAILED_PRECONDITION" &&
+			(d.billing == nil || !d.billing.isRestored)
+		if d.mayBeSent && !isDenied && (request == nil || *request != d.Debit) {
 			optional[d.Debit]++
 		}
 		if d.isOrphaned && d.maySendEmpty && got == nil {

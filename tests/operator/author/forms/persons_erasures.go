@@ -43,10 +43,11 @@ func writeErase(_ *author, p *program, s *source) {
 		return
 	}
 	s.method(rpc{name: "ErasePerson", request: []string{"string id = 1", "bool is_guest = 2"}})
+	kind := fmt.Sprintf(", request.isGuest ? %q : %q", c.GuestKind, c.CustomerKind)
 	s.codef(`feature(ErasePerson, (tx, request) => {
   tx.erasePerson(request.id%s);
   return {};
-});`, when(c.hasTwoKinds(), fmt.Sprintf(", request.isGuest ? %q : %q", c.GuestKind, c.CustomerKind)))
+});`, when(c.hasTwoKinds(), kind))
 }
 
 func (a *author) isErasable(p *person) bool {
@@ -142,19 +143,23 @@ func (a *author) moveTenant() {
 // restore loses the end of a run, whose calls the bank remembers, and an erasure, which the keyring
 // remembers. The run then takes its steps again. No other part has a write to lose.
 func restore(a *author) {
-	b := pick(a, a.billings, func(b *billing) bool { return b.isPaused && !b.hasErasedMember() })
-	if a.restores == restoresMax || b == nil && !a.oneIn(4) {
+	if a.restores == restoresMax || a.oneIn(2) {
 		return
 	}
 	a.restores++
+	if a.has("billing") {
+		a.startBilling(true)
+	}
+	b := pick(a, a.billings, func(b *billing) bool { return b.isPaused && !b.hasErasedMember() })
 	a.require(a.platform.Settle(func() error { return nil }))
 	a.require(a.platform.Backup())
 	concerned := a.customers
 	if b != nil {
 		a.loseEnd(b)
-		concerned = b.members()
+		concerned = append(b.members(), pick(a, a.customers))
 	}
-	if p := pick(a, concerned, a.isErasable); a.sometimes("lose-erasure") && p != nil && a.hasKeyring {
+	p := pick(a, concerned, a.isErasable)
+	if a.sometimes("lose-erasure") && p != nil && a.hasKeyring {
 		a.eraseWithVerb(p)
 	}
 	a.require(a.platform.Restore())

@@ -53,7 +53,9 @@ func (a *author) newPerson(isGuest bool) *person {
 
 // customerWith returns the living customer who has the email, or nil.
 func (a *author) customerWith(email string) *person {
-	i := slices.IndexFunc(a.customers, func(p *person) bool { return p.isLiving() && p.email == email })
+	i := slices.IndexFunc(a.customers, func(p *person) bool {
+		return p.isLiving() && p.email == email
+	})
 	if i < 0 {
 		return nil
 	}
@@ -74,7 +76,8 @@ func (a *author) drawEmail() string {
 }
 
 func writeSave(_ *author, p *program, s *source) {
-	fields := []string{p.owner("", "id"), p.personal("string email = 2"), p.personal("string name = 3")}
+	fields := []string{p.owner("", "id"), p.personal("string email = 2"),
+		p.personal("string name = 3")}
 	s.method(rpc{name: "SaveCustomer", returns: "SavedCustomer",
 		request: append(fields, "bool looks_up = 4")})
 	s.message("SavedCustomer", fields...)

@@ -16,8 +16,8 @@ import (
 const runRetention = 6 * 24 * time.Hour
 
 func init() {
-	register("debits", form{name: "billing", write: writeBilling, request: startBilling, weight: 3,
-		percent: 90})
+	register("debits", form{name: "billing", write: writeBilling, weight: 3, percent: 90,
+		request: func(a *author) { a.startBilling(a.oneIn(2)) }})
 	register("billing",
 		form{name: "resume-billing", isBasic: true, request: func(a *author) {
 			if b := pick(a, a.billings, func(b *billing) bool { return b.isPaused }); b != nil {
@@ -29,8 +29,12 @@ func init() {
 		personMistake("forget-result-owner", lacksOwner, func(_ *author, c *personCode) {
 			c.Ownerless = "Member"
 		}),
-		personMistake("sort-handles", namesCode, func(_ *author, c *personCode) { c.SortsInBody = true }),
-		personMistake("test-handle", namesCode, func(_ *author, c *personCode) { c.TestsHandle = true }),
+		personMistake("sort-handles", namesCode, func(_ *author, c *personCode) {
+			c.SortsInBody = true
+		}),
+		personMistake("test-handle", namesCode, func(_ *author, c *personCode) {
+			c.TestsHandle = true
+		}),
 	)
 	register(oldHabits, form{name: "sort-in-body"})
 }
@@ -53,9 +57,11 @@ type billing struct {
 
 func writeBilling(_ *author, p *program, s *source) {
 	c := p.Persons
-	s.method(rpc{name: "BillMembers", returns: "Billing", options: "workflow: true", request: []string{
-		"repeated string ids = 1", "string reference = 2", "uint32 pause = 3", "bool catches = 4"}})
-	s.message("Billing", "uint64 run = 1", "bool done = 2", "Answer response = 3", "string refusal = 4")
+	s.method(rpc{name: "BillMembers", returns: "Billing", options: "workflow: true",
+		request: []string{"repeated string ids = 1", "string reference = 2", "bool pauses = 3",
+			"uint32 pause = 4", "bool catches = 5"}})
+	s.message("Billing",
+		"uint64 run = 1", "bool done = 2", "Answer response = 3", "string refusal = 4")
 	s.message("Members", "repeated Member all = 1")
 	s.message("Member", p.owner("Member", "id"), p.personal("string contact = 2"))
 	s.method(rpc{name: "Claim", request: []string{"string id = 1", "uint64 run = 2"}})
@@ -68,10 +74,10 @@ func writeBilling(_ *author, p *program, s *source) {
         tx.record(Entered, { id, subject, result: code, memo });
       });`
 	}
-	s.codef(`workflow(BillMembers, async (flow, { ids, reference, pause, catches }) => {
+	s.codef(`workflow(BillMembers, async (flow, { ids, reference, pauses, pause, catches }) => {
   const { all } = flow.transact("members", Members, (tx) => {
-    const members = ids.map((id) => ({ id, contact: tx.customers.get(id)!.%[1]s }));
-    return { all: members%[2]s };
+    const found = ids.map((id) => ({ id, contact: tx.customers.get(id)!.%[1]s }));
+    return { all: found%[2]s };
   });
   const bill = async ({ id, contact }: (typeof all)[number], subject: string) => {%[4]s
     try {
@@ -82,10 +88,10 @@ func writeBilling(_ *author, p *program, s *source) {
       flow.record(Entered, { id, subject, result: error.refusal, memo: contact });
     }
   };
-  for (const [position, member] of all%[3]s.entries()) {
-    if (position === pause) await bill(await flow.signal(Claimed), reference + " claim");
-    await bill(member, reference);
-  }
+  const members = all%[3]s;
+  for (const member of members.slice(0, pause)) await bill(member, reference);
+  if (pauses) await bill(await flow.signal(Claimed), reference + " claim");
+  for (const member of members.slice(pause)) await bill(member, reference);
   return {};
 });
 
@@ -121,21 +127,26 @@ func (b *billing) mayOmit(d *debit) bool {
 	return b != nil && (b.view.State == "parked" || b.view.State == "failed" && d.isOrphaned)
 }
 
-func startBilling(a *author) {
+func (a *author) startBilling(pauses bool) {
 	parties := a.drawParties(either(a.program.Persons.HasOwnerlessCall, partiesMax-1, 6))
+	if pauses && a.oneIn(4) {
+		// The signal names the only person of the run.
+		parties = nil
+	}
 	b := &billing{reference: fmt.Sprint("billing", len(a.billings)+1), begunAt: a.now,
 		catches: !a.sometimes("uncaught-failure"), hasOldRules: !a.program.Is2027}
 	for _, p := range parties {
 		b.debits = append(b.debits, a.planBilled(b, p))
 	}
-	slices.SortStableFunc(b.debits, func(x, y *debit) int { return strings.Compare(x.Contact, y.Contact) })
-	b.pause = either(a.oneIn(2), a.random.IntN(len(parties)+1), len(parties))
-	b.isPaused = b.pause < len(parties)
+	slices.SortStableFunc(b.debits, func(x, y *debit) int {
+		return strings.Compare(x.Contact, y.Contact)
+	})
+	b.pause = either(pauses, a.random.IntN(len(parties)+1), len(parties))
+	b.isPaused = pauses
 	a.billings = append(a.billings, b)
 	a.proceed(b, b.debits[:b.pause], func() {
-		// An error before the first wait would refuse the request, but a call waits also if it fails.
 		b.id = a.call(Exchange{Method: "BillMembers", Request: Object{"ids": idsOf(parties),
-			"reference": b.reference, "pause": b.pause, "catches": b.catches}})["run"]
+			"reference": b.reference, "pauses": pauses, "pause": b.pause, "catches": b.catches}})["run"]
 	})
 }
 
@@ -244,10 +255,12 @@ func (a *author) judgeBillings() (err error) {
 // judge accepts a failed run only if it has dropped no work for a living person.
 func (b *billing) judge() error {
 	want := either(b.isPaused, "running", "completed")
-	dropsWork := slices.ContainsFunc(b.debits, func(d *debit) bool { return !d.isBegun && !d.isOrphaned })
+	dropsWork := slices.ContainsFunc(b.debits, func(d *debit) bool {
+		return !d.isBegun && !d.isOrphaned
+	})
 	state := b.view.State
-	return report.Expect(
-		state == want || state == "parked" && b.mayPark() || state == "failed" && b.mayFail() && !dropsWork,
+	isExcused := state == "parked" && b.mayPark() || state == "failed" && b.mayFail() && !dropsWork
+	return report.Expect(state == want || isExcused,
 		"the run %v of %s is %s, and not %s: %s%s", b.id, b.reference, state, want, b.view.Problem,
 		b.view.Reason)
 }

@@ -31,7 +31,8 @@ type reminder struct {
 }
 
 func writeReminders(_ *author, p *program, s *source) {
-	fields := []string{p.owner("RemindRequest", "id"), "string subject = 2", p.personal("string text = 3")}
+	fields := []string{p.owner("RemindRequest", "id"), "string subject = 2",
+		p.personal("string text = 3")}
 	s.method(rpc{name: "Remind", options: `timer: { key: ["id", "subject"] }`, request: fields})
 	s.method(rpc{name: "SetReminder", request: append(fields, "google.protobuf.Timestamp at = 4")})
 	s.codef(`feature(Remind, (tx, { id, subject, text }) => {
@@ -61,7 +62,8 @@ func setReminder(a *author) {
 
 func cancelReminder(a *author) {
 	if r := pick(a, a.reminders, func(r *reminder) bool { return !r.hasFired }); r != nil {
-		a.call(Exchange{Method: "SetReminder", Request: Object{"id": r.person.id, "subject": r.subject}})
+		a.call(Exchange{Method: "SetReminder",
+			Request: Object{"id": r.person.id, "subject": r.subject}})
 		a.reminders = slices.DeleteFunc(a.reminders, func(other *reminder) bool { return other == r })
 	}
 }

@@ -54,7 +54,8 @@ func writeMigration(_ *author, p *program, s *source) {
 		if m.IsFinished || !m.Rebuilds && tables != "rows" {
 			return tables + ".clients"
 		}
-		return fmt.Sprintf("(%[1]s.version() < %[2]d ? %[1]s.customers : %[1]s.clients)", tables, m.Version)
+		return fmt.Sprintf("(%[1]s.version() < %[2]d ? %[1]s.customers : %[1]s.clients)",
+			tables, m.Version)
 	})
 	if !m.IsFinished && !m.Rebuilds {
 		s.codef(`convert(Customer, {

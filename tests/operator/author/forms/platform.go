@@ -89,7 +89,8 @@ type Debit struct{ Reference, Customer, Contact string }
 
 // Code is the result of the call. It identifies the request, and does not show the contact.
 func (d Debit) Code() string {
-	return either(d.IsDeclined(), "http.402", fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(toJSON(d)))))
+	checksum := crc32.ChecksumIEEE([]byte(toJSON(d)))
+	return either(d.IsDeclined(), "http.402", fmt.Sprintf("%08x", checksum))
 }
 
 // IsDeclined reports whether the bank responds with 402.
