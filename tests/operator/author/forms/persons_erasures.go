@@ -33,8 +33,8 @@ func init() {
 				a.settlePersons()
 			}},
 	)
-	register(erasePerson, form{name: "erase-older-than-marks"})
-	register("restore", form{name: "lose-erasure"})
+	register(erasePerson, form{name: "erase-with-verb"}, form{name: "erase-older-than-marks"})
+	register("erase-with-verb", form{name: "lose-erasure"})
 }
 
 func writeErase(_ *author, p *program, s *source) {
@@ -80,7 +80,7 @@ func (a *author) eraseOneOf(candidates ...*person) bool {
 	if p == nil {
 		return false
 	}
-	if a.oneIn(3) {
+	if a.oneIn(3) && a.has("erase-with-verb") {
 		a.eraseWithVerb(p)
 	} else {
 		a.noteErasure(p)
