@@ -91,6 +91,7 @@ type person struct {
 }
 
 func (p *person) isLiving() bool { return !p.isErased }
+func (p *person) isGone() bool   { return p.isErased }
 
 // shown returns a value of the person as each answer must have it.
 func (p *person) shown(value string) string { return when(p.isLiving(), value) }
@@ -109,7 +110,7 @@ func drawPersons(a *author) {
 		CustomerKind:       either(hasKinds, "customer", "person"),
 		GuestKind:          either(hasKinds, "guest", "person"),
 		Contact:            either(a.oneIn(2), "email", "name"),
-		OmitsOwner:         a.has(personKind) && a.has("omit-owner"),
+		OmitsOwner:         !isOld && a.has("omit-owner"),
 		OpensHandle:        !isOld && a.has("open-handle"),
 		ComparesInApply:    isOld && a.has("compare-in-apply"),
 		SortsInBody:        isOld && a.has("sort-in-body"),

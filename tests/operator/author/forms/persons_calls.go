@@ -100,6 +100,9 @@ func (a *author) begin(debits ...*debit) {
 
 // drawParties returns some customers, of whom few are erased.
 func (a *author) drawParties(countMax int) (parties []*person) {
+	for len(slices.DeleteFunc(slices.Clone(a.customers), (*person).isGone)) < partiesMax {
+		a.save(a.newPerson(false), a.newValue())
+	}
 	for range 1 + a.random.IntN(countMax) {
 		mayBeErased := a.oneIn(6)
 		p := pick(a, a.customers, func(p *person) bool {
@@ -172,11 +175,12 @@ func (a *author) judgeDebits(tables personTables, executed map[Debit]int) error 
 	for _, d := range a.debits {
 		got := tables.entry(d.person, d.subject)
 		request, err := d.judge(got)
-		if err != nil {
+		mayBeMixedUp := a.program.Persons.SortsInBody && d.billing.hasOnlyErasedMembers()
+		if err != nil && !(d.isOrphaned && mayBeMixedUp) {
 			faults = append(faults, err.Error())
 		}
-		if d.isOrphaned && d.IsDeclined() {
-			// The result does not show which request the bank has received.
+		if d.isOrphaned && (d.IsDeclined() || mayBeMixedUp) {
+			// The entry does not show which request the bank has received.
 			request, got = nil, nil
 		}
 		if request != nil {

@@ -108,7 +108,14 @@ func (b *billing) members() []*person {
 }
 
 func (b *billing) hasErasedMember() bool {
-	return slices.ContainsFunc(b.debits, func(d *debit) bool { return d.person.isErased })
+	return slices.ContainsFunc(b.members(), (*person).isGone)
+}
+
+// hasOnlyErasedMembers reports whether the order of a run concerns no living person. b can be nil.
+func (b *billing) hasOnlyErasedMembers() bool {
+	return b != nil && !slices.ContainsFunc(b.debits, func(d *debit) bool {
+		return d.person.isLiving() && d.subject == b.reference
+	})
 }
 
 // mayFail reports whether the failure of an erased person's call can end the function.
