@@ -175,11 +175,11 @@ func (a *author) judgeDebits(tables personTables, executed map[Debit]int) error 
 	for _, d := range a.debits {
 		got := tables.entry(d.person, d.subject)
 		request, err := d.judge(got)
-		mayBeMixedUp := a.program.Persons.SortsInBody && d.billing.hasOnlyErasedMembers()
-		if err != nil && !(d.isOrphaned && mayBeMixedUp) {
+		mayBeMixedUp := a.program.Persons.SortsInBody && d.person.isErased && d.billing.hasTwoErased()
+		if err != nil && !mayBeMixedUp {
 			faults = append(faults, err.Error())
 		}
-		if d.isOrphaned && (d.IsDeclined() || mayBeMixedUp) {
+		if d.isOrphaned && d.IsDeclined() || mayBeMixedUp {
 			// The entry does not show which request the bank has received.
 			request, got = nil, nil
 		}

@@ -111,11 +111,9 @@ func (b *billing) hasErasedMember() bool {
 	return slices.ContainsFunc(b.members(), (*person).isGone)
 }
 
-// hasOnlyErasedMembers reports whether the order of a run concerns no living person. b can be nil.
-func (b *billing) hasOnlyErasedMembers() bool {
-	return b != nil && !slices.ContainsFunc(b.debits, func(d *debit) bool {
-		return d.person.isLiving() && d.subject == b.reference
-	})
+// hasTwoErased reports whether several calls of the run are for erased persons. b can be nil.
+func (b *billing) hasTwoErased() bool {
+	return b != nil && len(slices.DeleteFunc(b.members(), (*person).isLiving)) > 1
 }
 
 // mayFail reports whether the failure of an erased person's call can end the function.
