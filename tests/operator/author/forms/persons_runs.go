@@ -124,7 +124,12 @@ func (b *billing) mayFail() bool {
 }
 
 func (b *billing) mayPark() bool {
-	return b.mayFail() || b.hasOldRules && (b.isRestored || b.hasErasedMember())
+	ids := idsOf(b.members())
+	slices.Sort(ids)
+	// No key depends on a personal value, so only their order separates two calls for one person.
+	repeatsPerson := len(slices.Compact(ids)) < len(b.debits)
+	return b.mayFail() || b.isRestored && repeatsPerson ||
+		b.hasOldRules && (b.isRestored || b.hasErasedMember())
 }
 
 // mayOmit reports whether the state of the run explains a missing entry. b can be nil.
