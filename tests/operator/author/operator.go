@@ -90,7 +90,7 @@ func (e *execution) PrintRecords() (text string, err error) {
 		verbs = append(verbs, "log --partition 1")
 	}
 	for _, verb := range verbs {
-		result := e.Run(verb)
+		result := e.RunAt(cluster.Place{Service: e.active()}, verb)
 		text += result.Text + "\n"
 		err = cmp.Or(err, result.Err)
 	}
