@@ -9,7 +9,7 @@ pub(crate) mod load;
 
 use onebox_replica::capabilities::deliveries::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
-use onebox_service::Format;
+use onebox_service::{Edition, Format};
 use onebox_store::NodeId;
 use onebox_store::log::LogOptions;
 
@@ -322,7 +322,7 @@ impl Plan {
 }
 
 /// Returns the capabilities of a run. A workload with a migration or with modules always uses them,
-/// unless the options exclude that.
+/// unless the options exclude that. The same holds for persons, from edition 2027 on.
 fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
     let mut mix = Mix::draw(options);
     let is_allowed = |capability| options.with.has(capability) || !options.without.has(capability);
@@ -336,5 +336,11 @@ fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
         Capability::Functions,
         !workload.modules().is_empty() && is_allowed(Capability::Functions),
     );
+    let service = workload.service();
+    let erases_by_default = is_allowed(Capability::Persons)
+        && options.without != Mix::ALL
+        && service.schema().edition() >= Edition::E2027;
+    let erases = options.with.has(Capability::Persons) || erases_by_default;
+    mix.set(Capability::Persons, erases && service.personal_fields().is_some());
     mix
 }

@@ -227,6 +227,7 @@ impl Simulation {
         message: String,
         verdict: fn(FailedInvariant) -> Verdict,
     ) {
+        let message = self.mention_erasures(invariant, message);
         let text = format!("{invariant}: {message}");
         self.trace.add(self.now, Location::Cluster, TraceEventKind::InvariantViolated(text));
         if self.verdict.is_none() {

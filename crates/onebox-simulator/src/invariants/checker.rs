@@ -31,6 +31,7 @@ use crate::invariants::requests::acknowledged_writes_survive;
 use crate::invariants::requests::refusals_change_nothing::RefusedRequests;
 use crate::invariants::requests::requests_take_effect_once::CommittedRequests;
 use crate::invariants::tenants::history::Commit;
+use crate::invariants::tenants::persons::values::Unsealer;
 use crate::invariants::tenants::{Role, Tenant, Tenants};
 use crate::report::verdict::Violation;
 use crate::workload::Call;
@@ -168,7 +169,9 @@ impl Checker {
             self.persons.add(&tenant.name, &record, &private);
             self.add_tenant_record((commit, retention), (&record, &private), tenant)
                 .map_err(|(invariant, what)| (invariant, format!("{}: {what}", tenant.name)))?;
-            tenant.history.clear_values.erased.extend(erased_by(&record, &private));
+            let erased = erased_by(&record, &private);
+            tenant.history.persons.owners.erased.extend(erased.iter().cloned());
+            tenant.history.clear_values.erased.extend(erased);
         }
         Ok(())
     }
@@ -245,6 +248,11 @@ impl Checker {
         tenant: &mut Tenant,
     ) -> Result<(), Violation> {
         add_reply((record, private), tenant)?;
+        if let Some(fields) = tenant.workload.service().personal_fields() {
+            let unsealer = Unsealer::new(fields, &self.keys, &tenant.name);
+            let checked = tenant.history.persons.add(&unsealer, record.method, private);
+            checked.or_else(|it| if tenant.checks_persons { Err(it) } else { Ok(()) })?;
+        }
         let Tenant { history, accepted, topic, role, .. } = tenant;
         history.commits.push(commit);
         history.calls.extend((record.kind == RecordKind::Call).then_some(commit));
@@ -328,7 +336,9 @@ fn add_reply(
     let request =
         (schema.method(record.method).map_or("", |it| schema.info(it).request), private.request);
     let fields = tenant.workload.service().personal_fields();
-    tenant.history.outside_calls.add_reply(request, &tenant.provider, fields)
+    let Tenant { history, provider, checks_persons, .. } = tenant;
+    let may_withdraw = |key: &str| !*checks_persons || history.persons.may_withdraw(key);
+    history.outside_calls.add_reply(request, provider, fields, &may_withdraw)
 }
 
 /// Returns the tenant that an entry names, and its position.

@@ -4,12 +4,15 @@
 //! simulation checks some tenants of some states during a run, and all tenants at its end.
 
 mod capabilities_accept_rows;
+pub(crate) mod holdings;
 mod index_entries_have_rows;
+mod living_values_stay;
 mod pushed_code_has_stored_tables;
 mod repairs_apply_once;
 mod workload_accepts_rows;
 
 use onebox_service::{Budget, Schema, TenantId};
+use onebox_store::keys::Keys;
 use onebox_store::state::View;
 
 use crate::invariants::tenants::Tenant;
@@ -26,6 +29,7 @@ const INVARIANTS: &[Invariant] = &[
     workload_accepts_rows::check,
     pushed_code_has_stored_tables::check,
     repairs_apply_once::check,
+    living_values_stay::check,
 ];
 
 /// The rows of one tenant in a published state, and the conditions of the run at that moment.
@@ -36,6 +40,8 @@ pub(crate) struct TenantRows<'r> {
     /// The model of the tenant.
     pub(crate) tenant: &'r Tenant,
     pub(crate) schema: &'r Schema,
+    /// All keys, including those that the machines have destroyed.
+    pub(crate) keys: &'r Keys,
     pub(crate) is_pushed: bool,
     pub(crate) repairs_have_events: bool,
     pub(crate) query_budget: Budget,

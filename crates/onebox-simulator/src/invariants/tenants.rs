@@ -2,7 +2,7 @@
 //!
 //! The folder has the `history` of each tenant through the logs of all partitions, and the
 //! invariants that the history checks: about idempotency keys, timers, messages, webhooks, outside
-//! calls and workflows.
+//! calls, workflows and persons.
 
 mod calendar_times;
 pub(crate) mod calls_have_one_result;
@@ -10,6 +10,7 @@ pub(crate) mod clear_values;
 pub(crate) mod history;
 pub(crate) mod keys_live_their_time;
 pub(crate) mod messages_execute_once;
+pub(crate) mod persons;
 pub(crate) mod records_execute_once;
 pub(crate) mod runs_continue;
 pub(crate) mod timers_fire_once;
@@ -18,13 +19,16 @@ pub(crate) mod webhooks_get_all_events;
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_client::home_partition;
+use onebox_service::journal::Run;
 use onebox_service::message::Receipt;
 use onebox_service::timer::AnyRequest;
 use onebox_service::{Address, MethodId, TenantId};
 
 use crate::invariants::tenants::history::History;
+use crate::invariants::tenants::persons::keys_serve_one_owner::ReceivedKeys;
 use crate::invariants::tenants::records_execute_once::Topic;
 use crate::plan::Plan;
+use crate::plan::capabilities::Capability;
 use crate::random::Random;
 use crate::workload::{
     CallResult, Operation, ProviderCall, SentMessage, TENANTS, Workload, announce_caller,
@@ -67,6 +71,7 @@ pub(crate) struct Tenants {
     /// Microseconds for which the cluster keeps an idempotency key.
     pub(crate) key_retention: u64,
     partitions: u32,
+    checks_persons: bool,
 }
 
 pub(crate) struct Tenant {
@@ -79,6 +84,12 @@ pub(crate) struct Tenant {
     pub(crate) modules: BTreeMap<MethodId, usize>,
     pub(crate) history: History,
     pub(crate) provider: Provider,
+    /// The invariants about persons apply. Their model exists in any case.
+    pub(crate) checks_persons: bool,
+    pub(crate) received_keys: ReceivedKeys,
+    /// The persons of the workload that the operator has chosen for an erasure, each with the place
+    /// where it was found. The place is `None` once the summary has counted the erasure.
+    pub(crate) chosen_persons: BTreeMap<String, Option<&'static str>>,
     /// The operator has decided to erase the tenant.
     pub(crate) is_doomed: bool,
     /// The number of idempotency keys so far. All tenants use the same keys.
@@ -109,6 +120,12 @@ impl Tenant {
     /// Returns true if clients may send requests.
     pub(crate) fn is_serving(&self) -> bool {
         !self.history.ids.is_empty() && !self.is_doomed
+    }
+
+    /// Returns true if a parked run need not continue after the last fault.
+    pub(crate) fn may_stay_parked(&self, run: &Run) -> bool {
+        let persons = &self.history.persons;
+        persons.runs.is_rightly_parked(&persons.owners, run) || self.workload.may_park(&run.problem)
     }
 
     /// Continues with a new workload, which knows nothing from `lost_at` on.
@@ -162,6 +179,7 @@ impl Tenants {
         let mut tenants = Tenants {
             key_retention: plan.limits.idempotency_retention,
             partitions: plan.partitions as u32,
+            checks_persons: plan.has(Capability::Persons),
             ..Tenants::default()
         };
         tenants.add(TENANTS[0].to_owned(), Role::Resident, new_workload());
@@ -197,6 +215,9 @@ impl Tenants {
             modules: BTreeMap::new(),
             history: History::default(),
             provider: Provider::default(),
+            checks_persons: self.checks_persons,
+            received_keys: ReceivedKeys::default(),
+            chosen_persons: BTreeMap::new(),
             is_doomed: false,
             keys_used: 0,
             sources: BTreeMap::new(),

@@ -46,12 +46,14 @@ pub enum Capability {
     SkippedDays,
     /// Code takes processor time, callers surge, and queries are watched.
     Load,
+    /// The operator erases persons of the workload. No seed draws this capability.
+    Persons,
     /// The operator sends the commands of the capability at this position in [`SIMULATED`].
     Listed(usize),
 }
 
 /// The capabilities that the simulator itself defines, with their names.
-const OWN: [(Capability, &str); 18] = [
+const OWN: [(Capability, &str); 19] = [
     (Capability::Moves, "moves"),
     (Capability::Archive, "archive"),
     (Capability::Erasures, "erasures"),
@@ -70,6 +72,7 @@ const OWN: [(Capability, &str); 18] = [
     (Capability::ManyTenants, "many-tenants"),
     (Capability::SkippedDays, "skipped-days"),
     (Capability::Load, "load"),
+    (Capability::Persons, "persons"),
 ];
 
 /// Each capability that needs another one, and that one.
@@ -86,7 +89,7 @@ pub struct Mix(u64);
 impl Capability {
     /// Returns the capability with this name.
     pub fn named(name: &str) -> Option<Capability> {
-        Mix::ALL.iter().find(|capability| capability.name() == name)
+        Mix(u64::MAX).iter().find(|capability| capability.name() == name)
     }
 
     fn name(self) -> &'static str {
@@ -112,8 +115,9 @@ impl fmt::Display for Capability {
 }
 
 impl Mix {
-    /// All capabilities.
-    pub const ALL: Mix = Mix((1 << (OWN.len() + SIMULATED.len())) - 1);
+    /// All capabilities but [`Capability::Persons`], which is the last one of the simulator itself.
+    /// A workload of edition 2026 need not expect it, also not with `--with all`.
+    pub const ALL: Mix = Mix((1 << (OWN.len() + SIMULATED.len())) - 1 - (1 << (OWN.len() - 1)));
 
     /// Returns true if the set contains a capability.
     pub fn has(self, capability: Capability) -> bool {

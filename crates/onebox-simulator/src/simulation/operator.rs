@@ -20,6 +20,7 @@ pub(crate) mod second_service;
 pub(crate) mod tenant_creation;
 pub(crate) mod workers;
 pub(crate) mod workflows;
+pub(crate) mod workload_persons;
 
 use std::collections::BTreeMap;
 
@@ -74,6 +75,7 @@ impl Simulation {
         self.operate_workflows();
         self.send_listed_commands();
         self.operate_persons();
+        self.operate_workload_persons();
         self.operate_erasures();
         self.operate_moves();
         self.operate_backup();

@@ -294,8 +294,9 @@ impl Simulation {
         } else {
             self.partitions.len()
         }));
-        let checked =
-            views.iter().try_for_each(|(partition, view)| self.check_state(*partition, view, true));
+        let checked = self.check_repeated_calls().and_then(|()| {
+            views.iter().try_for_each(|(partition, view)| self.check_state(*partition, view, true))
+        });
         match checked.and_then(|()| responses_are_linearizable::check(&self.tenants)) {
             Ok(undecided) => {
                 self.undecided = undecided;

@@ -4,7 +4,7 @@
 //! The model reads only events and executed replies, and none of the rows of the calls. It compares
 //! them without their personal values, which an erasure can remove at any time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_replica::entry::Private;
 use onebox_service::Event;
@@ -15,6 +15,7 @@ use onebox_service::personal::{PersonalFields, blank_envelope, is_envelope};
 use onebox_service::workflow::Wake;
 use prost::Message;
 
+use super::persons::VALUES_STAY;
 use crate::report::verdict::Violation;
 use crate::world::provider::Provider;
 
@@ -40,6 +41,8 @@ pub(crate) struct OutsideCalls {
 struct Group {
     calls: Vec<EndpointCalled>,
     results: usize,
+    /// The keys of the calls with personal values that certainly have their result.
+    ended: BTreeSet<String>,
 }
 
 impl OutsideCalls {
@@ -79,11 +82,13 @@ impl OutsideCalls {
     }
 
     /// Checks a request that the tenant has received from itself, if it is the reply to a call.
+    /// `may_withdraw` receives the key of a call.
     pub(crate) fn add_reply(
         &mut self,
         (name, body): (&str, &[u8]),
         provider: &Provider,
         fields: Option<&PersonalFields>,
+        may_withdraw: &dyn Fn(&str) -> bool,
     ) -> Result<(), Violation> {
         let body = &match Wake::of(body).filter(|wake| is_envelope(&wake.response)) {
             Some(wake) => with_blank_result(wake),
@@ -98,8 +103,28 @@ impl OutsideCalls {
         if group.results > group.calls.len() {
             return Err((ONE_RESULT, format!("{name} has executed again for the call {key}")));
         }
-        if group.calls.iter().rev().any(|call| is_true(call, body, provider, fields)) {
+        let withdrawn =
+            Vec::from_iter(group.calls.iter().filter(|call| {
+                !group.ended.contains(&call.key) && is_withdrawn(call, body, provider)
+            }));
+        let mut explaining =
+            group.calls.iter().rev().filter(|it| is_true(it, body, provider, fields));
+        if let Some(call) = explaining.next() {
+            if is_envelope(&call.request.value)
+                && withdrawn.is_empty()
+                && explaining.next().is_none()
+            {
+                group.ended.insert(call.key.clone());
+            }
             return Ok(());
+        }
+        if withdrawn.iter().any(|call| may_withdraw(&call.key)) {
+            return Ok(());
+        }
+        if let Some(EndpointCalled { request, key, .. }) = withdrawn.first() {
+            let name = request.name();
+            let what = format!("the call {name} {key} has no erased value, but is withdrawn");
+            return Err((VALUES_STAY, what));
         }
         let (got, given) = (String::from_utf8_lossy(body), provider.responses.get(key));
         Err((TRUE_RESULT, format!("{key} has the reply {got:?}, but the provider has {given:?}")))
@@ -165,6 +190,24 @@ fn is_opened(fields: &PersonalFields, stored: &EndpointCalled, sent: &EndpointCa
             == *blank_envelope(&stored.request.value)
 }
 
+fn reply_to(call: &EndpointCalled, receipt: &Receipt) -> Vec<u8> {
+    call.clone().into_reply("", receipt).request.value
+}
+
+fn has_refusal(call: &EndpointCalled, body: &[u8], name: &str) -> bool {
+    let expected = reply_to(call, &Receipt { refusal: name.to_owned(), ..Receipt::default() });
+    // The last byte is the length of the empty reason, if the reply has that field.
+    body.starts_with(expected.strip_suffix(&[0]).unwrap_or(&expected))
+}
+
+/// Returns true if this is the reply to a call that an erasure has ended.
+fn is_withdrawn(call: &EndpointCalled, body: &[u8], provider: &Provider) -> bool {
+    is_envelope(&call.request.value)
+        && (has_refusal(call, body, "UNKNOWN")
+            || (has_refusal(call, body, "FAILED_PRECONDITION")
+                && !provider.responses.contains_key(&call.key)))
+}
+
 /// Returns true if the provider's records allow this reply to a call.
 fn is_true(
     call: &EndpointCalled,
@@ -172,16 +215,11 @@ fn is_true(
     provider: &Provider,
     fields: Option<&PersonalFields>,
 ) -> bool {
-    let reply = |receipt| call.clone().into_reply("", &receipt).request.value;
-    let has_refusal = |name: &str| {
-        let expected = reply(Receipt { refusal: name.to_owned(), ..Receipt::default() });
-        // The last byte is the length of the empty reason, if the reply has that field.
-        body.starts_with(expected.strip_suffix(&[0]).unwrap_or(&expected))
-    };
+    let has_refusal = |name: &str| has_refusal(call, body, name);
     let is_given = provider.responses.get(&call.key).is_some_and(|given| match &given.0 {
         Ok(response) => {
             let blanked = fields.map(|it| it.blank(&call.http.returns, response).into_owned());
-            body == reply(Receipt::of(0, Ok(blanked.unwrap_or_else(|| response.clone()))))
+            body == reply_to(call, &Receipt::of(0, Ok(blanked.unwrap_or_else(|| response.clone()))))
         }
         Err((status, _)) => has_refusal(&format!("http.{status}")),
     });
@@ -192,11 +230,5 @@ fn is_true(
             Ok(response) => response.len() > MESSAGE_BYTES_MAX,
             Err((status, _)) => !call.http.refusals.contains(&u32::from(*status)),
         });
-    let is_withdrawn = is_envelope(&call.request.value)
-        && (has_refusal("UNKNOWN")
-            || (has_refusal("FAILED_PRECONDITION") && !provider.responses.contains_key(&call.key)));
-    is_withdrawn
-        || is_given
-        || has_refusal("DEADLINE_EXCEEDED")
-        || (is_unclear && has_refusal("UNKNOWN"))
+    is_given || has_refusal("DEADLINE_EXCEEDED") || (is_unclear && has_refusal("UNKNOWN"))
 }

@@ -21,6 +21,7 @@ use crate::invariants::tenants::calls_have_one_result::OutsideCalls;
 use crate::invariants::tenants::clear_values::ClearValues;
 use crate::invariants::tenants::keys_live_their_time::KeyUses;
 use crate::invariants::tenants::messages_execute_once::Messages;
+use crate::invariants::tenants::persons::PersonModel;
 use crate::invariants::tenants::records_execute_once::Consumed;
 use crate::invariants::tenants::runs_continue::Runs;
 use crate::invariants::tenants::timers_fire_once::Timers;
@@ -51,6 +52,7 @@ pub(crate) struct History {
     /// The home partition has recorded that another partition creates the tenant.
     pub(crate) is_placed: bool,
     pub(crate) clear_values: ClearValues,
+    pub(crate) persons: PersonModel,
     /// The entries that concern the tenant.
     pub(crate) commits: Vec<Commit>,
     /// The entries with calls of the tenant's clients.

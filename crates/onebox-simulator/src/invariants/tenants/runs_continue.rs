@@ -13,7 +13,6 @@ use prost::Message;
 
 use super::timers_fire_once::LATE_MAX;
 use crate::report::verdict::Violation;
-use crate::workload::Workload;
 
 const STEPS_ONCE: &str = "the steps of a workflow happen once";
 const COMPENSATES: &str = "compensations complete in reverse order";
@@ -54,10 +53,10 @@ impl Runs {
     /// Checks the runs of a cluster that has recovered.
     pub(crate) fn check_waiting(
         &self,
-        workload: &dyn Workload,
+        may_park: &dyn Fn(&Run) -> bool,
         now: Time,
     ) -> Result<(), Violation> {
-        let stuck = self.0.values().find_map(|it| Some(it.describe(&it.obstacle(workload, now)?)));
+        let stuck = self.0.values().find_map(|it| Some(it.describe(&it.obstacle(may_park, now)?)));
         stuck.map_or(Ok(()), |what| Err((CONTINUES, what)))
     }
 }
@@ -116,13 +115,12 @@ impl Model {
     }
 
     /// Returns the reason why the run should not be in its state.
-    fn obstacle(&self, workload: &dyn Workload, now: Time) -> Option<String> {
+    fn obstacle(&self, may_park: &dyn Fn(&Run) -> bool, now: Time) -> Option<String> {
         // Another tenant may be erased. The invariant of messages covers the calls to it.
         let is_late =
             |it: &&Entry| it.tenant.is_empty() && it.until.saturating_add(LATE_MAX) < now.0;
         if self.run.state() == RunState::Parked {
-            let problem = &self.run.problem;
-            (!workload.may_park(problem)).then(|| format!("is parked: {problem}"))
+            (!may_park(&self.run)).then(|| format!("is parked: {}", self.run.problem))
         } else if let Some(step) = self.open.values().find(is_late) {
             Some(format!("has no result of step {}: {:?} {}", step.number, step.kind(), step.name))
         } else if self.run.consumed < self.inputs {

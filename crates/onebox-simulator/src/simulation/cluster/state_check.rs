@@ -44,6 +44,7 @@ impl Simulation {
                 id,
                 tenant,
                 schema,
+                keys: &checker.keys,
                 is_pushed: self.service.pushed().is_some(),
                 repairs_have_events: repairs::have_events(&self.options, self.service.schema()),
                 query_budget: self.plan.limits.query_budget,

@@ -55,7 +55,7 @@ impl Simulation {
             && self.erasures.random.one_in(ERASES_ONE_IN)
         {
             let tenant = self.erasures.random.choose(&serving);
-            self.erase_person(tenant, 0);
+            self.erase_stranger(tenant, 0);
             self.begin_erasure(tenant);
         }
         self.forget_erased();

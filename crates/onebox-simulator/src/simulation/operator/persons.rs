@@ -25,19 +25,23 @@ impl Simulation {
         self.require(checked);
         let mut random = Random::stream(self.options.seed, "persons", self.now);
         if self.phase == Phase::Faults && random.one_in(ERASES_ONE_IN) {
-            self.erase_person(random.index(self.tenants.all.len()), random.below(PERSONS));
+            self.erase_stranger(random.index(self.tenants.all.len()), random.below(PERSONS));
         }
     }
 
+    /// Erases a person that no workload has, so that no model of a service changes.
+    pub(crate) fn erase_stranger(&mut self, tenant: usize, number: u64) {
+        self.erase_person(tenant, format!("simulated person {number}"));
+    }
+
     /// Sends the command to all replicas, so that a replaced leader executes it, too.
-    pub(crate) fn erase_person(&mut self, tenant: usize, number: u64) {
+    pub(crate) fn erase_person(&mut self, tenant: usize, person: String) {
         let tenant = &self.tenants.all[tenant];
         let Some((partition, _)) = tenant.history.served else { return };
         let command = PersonCommand {
             action: PersonAction::Erase as i32,
             tenant: tenant.name.clone(),
-            // No workload has such a person, so no model of a service changes.
-            person: format!("simulated person {number}"),
+            person,
             keyring: self.erasures.keyring.persons().map_or(0, |persons| persons.keys.id()),
             after: 0,
         };

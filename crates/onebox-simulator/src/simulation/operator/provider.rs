@@ -8,7 +8,7 @@ use onebox_service::{Code, webhook};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::invariants::tenants::keys_live_their_time::RECEIVED_ONCE;
-use crate::invariants::tenants::{Tenant, Told};
+use crate::invariants::tenants::{Tenant, Told, persons};
 use crate::report::trace::Location;
 use crate::report::verdict::Violation;
 use crate::simulation::event::Event;
@@ -77,6 +77,7 @@ impl Simulation {
             provider,
             workload.service().personal_fields(),
         ));
+        self.check_owner_of_key(tenant, call);
         let conduct = self.draw_conduct(&call.key, is_repeated);
         self.note(Location::Cluster, format!("{note}: {conduct:?}"));
         if is_repeated {
@@ -188,6 +189,13 @@ impl Simulation {
         ended: &gateway::Completion,
     ) {
         let repeats = self.fails_one_in(3);
+        if let CallResult::Refused(refusal) = &ended.result
+            && refusal.kind.is_empty()
+            && self.tenants.all[tenant].checks_persons
+        {
+            let webhook = format!("{}: the webhook {key:?}", self.tenants.all[tenant].name);
+            self.require(persons::check_refusal(&webhook, refusal.code.name(), &refusal.message));
+        }
         let Tenant { provider, history, .. } = &mut self.tenants.all[tenant];
         let Some(pending) = provider.webhooks.get_mut(key) else { return };
         pending.due = self.now + self.random.below(WEBHOOK_RETRY);

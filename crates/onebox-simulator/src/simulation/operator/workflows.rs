@@ -26,10 +26,10 @@ impl Simulation {
     }
 
     fn draw_run_operation(&mut self, tenant: usize) -> Option<(RunOperation, &'static str)> {
-        let Tenant { history, workload, .. } = &self.tenants.all[tenant];
+        let tenant @ Tenant { history, .. } = &self.tenants.all[tenant];
         let needs_retry = |run: &Run| {
             run.state() == RunState::Parked
-                && (self.phase == Phase::Faults || !workload.may_park(&run.problem))
+                && (self.phase == Phase::Faults || !tenant.may_stay_parked(run))
         };
         if history.runs.open().any(needs_retry) && self.random.one_in(3) {
             return Some((RunOperation::RetryParked(0), "workflows: retries"));
@@ -48,7 +48,8 @@ impl Simulation {
     pub(crate) fn check_workflows(&self) -> Result<(), Violation> {
         let now = Time(START + self.machines[0].skipped + self.now);
         self.tenants.all.iter().filter(|it| !it.is_doomed).try_for_each(|tenant| {
-            let checked = tenant.history.runs.check_waiting(&*tenant.workload, now);
+            let checked =
+                tenant.history.runs.check_waiting(&|run| tenant.may_stay_parked(run), now);
             checked.map_err(|(invariant, what)| (invariant, format!("{}: {what}", tenant.name)))
         })
     }

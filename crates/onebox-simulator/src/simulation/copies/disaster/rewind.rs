@@ -11,7 +11,7 @@ use onebox_store::log::LogEntry;
 use crate::invariants::checker::Checker;
 use crate::invariants::partition::Partition;
 use crate::invariants::tenants::history::{Commit, History};
-use crate::invariants::tenants::{NewWorkload, Tenants};
+use crate::invariants::tenants::{NewWorkload, Tenant, Tenants};
 use crate::report::verdict::Violation;
 use crate::simulation::Simulation;
 use crate::workload::{CallResult, TENANTS};
@@ -41,8 +41,10 @@ impl Simulation {
             lost.map_or(u64::MAX, |commit| commit.at)
         }));
         self.forget_operations(kept, &lost_at);
+        let destroyed = Vec::from_iter(self.tenants.all.iter().map(|it| self.without_keys(it)));
         self.tenants.forget_histories();
-        for tenant in &mut self.tenants.all {
+        for (tenant, destroyed) in self.tenants.all.iter_mut().zip(destroyed) {
+            tenant.history.persons.owners.erased = destroyed;
             (tenant.workload, tenant.modules) = (new_workload(), Default::default());
         }
         let (old, mut commits) = (self.replace_partitions(kept, members), Vec::new());
@@ -67,6 +69,14 @@ impl Simulation {
             tenant.accepted.retain(|event| *event <= tenant.history.events.len() as u64);
         }
         Ok(())
+    }
+
+    /// Returns the persons who stay erased even if the cut lacks their erasure.
+    fn without_keys(&self, tenant: &Tenant) -> BTreeSet<String> {
+        let Some(trees) = self.erasures.keyring.persons() else { return BTreeSet::new() };
+        let lacks_key =
+            |id: &&String| trees.keys.is_destroyed(trees.keys.address(&tenant.name, id));
+        tenant.history.persons.owners.erased.iter().filter(lacks_key).cloned().collect()
     }
 
     /// Replaces each partition by one without entries. Returns the old checkers.
