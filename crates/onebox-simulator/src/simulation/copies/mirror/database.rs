@@ -61,9 +61,9 @@ impl Database {
         let is_erased = |name: &str| expected.iter().any(|it| it.erased.contains(&name));
         for (name, owner) in tenants {
             let Some(owner) = owner else { continue };
-            let served =
-                expected.get(owner.partition as usize).and_then(|it| it.served.get(&name[..]));
-            if served != Some(&(owner.tenant, rows.get(name).cloned().unwrap_or_default())) {
+            let rows = rows.get(name).cloned().unwrap_or_default();
+            let partition = expected.get(owner.partition as usize);
+            if !partition.is_some_and(|it| it.has_rows(name, owner.tenant, &rows)) {
                 return fail(HAS_ROWS, format!("the rows of {name} differ"));
             }
         }

@@ -6,11 +6,14 @@ use std::ops::ControlFlow;
 use onebox_copies::mirror::Source;
 use onebox_copies::second_site::Primary;
 use onebox_replica::peer::{SnapshotChunk, SnapshotRequest, SnapshotRow};
+use onebox_service::person::{erased_at, person_of};
+use onebox_service::personal::{Opener, Stored};
 use onebox_service::{Keyspace, TenantId, keyspace};
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
 use onebox_store::state::{SnapshotSource, State};
 
+use crate::invariants::tenants::Tenant;
 use crate::simulation::Simulation;
 use crate::simulation::copies::leaders::Leaders;
 use crate::simulation::copies::reference::{READABLE, Reference};
@@ -18,10 +21,13 @@ use crate::simulation::copies::reference::{READABLE, Reference};
 /// The rows of a tenant, by table and key.
 pub(super) type TenantRows = BTreeMap<(u32, Vec<u8>), Vec<u8>>;
 
+/// The clear rows of a tenant. A row without a value may have any.
+type ExpectedRows = BTreeMap<(u32, Vec<u8>), Option<Vec<u8>>>;
+
 /// The tenants of a partition after an entry.
 #[derive(Default)]
 pub(super) struct Expected<'s> {
-    pub(super) served: BTreeMap<&'s str, (TenantId, TenantRows)>,
+    pub(super) served: BTreeMap<&'s str, (TenantId, ExpectedRows)>,
     pub(super) erased: Vec<&'s str>,
 }
 
@@ -46,15 +52,30 @@ impl<'s> Expected<'s> {
             }),
         );
         for (&id, tenant) in &checker.ids {
-            let name = &simulation.tenants.all[*tenant].name;
+            let Tenant { name, history, .. } = &simulation.tenants.all[*tenant];
             if onebox_replica::tenant(state, name).expect(READABLE) != Some(id) {
                 continue;
             }
-            let mut rows = TenantRows::new();
+            let opener = Opener::new(&*simulation.service, state, id).expect(READABLE);
+            // The mirror can lack a key whose erasure is in a later entry, or is lost in a disaster.
+            let is_uncertain = |person: String| {
+                simulation.plan.is_encrypted
+                    && history.persons.owners.erased.contains(&person)
+                    && erased_at(state, id, &person).expect(READABLE).is_none()
+            };
+            let mut rows = ExpectedRows::new();
             for table in simulation.service.schema().tables {
                 let [from, to] = [0, 1].map(|index| keyspace::key(id, table.id, index, &()));
                 let scanned = state.scan(&from, &to, &mut |key, value| {
-                    rows.insert((table.id, key[from.len()..].to_vec()), value.to_vec());
+                    let mut is_certain = true;
+                    if let Some(fields) = opener.fields() {
+                        fields.visit(table.row, value, &mut |it| {
+                            is_certain &= !person_of(it.value).is_some_and(is_uncertain);
+                        });
+                    }
+                    let clear = opener.open(Stored::Row(table.row), value).expect(READABLE);
+                    let clear = is_certain.then(|| clear.into_owned());
+                    rows.insert((table.id, key[from.len()..].to_vec()), clear);
                     ControlFlow::Continue(())
                 });
                 scanned.expect(READABLE);
@@ -62,6 +83,16 @@ impl<'s> Expected<'s> {
             expected.served.insert(name, (id, rows));
         }
         expected
+    }
+
+    /// Returns true if the partition serves a tenant under this id, with these rows.
+    pub(super) fn has_rows(&self, name: &str, id: TenantId, rows: &TenantRows) -> bool {
+        self.served.get(name).is_some_and(|(served, expected)| {
+            let mut pairs = expected.values().zip(rows.values());
+            *served == id
+                && expected.keys().eq(rows.keys())
+                && pairs.all(|(expected, row)| expected.as_ref().is_none_or(|it| it == row))
+        })
     }
 }
 
