@@ -2,6 +2,7 @@
 
 mod absent;
 mod contracts;
+mod dues;
 mod encoding;
 mod engine;
 mod erased_person;

@@ -6,6 +6,7 @@
 pub mod obsolete_keys;
 
 use onebox_service::attempt::Reply;
+use onebox_service::mutant::mutant;
 use onebox_service::person::{self, PersonKeys, Sealing};
 use onebox_service::{Code, Fault, Format, Keyspace, PersonErased, TenantId, personal};
 use prost::Message;
@@ -197,6 +198,10 @@ impl MessageRecord for PersonErased {
     const DESCRIPTION: &'static str = "the erasure of a person";
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
+        if mutant("erasure hides another person") {
+            let other = PersonErased::new(self.person.parse().map_or(0, |id: u64| id + 1));
+            other.write_rows(&mut entry.writer.state, place.tenant, place.time)?;
+        }
         self.write_rows(&mut entry.writer.state, place.tenant, place.time)
     }
 }

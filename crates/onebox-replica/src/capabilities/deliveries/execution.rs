@@ -382,6 +382,11 @@ pub(super) fn execute_incoming(
         let method = method_of(entry, incoming, &caller)?;
         (Some(method), run_incoming(entry, incoming, method, &caller, &mut recorded))
     };
+    if mutant("reply of an erased person refused")
+        && recorded.sealer.as_ref().is_some_and(|sealer| sealer.has_missed_values())
+    {
+        result = Err(onebox_service::person::SealError::Erased(String::new()).into());
+    }
 
     let refusal = if let Err(Failure::Refused(it)) = &mut result { Some(it) } else { None };
     let sealer = recorded.sealer.take();

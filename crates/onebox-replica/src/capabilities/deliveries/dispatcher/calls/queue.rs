@@ -10,8 +10,9 @@ use std::ops::ControlFlow;
 use onebox_service::delivery::{BATCH_BYTES, BATCH_MAX};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::keyspace::end_of_prefix;
+use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::personal::open_call;
+use onebox_service::personal::{CallErased, open_call};
 use onebox_service::{Fault, Keyspace, TenantId};
 use prost::Message;
 
@@ -144,6 +145,10 @@ impl Queue {
         let attempt = Attempt::new(row, &call, poll.config.slow_retry_max);
         if poll.log_time >= call.deadline {
             self.results.push(attempt.expire(&row.error));
+            return Ok(Next::Store);
+        }
+        if mutant("call of a living person withdrawn") && row.failures > 0 {
+            self.results.push(attempt.withdraw(CallErased::WhileWaiting));
             return Ok(Next::Store);
         }
         if let Some(erased) = open_call(poll.state, tenant, &mut call)? {

@@ -1,0 +1,1 @@
+../../edition_2026/src/workload.ts

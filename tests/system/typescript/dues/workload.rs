@@ -1,0 +1,129 @@
+//! Sends requests about the newest members, plays the provider, and checks the rows of the living.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use onebox::prelude::*;
+use onebox::{Call, ProviderCall, ProviderResponse, Random, Service, Workload};
+use onebox_service::Edition;
+
+use super::generated::*;
+use super::text;
+use crate::typescript::dues::Topic;
+
+/// The members of one run.
+const BILLED: usize = 4;
+/// The runs that wait for a claim, so that a disaster finds some in its copy.
+const OFFERS: usize = 8;
+
+/// Returns a workload that sends the requests of these topics.
+pub(crate) fn new(topics: &'static [Topic]) -> Box<dyn Workload> {
+    Box::new(Club { topics, ..Club::default() })
+}
+
+#[derive(Default)]
+struct Club {
+    topics: &'static [Topic],
+    addresses: BTreeMap<u64, String>,
+    /// The address in each document of the provider.
+    documents: BTreeMap<u64, String>,
+    offers: BTreeSet<u64>,
+    /// The members and references of the committed payments.
+    payments: Vec<(u64, u64)>,
+}
+
+impl Workload for Club {
+    fn service(&self) -> Arc<dyn Service> {
+        Arc::new(Dues)
+    }
+
+    fn next_call(&mut self, _: usize, random: &mut Random) -> Call {
+        let newest = self.addresses.keys().rev().skip(random.index(12));
+        let ids = Vec::from_iter(newest.take(BILLED).copied());
+        if ids.len() < BILLED || random.one_in(4) {
+            let email = format!("{}@example.com", random.below(1_000)).as_str().into();
+            return Call::write::<Join>(&JoinRequest { email });
+        }
+        let (id, reference) = (ids[0], random.next_u64());
+        match random.choose(self.topics) {
+            Topic::Charges => Call::write::<Pay>(&PayRequest { id, reference }),
+            Topic::Reminders => {
+                let millis = random.below(3_000) as u32;
+                Call::write::<Remind>(&RemindRequest { id, reference, millis })
+            }
+            Topic::Sales => {
+                Call::write::<Sell>(&SellRequest { parties: ids[..2].to_vec(), reference })
+            }
+            Topic::Bills => {
+                Call::write::<Bill>(&BillRequest { ids, skips_failures: random.one_in(2) })
+            }
+            Topic::Prizes => match self.offers.first().filter(|_| self.offers.len() > OFFERS) {
+                Some(&run) => Call::write::<Claim>(&ClaimRequest { run, id }),
+                None => Call::write::<Offer>(&OfferRequest {}),
+            },
+        }
+    }
+
+    fn provide(&mut self, call: &mut ProviderCall, random: &mut Random) -> ProviderResponse {
+        let number = random.next_u64();
+        if let Some(CreateCharge { id, reference, email }) = call.request() {
+            self.documents.insert(number, text(&email).to_owned());
+            call.send_webhook::<Settle>(&Settlement { id, reference, payer: email });
+        } else if let Some(invoice) = call.request::<CreateInvoice>() {
+            self.documents.insert(number, text(&invoice.email).to_owned());
+        }
+        call.response(&Document { number })
+    }
+
+    fn committed(&mut self, call: &Call, response: &[u8]) -> Result<(), String> {
+        if let Some((request, joined)) = call.request::<Join>().zip(call.response::<Join>(response))
+        {
+            self.addresses.insert(joined.id, text(&request.email).to_owned());
+        }
+        self.offers.extend(call.response::<Offer>(response).map(|started| started.run));
+        self.payments.extend(call.request::<Pay>().map(|it| (it.id, it.reference)));
+        if let Some(claim) = call.request::<Claim>() {
+            self.offers.remove(&claim.run);
+        }
+        Ok(())
+    }
+
+    fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
+        let members = state.members();
+        let mut living = members.all().filter(|member| !member.email.is_empty());
+        match living.find(|member| members.by_email(text(&member.email)).as_ref() != Some(member)) {
+            Some(member) => Err(format!("no lookup finds {member:?}")),
+            None => Ok(()),
+        }
+    }
+
+    fn check_end(&self, state: &Reader<'_>) -> Result<(), String> {
+        let is_erased = |id: u64| state.members().get(id).is_some_and(|it| it.email.is_empty());
+        // A run of edition 2026 sees the same empty address for all erased members.
+        let mut erased_addresses = BTreeSet::new();
+        if Dues.schema().edition() == Edition::E2026 {
+            let erased = self.addresses.iter().filter(|(id, _)| is_erased(**id));
+            erased_addresses.extend(erased.map(|(_, address)| &address[..]).chain([""]));
+        }
+        let mut charges = BTreeSet::new();
+        for note in state.notes().all() {
+            let address = &self.addresses[&note.id];
+            let is_living = !is_erased(note.id);
+            let addressee = self.documents.get(&note.document);
+            let is_own = addressee.is_some_and(|it| {
+                it == address || (!is_living && erased_addresses.contains(&it[..]))
+            });
+            if note.document != 0 && !is_own {
+                return Err(format!("{note:?} has the document for {addressee:?}"));
+            }
+            if is_living && !text(&note.text).ends_with(address) {
+                return Err(format!("{note:?} lacks the address {address}"));
+            }
+            charges.extend((note.kind == "charge").then_some((note.id, note.reference)));
+        }
+        match self.payments.iter().find(|payment| !charges.contains(payment)) {
+            Some(payment) => Err(format!("the payment {payment:?} has no result")),
+            None => Ok(()),
+        }
+    }
+}
