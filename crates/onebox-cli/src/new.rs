@@ -24,7 +24,7 @@ const FILES: &[(&str, &str)] = &[
     ("src/list_items.rs", include_str!("../template/list_items.rs")),
     ("src/main.rs", include_str!("../template/main.rs")),
     ("tests/specs.rs", include_str!("../template/specs.rs")),
-    (".gitignore", "/target\n/data\n/cluster-data\n"),
+    (".gitignore", "/target\n/data\n/data-keys\n/cluster-data\n"),
     (".dockerignore", ".git\ncluster-data\ndata\ntarget\n"),
 ];
 
@@ -39,7 +39,7 @@ const TYPESCRIPT_FILES: &[(&str, &str)] = &[
     ("web/page.js", include_str!("../template/typescript/page.js")),
     ("schema.lock", include_str!("../template/schema.lock")),
     ("starter.proto", include_str!("../template/starter.proto")),
-    (".gitignore", "/cluster-data\n/data\n/generated\n/mirror-data\n/node_modules\n"),
+    (".gitignore", "/cluster-data\n/data\n/data-keys\n/generated\n/mirror-data\n/node_modules\n"),
     (".dockerignore", ".git\ncluster-data\ndata\ngenerated\nmirror-data\nnode_modules\n"),
     (".github/workflows/ci.yml", include_str!("../template/typescript/deploy/ci.yml")),
     ("deploy/install-onebox", include_str!("../template/typescript/deploy/install-onebox")),

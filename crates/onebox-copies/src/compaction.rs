@@ -50,7 +50,7 @@ use onebox_store::{Disk, LogIndex, Term};
 
 use self::moved::EarlierStays;
 use super::compaction::event_replay::{
-    EventReplay, RecordEvents, RowDifference, TableDigest, compare_tables, events_of,
+    EventReplay, RecordEvents, RowDifference, TableDigest, compare_tables, events_of, respell,
 };
 
 /// The index of the id counter in the platform table of a tenant.
@@ -119,6 +119,13 @@ impl From<Fault> for CompactionError {
     fn from(fault: Fault) -> CompactionError {
         CompactionError::Fault(fault)
     }
+}
+
+/// The form in which a replay passes personal values to `apply`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Spelling {
+    Recorded,
+    Newest,
 }
 
 /// The archive of a partition with everything that a compaction needs.
@@ -382,15 +389,40 @@ impl Compaction<'_> {
         }
     }
 
+    /// Since format 6, `apply` meets all personal values in their newest spelling. The first replay
+    /// needs no keys, and suffices unless `apply` has compared values of two spellings.
     fn replay_and_compare(
         &mut self,
         stream: &CompactedStream,
         version: u32,
         checkpoint: &Checkpoint,
     ) -> Result<TableDigest, CompactionError> {
-        let mut reader = stream.clone();
-        let mut next = || Ok(reader.next_batch()?.map(|batch| vec![batch]));
+        let can_respell = self.code_at(checkpoint)?.personal_fields().is_some()
+            && format::active(checkpoint.rows())? >= Format::V6;
+        match self.replay_in_spelling(stream, version, checkpoint, Spelling::Recorded) {
+            Err(CompactionError::Refused(..)) if can_respell => {
+                self.replay_in_spelling(stream, version, checkpoint, Spelling::Newest)
+            }
+            result => result,
+        }
+    }
+
+    fn replay_in_spelling(
+        &mut self,
+        stream: &CompactedStream,
+        version: u32,
+        checkpoint: &Checkpoint,
+        spelling: Spelling,
+    ) -> Result<TableDigest, CompactionError> {
         let service = &*self.code_at(checkpoint)?;
+        let mut reader = stream.clone();
+        let mut next = || {
+            let Some(mut batch) = reader.next_batch()? else { return Ok(None) };
+            if spelling == Spelling::Newest {
+                respell(service, checkpoint.rows(), batch.tenant(), &mut batch.events)?;
+            }
+            Ok(Some(vec![batch]))
+        };
         let (replayed, mut digest) =
             (self.replay(service, stream, version, &mut next)?, Default::default());
         let (schema, states) = (service.schema(), [checkpoint.rows(), &replayed.state]);

@@ -9,6 +9,7 @@ pub mod folder;
 pub mod identity;
 pub mod keyring;
 pub mod newest_segment;
+pub mod own_keyring;
 pub mod partition_count;
 mod real_file;
 mod slices;

@@ -168,10 +168,12 @@ declare_settings! {
         log_replay_bytes_max: u64 = Limits::default().log_replay_bytes_max,
         /// free bytes of the disk below which writes are refused
         disk_free_min: u64 = Limits::default().disk_free_min,
-        /// directory of the keyring, outside of data; empty for no encryption
+        /// directory of the keyring, outside of data; empty for that of `keyring setup`, or none
         keyring: String = String::new(),
         /// source of the keyring's master key: file:PATH, env:VARIABLE or command:COMMAND
         master_key: String = String::new(),
+        /// for tests: lets a service of edition 2027 store personal values without a keyring
+        without_keyring: bool = false,
         /// object store for the log and for checkpoints: s3://BUCKET/PREFIX, gs://, az:// or
         /// file:///PATH; the same on all nodes; empty to keep all events on the nodes
         archive: String = String::new(),
@@ -338,6 +340,7 @@ impl Settings {
             idempotency_retention: self.idempotency_retention_seconds.saturating_mul(1_000_000),
             clock_leap_max: self.clock_leap_days_max.saturating_mul(DAY_MICROS),
             body_bytes_max: self.gateway.body_bytes_max,
+            requires_keyring: self.requires_keyring(),
             ..Limits::default()
         }
     }

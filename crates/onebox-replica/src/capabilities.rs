@@ -163,9 +163,9 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         ForgetErased => record.apply::<erasure::peers::ForgetErased>(entry),
         Unconfirmed => record.apply::<unconfirmed::Unconfirmed>(entry),
         Delivery | MoveTenant => record.copy_rows(entry),
-        // The executor applies events, tenants and sessions.
+        // The executor applies events, logged rows, tenants and sessions.
         Call | Refuse | Timer | Received | CreateTenant | PlaceTenant | OpenSession
-        | TouchSession | Withdraw => Ok(()),
+        | TouchSession | Withdraw | SealRows => Ok(()),
     }
 }
 
@@ -176,6 +176,7 @@ pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReas
     timelines::begun_archive::step(leader)?;
     indexes::step(leader)?;
     persons::obsolete_keys::step(leader)?;
+    persons::row_sealing::step(leader)?;
     erasure::removal::step(leader)?;
     migrations::schedule::step(leader)?;
     timers::firing::step(leader)
@@ -191,6 +192,7 @@ const MONITORS: &[&dyn monitor::AnyMonitor] = &[
     &deliveries::monitors::CONSUMERS,
     &indexes::duplicates::DUPLICATES,
     &migrations::monitor::TENANTS,
+    &persons::row_sealing::MONITOR,
     &repairs::MONITOR,
     &timers::monitor::TIMERS,
     &workflows::monitor::PARKED_RUNS,
@@ -214,6 +216,7 @@ pub(crate) struct Memory {
     pub(crate) moves: moves::commands::MoveMemory,
     pub(crate) obsolete_keys: persons::obsolete_keys::Progress,
     removals: erasure::removal::Removals,
+    row_sealing: persons::row_sealing::Pass,
     pub(crate) timelines: timelines::commands::TimelineMemory,
     pub(crate) timers: timers::firing::TimerSearch,
 }
@@ -234,6 +237,7 @@ impl Memory {
         let Memory {
             migrations,
             moves,
+            row_sealing,
             timers,
             erasures: _,
             growth: _,
@@ -243,6 +247,7 @@ impl Memory {
             timelines: _,
         } = self;
         *moves = Default::default();
+        *row_sealing = Default::default();
         migrations.recent_events.set_active(false);
         migrations.unique_values = Default::default();
         if !(was_sealed && mutant("undone timers are lost")) {

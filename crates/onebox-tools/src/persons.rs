@@ -54,7 +54,8 @@ impl Person<'_> {
         Ok(self.operator.command(self.command(PersonAction::Erase, 0))?)
     }
 
-    /// Erases the person, and returns the receipt. `progress` receives the reason of each wait.
+    /// Erases the person, and returns the receipt. `progress` receives the reason of each wait. `search`
+    /// runs after the erasure, and returns the lines about the values that files still hold.
     ///
     /// # Errors
     /// The tenant does not exist, the keyring differs, or a node has not confirmed in time.
@@ -62,6 +63,7 @@ impl Person<'_> {
         self,
         timeout: Duration,
         progress: &mut dyn FnMut(&str),
+        search: &mut dyn FnMut() -> String,
     ) -> Result<String, String> {
         let Operator { schema, settings, ref at, tenant } = *self.operator;
         let tree = Keyring::open(schema, settings)?.tree().ok_or(
@@ -82,15 +84,16 @@ impl Person<'_> {
             block_on(self.operator.client().status(at))?.cluster,
             Timestamp::from(Time(status.erased_at.unwrap_or_default())),
         );
-        text += "not covered: the id, and values from fields that were not marked as personal\n";
-        if !status.has_personal_fields {
+        text += "not covered: the id, and values from fields that are not marked as personal\n";
+        if status.has_personal_fields {
+            text += &search();
+        } else {
             text +=
                 "NOT COVERED: all present fields, because the schema marks no field as personal\n";
         }
         if status.activated_at > 0 {
             let time = Timestamp::from(Time(status.activated_at));
-            text +=
-                &format!("not covered: values from before the keyring's activation at {time}\n");
+            text += &format!("keyring active since {time}\n");
         }
         text += &format!("complete: {}\n", Timestamp::from(Clocks::start().read().wall));
         Ok(sign(&tree, text))

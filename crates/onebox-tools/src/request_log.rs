@@ -6,14 +6,14 @@ use std::time::Duration;
 use onebox_node::admin::Operator;
 use onebox_node::admin::client::block_on;
 use onebox_node::admin::observer::ObserverConnection;
-use onebox_node::admin::personal_values::Slot;
+use onebox_node::admin::personal_values::{Slot, needs_opening};
 use onebox_node::directory::keyring::Keyring;
 use onebox_replica::capabilities::repairs::{self, Repair};
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
-use onebox_service::personal::may_be_sealed;
-use onebox_service::{EventId, Format, TenantId, Time};
+use onebox_service::personal::{PersonalFields, Stored};
+use onebox_service::{EventId, Format, Schema, TenantId, Time};
 use onebox_store::keys::Keys;
 
 /// The interval between two checks for new entries.
@@ -94,7 +94,7 @@ pub fn read(
                     decoded.map_err(|what| format!("entry {}: {what}", entry.index))?;
                 }
                 if format >= Format::V5 {
-                    for (tenant, slots) in sealed_messages(&mut requests) {
+                    for (tenant, slots) in personal_messages(schema, &mut requests) {
                         operator.open_logged(partition, tenant, slots).await?;
                     }
                 }
@@ -123,12 +123,18 @@ pub fn read(
     })
 }
 
-fn sealed_messages(requests: &mut [LoggedRequest]) -> BTreeMap<TenantId, Vec<Slot<'_>>> {
+fn personal_messages<'r>(
+    schema: &Schema,
+    requests: &'r mut [LoggedRequest],
+) -> BTreeMap<TenantId, Vec<Slot<'r>>> {
+    let fields = PersonalFields::of(schema);
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
-    for LoggedRequest { tenant, request, response, events, .. } in requests {
-        let events = events.iter_mut().map(|(id, data)| (Some(*id), data));
-        for slot in events.chain([(None, request), (None, response)]) {
-            if may_be_sealed(slot.1) {
+    for LoggedRequest { tenant, method, request, response, events, .. } in requests {
+        let info = schema.methods.iter().find(|info| info.name == method);
+        let types = info.map_or(["", ""], |info| [info.request, info.response]).map(Stored::Body);
+        let events = events.iter_mut().map(|(id, data)| (Stored::Event(*id), data));
+        for slot in events.chain(types.into_iter().zip([request, response])) {
+            if needs_opening(fields, &slot) {
                 by_tenant.entry(*tenant).or_default().push(slot);
             }
         }

@@ -46,7 +46,7 @@ impl Context<'_> {
             Some(position) => of_service(settings, self.schema().name, position)?,
             None => settings,
         };
-        settings.isolated().map_err(|error| error.0)
+        settings.with_own_keyring(self.schema()).isolated().map_err(|error| error.0)
     }
 }
 

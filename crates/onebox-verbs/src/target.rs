@@ -141,6 +141,13 @@ impl Target {
         Ok(Target { at: vec![url], token: self.token.clone() })
     }
 
+    /// Returns a target whose [`Self::client`] reaches the node of [`Self::admin_address`]. Their
+    /// defaults differ.
+    pub(crate) fn of_same_node(&self, context: &Context<'_>) -> Result<Target, String> {
+        let data = context.settings()?.data.to_string_lossy().into_owned();
+        Ok(Target { at: vec![self.named()?.unwrap_or(data)], token: self.token.clone() })
+    }
+
     /// Returns the target of any verb, if `--at` or `ONEBOX_URL` names one.
     pub(crate) fn named_in(verb: &clap::ArgMatches) -> Option<Target> {
         if let Some((_, inner)) = verb.subcommand() {

@@ -17,7 +17,7 @@ import (
 var personSteps = []kind{
 	{name: "erase-person", run: erasePerson, weight: 5, needs: isTypeScript,
 		verbs: "person erase, person export, person status", overlaps: true},
-	{name: "add-keyring", run: addKeyring, weight: 2, verbs: "keyring activate"},
+	{name: "add-keyring", run: addKeyring, weight: 2, verbs: "keyring setup, keyring activate"},
 }
 
 // person is a row of the table members.
@@ -37,6 +37,8 @@ func addKeyring(w *world) {
 			w.heal()
 		}
 	}
+	// The verb must keep the keyring that the nodes have.
+	w.must("keyring setup")
 	w.must("keyring activate")
 	w.eraseWithReceipt(person{tenant: w.tenant(), id: w.load.Name("nobody")})
 }
@@ -110,6 +112,8 @@ func (w *world) exports(p person, hasName bool) func() error {
 func (w *world) eraseWithReceipt(p person) {
 	spare := w.must("keyring show").Out
 	receipt := w.must("person erase", p.id, "--tenant", p.tenant, "--yes").Out
+	w.Report.Check(report.PersonsErased, report.Expect(p.name == "" || !strings.Contains(receipt, p.name),
+		"the receipt has the name: %s", receipt))
 	w.require(os.WriteFile(w.Path("receipt"), []byte(receipt), 0o644))
 	key := regexp.MustCompile(`public key: (\S+)`).FindStringSubmatch(spare)
 	w.require(report.Expect(key != nil, "the keyring shows no public key: %s", spare))

@@ -120,7 +120,7 @@ fn a_cluster_without_encryption_adds_a_keyring_for_persons() {
     site.run("own", &grow).unwrap();
     create_acme(&server, 1);
     let receipt = site.run("own", "person erase 7 --tenant acme --yes --at data").unwrap();
-    assert!(receipt.contains("not covered: values from before the keyring"), "{receipt}");
+    assert!(receipt.contains("keyring active since"), "{receipt}");
     site.run("own", &format!("tenant move acme --to-partition 0 --at {}", server.address()))
         .unwrap();
     assert!(

@@ -18,6 +18,7 @@ mod method_options;
 mod migrated_persons;
 mod migrations;
 mod nodes;
+mod older_values;
 mod outer_variables;
 mod owners;
 mod personal;

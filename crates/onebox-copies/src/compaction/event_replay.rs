@@ -9,6 +9,8 @@ use onebox_replica::log::entry::Entry;
 use onebox_replica::log::record_kind::RecordKind;
 use onebox_service::compaction::StreamEvent;
 use onebox_service::keyspace::{self, EachRow, end_of_prefix};
+use onebox_service::person::Persons;
+use onebox_service::personal::{ErasedValues, PersonalFields, Respelling};
 use onebox_service::timer::PLATFORM_EVENT_ID_MIN;
 use onebox_service::version::{self, FIRST_VERSION};
 use onebox_service::{
@@ -141,6 +143,25 @@ impl<'s> EventReplay<'s> {
     }
 }
 
+/// Seals the personal values of a tenant's events as the state `keys` would seal them now.
+pub(super) fn respell(
+    service: &dyn Service,
+    keys: &dyn Keyspace,
+    tenant: TenantId,
+    events: &mut [StreamEvent],
+) -> Result<(), Fault> {
+    let fields = service.personal_fields();
+    let respelling = Respelling::of(fields, keys, ErasedValues::Comparable)?;
+    let Some((fields, respelling)) = fields.zip(respelling) else { return Ok(()) };
+    let persons = Persons::of(keys, tenant)?;
+    for event in events {
+        let name = fields.event_name(event.id()).unwrap_or_default();
+        let sealed = respelling.respell((&persons, keys), name, &[], event.data())?.message;
+        *event = StreamEvent::new(event.time(), event.version(), event.id(), sealed.into_owned());
+    }
+    Ok(())
+}
+
 /// Hides the rows of other tenants from scans, so that the fill of an index skips these tenants.
 struct OneTenant<'k> {
     space: &'k mut dyn KeyspaceMut,
@@ -201,20 +222,34 @@ pub struct TableDigest {
 
 /// Compares the rows of a tenant in all tables of the schema, and adds equal rows to `digest`.
 /// Returns the first difference. Index entries follow from the rows, so they are not compared.
+/// The leader seals older personal values without an event, so their spellings may differ.
 ///
 /// # Errors
-/// The fault of reading a row.
+/// The fault of reading a row, or of a missing keyring.
 pub fn compare_tables(
     schema: &Schema,
     tenant: TenantId,
     [expected, replayed]: [&dyn Keyspace; 2],
     digest: &mut TableDigest,
 ) -> Result<Option<RowDifference>, Fault> {
+    let fields = PersonalFields::of(schema);
+    let persons = Persons::of(expected, tenant)?;
     for table in schema.tables {
         let mut from = keyspace::key(tenant, table.id, 0, &());
         let to = end_of_prefix(from.clone());
         loop {
-            let (left, right) = (page(expected, &from, &to)?, page(replayed, &from, &to)?);
+            let (mut left, mut right) = (page(expected, &from, &to)?, page(replayed, &from, &to)?);
+            if let Some(fields) = fields.filter(|fields| fields.has(table.row)) {
+                // The sizes of the rows differ, so the pages can have different lengths.
+                let length = left.len().min(right.len()).max(1);
+                left.truncate(length);
+                right.truncate(length);
+                for ((_, one), (_, other)) in left.iter().zip(&mut right) {
+                    if fields.have_same_values((&persons, expected), table.row, [one, other])? {
+                        other.clone_from(one);
+                    }
+                }
+            }
             if left != right {
                 return Ok(Some(first_difference(table, &left, &right)));
             }

@@ -131,8 +131,8 @@ impl<'t> Transaction<'t> {
                 &mut |key, row| {
                     let mut is_affected = false;
                     fields.visit(table.row, row, &mut |it| {
-                        is_affected |=
-                            person_of(it.value).is_some_and(|it| erased[&id].contains(&it));
+                        let owner = person_of(it.value).or(it.person.map(str::to_owned));
+                        is_affected |= owner.is_some_and(|it| erased[&id].contains(&it));
                     });
                     if is_affected && !keys.contains(key) {
                         written = self.write_row(&rows, name, key);

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use onebox_service::personal::Sealer;
+use onebox_service::personal::{Sealer, Unnamed};
 use onebox_service::spec::Then;
 use onebox_service::{Failure, Fault, Keyspace, Service, keyspace};
 
@@ -16,10 +16,15 @@ pub(super) fn open_case(
 ) -> Result<bool, Fault> {
     let Some(fields) = service.personal_fields() else { return Ok(false) };
     let mut sealer = Sealer::new(fields, case.tenant);
-    case.request = sealer.open(space, &case.request)?.into_owned();
+    let info = service.schema().info(case.method);
+    let mut open = |name: &str, stored: &[u8]| -> Result<Vec<u8>, Fault> {
+        let hidden = sealer.hide_older(space, name, stored, Unnamed::Show)?;
+        Ok(sealer.open(space, &hidden)?.into_owned())
+    };
+    case.request = open(info.request, &case.request)?;
     for result in [&mut case.recorded, &mut case.got] {
         let Then::Returns { response, events } = result else { continue };
-        *response = sealer.open(space, response)?.into_owned();
+        *response = open(info.response, response)?;
         for event in events {
             let opened = fields.open_event(space, case.tenant, event.event, &event.bytes);
             event.bytes = or_stored(opened, &event.bytes)?;

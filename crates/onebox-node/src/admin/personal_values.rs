@@ -2,8 +2,9 @@
 //!
 //! Invariant: a verb uses no key of a person. Its copy of the keyring may lack an erasure.
 
-use onebox_service::personal::is_envelope;
-use onebox_service::{EventId, TenantId};
+use onebox_service::TenantId;
+use onebox_service::personal::{PersonalFields, Stored, may_be_sealed};
+use onebox_service::timer::AnyRequest;
 use prost::Message;
 
 use super::Operator;
@@ -17,17 +18,31 @@ use crate::peers::wire::RequestBody;
 /// The size at which a request ends. Its last message may exceed it.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// An encoded message, with its id if it is an event.
-pub type Slot<'m> = (Option<EventId>, &'m mut Vec<u8>);
+/// An encoded message with its type.
+pub type Slot<'m> = (Stored<'m>, &'m mut Vec<u8>);
+
+/// Returns true if a message can have a token, or a value from before its mark.
+#[must_use]
+pub fn needs_opening(fields: Option<&PersonalFields>, (kind, bytes): &Slot<'_>) -> bool {
+    may_be_sealed(bytes)
+        || fields.is_some_and(|fields| match *kind {
+            // The events of the platform contain requests.
+            Stored::Event(id) => fields.event_name(id).is_none_or(|name| fields.has(name)),
+            Stored::Row(name) | Stored::Body(name) => fields.has(name),
+        })
+}
 
 impl Operator<'_> {
-    /// Opens the personal values in requests, responses and the data of journals.
+    /// Opens the personal values in the requests of timers.
     ///
     /// # Errors
     /// The tenant has no leader, or the leader lacks the keyring.
-    pub fn open_bodies(&self, bodies: Vec<&mut Vec<u8>>) -> Result<(), String> {
-        let sealed = bodies.into_iter().filter(|body| is_envelope(body));
-        block_on(self.open_slots(sealed.map(|body| (None, body)).collect()))
+    pub fn open_requests(&self, requests: &mut [AnyRequest]) -> Result<(), String> {
+        let fields = PersonalFields::of(self.schema);
+        let names = Vec::from_iter(requests.iter().map(|it| it.name().to_owned()));
+        let slots =
+            names.iter().zip(requests).map(|(name, it)| (Stored::Body(name), &mut it.value));
+        block_on(self.open_slots(slots.filter(|slot| needs_opening(fields, slot)).collect()))
     }
 
     /// Opens messages from the log of a partition, in which their tenant had this id.
@@ -49,13 +64,14 @@ impl Operator<'_> {
             let mut targets = Vec::new();
             let mut bytes = 0;
             while bytes < BATCH_BYTES
-                && let Some((event, data)) = slots.pop()
+                && let Some((kind, data)) = slots.pop()
             {
                 bytes += data.len();
-                batch.messages.push(StoredMessage {
-                    event: event.map(|id| id.0),
-                    data: std::mem::take(data),
-                });
+                let (event, name) = match kind {
+                    Stored::Event(id) => (Some(id.0), String::new()),
+                    Stored::Row(name) | Stored::Body(name) => (None, name.to_owned()),
+                };
+                batch.messages.push(StoredMessage { event, data: std::mem::take(data), name });
                 targets.push(data);
             }
             let opened: StoredMessages =

@@ -5,6 +5,7 @@
 //!
 //! Invariant: an item has no personal value of another person.
 
+mod findings;
 mod log;
 mod state;
 
@@ -14,6 +15,7 @@ use onebox_admin::{PersonDataItem, PersonDataPage, PersonDataQuery};
 use onebox_gateway::AdminRequest;
 use onebox_service::{Outcome, person};
 
+use self::findings::Findings;
 use super::data::Page;
 use super::sql::frozen::Frozen;
 use super::{AdminApi, invalid};
@@ -55,9 +57,10 @@ impl AdminApi {
     }
 }
 
-fn response(page: Page<PersonDataItem>, next: Option<Place>) -> PersonDataPage {
+fn response(page: Page<PersonDataItem>, findings: Findings, next: Option<Place>) -> PersonDataPage {
     let next = next.map(|place| place.to_string());
-    PersonDataPage { items: page.items, searched: page.searched as u64, next, lacks_older: false }
+    let (items, searched) = (page.items, page.searched as u64);
+    findings.add_to(PersonDataPage { items, searched, next, ..PersonDataPage::default() })
 }
 
 impl Place {

@@ -28,7 +28,8 @@ impl AdminApi {
         let trace = self.partitions.first().tracer().find(id).ok_or_else(not_found)?;
         self.partitions.check_not_erased(&trace.tenant).await?;
         let service = &**self.partitions.service();
-        let mut found = describe(service, &self.formats, trace.method, &trace.bodies);
+        let bodies = without_personal_values(service, trace.method, &trace.bodies);
+        let mut found = describe(service, &self.formats, trace.method, &bodies);
         found.time = timestamp(trace.time);
         found.caller.clone_from(&trace.caller);
         Ok(found)
@@ -89,6 +90,25 @@ fn is_call(logged: &Logged<'_>, id: &str) -> bool {
     logged.record.kind == RecordKind::Call && logged.request() == id
 }
 
+/// Returns the full names of the request and the response, which are empty for an unknown method.
+fn types_of(service: &dyn Service, method: &str) -> (&'static str, &'static str) {
+    let info = service.schema().methods.iter().find(|info| info.name == method);
+    info.map_or(("", ""), |info| (info.request, info.response))
+}
+
+/// A trace can be older than a mark.
+fn without_personal_values(service: &dyn Service, method: &str, bodies: &Bodies) -> Bodies {
+    let (request, response) = types_of(service, method);
+    let blank = |name: &str, body: &[u8]| match service.personal_fields() {
+        Some(fields) => fields.blank(name, body).into_owned(),
+        None => body.to_vec(),
+    };
+    Bodies {
+        request: bodies.request.as_ref().map(|body| blank(request, body)),
+        outcome: bodies.outcome.clone().map(|outcome| outcome.map(|body| blank(response, &body))),
+    }
+}
+
 fn describe_logged(
     service: &dyn Service,
     formats: &Formats,
@@ -97,12 +117,15 @@ fn describe_logged(
 ) -> Outcome<RequestDetails> {
     let opener = view.opener()?;
     let Logged { record, private, .. } = logged;
-    let shown = |body: &[u8]| {
-        let clear = opener.open(Stored::Body(""), body).map_err(unreadable);
+    let (request, response) = types_of(service, record.method);
+    let shown = |name: &str, body: &[u8]| {
+        let clear = opener.open(Stored::Body(name), body).map_err(unreadable);
         clear.map(|clear| (clear.len() <= SHOWN_BODY_BYTES_MAX).then(|| clear.into_owned()))
     };
-    let bodies =
-        Bodies { request: shown(private.request)?, outcome: shown(private.response)?.map(Ok) };
+    let bodies = Bodies {
+        request: shown(request, private.request)?,
+        outcome: shown(response, private.response)?.map(Ok),
+    };
     let stored = private.events().take(PAGE_ITEMS_MAX).map(|it| (it.id, it.data));
     let mut found = describe(service, formats, record.method, &bodies);
     found.time = timestamp(logged.time);

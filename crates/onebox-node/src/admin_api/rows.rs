@@ -104,8 +104,15 @@ impl Selection {
                 (Direction::Backward, (self.prefix.clone(), after_first.min(end)))
             }
         };
-        scan_by_clear_values(&read.view, (self.table, &self.prefix), direction, range, each)
-            .map_err(refusal_of)
+        scan_by_clear_values(
+            read.schema,
+            &read.view,
+            (self.table, &self.prefix),
+            direction,
+            range,
+            each,
+        )
+        .map_err(refusal_of)
     }
 }
 

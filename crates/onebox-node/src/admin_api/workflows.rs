@@ -3,18 +3,15 @@
 use onebox_admin::{Run, RunPage, RunQuery};
 use onebox_replica::capabilities::workflows::{Journal, RunFilter, no_such_run};
 use onebox_service::Outcome;
-use onebox_service::personal::Stored;
+use onebox_service::personal::Unnamed;
 
 use super::limits::PAGE_ITEMS_MAX;
 use super::{TenantRead, invalid, unreadable};
 
 pub(super) fn show(read: &TenantRead, id: u64) -> Outcome<Run> {
-    let journal = Journal::read(&read.view, read.tenant, id).map_err(unreadable)?;
-    let Journal { mut run, mut entries, .. } = journal.ok_or_else(|| no_such_run(id))?;
-    let opener = read.opener()?;
-    for data in entries.iter_mut().map(|entry| &mut entry.data).chain([&mut run.response]) {
-        *data = opener.open(Stored::Body(""), data).map_err(unreadable)?.into_owned();
-    }
+    let marks = (read.opener()?.fields(), Unnamed::Hide);
+    let journal = Journal::read(&read.view, marks, read.tenant, id).map_err(unreadable)?;
+    let Journal { run, entries, .. } = journal.ok_or_else(|| no_such_run(id))?;
     Ok((read.formats.run)(&run, &entries))
 }
 

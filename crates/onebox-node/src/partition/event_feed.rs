@@ -509,7 +509,12 @@ impl FeedEvent {
             self.json
         );
         let (name, data) = (self.name.clone().into(), self.data.clone());
-        let sealed = may_be_sealed(&data).then(|| {
+        // A value from before its mark is clear, and an erasure must hide it, too.
+        let is_personal = handle
+            .service()
+            .personal_fields()
+            .is_some_and(|it| it.has_event(self.id) || it.event_name(self.id).is_none());
+        let sealed = (is_personal || may_be_sealed(&data)).then(|| {
             Box::new(SealedEvent { id: self.id.0, data: data.clone(), persons: Vec::new() })
         });
         CommittedEvent {

@@ -51,6 +51,6 @@ pub(crate) fn warn_of_public_keys(service: &dyn Service, rows: &dyn Keyspace) {
         && Sealing::read(rows) == Ok(Sealing::default())
     {
         WARNING.call_once(|| tracing::warn!("the schema has personal fields, but the node has no keyring, so no erasure reaches \
-                 its files and backups; create one before production (see docs/operate/persons.md)"));
+                 its files and backups; run `keyring setup` before production (see docs/operate/persons.md)"));
     }
 }

@@ -58,8 +58,8 @@ pub(crate) async fn open_messages(
     let view = TenantView::of(handle, tenant.unwrap_or(TenantId::DEFAULT))?;
     let task = erased::spawn_blocking(move || -> Outcome<StoredMessages> {
         let opener = view.opener()?;
-        let open = |StoredMessage { event, data }: &mut StoredMessage| -> Result<(), Fault> {
-            let kind = event.map_or(Stored::Body(""), |id| Stored::Event(EventId(id)));
+        let open = |StoredMessage { event, data, name }: &mut StoredMessage| -> Result<(), Fault> {
+            let kind = event.map_or(Stored::Body(name), |id| Stored::Event(EventId(id)));
             let clear =
                 if tenant.is_some() { opener.open(kind, data) } else { opener.blank(kind, data) };
             *data = clear?.into_owned();

@@ -42,6 +42,9 @@ pub(crate) struct StoredMessage {
     pub(crate) event: Option<u32>,
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) data: Vec<u8>,
+    /// The full name of a message that is no event, if it is known.
+    #[prost(string, tag = "3")]
+    pub(crate) name: String,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -68,6 +68,7 @@ pub fn serve(
         );
     }
     settings.check()?;
+    settings.check_keyring(&*service)?;
     Clocks::set_ahead(settings.clock_ahead_seconds);
     let http = Arc::new(OutgoingHttp::new(settings)?);
     let transports = Transports::open(settings)?;

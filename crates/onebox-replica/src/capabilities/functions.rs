@@ -3,11 +3,12 @@
 
 use onebox_service::function::parts::{self, LARGE_BUNDLE};
 use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
-use onebox_service::{Fault, Format, TenantId, format, version};
+use onebox_service::{Code, Fault, Format, TenantId, format, version};
 
+use super::persons::required_keyring;
 use super::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
-    Response, Room, RunsOn,
+    Response, Room, RunsOn, refuse,
 };
 use super::versions::Version;
 use crate::log::entry::RecordKind;
@@ -41,6 +42,9 @@ impl Command for FunctionCommand {
         let writer = leader.entry().writer;
         registry.admit(&self, &*writer.service, &writer.state)?.map_err(CommandError::Refused)?;
         let newest = super::migrations::pushes::admit(&mut leader.entry(), &registry, &after)?;
+        if self.verb() == Verb::Activate && registry.serving_module().is_some() {
+            admit_personal_fields(leader, &self)?;
+        }
         let mut entry = leader.begin_entry()?;
         entry.log(TenantId::PLATFORM, &self)?;
         if let (Verb::Activate, Some(newest)) = (self.verb(), newest)
@@ -48,8 +52,23 @@ impl Command for FunctionCommand {
         {
             entry.log(TenantId::PLATFORM, &Version(newest))?;
         }
-        Ok(Response::done(&Registry::read(&entry.writer.state)?))
+        // The first module of a partition can need the keyring, too.
+        let is_alone = leader.stable_members().is_some_and(|(_, members)| members.is_single());
+        required_keyring::activate_if_needed(&mut leader.entry(), is_alone)?;
+        Ok(Response::done(&Registry::read(&leader.entry().writer.state)?))
     }
+}
+
+fn admit_personal_fields(
+    leader: &mut impl LeaderContext,
+    push: &FunctionCommand,
+) -> Result<(), CommandError> {
+    let writer = leader.entry().writer;
+    let Some(pushed) = writer.service.pushed().filter(|_| push.module.service.is_some()) else {
+        return Ok(());
+    };
+    let code = pushed.service_of(&registry::code(&writer.state, push.module.id())?);
+    required_keyring::admit(leader, &*code.or_else(|why| refuse(Code::FailedPrecondition, why))?)
 }
 
 impl MessageRecord for FunctionCommand {

@@ -4,6 +4,8 @@
 //! [obsolete keys](obsolete_keys), which each holder of a keyring destroys.
 
 pub mod obsolete_keys;
+pub mod required_keyring;
+pub(super) mod row_sealing;
 
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::mutant;
@@ -11,12 +13,13 @@ use onebox_service::person::{self, PersonKeys, Sealing};
 use onebox_service::{Code, Fault, Format, Keyspace, PersonErased, TenantId, personal};
 use prost::Message;
 
-use self::obsolete_keys::ObsoleteKeys;
+use self::obsolete_keys::{ObsoleteKeys, UnlistedKeys};
 use super::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
     Response, Room, RunsOn, find_tenant, refuse,
 };
 use crate::log::entry::RecordKind;
+use crate::tenants::directory;
 use crate::writer::StateWriter;
 
 /// A command about a person, or about the keys of all persons.
@@ -141,6 +144,9 @@ impl PersonCommand {
     }
 
     fn erase(&self, leader: &mut impl LeaderContext) -> Result<PersonStatus, CommandError> {
+        if let Some(status) = self.erase_in_erased_tenant(leader)? {
+            return Ok(status);
+        }
         check_keyring(self.status(leader.entry().writer)?.keyring, self.keyring)?;
         let state = &leader.entry().writer.state;
         let tenant = find_tenant(state, &self.tenant)?;
@@ -149,6 +155,33 @@ impl PersonCommand {
         let entry = &mut leader.begin_entry()?;
         entry.log(tenant, &PersonErased { person: self.person.clone(), address })?;
         self.status(entry.writer)
+    }
+
+    /// `tenant erase --rows-only` leaves the tenant's values in the files, under the keys of persons.
+    fn erase_in_erased_tenant(
+        &self,
+        leader: &mut impl LeaderContext,
+    ) -> Result<Option<PersonStatus>, CommandError> {
+        let writer = leader.entry().writer;
+        let state = &writer.state;
+        if directory::erased_refusal(state, &self.tenant)?.is_none() {
+            return Ok(None);
+        }
+        let Some(keys) = sealing_keys(state)?.filter(|keys| !keys.encrypts_all()) else {
+            return Ok(None);
+        };
+        person::check_id(&self.person).map_err(CommandError::Refused)?;
+        check_keyring(keys.id(), self.keyring)?;
+        let address = keys.address(&self.tenant, &self.person);
+        let status = PersonStatus {
+            erased_at: None,
+            keyring: keys.id(),
+            activated_at: Sealing::read(state)?.activated_at,
+            has_personal_fields: personal::active_fields(&*writer.service, state)?.is_some(),
+        };
+        let entry = &mut leader.begin_entry()?;
+        entry.log(TenantId::PLATFORM, &UnlistedKeys::without_tenant(address))?;
+        Ok(Some(PersonStatus { erased_at: Some(entry.writer.open.time.0), ..status }))
     }
 
     fn activate(&self, leader: &mut impl LeaderContext) -> Result<(), CommandError> {

@@ -4,6 +4,7 @@
 //! active version or format can no longer open the state.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use onebox_service::attempt::Reply;
 use onebox_service::function::registry::Registry;
@@ -59,6 +60,8 @@ impl Command for ActivateVersion {
         leader
             .check_version_support(newest)
             .or_else(|why| refuse(Code::FailedPrecondition, why))?;
+        let service = Arc::clone(&leader.entry().writer.service);
+        super::persons::required_keyring::admit(leader, &*service)?;
         let mut entry = leader.begin_entry()?;
         // The first entry of a partition activates a version by itself, which can be a later one.
         let newest = newest.max(version::active(&entry.writer.state)?);

@@ -5,6 +5,7 @@ mod decisions;
 pub(super) mod monitor;
 mod reads;
 
+use onebox_service::personal::{Unnamed, active_fields};
 use onebox_service::{Code, Format};
 use prost::{Message, Oneof};
 
@@ -86,18 +87,21 @@ impl Command for WorkflowCommand {
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         let service = leader.entry().writer.service.schema().name;
         let time = leader.entry().writer.open.time.0;
-        let state = &leader.entry().writer.state;
+        let writer = leader.entry().writer;
+        let state = &writer.state;
+        let fields = active_fields(&*writer.service, state)?;
         match self.operation {
             Some(RunOperation::List(filter)) => {
                 let tenant = find_tenant(state, &self.tenant)?;
                 Ok(Response::done(&filter.list(state, tenant, LISTED_RUNS_MAX)?))
             }
             Some(RunOperation::Read(run)) => {
-                let journal = Journal::read(state, find_tenant(state, &self.tenant)?, run)?;
+                let tenant = find_tenant(state, &self.tenant)?;
+                let journal = Journal::read(state, (fields, Unnamed::Hide), tenant, run)?;
                 Ok(Response::done(&journal.ok_or_else(|| CommandError::Refused(no_such_run(run)))?))
             }
             Some(RunOperation::ReadUnfinished(from)) => {
-                Ok(Response::done(&JournalPage { time, ..from.page(state, service)? }))
+                Ok(Response::done(&JournalPage { time, ..from.page(state, service, fields)? }))
             }
             Some(RunOperation::Hold(begins)) => {
                 leader.hold_queue(if begins { HOLD_MICROS_MAX } else { 0 });

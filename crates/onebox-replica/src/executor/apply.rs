@@ -279,6 +279,7 @@ impl Executor {
     fn must_match(&self, record: &Record<'_>) -> bool {
         use RecordKind::{Call, Delivery, ImportRows, Migrate, Received, Refuse, Repair, Timer};
         !self.is_entry_partial
+            || record.kind == RecordKind::SealRows
             || matches!(
                 record.kind,
                 Call | Delivery | ImportRows | Migrate | Received | Refuse | Repair | Timer

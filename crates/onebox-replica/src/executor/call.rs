@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
-use onebox_service::personal::Sealer;
+use onebox_service::personal::{Sealer, Unnamed, blank_envelope};
 use onebox_service::pushed::{check_again, with_active};
 use onebox_service::table::INDEX_LOADING;
 use onebox_service::{
@@ -77,7 +77,8 @@ impl Executor {
             }
             (known, _) => known,
         };
-        if let Some(outcome) = known {
+        if let Some(mut outcome) = known {
+            self.hide_older_values(tenant, method, &mut outcome)?;
             return Ok(outcome);
         }
         if let Some(reply) = self.writer.slow_requests.reply_to(tenant_name, method_name, body) {
@@ -244,6 +245,38 @@ impl Executor {
         };
         self.writer.open.recorded = recorded;
         Ok(outcome)
+    }
+
+    /// Removes the values of erased persons from an outcome that was stored before their mark.
+    fn hide_older_values(
+        &self,
+        tenant: TenantId,
+        method: MethodId,
+        outcome: &mut ExecutionOutcome,
+    ) -> Result<(), Fault> {
+        let state = &self.writer.state;
+        let (fields, name) = with_active(&*self.writer.service, state, method, |it, id| {
+            (it.personal_fields(), it.schema().info(id).response)
+        })?;
+        let Some(mut sealer) = fields.map(|fields| Sealer::new(fields, tenant)) else {
+            return Ok(());
+        };
+        let mut hide = |name: &str, clear: &mut Vec<u8>| -> Result<bool, Fault> {
+            let Cow::Owned(hidden) = sealer.hide_older(state, name, clear, Unnamed::Show)? else {
+                return Ok(false);
+            };
+            *clear = blank_envelope(&hidden);
+            Ok(true)
+        };
+        if let ExecutionOutcome::NoEffect(Reply::Done { response, .. }) = outcome {
+            hide(name, response)?;
+        } else if let ExecutionOutcome::NoEffect(Reply::RefusedEarlier(refusal)) = outcome
+            && hide(refusal.kind, &mut refusal.detail)?
+        {
+            // The text can quote the values.
+            refusal.kind.clone_into(&mut refusal.message);
+        }
+        Ok(())
     }
 
     /// Returns the fingerprint to store. It omits personal fields, because it would confirm a guess

@@ -106,6 +106,8 @@ pub enum RecordKind {
     Repair = 45,
     /// Sets the key of the random values of `crypto`. `request` is an encoded `RandomKey`.
     SetRandomKey = 46,
+    /// Seals rows of a tenant from before a mark or a keyring. The record has only logged rows.
+    SealRows = 47,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -172,6 +174,9 @@ impl RecordKind {
             Unconfirmed => Properties { format: Format::V5, ..plain },
             Recover | BeginArchive => Properties { format: Format::V5, ..plain },
             SetRandomKey => Properties { format: Format::V6, ..plain },
+            SealRows => {
+                Properties { format: Format::V6, has_events: true, changes_tables: true, ..plain }
+            }
         }
     }
 

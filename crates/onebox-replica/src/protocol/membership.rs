@@ -46,6 +46,11 @@ const LAYOUT_ALL_LISTS: u8 = 1;
 const HEADER_BYTES: usize = 6;
 
 impl Membership {
+    /// Returns true if the partition has only one member.
+    pub(crate) fn is_single(&self) -> bool {
+        self.voters.len() == 1 && self.voters_outgoing.is_empty() && self.learners.is_empty()
+    }
+
     /// Returns a membership of these voters, without learners.
     pub fn of_voters(voters: impl IntoIterator<Item = PeerId>) -> Membership {
         let mut voters: Vec<u64> = voters.into_iter().map(|peer| peer.0).collect();

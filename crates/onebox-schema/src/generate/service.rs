@@ -189,8 +189,14 @@ fn personal_fields_text(model: &Model) -> String {
             message.public_full_name()
         );
     }
+    const ENTRIES: &str = "onebox_private::onebox_service::table::RowEntries";
+    let indexed = model.tables.iter().filter(|table| !table.indexes.is_empty());
+    let entries = String::from_iter(
+        indexed.map(|it| format!("{ENTRIES}::of::<{}>(),", model.rust_path(it.row.full_name()))),
+    );
     format!(
-        "fn personal_fields(&self) -> Option<&'static {TYPE}> {{\n\
+        "fn row_entries(&self) -> &'static [{ENTRIES}] {{\nconst {{ &[{entries}] }}\n}}\n\
+         fn personal_fields(&self) -> Option<&'static {TYPE}> {{\n\
          static FIELDS: ::std::sync::OnceLock<Option<&'static {TYPE}>> = \
          ::std::sync::OnceLock::new();\n\
          *FIELDS.get_or_init(|| {TYPE}::of(&SCHEMA)\

@@ -119,4 +119,8 @@ impl KeyspaceMut for Logging<'_> {
         self.add(DELETED_KEY, key);
         self.below.delete(key)
     }
+
+    fn expect(&mut self, key: &[u8]) {
+        self.below.expect(key);
+    }
 }

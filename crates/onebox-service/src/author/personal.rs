@@ -6,6 +6,7 @@
 //! Reading order: `fields` finds the values with the help of `descriptors` and `encoding`, `sealer`
 //! seals them for one request, `rows` guards the tables, and `handles` the bodies of workflows.
 //! `owners` lists the values that a request has met, from which `legacy` guesses undeclared owners.
+//! `older` and `respelling` concern the values from before a mark or a keyring.
 
 pub(crate) mod descriptors;
 pub(crate) mod encoding;
@@ -13,7 +14,9 @@ pub(crate) mod envelope;
 pub(crate) mod fields;
 pub(crate) mod handles;
 pub(crate) mod legacy;
+pub(crate) mod older;
 pub(crate) mod owners;
+pub(crate) mod respelling;
 pub(crate) mod rows;
 pub(crate) mod sealer;
 mod successors;

@@ -99,6 +99,12 @@ pub trait Service: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Returns the indexed tables of a service in Rust that has personal fields.
+    #[doc(hidden)]
+    fn row_entries(&self) -> &'static [crate::table::RowEntries] {
+        &[]
+    }
+
     /// Returns true if the log also stores the rows of each request, and followers run no `apply`.
     #[doc(hidden)]
     fn logs_rows(&self) -> bool {
@@ -209,6 +215,9 @@ macro_rules! forward_to_service {
         }
         fn personal_fields(&self) -> Option<&'static $crate::personal::PersonalFields> {
             self.service.personal_fields()
+        }
+        fn row_entries(&self) -> &'static [$crate::table::RowEntries] {
+            self.service.row_entries()
         }
         fn logs_rows(&self) -> bool {
             self.service.logs_rows()

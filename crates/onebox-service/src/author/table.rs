@@ -19,9 +19,10 @@ use prost::Message;
 pub use self::absence::{Absence, AbsentKey, lacks_field};
 pub(crate) use self::index::Index;
 use self::legacy::FormerTimes;
+pub use self::older_entries::OlderEntries;
 pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
+use self::spellings::Spellings;
 pub use self::spellings::{INDEX_LOADING, PERSONS_PER_VALUE_MAX};
-use self::spellings::{Speller, Spellings};
 use crate::author::tx::abort_with;
 use crate::storage::key_fields::{KeyFields, NULL, elements, has_null};
 use crate::storage::keyspace::{self, Bytes, Direction};
@@ -31,6 +32,7 @@ mod absence;
 mod index;
 pub mod inspection;
 pub(crate) mod legacy;
+mod older_entries;
 mod page;
 mod spellings;
 
@@ -265,12 +267,14 @@ impl Cursor {
                 to.clone_from(&from);
             }
         }
-        let space = if index.personal == 0 { None } else { read.lend_keyspace() };
-        let speller = space.map(|space| Speller::new(read, space, index));
+        let spellings = match index.personal {
+            0 => None,
+            _ => Spellings::of(read, index, &from[..prefix_bytes]).map(Box::new),
+        };
         Cursor {
             table: index.table,
             index: index.number,
-            spellings: speller.map(|it| Box::new(Spellings::of(&it, &from[..prefix_bytes]))),
+            spellings,
             from,
             to,
             direction: Direction::Forward,
@@ -398,7 +402,7 @@ pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
     if R::INDEXED {
         let mut primary = Vec::with_capacity(24);
         row.pack_key(&mut primary);
-        let old = read_row::<R>(rows, &|out| out.extend_from_slice(&primary));
+        let old = stored_row::<R>(rows, &primary);
         let stale = old.as_ref().map(|old| entries(rows, old, &primary)).unwrap_or_default();
         let fresh = entries(rows, row, &primary);
         let indexes = Indexes { table: R::NAME, infos: R::INDEXES, find: Index::of_row::<R> };
@@ -477,14 +481,34 @@ pub(crate) fn delete<R: Row>(rows: &mut Rows<'_>, key: &impl Key) {
     let mut primary = Vec::with_capacity(24);
     keyspace::pack_onto(key, &mut primary);
     if R::INDEXED {
-        let Some(old) = rows.get(R::TABLE, 0, &|out| out.extend_from_slice(&primary)) else {
-            return;
-        };
-        let stale = entries(rows, &decode::<R>(&old), &primary);
+        let Some(old) = stored_row::<R>(rows, &primary) else { return };
+        let stale = entries(rows, &old, &primary);
         let indexes = Indexes { table: R::NAME, infos: R::INDEXES, find: Index::of_row::<R> };
         indexes.replace_entries(rows, &primary, stale, Vec::new());
     }
     rows.delete_raw(R::TABLE, 0, &primary);
+}
+
+#[inline]
+fn stored_row<R: Row>(rows: &Rows<'_>, primary: &[u8]) -> Option<R> {
+    let mut row = None;
+    rows.with_stored_row(R::TABLE, primary, &mut |value| row = Some(decode(value)));
+    row
+}
+
+/// Computes the index entries of the encoded rows of one table.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub struct RowEntries {
+    pub(crate) table: u32,
+    pub(crate) entries: IndexEntries,
+}
+
+impl RowEntries {
+    /// Describes the table with rows of type `R`.
+    pub const fn of<R: Row>() -> RowEntries {
+        RowEntries { table: R::TABLE, entries: index_entries::<R> }
+    }
 }
 
 /// An index entry of a row.

@@ -15,7 +15,7 @@ use std::panic::resume_unwind;
 use crate::author::added_index::AddedIndex;
 use crate::author::context::{Context, RecordedEvents};
 use crate::author::personal::rows::{PersonalAccess, RowUser};
-use crate::author::table::{self, Key, Row};
+use crate::author::table::{self, Key, OlderEntries, Row};
 use crate::storage::keyspace::{self, Bytes, Direction, EachRow, PLATFORM_TABLE};
 use crate::storage::row_numbers::ID_COUNTER;
 use crate::storage::version::{self, FIRST_VERSION};
@@ -65,6 +65,11 @@ pub trait Read {
     /// Returns the stored rows if this reader looks up personal fields by their clear values.
     #[doc(hidden)]
     fn lend_keyspace(&self) -> Option<&dyn Keyspace> {
+        None
+    }
+    /// Returns `None` without personal fields.
+    #[doc(hidden)]
+    fn lend_older_entries(&self) -> Option<OlderEntries<'_>> {
         None
     }
 }
@@ -638,6 +643,13 @@ impl<'a> Rows<'a> {
         self.access.with_key((table, 0), field, |key, _| self.keyspace.expect(key));
     }
 
+    /// Passes a row to `found` in the spelling of its index entries.
+    #[inline]
+    pub(crate) fn with_stored_row(&self, table: u32, primary: &[u8], found: &mut dyn FnMut(&[u8])) {
+        let source: (&dyn Keyspace, _) = (&*self.keyspace, RowUser::Index);
+        self.access.with_value(source, (table, 0), &|out| out.extend_from_slice(primary), found);
+    }
+
     pub(crate) fn put_message<R: Row>(&mut self, row: &R) {
         let fields = |out: &mut Vec<u8>| row.pack_key(out);
         self.access.with_key((R::TABLE, 0), fields, |key, value| {
@@ -734,6 +746,9 @@ macro_rules! read_through {
             }
             fn lend_keyspace(&$self) -> Option<&dyn Keyspace> {
                 RowUser::$user.has_clear_values().then(|| $self.keyspace())
+            }
+            fn lend_older_entries(&$self) -> Option<OlderEntries<'_>> {
+                Some(OlderEntries { personal: $self.access.personal.as_ref()?, space: $keyspace })
             }
         }
     };

@@ -4,9 +4,12 @@
 //! After an error, the keyspace can contain writes of the failed request. The caller must undo
 //! these writes.
 
+use std::rc::Rc;
+
 use crate::author::context::unlimited;
 pub use crate::author::context::{BYTES_PER_COST, Context, RecordedEvents};
 use crate::author::logged_rows::{self, Logging};
+use crate::author::personal::rows::PersonalAccess;
 use crate::author::personal::sealer::AfterErasure;
 use crate::author::pushed::{active_schema, check_again, with_active};
 use crate::author::service::with_event_name;
@@ -16,7 +19,7 @@ use crate::platform::timer::Timer;
 use crate::runtime::function;
 use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::shape::Shape;
-use crate::runtime::personal::{self, PersonalFields};
+use crate::runtime::personal::{self, ErasedValues, PersonalFields, Respelling};
 pub use crate::runtime::read_access::with_reader;
 use crate::runtime::read_access::{self, with_reader_of};
 use crate::runtime::workflow::Wake;
@@ -25,8 +28,8 @@ use crate::values::budget::UNLIMITED;
 pub use crate::values::failure::Failure;
 use crate::values::failure::guarded;
 use crate::{
-    Code, EventId, Format, Keyspace, KeyspaceMut, MethodId, MethodInfo, Reader, Refusal, RowCounts,
-    Rows, Schema, Service, TenantId, Time, Tx, format,
+    Code, EventId, Fault, Format, Keyspace, KeyspaceMut, MethodId, MethodInfo, Reader, Refusal,
+    RowCounts, Rows, Schema, Service, TenantId, Time, Tx, format,
 };
 
 /// Runs the feature of a method and returns the encoded response. Replaces the contents of
@@ -83,8 +86,9 @@ pub fn execute_standby(
     })
     .ok()?;
     recorded.clear();
+    let personal = access_of_leader(fields, keyspace, context.tenant).ok()?;
     let (result, _) = shape.write(keyspace, &context.budget, |keyspace| {
-        transact(service, fields, keyspace, (context, Some(shape.version)), recorded, |tx| {
+        transact(service, personal, keyspace, (context, Some(shape.version)), recorded, |tx| {
             run_feature(service, (method, info), request, tx)
         })
     });
@@ -133,17 +137,21 @@ fn write<T>(
     work: impl FnOnce(&mut Tx<'_>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let shape = Shape::in_schema(service, schema, keyspace, context.tenant)?;
+    let personal = access_of_leader(fields, keyspace, context.tenant)?;
+    let respelling = personal.as_ref().and_then(|it| it.respelling.clone());
     let serve = |keyspace: &mut dyn KeyspaceMut, recorded: &mut RecordedEvents| match &shape {
-        None => transact(service, fields, keyspace, (context, None), recorded, work),
+        None => transact(service, personal, keyspace, (context, None), recorded, work),
         Some(shape) => shape.write(keyspace, &context.budget, |keyspace| {
-            transact(service, fields, keyspace, (context, Some(shape.version)), recorded, work)
+            transact(service, personal, keyspace, (context, Some(shape.version)), recorded, work)
         }),
     };
     let finish = |keyspace: &mut dyn KeyspaceMut, recorded: &RecordedEvents, newest_event| {
         let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
-        shape.as_ref().map_or(Ok(()), |shape| shape.finish(keyspace, events, newest_event))
+        let finish = |it: &Shape<'_>| it.finish(keyspace, events, newest_event, respelling.clone());
+        shape.as_ref().map_or(Ok(()), finish)
     };
-    if !service.logs_rows() || format::active(keyspace)? < Format::V4 {
+    let logs_rows = service.logs_rows() && format::active(keyspace)? >= Format::V4;
+    if !logs_rows && respelling.is_none() {
         let (result, newest_event) = serve(keyspace, recorded);
         let response = result?;
         return finish(keyspace, recorded, newest_event).map(|()| response);
@@ -151,11 +159,25 @@ fn write<T>(
     let mut logging = Logging::new(keyspace, usize::MAX);
     let (result, newest_event) = serve(&mut logging, recorded);
     let response = result?;
+    // A follower has no keys, so it can repeat only an `apply` that has met no outdated value.
+    let is_repeatable = || !logs_rows && respelling.as_ref().is_none_or(|it| !it.is_used());
+    if is_repeatable() && shape.is_none() {
+        return Ok(response);
+    }
     // Too many rows of a standby version end that version, and not the request.
     logging.bytes_max = room_for_rows(&logging.rows, context, recorded)?;
     finish(&mut logging, recorded, newest_event)?;
-    recorded.rows = Some(logging.rows);
+    recorded.rows = (logging.is_full || !is_repeatable()).then_some(logging.rows);
     Ok(response)
+}
+
+fn access_of_leader(
+    fields: Option<&'static PersonalFields>,
+    keyspace: &dyn Keyspace,
+    tenant: TenantId,
+) -> Result<Option<PersonalAccess>, Fault> {
+    let respelling = Respelling::of(fields, keyspace, ErasedValues::Emptied)?.map(Rc::new);
+    Ok(fields.map(|fields| PersonalAccess { respelling, ..personal::access(fields, tenant) }))
 }
 
 /// Returns the size that the logged rows may reach. The size of a log entry has a bound, and the
@@ -199,14 +221,14 @@ fn run_feature(
 /// Also returns [`Access::newest_event`].
 fn transact<T>(
     service: &dyn Service,
-    fields: Option<&'static PersonalFields>,
+    personal: Option<PersonalAccess>,
     keyspace: &mut dyn KeyspaceMut,
     (context, version): (&Context<'_>, Option<u32>),
     recorded: &mut RecordedEvents,
     work: impl FnOnce(&mut Tx<'_>) -> Result<T, Failure>,
 ) -> (Result<T, Failure>, (u32, EventId)) {
     let mut tx = Tx::new(service.schema().name, keyspace, context, version, recorded);
-    tx.set_personal(fields.map(|fields| personal::access(fields, context.tenant)));
+    tx.set_personal(personal);
     let mut result = guarded(|| {
         let response = work(&mut tx)?;
         match tx.finish() {
@@ -355,7 +377,7 @@ pub fn apply<'e>(
         apply_all(service, events.iter().copied(), keyspace, &access)
     })?;
     let events = events.into_iter().map(|(id, bytes)| (now, id, bytes));
-    shape.finish(keyspace, events, access.newest_event())
+    shape.finish(keyspace, events, access.newest_event(), None)
 }
 
 /// Writes the [logged rows](RecordedEvents::rows) of one request, instead of [`apply`].

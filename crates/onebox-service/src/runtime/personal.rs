@@ -2,24 +2,33 @@
 //! docs/internals/personal-data.md.
 //!
 //! `events` seals and opens the events of the platform, and `calls` the messages and outside calls
-//! with their results. `opener` serves the readers outside of requests.
+//! with their results. `opener` serves the readers outside of requests. `older` hides the values
+//! from before a mark, and `row_sealing` seals those in rows.
 
 mod calls;
 mod events;
+mod older;
 mod opener;
+mod row_sealing;
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
 pub use self::calls::{CallErased, open_call, open_for_destination};
+pub use self::older::{Unprotected, hide_in_request};
 pub use self::opener::{Opener, Stored, may_be_sealed};
+pub use self::row_sealing::{
+    RowSealing, SEALING_REPEAT_MICROS, SealingLimits, SealingProgress, SealingStep,
+};
 pub use crate::author::personal::envelope::{
     blank as blank_envelope, enclose, identity, is_envelope, open_envelope, open_fingerprint,
     open_stored, open_with_keys, sealed_field_numbers, tokens, without_header,
 };
 pub use crate::author::personal::fields::{PersonalFields, PersonalValue};
+pub use crate::author::personal::older::Unnamed;
 pub use crate::author::personal::owners::OWNERS_MAX;
+pub use crate::author::personal::respelling::{ErasedValues, Respelled, Respelling};
 use crate::author::personal::rows::PersonalAccess;
 use crate::author::personal::sealer::AfterErasure;
 pub use crate::author::personal::sealer::{SEALING_BYTES_MAX, Sealer};
@@ -101,7 +110,8 @@ impl PersonalFields {
 
 pub(super) fn access(fields: &'static PersonalFields, tenant: TenantId) -> PersonalAccess {
     let sealer = Rc::new(RefCell::new(Sealer::new(fields, tenant)));
-    PersonalAccess { sealer, seal_event: events::seal_recorded, allows_clear_values: false }
+    let seal_event = events::seal_recorded;
+    PersonalAccess { sealer, seal_event, allows_clear_values: false, respelling: None }
 }
 
 /// Returns a request as its feature receives it.
@@ -118,7 +128,12 @@ pub(super) fn open_request<'r>(
         if has_fields && Wake::of(request).is_none() {
             sealer.require_format(space)?;
         }
-        let clear = sealer.open(space, request)?;
+        let is_timer = tx.planned.is_some();
+        let hidden = is_timer.then(|| sealer.hide_older(space, name, request, Unnamed::Show));
+        let clear = match hidden.transpose()? {
+            Some(Cow::Owned(hidden)) => Cow::Owned(sealer.open(space, &hidden)?.into_owned()),
+            Some(Cow::Borrowed(_)) | None => sealer.open(space, request)?,
+        };
         sealer.note(name, &clear);
         // Such a request brings no new value, and its refusal would stop the work for everybody.
         if sealer.fields.declares_owners && *sealer.fields.blank(name, &clear) == *clear {

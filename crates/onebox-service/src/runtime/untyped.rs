@@ -75,8 +75,10 @@ fn indexes(table: &TableInfo) -> Indexes<impl Fn(u32) -> Index> {
     Indexes { table: table.name, infos: table.indexes, find: move |it| Index::of(table, it) }
 }
 
-fn stored_entries(read: &dyn Read, table: &dyn Table, primary: &[u8]) -> Option<Vec<Entry>> {
-    Some(entries(read, table.info(), &table.keys(&get(read, table.info(), 0, primary)?)))
+fn stored_entries(rows: &Rows<'_>, table: &dyn Table, primary: &[u8]) -> Option<Vec<Entry>> {
+    let mut keys = None;
+    rows.with_stored_row(table.info().id, primary, &mut |row| keys = Some(table.keys(row)));
+    Some(entries(rows, table.info(), &keys?))
 }
 
 fn entries(read: &dyn Read, table: &TableInfo, keys: &RowKeys) -> Vec<Entry> {

@@ -9,6 +9,7 @@
 
 mod keys;
 mod kind;
+mod spelling;
 mod token;
 mod tree;
 

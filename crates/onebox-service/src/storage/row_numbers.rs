@@ -134,6 +134,8 @@ row_numbers! {
     REPAIR_NAME = 96 => Moves, Deleted, FreeText, Skipped, Free, Dropped;
     /// The time of the erasure of each erased person, by id.
     ERASED_PERSON = 85 => Moves, Deleted, Impersonal, Skipped, Free, Kept;
+    /// The progress of the sealing of the rows from before a mark or a keyring.
+    ROW_SEALING = 98 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 

@@ -1,14 +1,18 @@
-//! `keyring`: creates, activates, shows and rotates the keyring, and verifies receipts.
+//! `keyring`: sets up, creates, activates, shows and rotates the keyring, and verifies receipts.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-use onebox_node::Keyring;
+use onebox_node::directory::own_keyring;
+use onebox_node::{Keyring, Settings};
+use onebox_service::Edition;
 use onebox_tools::{erasure, persons};
 use serde_json::{Value, json};
 
-use crate::context::Context;
+use crate::context::{Context, command_name, read_settings};
 use crate::target::Target;
 use crate::terminal::{Form, print};
+use crate::values;
 
 /// Manages the keys that encrypt the data of tenants and persons
 #[derive(clap::Args)]
@@ -20,6 +24,12 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Action {
+    /// Creates a master key and a keyring for personal fields, which the node finds by itself
+    Setup {
+        /// Data directory of the node; the keys go beside it, into DIR-keys [default: ./data]
+        #[arg(long, value_name = "DIR", value_parser = values::path())]
+        data: Option<PathBuf>,
+    },
     /// Creates the keyring of a new cluster
     Create {
         /// Seals only personal fields; also for a cluster that began without a keyring
@@ -46,6 +56,15 @@ enum Action {
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (schema, settings) = (context.schema(), context.settings()?);
     let text = match &arguments.action {
+        Action::Setup { data } => {
+            let own = read_settings(None)?;
+            // The error at the start of one of several services names the folder of that service.
+            let own = match data {
+                Some(data) => Settings { data: data.clone(), ..own },
+                None => context.own_settings(own)?,
+            };
+            describe_setup(context, &own_keyring::set_up(schema, own).map_err(|it| it.0)?)
+        }
         Action::Create { persons_only: true } => format!(
             "created {}\nCopy it to all nodes, and keep a copy. Without it, all personal fields \
              are lost.\nRestart each node with it, and then run `keyring activate`.\n",
@@ -83,6 +102,25 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Verify { receipt, public_key } => verify(receipt, public_key)?,
     };
     print(&text).map(|()| ExitCode::SUCCESS)
+}
+
+fn describe_setup(context: &Context<'_>, settings: &Settings) -> String {
+    let Settings { keyring, master_key, .. } = settings;
+    let activate = format!("`{} keyring activate`", command_name(&*context.service));
+    let activation = match context.schema().edition() {
+        Edition::E2026 => format!("and run {activate}"),
+        Edition::E2027 => "which activates the keyring".to_owned(),
+    };
+    format!(
+        "the keyring is in {keyring}\n\
+         Keep a spare copy of the keyring and its master key. Without them, all personal values \
+         are lost.\n\
+         A single node: start or restart it, {activation}.\n\
+         A cluster: copy the folder beside the data directory of each node, as DIR-keys, before \
+         its first start. If the cluster runs already, restart each node and run {activate}.\n\
+         A command with another data directory needs these variables:\n  \
+         ONEBOX_KEYRING={keyring} ONEBOX_MASTER_KEY={master_key}\n"
+    )
 }
 
 fn verify(path: &str, key: &str) -> Result<String, String> {

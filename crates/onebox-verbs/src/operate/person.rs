@@ -3,6 +3,7 @@
 mod erase;
 mod export;
 mod status;
+mod survey;
 
 use std::process::ExitCode;
 

@@ -74,7 +74,7 @@ fn list(
         // The id of a timer follows from its stored request.
         let mut requests =
             Vec::from_iter(list.timers.iter().map(|it| it.request.clone().unwrap_or_default()));
-        operator.open_bodies(requests.iter_mut().map(|it| &mut it.value).collect())?;
+        operator.open_requests(&mut requests)?;
         for (timer, clear) in list.timers.iter().zip(&requests) {
             match arguments.json {
                 true => lines += &format!("{}\n", to_json(&catalogue, timer, clear)),

@@ -141,9 +141,7 @@ impl Runs<'_, '_> {
     }
 
     fn show(&self, id: u64, form: Form) -> Result<(), String> {
-        let Journal { mut run, mut entries, .. } = self.send(RunOperation::Read(id))?;
-        let data = entries.iter_mut().map(|entry| &mut entry.data);
-        self.operator()?.open_bodies(data.chain([&mut run.response]).collect())?;
+        let Journal { run, entries, .. } = self.send(RunOperation::Read(id))?;
         let described = (onebox_web::formats(self.context.schema()).run)(&run, &entries);
         // A run in Rust stores no edition, because its rules are the same in both.
         let is_legacy = run.edition == 0

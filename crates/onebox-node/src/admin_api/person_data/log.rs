@@ -1,5 +1,6 @@
 //! Searches the requests and the events of a tenant for the data of a person, the newest first.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::time::Instant;
 
@@ -11,6 +12,7 @@ use onebox_service::{Code, Fault, Outcome, Refusal, Schema};
 use onebox_store::LogIndex;
 use serde_json::json;
 
+use super::findings::{Findings, Neighbours};
 use super::{Place, response};
 use crate::admin_api::backward_log::{BackwardLog, Logged};
 use crate::admin_api::data::{Page, event, timestamp};
@@ -23,6 +25,7 @@ struct Search {
     formats: Formats,
     person: String,
     page: Page<PersonDataItem>,
+    findings: Findings,
     /// The encoded size of the items.
     bytes: usize,
     /// The entry of the last record. A page ends only between two entries.
@@ -46,6 +49,7 @@ pub(super) async fn search(
         formats: api.formats.clone(),
         person,
         page: Page::default(),
+        findings: Findings::default(),
         bytes: 0,
         entry: LogIndex(0),
     };
@@ -61,7 +65,7 @@ pub(super) async fn search(
         if let Some(LogIndex(entry)) =
             unread.or(log.unread().filter(|_| began.elapsed() > LOG_SEARCH_TIME_MAX))
         {
-            return Ok(response(search.page, Some(Place::Log { stay, entry })));
+            return Ok(response(search.page, search.findings, Some(Place::Log { stay, entry })));
         }
     }
     if log.lacks_entries() && !log.is_given_up() {
@@ -70,7 +74,10 @@ pub(super) async fn search(
         return Err(Refusal::platform(Code::Unavailable, message));
     }
     let next = stay.checked_sub(1).map(|stay| Place::Log { stay, entry: u64::MAX });
-    Ok(PersonDataPage { lacks_older: log.lacks_entries(), ..response(search.page, next) })
+    Ok(PersonDataPage {
+        lacks_older: log.lacks_entries(),
+        ..response(search.page, search.findings, next)
+    })
 }
 
 impl Search {
@@ -99,12 +106,25 @@ impl Search {
             time: Some(timestamp(*time)),
             data,
         };
+        let mut named = BTreeSet::new();
+        if let Some(fields) = opener.fields() {
+            for stored in private.events() {
+                named.extend(
+                    fields.persons(fields.event_name(stored.id).unwrap_or(""), stored.data),
+                );
+            }
+        }
+        let (reader, neighbours) =
+            ((opener, &self.person[..]), Neighbours::of(&named, &self.person));
         for stored in Vec::from_iter(private.events()).into_iter().rev() {
-            if let Some(own) =
-                opener.open_for(&self.person, Stored::Event(stored.id), stored.data)?
+            let kind = Stored::Event(stored.id);
+            self.findings.count(reader, ("event", neighbours), kind, stored.data)?;
+            if let Some(own) = opener.open_for(&self.person, kind, stored.data)?
                 && let Some(event) = event(&self.formats, stored.id, &own)
             {
                 self.bytes += own.len();
+                let name = opener.fields().and_then(|it| it.event_name(stored.id));
+                self.findings.add_examples(opener, name.unwrap_or(""), &own);
                 self.page.items.push(item("event", event.r#type, event.data));
             }
         }
@@ -117,6 +137,7 @@ impl Search {
         for (kind, name, body) in
             [("response", response, private.response), ("request", request, private.request)]
         {
+            self.findings.count(reader, (kind, neighbours), Stored::Body(name), body)?;
             if let Some(own) = opener.open_for(&self.person, Stored::Body(name), body)? {
                 let data = match method {
                     Some(_) => (self.formats.body)(name, &own),

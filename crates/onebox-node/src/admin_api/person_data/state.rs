@@ -1,11 +1,12 @@
 //! Searches the tables, the timers and the runs of a tenant for the data of a person.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use onebox_admin::{PersonDataItem, PersonDataPage};
 use onebox_replica::capabilities::workflows::RunFilter;
 use onebox_service::delivery_rows::DeliveryRow;
-use onebox_service::journal::{EntryKind, Run};
+use onebox_service::journal::Run;
 use onebox_service::personal::{Opener, Stored};
 use onebox_service::row_treatment::Export;
 use onebox_service::timer::{self, TimerId};
@@ -13,6 +14,7 @@ use onebox_service::workflow::Wake;
 use onebox_service::{Fault, Keyspace, Outcome, keyspace, row_numbers};
 use serde_json::{Value, json};
 
+use super::findings::{Findings, Neighbours};
 use super::{Place, Section, response};
 use crate::admin_api::data::{Page, head_of, parse_hex};
 use crate::admin_api::{TenantRead, rejected, unreadable};
@@ -22,13 +24,15 @@ struct Search<'s> {
     opener: Opener<'s>,
     person: String,
     page: Page<PersonDataItem>,
+    findings: Findings,
 }
 
 pub(super) fn search(
     read: &TenantRead,
     (person, from): (String, Section),
 ) -> Outcome<PersonDataPage> {
-    let mut search = Search { read, opener: read.opener()?, person, page: Page::default() };
+    let (page, findings) = Default::default();
+    let mut search = Search { read, opener: read.opener()?, person, page, findings };
     if search.opener.fields().is_none() {
         return Err(rejected(
             "the schema marks no field as personal; see docs/build/personal-data.md",
@@ -39,7 +43,7 @@ pub(super) fn search(
         Section::Timers { id } => search.timers(TimerId(id)),
         Section::Runs { before } => search.runs(before),
     };
-    Ok(response(search.page, Some(next.map_err(unreadable)?)))
+    Ok(response(search.page, search.findings, Some(next.map_err(unreadable)?)))
 }
 
 /// Returns the beginning of the next section that a kind of platform row declares, or of the log.
@@ -66,7 +70,8 @@ impl Search<'_> {
         let mut added = Ok(());
         read.view.scan(&first.min(end.clone()), &end, &mut |key, row| {
             self.page.admit(&key[head.len()..], row.len())?;
-            added = self.opener.open_for(&self.person, Stored::Row(table.row), row).map(|own| {
+            added = self.own("row", Neighbours::Nobody, Stored::Row(table.row), row).map(|own| {
+                own.iter().for_each(|it| self.findings.add_examples(&self.opener, table.row, it));
                 self.add("row", table.name, own.map(|it| (read.formats.body)(table.row, &it)));
             });
             if added.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -88,7 +93,7 @@ impl Search<'_> {
                 return ControlFlow::Break(());
             }
             let name = request.name();
-            match self.opener.open_for(&self.person, Stored::Body(name), &request.value) {
+            match self.own("timer", Neighbours::Nobody, Stored::Body(name), &request.value) {
                 Ok(_) if Wake::of(&request.value).is_some() => {}
                 Ok(own) => self.add("timer", name, own.map(|it| (read.formats.body)(name, &it))),
                 Err(fault) => {
@@ -118,22 +123,38 @@ impl Search<'_> {
     }
 
     /// Returns a run with only those data of its entries that concern the person, if it has any.
-    fn own_journal(&self, mut run: Run) -> Result<Option<Value>, Fault> {
+    fn own_journal(&mut self, mut run: Run) -> Result<Option<Value>, Fault> {
         // Only the sealed form of an entry names the persons of its values.
         let mut entries = run.journal(&self.read.view, self.read.tenant)?;
+        let fields = self.opener.fields().expect("the search has checked the schema");
+        let names = fields.types_in_journal(&run.workflow, &entries);
+        let named =
+            names.iter().zip(&entries).flat_map(|(name, it)| fields.persons(name, &it.data));
+        let neighbours = Neighbours::of(&BTreeSet::from_iter(named), &self.person);
         let mut is_own = false;
         let mut open = |name: &str, data: &mut Vec<u8>| -> Result<(), Fault> {
-            let own = self.opener.open_for(&self.person, Stored::Body(name), data)?;
+            let own = self.own("run", neighbours, Stored::Body(name), data)?;
             is_own |= own.is_some();
             *data = own.unwrap_or_default();
             Ok(())
         };
-        for entry in &mut entries {
-            let name = if entry.kind() == EntryKind::Start { &run.workflow } else { &entry.name };
+        for (name, entry) in names.iter().zip(&mut entries) {
             open(name, &mut entry.data)?;
         }
-        open("", &mut run.response)?;
+        open(fields.type_of_result(&run), &mut run.response)?;
         Ok(is_own.then(|| json!((self.read.formats.run)(&run, &entries))))
+    }
+
+    /// Counts the unprotected values of a message, and returns the part that concerns the person.
+    fn own(
+        &mut self,
+        kind: &'static str,
+        neighbours: Neighbours,
+        stored: Stored<'_>,
+        bytes: &[u8],
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        self.findings.count((&self.opener, &self.person), (kind, neighbours), stored, bytes)?;
+        self.opener.open_for(&self.person, stored, bytes)
     }
 
     fn add(&mut self, kind: &str, name: &str, data: Option<Value>) {

@@ -31,6 +31,7 @@ use onebox_service::delivery_rows::{ACTIVE, DeliveryRow};
 use onebox_service::kafka::{Consumer, FetchedRecords};
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::outside_call::{CallQueue, EndpointCalled};
+use onebox_service::personal::PersonalFields;
 use onebox_service::{Address, Fault, Keyspace, Refusal, Service, TenantId, Time};
 use onebox_store::state::{SeenWrites, View};
 
@@ -193,6 +194,7 @@ pub struct Dispatcher {
     config: DispatcherConfig,
     service: &'static str,
     followed: &'static [(&'static str, &'static str)],
+    personal: Option<&'static PersonalFields>,
     /// The newest tenant that follows the other services.
     last_tenant: TenantId,
     /// The tenant before the first one of this partition.
@@ -259,6 +261,7 @@ struct TaskContext<'c> {
     config: DispatcherConfig,
     wait_ms: u32,
     followed: &'static [(&'static str, &'static str)],
+    personal: Option<&'static PersonalFields>,
 }
 
 impl TaskContext<'_> {
@@ -289,6 +292,7 @@ impl Dispatcher {
             no_tenant,
             service: service.schema().name,
             followed: service.followed_events(),
+            personal: service.personal_fields(),
             last_tenant: no_tenant,
             seen: SeenWrites::default(),
             search_at: 0,
@@ -309,13 +313,15 @@ impl Dispatcher {
         self.calls.set_log_time(time.0);
     }
 
-    /// Takes the followed events of a pushed service from the state of the next poll.
+    /// Takes the followed events and the marks of a pushed service from the state of the next poll.
     ///
     /// # Errors
     /// The fault of reading a row.
     pub fn follow_pushes(&mut self, service: &dyn Service, state: &View) -> Result<(), Fault> {
         let Some(pushed) = service.pushed() else { return Ok(()) };
-        let followed = pushed.active(state)?.followed_events();
+        let active = pushed.active(state)?;
+        self.personal = active.personal_fields();
+        let followed = active.followed_events();
         if std::mem::replace(&mut self.followed, followed) != followed {
             self.last_tenant = self.no_tenant;
         }
@@ -347,7 +353,7 @@ impl Dispatcher {
         self.find_tenants(now, state)?;
         self.find_active_rows(now, state)?;
         self.search_at = now + IDLE_SEARCH_INTERVAL;
-        self.calls.poll(now, state, (self.service, self.config), perform)?;
+        self.calls.poll(now, state, (self.service, self.config), self.personal, perform)?;
         let mut replacements = Vec::new();
         for (kind, Queue { tasks, slots, alarms }) in &mut self.queues {
             let is_parallel = *kind == TaskKind::ParallelWebhook;
@@ -363,6 +369,7 @@ impl Dispatcher {
                         own: Address::new(self.service, tenant),
                         config: self.config,
                         followed: self.followed,
+                        personal: self.personal,
                         wait_ms: if is_crowded { 0 } else { WAIT_MS },
                     };
                     match crate::is_removed(state, id.tenant)? {

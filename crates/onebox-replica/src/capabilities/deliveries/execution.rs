@@ -241,7 +241,9 @@ fn receive(
         let request_hash = super::request_hash(&message.request, message.sent_at);
         let row =
             is_own.then(|| MessageSent::get(&entry.writer.state, tenant, &(&outbox_name, number)));
-        let row = row.transpose()?.flatten().unwrap_or_default();
+        let mut row = row.transpose()?.flatten().unwrap_or_default();
+        let fields = personal::active_fields(&*entry.writer.service, &entry.writer.state)?;
+        personal::hide_in_request(fields, &entry.writer.state, tenant, &mut row.request)?;
         let incoming = Incoming {
             tenant,
             tenant_name,

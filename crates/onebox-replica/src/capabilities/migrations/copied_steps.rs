@@ -1,4 +1,5 @@
-//! Logs the steps of a script's migration as their writes, so that only the leader runs the script.
+//! Logs the steps of a migration as their writes, so that only the leader runs a script, and needs the
+//! keys of persons.
 //!
 //! Invariant: a step writes no more bytes than a request may. The leader shortens a larger one.
 
@@ -11,7 +12,9 @@ use crate::limits::{SCRIPT_STEP_BYTES_MAX, SCRIPT_STEP_ITEMS_MAX};
 
 /// Returns true if the log has the writes of the tenants' steps, instead of the steps.
 pub(super) fn are_used(entry: &EntryContext<'_>) -> Result<bool, Fault> {
-    Ok(entry.writer.service.logs_rows() && entry.writer.active_format()? >= Format::V5)
+    let (service, format) = (&entry.writer.service, entry.writer.active_format()?);
+    Ok((service.logs_rows() && format >= Format::V5)
+        || (service.personal_fields().is_some() && format >= Format::V6))
 }
 
 /// Executes and logs a step or its beginning, and returns the number of its rows or events.

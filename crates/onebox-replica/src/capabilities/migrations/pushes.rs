@@ -41,7 +41,7 @@ pub(crate) fn admit(
     Ok(Some(pushes::last_version_before_migration(&*next, active)))
 }
 
-fn has_events(entry: &mut EntryContext<'_>) -> Result<bool, Fault> {
+pub(crate) fn has_events(entry: &mut EntryContext<'_>) -> Result<bool, Fault> {
     for tenant in directory::ids(&entry.writer.state)?.after(TenantId::PLATFORM) {
         if last_event(entry, tenant)? > 0 {
             return Ok(true);

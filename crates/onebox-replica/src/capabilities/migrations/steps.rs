@@ -4,7 +4,7 @@ use onebox_service::attempt::Reply;
 use onebox_service::execute::{Context, Failure, RecordedEvents};
 use onebox_service::migration::progress::{EventPosition, TenantProgress};
 use onebox_service::migration::step::{self, Action, Step};
-use onebox_service::{Fault, MethodId, TenantId, Time};
+use onebox_service::{Fault, FaultKind, MethodId, TenantId, Time};
 use prost::Message;
 
 use super::comparison::Comparison;
@@ -96,6 +96,7 @@ pub(super) fn take_step_with_positions(
     let savepoint = entry.writer.state.savepoint();
     let mut problem = match log_watched(entry, tenant, &action, positions) {
         Ok(rows) => return Ok(rows),
+        Err(Failure::Fault(fault)) if fault.kind == FaultKind::Keyring => fault.to_string(),
         Err(Failure::Fault(fault)) => return Err(fault),
         Err(Failure::Bug(message)) => message,
         Err(Failure::Refused(refusal)) => refusal.message,

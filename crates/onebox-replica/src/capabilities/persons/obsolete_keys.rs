@@ -66,6 +66,13 @@ struct UnlistedKey {
     address: u64,
 }
 
+impl UnlistedKeys {
+    /// Lists a key whose tenant is erased, so that no row can wait for the list.
+    pub(super) fn without_tenant(KeyAddress(address): KeyAddress) -> UnlistedKeys {
+        UnlistedKeys { keys: vec![UnlistedKey { tenant: PLATFORM.0, address }] }
+    }
+}
+
 impl ObsoleteKeys {
     pub(super) fn read(committed: &dyn Keyspace, after: u64) -> Result<ObsoleteKeys, Fault> {
         let [from, to] = [1, 1 + READ_KEYS_MAX]

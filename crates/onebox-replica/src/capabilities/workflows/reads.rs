@@ -6,7 +6,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::{Entry, OpenRun, Run, RunState};
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
 use onebox_service::message::{MessageSent, Outbox};
-use onebox_service::personal::open_stored;
+use onebox_service::personal::{PersonalFields, Sealer, Unnamed, open_stored};
 use onebox_service::timer::TimerId;
 use onebox_service::{Address, Code, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
@@ -206,9 +206,17 @@ impl Journal {
     ///
     /// # Errors
     /// The fault of reading a row.
-    pub fn read(space: &dyn Keyspace, tenant: TenantId, id: u64) -> Result<Option<Journal>, Fault> {
+    pub fn read(
+        space: &dyn Keyspace,
+        (fields, unnamed): (Option<&'static PersonalFields>, Unnamed),
+        tenant: TenantId,
+        id: u64,
+    ) -> Result<Option<Journal>, Fault> {
         let Some(mut run) = Run::get(space, tenant, &id)? else { return Ok(None) };
         let mut entries = run.journal(space, tenant)?;
+        if let Some(fields) = fields {
+            Sealer::new(fields, tenant).hide_in_run(space, (&mut run, &mut entries), unnamed)?;
+        }
         for data in entries.iter_mut().map(|entry| &mut entry.data).chain([&mut run.response]) {
             *data = open_stored(space, tenant, std::mem::take(data))?;
         }
@@ -244,6 +252,7 @@ impl JournalCursor {
         self,
         space: &dyn Keyspace,
         service: &str,
+        fields: Option<&'static PersonalFields>,
     ) -> Result<JournalPage, CommandError> {
         let (mut page, mut bytes) = (JournalPage { next: self, ..JournalPage::default() }, 0);
         let mut examined = 0;
@@ -254,8 +263,9 @@ impl JournalCursor {
             }
             for id in unfinished(space, tenant, page.next.run)? {
                 if self.selects(space, tenant, id)? {
-                    let journal =
-                        Journal::read(space, tenant, id)?.expect("an index entry has its run");
+                    // A check runs the code on these journals.
+                    let journal = Journal::read(space, (fields, Unnamed::Show), tenant, id)?;
+                    let journal = journal.expect("an index entry has its run");
                     bytes += journal.encoded_len();
                     page.journals.push(journal);
                 }

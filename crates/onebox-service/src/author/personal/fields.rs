@@ -27,6 +27,8 @@ pub struct PersonalFields {
     kinds: BTreeSet<String>,
     /// The short names of the personal fields in indexes, and whether such an index is unique.
     indexed: BTreeSet<(&'static str, bool)>,
+    /// The highest `personal_since`.
+    pub(super) newest_mark: u32,
     /// The full name of each generated message, by the name of its Rust type.
     rust_types: OnceLock<BTreeMap<&'static str, &'static str>>,
 }
@@ -111,10 +113,13 @@ impl PersonalFields {
                 indexed.extend(index.fields.iter().map(|field| (field.name, is_unique)));
             }
         }
+        let all = declared.messages.values().flat_map(BTreeMap::values);
+        let newest_mark = all.map(|field| field.personal_since).max().unwrap_or(0);
         (!personal.is_empty()).then_some(PersonalFields {
             declares_owners,
             kinds,
             indexed,
+            newest_mark,
             declared,
             personal,
             events,

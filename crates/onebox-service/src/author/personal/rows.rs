@@ -10,6 +10,7 @@ use std::rc::Rc;
 
 use super::fields::{PersonalFields, PersonalValue};
 use super::handles::other_owner;
+use super::respelling::Respelling;
 use super::sealer::{AfterErasure, Sealer};
 use crate::person::{self, FIRST_KIND, MARK, is_sealed, kind_and_id, owner_of_value};
 use crate::storage::keyspace;
@@ -27,6 +28,8 @@ pub(crate) struct PersonalAccess {
     pub(crate) seal_event: SealEvent,
     /// Skips the check of rows until the code has received a token.
     pub(crate) allows_clear_values: bool,
+    /// Gives `apply` the rows in the current spelling. Only a leader has it.
+    pub(crate) respelling: Option<Rc<Respelling>>,
 }
 
 /// The code that reads a row.
@@ -35,11 +38,13 @@ pub(crate) enum RowUser {
     Query,
     Feature,
     Apply,
+    /// The platform, which computes the stored index entries of the row.
+    Index,
 }
 
 impl RowUser {
     pub(crate) fn has_clear_values(self) -> bool {
-        self != RowUser::Apply
+        matches!(self, RowUser::Query | RowUser::Feature)
     }
 }
 
@@ -51,7 +56,8 @@ impl PersonalAccess {
         tenant: TenantId,
     ) -> PersonalAccess {
         let sealer = Rc::new(RefCell::new(Sealer::new(fields, tenant)));
-        PersonalAccess { sealer, seal_event: |_, _, _| None, allows_clear_values: true }
+        let seal_event: SealEvent = |_, _, _| None;
+        PersonalAccess { sealer, seal_event, allows_clear_values: true, respelling: None }
     }
 
     /// Lets the code copy the personal values of a stored message.
@@ -74,6 +80,11 @@ impl PersonalAccess {
         key: &[u8],
         value: &'v [u8],
     ) -> Cow<'v, [u8]> {
+        if user == RowUser::Apply
+            && let Cow::Owned(row) = self.respelled_row(space, key, value)
+        {
+            return Cow::Owned(self.read(RowUser::Index, space, key, &row).into_owned());
+        }
         let sealer = &mut *self.sealer.borrow_mut();
         let Some(name) = row_name(sealer, key) else { return Cow::Borrowed(value) };
         if user.has_clear_values() {
@@ -81,6 +92,21 @@ impl PersonalAccess {
         }
         sealer.fields.visit(name, value, &mut |it| accept(sealer, it));
         Cow::Borrowed(value)
+    }
+
+    /// Returns a stored row as the background sealing would write it.
+    pub(crate) fn respelled_row<'v>(
+        &self,
+        space: &dyn Keyspace,
+        key: &[u8],
+        row: &'v [u8],
+    ) -> Cow<'v, [u8]> {
+        let Some(respelling) = &self.respelling else { return Cow::Borrowed(row) };
+        let sealer = &mut *self.sealer.borrow_mut();
+        let name = row_name(sealer, key).filter(|name| sealer.fields.has(name));
+        let Some(name) = name else { return Cow::Borrowed(row) };
+        let persons = or_abort(sealer.keys(space));
+        or_abort(respelling.respell((persons, space), name, key, row)).message
     }
 
     /// Ends the request if a written row has a changed or a misplaced personal value.

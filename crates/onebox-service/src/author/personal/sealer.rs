@@ -265,6 +265,10 @@ impl Sealer {
                     self.missing += 1;
                     leaf.set(Vec::new())
                 }
+                Opened::NotSealed | Opened::Foreign if self.is_erased(space, leaf.person)? => {
+                    self.missing += 1;
+                    leaf.set(Vec::new())
+                }
                 Opened::NotSealed | Opened::Foreign => {
                     if is_noted {
                         self.owners.note(leaf.value, leaf.person.map(str::to_owned));

@@ -117,9 +117,10 @@ impl Index {
     }
 
     /// Returns the primary keys of up to `max` entries that begin with one of these stored fields.
-    /// No row holds an absent value.
+    /// No row holds an absent or an erased value.
     pub(super) fn holders(self, read: &dyn Read, spellings: &[Vec<u8>], max: usize) -> Vec<Bytes> {
         let mut holders = Vec::new();
+        let older = read.lend_older_entries().filter(|_| self.personal != 0);
         for fields in spellings {
             let times = match self.can_be_absent() {
                 true if has_null(fields) => continue,
@@ -128,7 +129,9 @@ impl Index {
             };
             let from = keyspace::join(read.tenant(), self.table, self.number, fields);
             read.scan(&from, &keyspace::end_of_prefix(from.clone()), &mut |key, primary| {
-                if times.is_none_or(|times| !times.hides(read, key, primary)) {
+                if times.is_none_or(|times| !times.hides(read, key, primary))
+                    && older.as_ref().is_none_or(|it| !it.is_erased(self.personal, &from, primary))
+                {
                     holders.push(Bytes::from(primary));
                 }
                 if holders.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }

@@ -8,6 +8,8 @@ use std::ops::ControlFlow;
 use super::spellings::Speller;
 use super::{Cursor, Index};
 use crate::author::context::unlimited;
+use crate::author::personal::fields::PersonalFields;
+use crate::author::personal::rows::PersonalAccess;
 use crate::author::tx::Access;
 use crate::storage::keyspace::{self, Bytes, Direction, EachRow};
 use crate::values::failure::guarded;
@@ -132,7 +134,7 @@ pub fn find_duplicates(
     position: &[u8],
     left: &mut usize,
 ) -> Result<Search, Failure> {
-    with_reader(space, tenant, |reader| {
+    with_reader(schema, space, tenant, |reader| {
         let mut search = Search::default();
         for unique @ UniqueIndex { table, number } in indexes.iter().copied() {
             let head = foundationdb_tuple::pack(&(table.id, number));
@@ -220,6 +222,7 @@ fn suspects(
 /// # Errors
 /// As for [`find_duplicates`].
 pub fn scan_by_clear_values(
+    schema: &Schema,
     space: &dyn Keyspace,
     (table, prefix): (&TableInfo, &[u8]),
     direction: Direction,
@@ -231,16 +234,18 @@ pub fn scan_by_clear_values(
     if index.personal == 0 {
         return Ok(direction.scan(space, (&range.0, &range.1), each)?);
     }
-    with_reader(space, key.tenant, |reader| {
+    with_reader(schema, space, key.tenant, |reader| {
         Cursor { direction, ..Cursor::new(reader, index, prefix.len(), range) }.scan(reader, each);
     })
 }
 
 fn with_reader<T>(
+    schema: &Schema,
     space: &dyn Keyspace,
     tenant: TenantId,
     read: impl FnOnce(&Reader<'_>) -> T,
 ) -> Result<T, Failure> {
-    let access = Access::new(&unlimited(tenant, Time(0)), None);
+    let mut access = Access::new(&unlimited(tenant, Time(0)), None);
+    access.personal = PersonalFields::of(schema).map(|it| PersonalAccess::of_migration(it, tenant));
     guarded(|| Ok(read(&Reader::new(space, &ANONYMOUS, access))))
 }

@@ -155,7 +155,7 @@ impl<'s> Speller<'s> {
     }
 
     fn is_personal(&self, position: usize) -> bool {
-        personal_from(self.index, position) & 1 == 1
+        personal_from(self.index.personal, position) & 1 == 1
     }
 
     fn key(&self, fields: &[u8]) -> Vec<u8> {
@@ -175,18 +175,48 @@ impl<'s> Speller<'s> {
 pub(super) struct Spellings {
     clear: Vec<u8>,
     stored: Vec<Vec<u8>>,
+    /// See [`IndexInfo::personal`](crate::IndexInfo::personal).
+    positions: u32,
+    /// The reader is `apply`, so `clear` has tokens.
+    is_sealed: bool,
     /// A personal field follows the prefix, so a clear row does not give its position.
     pub(super) is_ordered_by_tokens: bool,
 }
 
 impl Spellings {
-    pub(super) fn of(speller: &Speller<'_>, prefix: &[u8]) -> Spellings {
+    /// Returns `None` if the entries begin with the prefix itself.
+    pub(super) fn of(read: &dyn Read, index: Index, prefix: &[u8]) -> Option<Spellings> {
         let fields = keyspace::split(prefix).expect("the prefix has a head").fields;
-        Spellings {
-            clear: prefix.to_vec(),
+        let (clear, positions) = (prefix.to_vec(), index.personal);
+        let Some(space) = read.lend_keyspace() else {
+            let mut stored = read.lend_older_entries()?.prefixes(positions, prefix);
+            stored.first()?;
+            stored.push(prefix.to_vec());
+            let is_ordered_by_tokens = false;
+            return Some(Spellings {
+                clear,
+                stored,
+                positions,
+                is_sealed: true,
+                is_ordered_by_tokens,
+            });
+        };
+        let speller = Speller::new(read, space, index);
+        Some(Spellings {
+            clear,
             stored: speller.stored(fields).iter().map(|it| speller.key(it)).collect(),
-            is_ordered_by_tokens: personal_from(speller.index, elements(fields).count()) != 0,
-        }
+            positions,
+            is_sealed: false,
+            is_ordered_by_tokens: personal_from(positions, elements(fields).count()) != 0,
+        })
+    }
+
+    /// Returns true if an entry below a stored prefix lacks the value for this reader.
+    fn hides(&self, read: &dyn Read, stored: &[u8], primary: &[u8]) -> bool {
+        read.lend_older_entries().is_some_and(|older| match self.is_sealed {
+            true => stored != self.clear && !older.has_tokens(self.positions, &self.clear, primary),
+            false => older.is_erased(self.positions, stored, primary),
+        })
     }
 
     /// Merges the ranges by the rest of their keys. `from` and `to` begin with the clear prefix.
@@ -199,8 +229,10 @@ impl Spellings {
     ) {
         let scan = |stored: &[u8], range: [&[u8]; 2], each: &mut EachRow<'_>| {
             let [from, to] = range.map(|key| [stored, &key[self.clear.len()..]].concat());
-            let each: &mut EachRow<'_> =
-                &mut |key, value| each(&[&self.clear[..], &key[stored.len()..]].concat(), value);
+            let each: &mut EachRow<'_> = &mut |key, value| match self.hides(read, stored, value) {
+                true => ControlFlow::Continue(()),
+                false => each(&[&self.clear[..], &key[stored.len()..]].concat(), value),
+            };
             match direction {
                 Direction::Forward => read.scan(&from, &to, each),
                 Direction::Backward => read.scan_backward(&from, &to, each),
@@ -235,19 +267,19 @@ impl Spellings {
 }
 
 /// Returns the bits of the personal elements from a position on.
-fn personal_from(index: Index, position: usize) -> u32 {
-    index.personal.checked_shr(position as u32).unwrap_or(0)
+pub(super) fn personal_from(positions: u32, position: usize) -> u32 {
+    positions.checked_shr(position as u32).unwrap_or(0)
 }
 
 /// Decodes a text or a byte string.
-fn content_of(element: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn content_of(element: &[u8]) -> Option<Vec<u8>> {
     let [0x01 | 0x02, escaped @ .., 0] = element else { return None };
     let kept = escaped.iter().zip(element).filter(|(_, before)| **before != 0);
     Some(kept.map(|(byte, _)| *byte).collect())
 }
 
 /// Encodes `content` with the type of `element`.
-fn with_content(element: &[u8], content: &[u8]) -> Vec<u8> {
+pub(super) fn with_content(element: &[u8], content: &[u8]) -> Vec<u8> {
     let mut encoded = foundationdb_tuple::pack(&content);
     encoded[0] = element[0];
     encoded

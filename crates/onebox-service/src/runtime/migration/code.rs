@@ -13,7 +13,7 @@ pub(super) struct MigrationCode<'s> {
     pub(super) migration: Migration,
     service: &'s dyn Service,
     script: Option<Box<dyn TableScript>>,
-    personal: Option<&'static PersonalFields>,
+    pub(super) personal: Option<&'static PersonalFields>,
     tenant: TenantId,
 }
 

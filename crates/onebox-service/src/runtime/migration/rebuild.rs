@@ -8,12 +8,16 @@
 
 use std::borrow::Cow;
 use std::ops::{Deref, DerefMut};
+use std::rc::Rc;
 
 use super::code::MigrationCode;
 use super::step::{Page, Quantum};
 use super::{Migration, Obstacle};
 use crate::author::context::unlimited;
+use crate::author::personal::rows::PersonalAccess;
 use crate::author::tx::{Access, Ids};
+use crate::person::Persons;
+use crate::runtime::personal::{PersonalFields, Respelling};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow, PLATFORM_TABLE};
 use crate::storage::token_map::TokenSource;
@@ -104,13 +108,15 @@ pub(super) fn apply<'e>(
     space: &mut dyn KeyspaceMut,
     (tenant, version): (TenantId, u32),
     events: impl Iterator<Item = (Time, EventId, &'e [u8])>,
+    respelling: Option<Rc<Respelling>>,
 ) -> Result<(), (EventId, Failure)> {
     let migration = code.migration;
     let mut space = Scratch::new(space, migration);
     let is_own = |id| migration.schema.events.iter().any(|event| event.id == id);
     for (time, id, bytes) in events.filter(|(_, id, _)| is_own(*id)) {
         let mut access = Access::new(&unlimited(tenant, time), Some(version));
-        access.personal = code.guard().inspect(|guard| guard.accept_event(id, bytes));
+        let guard = code.guard().map(|it| PersonalAccess { respelling: respelling.clone(), ..it });
+        access.personal = guard.inspect(|guard| guard.accept_event(id, bytes));
         let mut ids = Ids::default();
         let rows = &mut Rows::new(&mut space, &access, &mut ids);
         guarded(|| code.apply(id, bytes, rows).map_err(Failure::Bug))
@@ -129,13 +135,15 @@ pub(super) enum Comparison {
     Different(Obstacle),
 }
 
-/// Compares the next rows of the tables that both versions use.
+/// Compares the next rows of the tables that both versions use. With `fields`, the spellings of
+/// personal values may differ.
 pub(super) fn compare(
     migration: Migration,
     space: &dyn Keyspace,
     tenant: TenantId,
     position: &[u8],
     quantum: Quantum,
+    fields: Option<&PersonalFields>,
 ) -> Result<Comparison, Fault> {
     for table in migration.schema.tables.iter().filter(|table| migration.is_shared(table.id)) {
         let head = keyspace::key(tenant, table.id, 0, &());
@@ -143,8 +151,21 @@ pub(super) fn compare(
         if *from >= *to {
             continue;
         }
-        let serving = Page::read(space, from, &to, quantum)?;
-        let scratch = Page::read(&Scratch::new(space, migration), from, &to, quantum)?;
+        let mut serving = Page::read(space, from, &to, quantum)?;
+        let mut scratch = Page::read(&Scratch::new(space, migration), from, &to, quantum)?;
+        if let Some(fields) = fields.filter(|it| it.has(table.row)) {
+            // The sizes of the rows differ, so the pages can end at different keys.
+            let end = serving.next.iter().chain(&scratch.next).min().cloned();
+            for page in [&mut serving, &mut scratch] {
+                page.rows.retain(|(key, _)| end.as_ref().is_none_or(|end| key < end));
+            }
+            let persons = Persons::of(space, tenant)?;
+            for ((_, one), (_, other)) in serving.rows.iter().zip(&mut scratch.rows) {
+                if fields.have_same_values((&persons, space), table.row, [one, other])? {
+                    other.clone_from(one);
+                }
+            }
+        }
         let rows = serving.rows.len().max(scratch.rows.len());
         let pairs = (0..rows).map(|at| [serving.rows.get(at), scratch.rows.get(at)]);
         let differing = pairs.filter(|[one, other]| one != other).flatten().flatten().take(2);

@@ -3,12 +3,15 @@
 //! Invariant: until a migration is started, a build that has it writes the same rows as a build that
 //! does not.
 
+use std::rc::Rc;
+
 use super::code::MigrationCode;
 use super::conversion::Converting;
 use super::progress::{Phase, TenantProgress};
 use super::rebuild::{self, Scratch};
 use super::{Kind, Migration, Obstacle};
 use crate::author::pushed::active_schema;
+use crate::runtime::personal::Respelling;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::version;
 use crate::{
@@ -107,7 +110,7 @@ impl<'s> Shape<'s> {
         }
     }
 
-    /// Completes a request whose events are applied to the serving tables. The last argument is
+    /// Completes a request whose events are applied to the serving tables. The pair is
     /// the newest version that one of the events needs, and that event.
     ///
     /// A failure of the standby version does not fail the request. It ends the standby version.
@@ -116,6 +119,7 @@ impl<'s> Shape<'s> {
         space: &mut dyn KeyspaceMut,
         events: impl Iterator<Item = (Time, EventId, &'e [u8])>,
         (newest, event): (u32, EventId),
+        respelling: Option<Rc<Respelling>>,
     ) -> Result<(), Failure> {
         let Shape { ref code, tenant, ref progress, version, .. } = *self;
         let migration = code.migration;
@@ -130,7 +134,7 @@ impl<'s> Shape<'s> {
             let Some(standby) = self.standby_version().filter(|_| !is_skipped) else {
                 return Ok(());
             };
-            match rebuild::apply(code, space, (tenant, standby), events) {
+            match rebuild::apply(code, space, (tenant, standby), events, respelling) {
                 Ok(()) => return Ok(()),
                 Err((id, Failure::Bug(_) | Failure::Refused(_))) => Obstacle::standby_failed(id),
                 Err((_, fault @ Failure::Fault(_))) => return Err(fault),

@@ -4,7 +4,9 @@
 //! tenant writes only rows of that tenant. A step of the partition reads no rows of tenants, so it
 //! has the same result after an erasure.
 
+use std::borrow::Cow;
 use std::ops::{ControlFlow, Range};
+use std::rc::Rc;
 
 use prost::{Message, Oneof};
 
@@ -16,6 +18,8 @@ use super::{Kind, Migration, Obstacle};
 use crate::author::logged_rows::{self, Logging};
 use crate::author::pushed::active_schema;
 use crate::keyspace::Direction;
+use crate::person::Persons;
+use crate::runtime::personal::{ErasedValues, Respelling, SealingProgress, active_fields};
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::OUTDATED_ROW;
 use crate::values::budget::UNLIMITED;
@@ -176,6 +180,16 @@ pub fn execute(
     tenant: TenantId,
     action: &Action,
 ) -> Result<usize, Failure> {
+    execute_with(service, space, tenant, action, None)
+}
+
+fn execute_with(
+    service: &dyn Service,
+    space: &mut dyn KeyspaceMut,
+    tenant: TenantId,
+    action: &Action,
+    respelling: Option<Respelling>,
+) -> Result<usize, Failure> {
     if let Action::Partition(row) = action {
         return row.write(space).map(|()| 0).map_err(Failure::Fault);
     }
@@ -186,7 +200,13 @@ pub fn execute(
     }
     guarded(|| {
         let mut step = TenantStep::begin(service, space, tenant).map_err(Failure::Fault)?;
+        step.respelling = respelling.map(Rc::new);
+        let phase = step.progress.phase();
         let rows = step.execute(action)?;
+        // The migration may have written outdated values behind the position of the sealing.
+        if step.respelling.is_some() && step.progress.phase() != phase {
+            SealingProgress::restart(step.space, tenant)?;
+        }
         step.end().map_err(Failure::Fault)?;
         Ok(rows)
     })
@@ -194,6 +214,8 @@ pub fn execute(
 
 /// Like [`execute`], and also returns the step that copies the writes. Returns `None` if these
 /// exceed `bytes_max`. The caller must undo the step then.
+///
+/// No follower repeats the step, so it can use keys: old events reach `apply` sealed.
 ///
 /// # Errors
 /// As for [`execute`].
@@ -204,8 +226,10 @@ pub fn execute_for_copy(
     action: &Action,
     bytes_max: usize,
 ) -> Result<Option<(usize, Action)>, Failure> {
+    let respelling =
+        Respelling::of(active_fields(service, space)?, space, ErasedValues::Comparable)?;
     let mut logging = Logging::new(space, bytes_max);
-    let result = execute(service, &mut logging, tenant, action);
+    let result = execute_with(service, &mut logging, tenant, action, respelling);
     if logging.is_full {
         return Ok(None);
     }
@@ -221,6 +245,7 @@ struct TenantStep<'s> {
     progress: TenantProgress,
     /// The tenant has no rows of the migration anymore.
     has_ended: bool,
+    respelling: Option<Rc<Respelling>>,
 }
 
 impl<'s> TenantStep<'s> {
@@ -232,7 +257,16 @@ impl<'s> TenantStep<'s> {
         let migration = Migration::pending(active_schema(service, space)?, space)?;
         let partition = PartitionProgress::read(space)?;
         let progress = TenantProgress::read(space, tenant)?.unwrap_or_default();
-        Ok(TenantStep { service, space, tenant, migration, partition, progress, has_ended: false })
+        Ok(TenantStep {
+            service,
+            space,
+            tenant,
+            migration,
+            partition,
+            progress,
+            has_ended: false,
+            respelling: None,
+        })
     }
 
     fn end(mut self) -> Result<(), Fault> {
@@ -267,9 +301,12 @@ impl<'s> TenantStep<'s> {
 
     fn replay(&mut self, replay: &Replay) -> Result<usize, Failure> {
         let migration = self.migration();
-        let events = replay.events.iter().map(|it| (Time(it.time), EventId(it.id), &it.data[..]));
+        let code = self.code()?;
+        let sealed = self.sealed_events(&code, &replay.events)?;
+        let events = replay.events.iter().zip(&sealed);
+        let events = events.map(|(it, data)| (Time(it.time), EventId(it.id), &data[..]));
         let standby = (self.tenant, migration.version);
-        match rebuild::apply(&self.code()?, self.space, standby, events) {
+        match rebuild::apply(&code, self.space, standby, events, self.respelling.clone()) {
             Ok(()) => {}
             Err((id, Failure::Bug(message) | Failure::Refused(Refusal { message, .. }))) => {
                 let name = migration.schema.event_name(id);
@@ -285,6 +322,23 @@ impl<'s> TenantStep<'s> {
             self.progress.enter(Phase::Comparing);
         }
         Ok(replay.events.len())
+    }
+
+    fn sealed_events<'e>(
+        &self,
+        code: &MigrationCode<'_>,
+        events: &'e [PastEvent],
+    ) -> Result<Vec<Cow<'e, [u8]>>, Fault> {
+        let Some((fields, respelling)) = code.personal.zip(self.respelling.as_ref()) else {
+            return Ok(events.iter().map(|it| Cow::Borrowed(&it.data[..])).collect());
+        };
+        let space: &dyn Keyspace = &*self.space;
+        let persons = Persons::of(space, self.tenant)?;
+        let seal = |event: &'e PastEvent| {
+            let name = fields.event_name(EventId(event.id)).unwrap_or_default();
+            Ok(respelling.respell((&persons, space), name, &[], &event.data)?.message)
+        };
+        events.iter().map(seal).collect()
     }
 
     fn advance(&mut self, quantum: Quantum) -> Result<usize, Fault> {
@@ -309,7 +363,15 @@ impl<'s> TenantStep<'s> {
 
     fn compare(&mut self, quantum: Quantum) -> Result<usize, Fault> {
         let position = &self.progress.position;
-        match rebuild::compare(self.migration(), self.space, self.tenant, position, quantum)? {
+        let fields = active_fields(self.service, self.space)?.filter(|_| self.respelling.is_some());
+        match rebuild::compare(
+            self.migration(),
+            self.space,
+            self.tenant,
+            position,
+            quantum,
+            fields,
+        )? {
             Comparison::Equal(rows, next) => {
                 self.progress.position = next;
                 return Ok(rows);

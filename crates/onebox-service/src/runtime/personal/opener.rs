@@ -8,7 +8,9 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use super::{PersonalFields, Sealer, active_fields, is_envelope, open_envelope};
+use super::{
+    PersonalFields, Sealer, Unnamed, Unprotected, active_fields, is_envelope, open_envelope,
+};
 use crate::keyspace::{self, EachRow};
 use crate::person::{MARK, PersonKeys, erased_by_key, is_sealed};
 use crate::{Bytes, EventId, Failure, Fault, FaultKind, Keyspace, Service, TenantId};
@@ -29,11 +31,12 @@ pub enum Stored<'n> {
     Event(EventId),
     /// A row, with the full name of its message.
     Row(&'n str),
-    /// A request, a response or the data of a journal, with its full name if that is known.
+    /// A request, a response or the data of a journal, with its full name if that is known. A
+    /// value from before its mark is empty unless the message names its person.
     Body(&'n str),
 }
 
-/// Returns false if a message of any type needs no opening.
+/// Returns false if a message of any type has no token. It may still have values from before a mark.
 #[must_use]
 pub fn may_be_sealed(bytes: &[u8]) -> bool {
     let mark = MARK.as_bytes();
@@ -101,8 +104,9 @@ impl<'s> Opener<'s> {
             Stored::Event(id) => fields.event_name(id).unwrap_or_default(),
             Stored::Row(name) | Stored::Body(name) => name,
         };
-        // Values from before their mark are clear.
-        let own = fields.replace(name, bytes, &mut |it| {
+        // Values from before their mark are clear. The opening of a body hides them by itself.
+        let typed = if matches!(kind, Stored::Body(_)) { "" } else { name };
+        let own = fields.replace(typed, bytes, &mut |it| {
             let is_kept = it.person == Some(person) || is_sealed(it.value);
             Ok(if is_kept { it.value.to_vec() } else { Vec::new() })
         });
@@ -114,25 +118,47 @@ impl<'s> Opener<'s> {
         Ok((has_value || fields.persons(name, bytes).contains(person)).then(|| clear.into_owned()))
     }
 
+    /// Passes the field or the message of each value that is, or may be, one of this person, and that
+    /// the destruction of the key leaves readable in files.
+    pub fn find_unprotected(
+        &self,
+        person: &str,
+        kind: Stored<'_>,
+        bytes: &[u8],
+        each: &mut dyn FnMut(&str, Unprotected),
+    ) -> Result<(), Fault> {
+        let Some(sealer) = &self.sealer else { return Ok(()) };
+        let sealer = &mut *sealer.borrow_mut();
+        let fields = sealer.fields;
+        fields.find_unprotected((sealer.keys(self.space)?, person), kind, bytes, each);
+        Ok(())
+    }
+
     fn open_in<'b>(
         &self,
         space: &dyn Keyspace,
         kind: Stored<'_>,
         bytes: &'b [u8],
     ) -> Result<Cow<'b, [u8]>, Fault> {
-        let Some(sealer) = self.sealer.as_ref().filter(|_| may_be_sealed(bytes)) else {
-            return Ok(Cow::Borrowed(bytes));
-        };
+        let Some(sealer) = &self.sealer else { return Ok(Cow::Borrowed(bytes)) };
         let sealer = &mut *sealer.borrow_mut();
         let fields = sealer.fields;
-        match kind {
-            Stored::Row(name) => sealer.open_fields(space, name, bytes, false),
+        let hidden = match kind {
+            Stored::Row(name) => return sealer.open_fields(space, name, bytes, false),
             Stored::Event(id) => match fields.event_name(id) {
-                Some(name) => sealer.open_fields(space, name, bytes, false),
-                None => fields.open_event(space, self.tenant, id, bytes).map_err(fault_of),
+                Some(name) => return sealer.open_fields(space, name, bytes, false),
+                None => sealer.hide_in_event(space, id, bytes).map_err(fault_of)?,
             },
-            Stored::Body(_) => open_envelope(space, self.tenant, bytes).map_err(fault_of),
+            Stored::Body(name) => sealer.hide_older(space, name, bytes, Unnamed::Hide)?,
+        };
+        if matches!(hidden, Cow::Borrowed(_)) && !may_be_sealed(bytes) {
+            return Ok(hidden);
         }
+        let clear = match kind {
+            Stored::Event(id) => fields.open_event(space, self.tenant, id, &hidden),
+            Stored::Row(_) | Stored::Body(_) => open_envelope(space, self.tenant, &hidden),
+        };
+        Ok(Cow::Owned(clear.map_err(fault_of)?.into_owned()))
     }
 
     fn open_value<'v>(&self, key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, Fault> {

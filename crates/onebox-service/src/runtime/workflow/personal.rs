@@ -14,6 +14,7 @@ use super::draws::Purpose;
 use super::legacy::ClearJournal;
 use crate::author::personal::envelope::{Header, is_envelope, open_stored};
 use crate::author::personal::fields::PersonalFields;
+use crate::author::personal::older::Unnamed;
 use crate::person::person_of;
 use crate::platform::journal::{Entry, EntryKind, Run};
 use crate::values::failure::or_abort;
@@ -42,6 +43,7 @@ impl SealedCalls {
         let headers = sealed.filter_map(|it| Some((it.number, Header::split(&it.data)?.0)));
         let mut calls = SealedCalls { headers: headers.collect(), ..SealedCalls::default() };
         tx.with_sealer(|sealer, space| {
+            sealer.hide_in_journal(space, &run.workflow, entries, Unnamed::Show)?;
             calls.fields = Some(sealer.fields);
             sealer.guesses.is_enabled = !run.has_handles;
             if !run.has_handles {

@@ -260,6 +260,11 @@ pub fn visible_run(reader: &Reader<'_>, (method, request): (&str, &str), id: u64
         run.workflow == request && (is_own || caller.has_role("admin"))
     };
     let opened = |mut run: Run| {
+        if let Some(personal) = &reader.access().personal {
+            let sealer = &mut *personal.sealer.borrow_mut();
+            let show = crate::personal::Unnamed::Show;
+            or_abort(sealer.hide_in_run(reader.keyspace(), (&mut run, &mut []), show));
+        }
         run.response = or_abort(open_stored(reader.keyspace(), reader.tenant(), run.response));
         run
     };

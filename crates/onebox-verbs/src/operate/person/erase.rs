@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use onebox_tools::persons::Person;
 
+use super::survey::{Extent, Survey};
+use crate::admin_api::AdminApi;
 use crate::context::Context;
 use crate::operate::tenant::erase::{confirm, report_waits};
+use crate::process::logging::print_error;
 use crate::target::Target;
 use crate::terminal::print;
 use crate::values;
@@ -25,6 +28,9 @@ pub(super) struct Args {
     /// Only hides the values, in a cluster without a keyring
     #[arg(long)]
     rows_only: bool,
+    /// Saves the search of the log; the receipt then omits the values that files still hold
+    #[arg(long)]
+    skip_search: bool,
     /// Longest wait for all nodes
     #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = values::seconds)]
     timeout: u32,
@@ -35,7 +41,14 @@ pub(super) struct Args {
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String> {
     let operator = arguments.target.operator(context, &arguments.tenant)?;
     let person = Person { operator: &operator, id: &arguments.id };
+    let survey = |extent| match arguments.skip_search {
+        true => Survey::failed("--skip-search".to_owned()),
+        false => survey(context, arguments, extent),
+    };
     if !arguments.yes {
+        let found = survey(Extent::Recent);
+        let text = found.describe_data(person.id, &arguments.tenant) + &found.describe_values();
+        text.lines().for_each(print_error);
         confirm(&format!("the id of the person in the tenant {}", arguments.tenant), person.id)?;
     }
     if arguments.rows_only {
@@ -44,5 +57,27 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String>
     }
     let mut report = report_waits();
     let mut progress = |reason: &str| report(&format!("the receipt: {reason}"));
-    print(&person.erase(Duration::from_secs(arguments.timeout.into()), &mut progress)?)
+    let mut search = || {
+        let found = survey(Extent::Complete);
+        if arguments.yes && !arguments.skip_search {
+            found.describe_data(person.id, &arguments.tenant).lines().for_each(print_error);
+        }
+        found.describe_files()
+    };
+    print(&person.erase(
+        Duration::from_secs(arguments.timeout.into()),
+        &mut progress,
+        &mut search,
+    )?)
+}
+
+/// A failed search must not prevent an erasure, so the survey only notes the failure.
+fn survey(context: &Context<'_>, arguments: &Args, extent: Extent) -> Survey {
+    let api = arguments
+        .target
+        .of_same_node(context)
+        .and_then(|target| AdminApi::with_client(target.client(context)?, target.token()?));
+    api.map_or_else(Survey::failed, |api| {
+        Survey::take(&api.for_tenant(&arguments.tenant), &arguments.id, extent)
+    })
 }

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_service::delivery::{DeliveryCommand, Operation};
 use onebox_service::mutant::mutant;
+use onebox_service::personal::PersonalFields;
 use onebox_service::{Address, Fault, TenantId};
 use onebox_store::state::View;
 
@@ -58,6 +59,7 @@ struct Poll<'p> {
     service: &'p str,
     endpoint: &'p str,
     config: DispatcherConfig,
+    personal: Option<&'static PersonalFields>,
 }
 
 type Perform<'p> = dyn FnMut(TaskId, Action) + 'p;
@@ -90,6 +92,7 @@ impl Calls {
         now: u64,
         state: &View,
         (service, config): (&str, DispatcherConfig),
+        personal: Option<&'static PersonalFields>,
         perform: &mut Perform<'_>,
     ) -> Result<(), Fault> {
         let log_time = self.log_time.max(state.position().time.0);
@@ -99,7 +102,7 @@ impl Calls {
             perform(id, action);
         };
         for (name, endpoint) in &mut self.endpoints {
-            let poll = Poll { now, log_time, state, service, endpoint: name, config };
+            let poll = Poll { now, log_time, state, service, endpoint: name, config, personal };
             while let Some((_, tenant)) = endpoint.alarms.first().filter(|(at, _)| *at <= now) {
                 endpoint.step(poll, tenant, &mut perform)?;
             }

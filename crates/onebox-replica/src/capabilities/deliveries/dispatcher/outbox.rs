@@ -9,7 +9,7 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
-use onebox_service::personal::open_for_destination;
+use onebox_service::personal::{hide_in_request, open_for_destination};
 use onebox_service::{Address, Code, Fault};
 use prost::Message;
 
@@ -102,7 +102,8 @@ fn oldest_messages(
     let (mut messages, mut bytes) = (Vec::new(), 0);
     for number in (outbox.delivered + 1..=outbox.sent).take(context.config.batch_max) {
         let message = MessageSent::get(context.state, context.tenant, &(context.name, number))?;
-        let Some(message) = message.filter(|_| bytes < BATCH_BYTES) else { break };
+        let Some(mut message) = message.filter(|_| bytes < BATCH_BYTES) else { break };
+        hide_in_request(context.personal, context.state, context.tenant, &mut message.request)?;
         bytes += message.encoded_len();
         let has_reply = message.reply.is_some();
         messages.push(BatchedMessage {

@@ -12,7 +12,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::personal::{CallErased, open_call};
+use onebox_service::personal::{CallErased, hide_in_request, open_call};
 use onebox_service::{Fault, Keyspace, TenantId};
 use prost::Message;
 
@@ -151,7 +151,9 @@ impl Queue {
             self.results.push(attempt.withdraw(CallErased::WhileWaiting));
             return Ok(Next::Store);
         }
-        if let Some(erased) = open_call(poll.state, tenant, &mut call)? {
+        let is_hidden = hide_in_request(poll.personal, poll.state, tenant, &mut call.request)?;
+        let erased = open_call(poll.state, tenant, &mut call)?;
+        if let Some(erased) = erased.or(is_hidden.then_some(CallErased::WhileWaiting)) {
             self.results.push(attempt.withdraw(erased));
             return Ok(Next::Store);
         }

@@ -1,0 +1,190 @@
+//! Finds the values from before a mark or a keyring in timers, messages, calls, journals and the
+//! log. They stay stored as they are, so readers must hide them, and a receipt must name them.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use prost::Message;
+
+use super::{PersonalFields, Sealer, Stored, Unnamed, is_envelope};
+use crate::author::personal::encoding::{self, Value};
+use crate::author::personal::envelope::Header;
+use crate::person::{Persons, is_sealed};
+use crate::platform::journal::{Entry, EntryKind, Run};
+use crate::platform::outside_call::EndpointCalled;
+use crate::platform::timer::{AnyRequest, TimerId};
+use crate::runtime::workflow::Wake;
+use crate::{Event, EventId, Failure, Fault, Keyspace, TenantId};
+
+/// The reason why the destruction of a key leaves a stored value readable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unprotected {
+    /// The value is clear, because it precedes the mark of its field.
+    BeforeMark,
+    /// The key of the value is public, because the value precedes the keyring.
+    BeforeKeyring,
+    /// The value precedes its mark, and its message names no person.
+    WithoutPerson,
+}
+
+/// Like [`Sealer::hide_older`], for a waiting message or call. Returns true after a change.
+///
+/// # Errors
+/// A row cannot be read.
+pub fn hide_in_request(
+    fields: Option<&'static PersonalFields>,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    request: &mut AnyRequest,
+) -> Result<bool, Fault> {
+    let Some(fields) = fields.filter(|_| Wake::of(&request.value).is_none()) else {
+        return Ok(false);
+    };
+    let sealer = &mut Sealer::new(fields, tenant);
+    let hidden = sealer.hide_older(space, request.name(), &request.value, Unnamed::Show)?;
+    let Cow::Owned(mut hidden) = hidden else { return Ok(false) };
+    // The destination recognizes a repetition by this number.
+    if let Some((header, message)) = Header::split(&hidden).filter(|_| !is_envelope(&request.value))
+    {
+        hidden = Header { identity: TimerId::of(request).0 as u64, ..header }.wrap(message);
+    }
+    request.value = hidden;
+    Ok(true)
+}
+
+impl Sealer {
+    /// Like [`Sealer::hide_older`], for a run and its journal.
+    ///
+    /// # Errors
+    /// A row cannot be read.
+    pub fn hide_in_run(
+        &mut self,
+        space: &dyn Keyspace,
+        (run, entries): (&mut Run, &mut [Entry]),
+        unnamed: Unnamed,
+    ) -> Result<(), Fault> {
+        let name = self.fields.output_name(&run.workflow);
+        run.response = self.hide_older(space, name, &run.response, unnamed)?.into_owned();
+        self.hide_in_journal(space, &run.workflow, entries, unnamed)
+    }
+
+    pub(crate) fn hide_in_journal(
+        &mut self,
+        space: &dyn Keyspace,
+        workflow: &str,
+        entries: &mut [Entry],
+        unnamed: Unnamed,
+    ) -> Result<(), Fault> {
+        let names = self.fields.types_in_journal(workflow, entries);
+        let mut has_erased_person = false;
+        for (name, entry) in names.iter().zip(&*entries).filter(|_| unnamed == Unnamed::Hide) {
+            for person in self.fields.persons(name, &entry.data) {
+                has_erased_person |= self.keys(space)?.is_erased(space, &person)?;
+            }
+        }
+        for (name, entry) in names.iter().zip(entries) {
+            // The result of a transaction or of an outside call has no known marks.
+            if has_erased_person
+                && name.is_empty()
+                && !is_envelope(&entry.data)
+                && encoding::fields(&entry.data).any(|it| matches!(it.1, Value::Delimited(_)))
+            {
+                entry.data.clear();
+            }
+            if let Cow::Owned(hidden) = self.hide_older(space, name, &entry.data, unnamed)? {
+                entry.data = hidden;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Sealer::hide_older`], for an event of the platform that an operator reads.
+    pub(super) fn hide_in_event<'b>(
+        &mut self,
+        space: &dyn Keyspace,
+        id: EventId,
+        stored: &'b [u8],
+    ) -> Result<Cow<'b, [u8]>, Failure> {
+        let fields = self.fields;
+        let mut is_changed = false;
+        let edited = fields.edit_messages(id, stored, &mut |name, message| {
+            if Wake::of(message).is_none()
+                && let Cow::Owned(hidden) = self.hide_older(space, name, message, Unnamed::Hide)?
+            {
+                (*message, is_changed) = (hidden, true);
+            }
+            Ok(())
+        })?;
+        if !is_changed {
+            return Ok(Cow::Borrowed(stored));
+        }
+        let call = (id == EndpointCalled::ID).then(|| EndpointCalled::decode(&edited[..]).ok());
+        let Some(mut call) = call.flatten() else { return Ok(edited) };
+        // The HTTP request repeats the values.
+        (call.http.path, call.http.body, call.http.headers) = Default::default();
+        if let Some((header, message)) = Header::split(&call.request.value) {
+            call.request.value = Header { http: None, ..header }.wrap(message);
+        }
+        Ok(Cow::Owned(call.encode_to_vec()))
+    }
+}
+
+impl PersonalFields {
+    /// Returns the full name of the data of each entry, or an empty name.
+    pub fn types_in_journal(&self, workflow: &str, entries: &[Entry]) -> Vec<String> {
+        let calls = entries.iter().filter(|it| it.kind() == EntryKind::Call);
+        let calls = BTreeMap::from_iter(calls.map(|it| (it.number, &it.name[..])));
+        let type_of = |entry: &Entry| match calls.get(&entry.step) {
+            Some(call) if entry.kind() == EntryKind::Result && entry.refusal.is_empty() => {
+                self.response_name(call).to_owned()
+            }
+            _ if !entry.refusal.is_empty() => entry.refusal.clone(),
+            Some(_) | None => self.type_of_entry(workflow, entry),
+        };
+        entries.iter().map(type_of).collect()
+    }
+
+    /// Returns the full name of the result of a run, or an empty name.
+    pub fn type_of_result(&self, run: &Run) -> &str {
+        self.output_name(&run.workflow)
+    }
+
+    /// Returns true if an event of the schema has a personal field.
+    pub fn has_event(&self, id: EventId) -> bool {
+        self.event_name(id).is_some_and(|name| self.has(name))
+    }
+
+    /// See [`Opener::find_unprotected`](super::Opener::find_unprotected).
+    pub(super) fn find_unprotected(
+        &self,
+        (persons, person): (&Persons, &str),
+        kind: Stored<'_>,
+        stored: &[u8],
+        each: &mut dyn FnMut(&str, Unprotected),
+    ) {
+        let is_public = |token: &[u8]| persons.public_owners(token).iter().any(|it| it == person);
+        let mut search = |name: &str, stored: &[u8]| {
+            for _ in super::tokens(stored).iter().filter(|token| is_public(token)) {
+                each(name, Unprotected::BeforeKeyring);
+            }
+            self.visit(name, stored, &mut |it| match it.person {
+                _ if is_public(it.value) => each(it.field, Unprotected::BeforeKeyring),
+                _ if is_sealed(it.value) => {}
+                Some(named) if named == person => each(it.field, Unprotected::BeforeMark),
+                Some(_) => {}
+                None => each(it.field, Unprotected::WithoutPerson),
+            });
+        };
+        match kind {
+            Stored::Row(name) | Stored::Body(name) => search(name, stored),
+            Stored::Event(id) => match self.event_name(id) {
+                Some(name) => search(name, stored),
+                // An event that cannot be decoded has no known fields.
+                None => drop(self.edit_messages(id, stored, &mut |name, message| {
+                    search(name, message);
+                    Ok(())
+                })),
+            },
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Values from before their mark or the keyring: the sealing of their rows, their erasure, the
+//! receipt, and the keyring that edition 2027 requires.
+
+mod unsealed_rows;
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use test_harness::{Server, await_condition, transcript};
+
+use super::migrations::empty_project;
+use super::{Project, bundle, check_error, run};
+use crate::setup::client::Request;
+use crate::turn;
+use crate::world::assert_contains;
+
+const MEMBERS: &str = "id: 1 name: 'members' key: 'id' index: { fields: 'mail' unique: true }";
+const SCRIPT: &str = "
+    const next = (db) => db.version() > 1;
+    const table = (db) => (next(db) ? db.next : db.members);
+    onebox.feature('a.v1.SaveRequest', (tx, it) => {
+      tx.record('a.v1.Saved', it);
+      if (it.id < 3) tx.schedule(tx.now() + 10n ** 15n, 'a.v1.FindRequest', it);
+      return it;
+    });
+    onebox.feature('a.v1.DropRequest', (tx, it) => (tx.record('a.v1.Dropped', it), {}));
+    onebox.feature('a.v1.FindRequest', (tx, { id, mail }) =>
+      (mail ? table(tx).byMail(mail) : table(tx).get(id)) ?? {});
+    onebox.apply('a.v1.Saved', (db, it) => {
+      table(db).put(it);
+      if (it.id == 2) db.notes.put({ number: 1, text: it.mail });
+      db.mails.put({ id: it.id, mail: it.mail });
+    });
+    onebox.apply('a.v1.Dropped', (db, { id, mail, aliases: [alias] }) => {
+      const row = mail ? table(db).byMail(mail) : table(db).get(id);
+      if (row) table(db).put({ ...row, aliases: row.aliases.filter((it) => it !== alias) });
+    });";
+
+/// A version of the service. The table `notes` names no person.
+#[derive(Clone, Copy, Default)]
+struct Source {
+    is_marked: bool,
+    is_rebuilt: bool,
+    options: &'static str,
+}
+
+const MARKED: Source = Source { is_marked: true, is_rebuilt: false, options: "" };
+
+impl Source {
+    fn bundle(self) -> Vec<u8> {
+        let [person, personal] = match self.is_marked {
+            true => ["[(onebox.field).person = true]", "[(onebox.field).personal = true]"],
+            false => ["", ""],
+        };
+        let mail = format!("uint32 id = 1 {person}; string mail = 2 {personal};");
+        let fields = format!("{mail} repeated string aliases = 3 {personal};");
+        let (options, replaced, next) = match self.is_rebuilt {
+            true => {
+                let table = MEMBERS.replace("1 name: 'members'", "4 name: 'next'");
+                let next = format!(
+                    "message Next {{ option (onebox.table) = {{ {table} rebuilt_in_version: 2 }}; {fields} }}"
+                );
+                ("oldest_version: 1 newest_version: 2", "replaced_in_version: 2", next)
+            }
+            false => (self.options, "", String::new()),
+        };
+        let methods = String::from_iter(["Save", "Drop", "Find"].map(|name| {
+            format!(
+                "rpc {name}({name}Request) returns ({name}Response) {{
+                   option (google.api.http) = {{ post: '/{}' body: '*' }}; }}",
+                name.to_lowercase()
+            )
+        }));
+        let messages = String::from_iter(["Save", "Drop", "Find"].map(|name| {
+            format!("message {name}Request {{ {fields} }} message {name}Response {{ {fields} }}")
+        }));
+        let proto = format!(
+            "syntax = 'proto3'; package a.v1;
+            import 'google/api/annotations.proto'; import 'onebox/options.proto';
+            service A {{ option (onebox.service) = {{ {options} }}; {methods} }} {messages} {next}
+            message Saved {{ option (onebox.event) = {{ id: 1 }}; {fields} }}
+            message Dropped {{ option (onebox.event) = {{ id: 2 }}; {fields} }}
+            message Member {{ option (onebox.table) = {{ {MEMBERS} {replaced} }}; {fields} }}
+            message Mail {{ option (onebox.table) = {{ id: 3 name: 'mails' key: 'id' }}; {mail} }}
+            message Note {{ option (onebox.table) = {{ id: 2 name: 'notes' key: 'number' }};
+              uint32 number = 1; string text = 2 {personal}; }}"
+        );
+        bundle(&proto, SCRIPT)
+    }
+}
+
+fn member(id: u32) -> Value {
+    let aliases = ["first", "second", "third"].map(|it| format!("{it}-of-{id}!"));
+    json!({ "id": id, "mail": format!("mail-of-{id}!"), "aliases": aliases })
+}
+
+/// A single node without settings for a keyring.
+struct Site(Project);
+
+impl Site {
+    fn new(name: &str, source: Source) -> Site {
+        let site = Site(empty_project(name));
+        site.write(source);
+        site
+    }
+
+    fn write(&self, source: Source) {
+        fs::write(self.0.path("a.onebox"), source.bundle()).unwrap();
+    }
+
+    fn command(&self, words: &str) -> Command {
+        let archive = self.0.0.url("archive");
+        let mut command =
+            self.0.command(&[("ONEBOX_SERVICE", "a.onebox"), ("ONEBOX_ARCHIVE", &archive)]);
+        command.args(words.replace("ARCHIVE", &archive).split(' '));
+        command
+    }
+
+    fn serve(&self) -> Server {
+        Server::run(self.command("serve --listen 127.0.0.1:0")).until_ready()
+    }
+
+    fn run(&self, words: &str) -> Result<String, String> {
+        run(&mut self.command(words))
+    }
+
+    fn push(&self, source: Source, flags: &str) -> Result<String, String> {
+        self.write(source);
+        self.run(&format!("push --unchecked {flags}--at data"))
+    }
+}
+
+#[track_caller]
+fn post(server: &Server, path: &str, body: Value) -> Value {
+    server.connect().succeed(&Request::post(path, &body))
+}
+
+fn get(server: &Server, path: &str) -> String {
+    server.connect().succeed(&Request::get(path)).to_string()
+}
+
+#[test]
+fn older_values_are_sealed_erased_and_named_in_the_receipt() {
+    let _turn = turn();
+    let site = Site::new("older-values", Source::default());
+    let server = site.serve();
+    let save = |id: u32| Request::post("/save", &member(id)).keyed(id.to_string());
+    let mut connection = server.connect();
+    // One step seals fewer rows.
+    for id in 1..=150 {
+        connection.succeed(&save(id));
+    }
+    site.push(MARKED, "").unwrap();
+    post(&server, "/drop", json!({ "id": 3, "aliases": ["first-of-3!"] }));
+    post(&server, "/save", member(151));
+    await_condition("the row without a person is a problem", || {
+        get(&server, "/onebox/v1/admin/cluster").contains("1 rows of the table notes stay unsealed")
+    });
+    server.stop();
+
+    site.run("keyring setup").unwrap();
+    let server = site.serve();
+    site.run("keyring activate").unwrap();
+    post(&server, "/drop", json!({ "mail": "mail-of-3!", "id": 3, "aliases": ["second-of-3!"] }));
+    post(&server, "/save", member(152));
+    check_preview(&site);
+    await_condition("no row is left with a public key", || {
+        let receipt = site.run("person erase 151 --yes").unwrap();
+        assert_contains(&receipt, "1 value of a.v1.Saved.mail in events, from before the keyring");
+        !receipt.contains("in rows, from before")
+    });
+    let receipt = site.run("person erase 1 --yes").unwrap();
+    assert_contains(&receipt, "3 values of a.v1.Saved.aliases in events, from before the mark");
+    assert_contains(&receipt, "1 value of a.v1.FindRequest.mail in timers, from before the mark");
+    assert_contains(&receipt, "1 value of a.v1.Note.text in rows, in clear text and without a");
+    assert!(!receipt.contains("-of-") && receipt.starts_with("receipt"), "{receipt}");
+
+    let query = json!({ "query": "SELECT * FROM events" });
+    for output in [
+        get(&server, "/onebox/v1/events?type=Saved"),
+        get(&server, "/onebox/v1/events?type=onebox.TimerSet"),
+        get(&server, "/onebox/v1/admin/rows?table=members"),
+        get(&server, "/onebox/v1/admin/timers"),
+        post(&server, "/onebox/v1/admin/sql", query).to_string(),
+        [1, 2].map(|id| server.connect().succeed(&save(id)).to_string()).concat(),
+        site.run("log").unwrap(),
+        site.run("timers").unwrap(),
+    ] {
+        assert!(output.contains("mail-of-2!") && !output.contains("-of-1!"), "{output:.2000}");
+    }
+    assert!(!site.run("person export 1").unwrap().contains("-of-1!"));
+    post(&server, "/save", json!({ "id": 153, "mail": "mail-of-1!" }));
+
+    // Compaction and a rebuild apply the old events again, among them the two removals.
+    site.run("backup --to ARCHIVE").unwrap();
+    site.run("archive compact").unwrap();
+    site.run("archive verify").unwrap();
+    site.push(Source { is_rebuilt: true, ..MARKED }, "--migrate ").unwrap();
+    assert_eq!(post(&server, "/find", json!({ "id": 3 }))["aliases"], json!(["third-of-3!"]));
+    assert_eq!(post(&server, "/find", json!({ "mail": "mail-of-1!" }))["id"], 153);
+    assert_eq!(post(&server, "/find", json!({ "id": 1 }))["mail"], "");
+    await_condition("the rebuilt rows are sealed", || {
+        !site.run("person erase 1 --yes").unwrap().contains("in rows, from before")
+    });
+}
+
+/// Without a terminal, the verb shows the person and erases nothing.
+fn check_preview(site: &Site) {
+    let preview = |id| transcript(&mut site.command(&format!("person erase {id}"))).1;
+    assert_contains(preview(4), "1 row in the table members");
+    assert_contains(preview(4), "\"mail-of-4!\"");
+    assert_contains(preview(999), "NOTHING in the tenant default names");
+}
+
+#[test]
+fn edition_2027_stores_no_personal_value_without_a_keyring() {
+    let _turn = turn();
+    let marked = Source { options: "edition: 2027", ..MARKED };
+    let check_protected = |site: &Site, server: &Server| {
+        post(server, "/save", member(7));
+        assert_contains(site.run("person erase 7 --yes").unwrap(), "still in files: no value");
+    };
+    let site = Site::new("keyring-at-start", marked);
+    check_error(site.run("serve --listen 127.0.0.1:0"), "onebox keyring setup --data ./data");
+    site.run("keyring setup --data ./data").unwrap();
+    let server = site.serve();
+    check_protected(&site, &server);
+
+    // The files of a tenant outlive its rows.
+    post(&server, "/onebox/v1/tenants", json!({ "name": "gone" }));
+    site.run("tenant erase gone --yes --rows-only").unwrap();
+    assert_contains(site.run("person erase 7 --tenant gone --yes").unwrap(), "key destroyed");
+    assert_contains(site.run("keyring show").unwrap(), "erased persons: 2");
+
+    let site = Site::new("keyring-at-push", Source { is_marked: false, ..marked });
+    let server = site.serve();
+    check_error(site.push(marked, ""), "onebox keyring setup");
+    site.run("keyring setup").unwrap();
+    server.stop();
+    let server = site.serve();
+    site.push(marked, "").unwrap();
+    check_protected(&site, &server);
+}
