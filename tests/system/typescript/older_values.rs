@@ -189,7 +189,7 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     ] {
         assert!(output.contains("mail-of-2!") && !output.contains("-of-1!"), "{output:.2000}");
     }
-    assert!(!site.run("person export 1").unwrap().contains("-of-1!"));
+    assert!(!site.run("person export 1 --at data").unwrap().contains("-of-1!"));
     post(&server, "/save", json!({ "id": 153, "mail": "mail-of-1!" }));
 
     // Compaction and a rebuild apply the old events again, among them the two removals.
