@@ -7,6 +7,7 @@
 mod personal;
 mod recorded;
 mod report;
+mod respelled;
 mod traced;
 
 use std::collections::BTreeSet;
@@ -153,8 +154,10 @@ impl Replay<'_> {
                 .map(drop);
         }
         self.report.events += u64::from(record.event_count);
-        if let Some(what) =
-            executor.apply_one(self.index, header, record, &private.without_rows())?
+        let is_copied = respelled::needs_logged_rows(executor, header, record, private);
+        let without_rows = private.without_rows();
+        let applied = if is_copied.map_err(StopReason::Fault)? { private } else { &without_rows };
+        if let Some(what) = executor.apply_one(self.index, header, record, applied)?
             && self.diverged.insert(tenant)
             && self.includes(tenant, origin, 0..0)
         {

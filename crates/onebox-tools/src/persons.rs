@@ -54,8 +54,8 @@ impl Person<'_> {
         Ok(self.operator.command(self.command(PersonAction::Erase, 0))?)
     }
 
-    /// Erases the person, and returns the receipt. `progress` receives the reason of each wait. `search`
-    /// runs after the erasure, and returns the lines about the values that files still hold.
+    /// Erases the person, and returns the receipt. `progress` receives the reason of each wait.
+    /// `search` runs after the erasure, and returns the lines about the values that files hold.
     ///
     /// # Errors
     /// The tenant does not exist, the keyring differs, or a node has not confirmed in time.

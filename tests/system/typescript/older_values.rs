@@ -192,8 +192,9 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     assert!(!site.run("person export 1 --at data").unwrap().contains("-of-1!"));
     post(&server, "/save", json!({ "id": 153, "mail": "mail-of-1!" }));
 
-    // Compaction and a rebuild apply the old events again, among them the two removals.
+    // A replay, a compaction and a rebuild apply the old events again, among them the two removals.
     site.run("backup --to ARCHIVE").unwrap();
+    site.run("replay").unwrap();
     site.run("archive compact").unwrap();
     site.run("archive verify").unwrap();
     site.push(Source { is_rebuilt: true, ..MARKED }, "--migrate ").unwrap();

@@ -157,7 +157,7 @@ impl PersonCommand {
         self.status(entry.writer)
     }
 
-    /// `tenant erase --rows-only` leaves the tenant's values in the files, under the keys of persons.
+    /// `tenant erase --rows-only` leaves the values in the files, under the keys of persons.
     fn erase_in_erased_tenant(
         &self,
         leader: &mut impl LeaderContext,

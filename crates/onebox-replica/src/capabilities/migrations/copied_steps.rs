@@ -1,5 +1,5 @@
-//! Logs the steps of a migration as their writes, so that only the leader runs a script, and needs the
-//! keys of persons.
+//! Logs the steps of a migration as their writes, so that only the leader runs a script, and needs
+//! the keys of persons.
 //!
 //! Invariant: a step writes no more bytes than a request may. The leader shortens a larger one.
 

@@ -1,4 +1,4 @@
-//! The index entries of rows from before a mark or a keyring, until the leader has sealed these rows.
+//! The index entries of rows from before a mark or a keyring, until the leader has sealed them.
 //!
 //! Invariant: a lookup has the same result before and after the sealing of a row.
 

@@ -36,7 +36,7 @@ pub enum Stored<'n> {
     Body(&'n str),
 }
 
-/// Returns false if a message of any type has no token. It may still have values from before a mark.
+/// Returns false if a message of any type has no token. It may have values from before a mark.
 #[must_use]
 pub fn may_be_sealed(bytes: &[u8]) -> bool {
     let mark = MARK.as_bytes();
@@ -118,8 +118,8 @@ impl<'s> Opener<'s> {
         Ok((has_value || fields.persons(name, bytes).contains(person)).then(|| clear.into_owned()))
     }
 
-    /// Passes the field or the message of each value that is, or may be, one of this person, and that
-    /// the destruction of the key leaves readable in files.
+    /// Passes the field or the message of each value that is, or may be, one of this person, and
+    /// that the destruction of the key leaves readable in files.
     pub fn find_unprotected(
         &self,
         person: &str,

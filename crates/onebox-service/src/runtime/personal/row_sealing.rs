@@ -1,4 +1,4 @@
-//! Seals the rows from before a mark or a keyring, with their index entries, in steps of the leader.
+//! Seals the rows from before a mark or a keyring, with their index entries, in a leader's steps.
 //!
 //! Invariant: each index entry matches its row, and no row before the position of a tenant has an
 //! outdated value that can be sealed. The position is a row of the tenant, so a new leader and the

@@ -1,4 +1,4 @@
-//! Summarizes the data of a person: before an erasure for the operator, and after it for the receipt.
+//! Summarizes the data of a person: for the operator before an erasure, and for its receipt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
