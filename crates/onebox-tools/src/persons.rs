@@ -13,7 +13,7 @@ use onebox_node::admin::{Address, Operator, decode_response};
 use onebox_node::machine::clocks::Clocks;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::persons::{KeyStatus, PersonAction, PersonCommand, PersonStatus};
-use onebox_service::{Time, Timestamp};
+use onebox_service::{Time, Timestamp, person};
 
 use super::erasure::{await_confirmation, list_unconfirmed, sign};
 
@@ -24,6 +24,8 @@ pub struct Person<'p> {
     pub operator: &'p Operator<'p>,
     /// The id, as text.
     pub id: &'p str,
+    /// The kind, which is optional while the schema has only one.
+    pub kind: Option<&'p str>,
 }
 
 /// The key of a person on one node.
@@ -37,13 +39,24 @@ pub struct NodeKey {
     pub status: Option<KeyStatus>,
 }
 
-impl Person<'_> {
+impl<'p> Person<'p> {
     /// Returns the status in the rows of the tenant, and in the keyring of each node.
     ///
     /// # Errors
     /// The tenant does not exist, or a partition has no leader.
     pub fn status(self) -> Result<(PersonStatus, Vec<NodeKey>), String> {
-        Ok((self.operator.command(self.command(PersonAction::Read, 0))?, block_on(self.keys())?))
+        let status = self.operator.command(self.command(PersonAction::Read, 0))?;
+        let keys = block_on(self.as_in(&status).keys())?;
+        Ok((status, keys))
+    }
+
+    /// Returns the person as the leader has identified it, because other nodes know no kinds.
+    fn as_in<'s>(self, status: &'s PersonStatus) -> Person<'s>
+    where
+        'p: 's,
+    {
+        let id = if status.person.is_empty() { self.id } else { &status.person };
+        Person { operator: self.operator, id, kind: None }
     }
 
     /// Hides the values of the person, in a cluster without a keyring.
@@ -74,12 +87,13 @@ impl Person<'_> {
         let status: PersonStatus =
             self.operator.command(self.command(PersonAction::Erase, tree.id()))?;
         let until = Instant::now() + timeout;
-        let confirmed =
-            block_on(await_confirmation(until, progress, async || self.confirm(tree.id()).await))?;
+        let erased = self.as_in(&status);
+        let confirm = async || erased.confirm(tree.id()).await;
+        let confirmed = block_on(await_confirmation(until, progress, confirm))?;
         let mut text = format!(
             "receipt of erasure\nperson: {:?}\ntenant: {tenant}\nservice: {}\ncluster: {}\n\
              erased at {}, key destroyed\n{confirmed}",
-            self.id,
+            person::display(erased.id),
             schema.service,
             block_on(self.operator.client().status(at))?.cluster,
             Timestamp::from(Time(status.erased_at.unwrap_or_default())),
@@ -139,6 +153,7 @@ impl Person<'_> {
             person: self.id.to_owned(),
             keyring,
             after: 0,
+            kind: self.kind.map(str::to_owned),
         })
     }
 }
@@ -164,7 +179,7 @@ impl NodeKey {
 pub fn activate_keyring(operator: &Operator<'_>) -> Result<(), String> {
     let tree = Keyring::open(operator.schema, operator.settings)?.tree();
     let keyring = tree.ok_or("there is no keyring; set keyring and master_key")?.id();
-    let nobody = Person { operator, id: "" };
+    let nobody = Person { operator, id: "", kind: None };
     block_on(async {
         for key in nobody.keys().await? {
             key.status_in(keyring).map_err(|reason| {

@@ -18,7 +18,7 @@ use onebox_service::{Outcome, person};
 use self::findings::Findings;
 use super::data::Page;
 use super::sql::frozen::Frozen;
-use super::{AdminApi, invalid};
+use super::{AdminApi, TenantRead, invalid};
 
 /// A place in the search. The variants are in its order.
 enum Place {
@@ -43,11 +43,12 @@ impl AdminApi {
         call: &AdminRequest,
         query: PersonDataQuery,
     ) -> Outcome<PersonDataPage> {
-        let PersonDataQuery { person, from } = query;
+        let PersonDataQuery { person, from, kind } = query;
         person::check_id(&person)?;
         let place = Place::parse(&from)
             .ok_or_else(|| invalid("parameter from: use the value from a response"))?;
         Frozen::latest(&self.partitions, &call.tenant).await?;
+        let person = self.read_tenant(call, (person, kind), with_kind).await?;
         match place {
             Place::State(section) => self.read_tenant(call, (person, section), state::search).await,
             Place::Log { stay, entry } => {
@@ -55,6 +56,11 @@ impl AdminApi {
             }
         }
     }
+}
+
+/// Joins the id and the kind, which the active schema must have.
+fn with_kind(read: &TenantRead, (id, kind): (String, Option<String>)) -> Outcome<String> {
+    read.opener()?.fields().map_or_else(|| Ok(id.clone()), |it| it.person(kind.as_deref(), &id))
 }
 
 fn response(page: Page<PersonDataItem>, findings: Findings, next: Option<Place>) -> PersonDataPage {

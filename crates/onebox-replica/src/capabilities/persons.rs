@@ -31,7 +31,7 @@ pub struct PersonCommand {
     /// The name of the tenant.
     #[prost(string, tag = "2")]
     pub tenant: String,
-    /// The id of the person.
+    /// The id of the person. Without a `kind`, it can also be a result of [`person::of_kind`].
     #[prost(string, tag = "3")]
     pub person: String,
     /// The id of the sender's keyring. 0 accepts an erasure that destroys no key.
@@ -40,6 +40,9 @@ pub struct PersonCommand {
     /// The number of obsolete keys that the sender has destroyed.
     #[prost(uint64, tag = "5")]
     pub after: u64,
+    /// The kind of the person. It is optional while the schema has only one.
+    #[prost(string, optional, tag = "6")]
+    pub kind: Option<String>,
 }
 
 /// The actions of a [`PersonCommand`].
@@ -72,6 +75,9 @@ pub struct PersonStatus {
     /// The schema marks a field as personal.
     #[prost(bool, tag = "4")]
     pub has_personal_fields: bool,
+    /// The kind and the id, as [`person::of_kind`] joins them. Empty from release 0.3.0.
+    #[prost(string, tag = "5")]
+    pub person: String,
 }
 
 /// A person in the keyring of one node.
@@ -108,8 +114,13 @@ impl Command for PersonCommand {
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         let immediate = |response| Response::Immediate(Reply::Done { response, repeated: false });
         Ok(match self.action() {
-            PersonAction::Read => Response::done(&self.status(leader.entry().writer)?),
-            PersonAction::Erase => Response::done(&self.erase(leader)?),
+            PersonAction::Read => {
+                let writer = leader.entry().writer;
+                Response::done(&self.with_kind(writer)?.status(writer)?)
+            }
+            PersonAction::Erase => {
+                Response::done(&self.with_kind(leader.entry().writer)?.erase(leader)?)
+            }
             PersonAction::InspectKey => {
                 immediate(self.inspect_key(leader.published().person_keys()).encode_to_vec())
             }
@@ -131,6 +142,20 @@ impl PersonCommand {
         })
     }
 
+    /// Joins the id and the kind, which the active schema must have.
+    fn with_kind(self, writer: &StateWriter) -> Result<PersonCommand, CommandError> {
+        let person = match (personal::active_fields(&*writer.service, &writer.state)?, &self.kind) {
+            (_, None) if self.person.contains(person::MARK) => return Ok(self),
+            (None, None) => return Ok(self),
+            (None, Some(_)) => {
+                let message = "the schema marks no field as personal, so it has no kind of person";
+                return refuse(Code::InvalidArgument, message);
+            }
+            (Some(fields), kind) => fields.person(kind.as_deref(), &self.person),
+        };
+        Ok(PersonCommand { person: person.map_err(CommandError::Refused)?, kind: None, ..self })
+    }
+
     fn status(&self, writer: &StateWriter) -> Result<PersonStatus, CommandError> {
         let space = &writer.state;
         person::check_id(&self.person).map_err(CommandError::Refused)?;
@@ -140,6 +165,7 @@ impl PersonCommand {
             keyring: sealing_keys(space)?.map_or(0, PersonKeys::id),
             activated_at: Sealing::read(space)?.activated_at,
             has_personal_fields: personal::active_fields(&*writer.service, space)?.is_some(),
+            person: self.person.clone(),
         })
     }
 
@@ -178,6 +204,7 @@ impl PersonCommand {
             keyring: keys.id(),
             activated_at: Sealing::read(state)?.activated_at,
             has_personal_fields: personal::active_fields(&*writer.service, state)?.is_some(),
+            person: self.person.clone(),
         };
         let entry = &mut leader.begin_entry()?;
         entry.log(TenantId::PLATFORM, &UnlistedKeys::without_tenant(address))?;

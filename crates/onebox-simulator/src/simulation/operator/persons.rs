@@ -43,7 +43,7 @@ impl Simulation {
             tenant: tenant.name.clone(),
             person,
             keyring: self.erasures.keyring.persons().map_or(0, |persons| persons.keys.id()),
-            after: 0,
+            ..PersonCommand::default()
         };
         for machine in 0..self.machines.len() {
             let command = PartitionCommand::Person(command.clone());

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use onebox_tools::persons::Person;
-
+use super::Named;
 use super::survey::{Extent, Survey};
 use crate::admin_api::AdminApi;
 use crate::context::Context;
@@ -16,9 +15,8 @@ use crate::values;
 /// Destroys the key of a person, and prints a signed receipt
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Value of the field that names the person; bytes in lowercase hexadecimal
-    #[arg(allow_negative_numbers = true)]
-    id: String,
+    #[command(flatten)]
+    person: Named,
     /// Tenant of the person
     #[arg(long, default_value = "default")]
     tenant: String,
@@ -40,7 +38,7 @@ pub(super) struct Args {
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String> {
     let operator = arguments.target.operator(context, &arguments.tenant)?;
-    let person = Person { operator: &operator, id: &arguments.id };
+    let person = arguments.person.of(&operator);
     let survey = |extent| match arguments.skip_search {
         true => Survey::failed("--skip-search".to_owned()),
         false => survey(context, arguments, extent),
@@ -78,6 +76,6 @@ fn survey(context: &Context<'_>, arguments: &Args, extent: Extent) -> Survey {
         .of_same_node(context)
         .and_then(|target| AdminApi::with_client(target.client(context)?, target.token()?));
     api.map_or_else(Survey::failed, |api| {
-        Survey::take(&api.for_tenant(&arguments.tenant), &arguments.id, extent)
+        Survey::take(&api.for_tenant(&arguments.tenant), &arguments.person, extent)
     })
 }

@@ -1,8 +1,9 @@
 //! `person export`: prints the data of one person, page by page.
 
-use onebox_admin::{ExportPerson, PersonDataQuery};
+use onebox_admin::ExportPerson;
 use serde_json::json;
 
+use super::Named;
 use crate::admin_api::AdminApi;
 use crate::context::Context;
 use crate::process::logging::print_error;
@@ -12,9 +13,8 @@ use crate::terminal::{ProgressBar, Step, grouped, print_data};
 /// Prints the rows, timers, runs, requests and events of a person as JSON Lines
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Id of the person, as in the fields that are marked `person`
-    #[arg(allow_negative_numbers = true)]
-    id: String,
+    #[command(flatten)]
+    person: Named,
     #[command(flatten)]
     target: TenantTarget,
 }
@@ -27,7 +27,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String>
     let mut searched = 0;
     let mut lacks_older = false;
     while let Some(from) = next {
-        let page = api.call(ExportPerson, &PersonDataQuery { person: arguments.id.clone(), from });
+        let page = api.call(ExportPerson, &arguments.person.query(from));
         let page = page.map_err(|error| format!("the export is incomplete: {error}"))?;
         let lines = String::from_iter(page.items.iter().map(|item| format!("{}\n", json!(item))));
         bar.suspend(|| print_data(&lines))?;

@@ -1,9 +1,10 @@
 //! `person status`: shows whether a person is erased, and which nodes still have the key.
 
 use onebox_service::{Time, Timestamp};
-use onebox_tools::persons::{NodeKey, Person};
+use onebox_tools::persons::NodeKey;
 use serde_json::{Value, json};
 
+use super::Named;
 use crate::context::Context;
 use crate::target::Target;
 use crate::terminal::{Form, table};
@@ -11,9 +12,8 @@ use crate::terminal::{Form, table};
 /// Shows whether a person is erased, and which nodes have the key
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Value of the field that names the person; bytes in lowercase hexadecimal
-    #[arg(allow_negative_numbers = true)]
-    id: String,
+    #[command(flatten)]
+    person: Named,
     /// Tenant of the person
     #[arg(long, default_value = "default")]
     tenant: String,
@@ -25,7 +25,7 @@ pub(super) struct Args {
 
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String> {
     let operator = arguments.target.operator(context, &arguments.tenant)?;
-    let (status, keys) = Person { operator: &operator, id: &arguments.id }.status()?;
+    let (status, keys) = arguments.person.of(&operator).status()?;
     let erased_at = status.erased_at.map(|time| Timestamp::from(Time(time)).to_string());
     let rows = keys.iter().map(|key| {
         [format!("{:x}", key.node), key.address.clone(), state(key, status.keyring).to_owned()]

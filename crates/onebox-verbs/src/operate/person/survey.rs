@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use onebox_admin::{ExportPerson, PersonDataPage, PersonDataQuery, UnprotectedReason};
+use onebox_admin::{ExportPerson, PersonDataPage, UnprotectedReason};
 
+use super::Named;
 use crate::admin_api::AdminApi;
 use crate::terminal::{ProgressBar, Step, grouped};
 
@@ -35,13 +36,13 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn take(api: &AdminApi, person: &str, extent: Extent) -> Survey {
+    pub(super) fn take(api: &AdminApi, person: &Named, extent: Extent) -> Survey {
         let mut survey = Survey::default();
         let mut bar = ProgressBar::begin();
         let mut next = Some(String::new());
         let mut searched = 0;
         while let Some(from) = next.take() {
-            match api.call(ExportPerson, &PersonDataQuery { person: person.to_owned(), from }) {
+            match api.call(ExportPerson, &person.query(from)) {
                 Ok(page) => {
                     let is_in_log = page.items.iter().any(|item| item.time.is_some());
                     next = page.next.clone().filter(|_| extent == Extent::Complete || !is_in_log);
