@@ -45,6 +45,10 @@ func (e *execution) Crash() error {
 		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL + ",bank=" + e.bank.URL,
 		"ONEBOX_HEARTBEAT_MS=50",
 	}
+	if e.hasPersons {
+		// The plan decides whether and when the node gets a keyring.
+		e.node.Settings = append(e.node.Settings, "ONEBOX_WITHOUT_KEYRING=true")
+	}
 	if err := e.Start(e.node); err != nil {
 		return err
 	}

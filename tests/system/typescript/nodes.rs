@@ -27,7 +27,11 @@ impl<'n> Nodes<'n> {
     pub(super) fn start(project: &'n Project, addresses: &'n Addresses) -> Nodes<'n> {
         project.run("build --out first.onebox").unwrap();
         let archive = project.0.url("archive");
-        let settings = [("ONEBOX_PARTITIONS", "2"), ("ONEBOX_ARCHIVE", &archive)];
+        let settings = [
+            ("ONEBOX_PARTITIONS", "2"),
+            ("ONEBOX_ARCHIVE", &archive),
+            ("ONEBOX_WITHOUT_KEYRING", "true"),
+        ];
         let binary = project.command(&[("ONEBOX_SERVICE", "first.onebox")]);
         let cluster = Cluster::new(&project.0, binary).with_settings(&settings).start();
         *addresses.0.lock().unwrap() = [0, 1, 2].map(|it| Some(cluster.server(it).address()));

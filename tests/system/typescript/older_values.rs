@@ -50,7 +50,7 @@ const MARKED: Source = Source { is_marked: true, is_rebuilt: false, options: "" 
 impl Source {
     fn bundle(self) -> Vec<u8> {
         let [person, personal] = match self.is_marked {
-            true => ["[(onebox.field).person = true]", "[(onebox.field).personal = true]"],
+            true => ["[(onebox.field).person_kind = 'person']", "[(onebox.field).personal = true]"],
             false => ["", ""],
         };
         let mail = format!("uint32 id = 1 {person}; string mail = 2 {personal};");

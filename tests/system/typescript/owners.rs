@@ -121,6 +121,24 @@ fn check_erasures(test: &str, binary: &'static str) {
     let mails = office.mailer.mails();
     assert_eq!(mails, [json!({ "text": "Ann-Qux", "key": mails[0]["key"] })]);
 
+    // The verbs need the kind, and erase only the person of that kind.
+    act(&server, 3, "hire");
+    let erase = |kind: &str| {
+        run(&mut office.command(binary, &format!("person erase 3 --yes --at data{kind}")))
+    };
+    check_error(erase(""), "name one of: customer, employee");
+    check_error(erase(" --kind guest"), "is no kind of person");
+    let receipt = erase(" --kind employee").unwrap();
+    assert!(receipt.contains("\"employee:3\"") && receipt.contains("files: no value"), "{receipt}");
+    assert_eq!([employee(3), customer(3)["name"].take()], ["", "Dan-Qux"]);
+    for (kind, key, is_living) in [("employee", "destroyed", false), ("customer", "present", true)]
+    {
+        let status = office.run(&format!("person status 3 --kind {kind} --at data"));
+        assert!(status.contains(key), "{status}");
+        let export = office.inspect(&server, &format!("person export 3 --kind {kind}"));
+        assert_eq!(export.contains("Dan-Qux"), is_living, "{export}");
+    }
+
     let mut grep = Command::new("grep");
     assert!(run(grep.args(["-rqF", "Qux"]).arg(office.project.path("data"))).is_err());
 }

@@ -55,11 +55,12 @@ pub(super) fn mark_names(project: &Project) {
     let proto = ["name = 2", "greeting = 2", "name = 1"].iter().fold(proto, |proto, field| {
         proto.replace(&format!("{field};"), &format!("{field} [(onebox.field).personal = true];"))
     });
-    let proto = proto.replace("reminded = 1;", "reminded = 1 [(onebox.field).person = true];");
-    project.write(PROTO, &proto);
+    let owner = "[(onebox.field).person_kind = 'member']";
+    project.write(PROTO, &proto.replace("reminded = 1;", &format!("reminded = 1 {owner};")));
     project.edit(PROTO, "max_length: 100", "max_length: 100 personal: true");
-    project.edit(PROTO, "new_id: true", "new_id: true person: true");
-    project.edit(PROTO, "uint64 id = 1", "uint64 id = 1 [(onebox.field).person = true]");
+    project.edit(PROTO, "new_id: true", "new_id: true person_kind: 'member'");
+    project.edit(PROTO, "uint64 id = 1", &format!("uint64 id = 1 {owner}"));
+    project.edit(PROTO, "NameTaken {", &format!("NameTaken {{ uint64 item = 2 {owner};"));
 }
 
 /// The rebuild also compares the table of items with the result of all events.
@@ -191,7 +192,8 @@ fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     }"#;
     const NEW: &str = r#"message New {
       option (onebox.table) = { id: 3 name: "fresh" key: ["item"] rebuilt_in_version: 2 };
-      uint64 item = 1; string name = 5 [(onebox.field).personal = true];
+      uint64 item = 1 [(onebox.field).person_kind = "member"];
+      string name = 5 [(onebox.field).personal = true];
     }"#;
     let old = new_project("staging-old");
     old.edit(PROTO, "service Starter {", DECLARATIONS);
@@ -232,6 +234,6 @@ fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     project.edit(PROTO, "message Item {", &format!("{replaced} {NEW} message Item {{"));
     project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
     check_error(restore("with-row"), "table old: its field `name` is personal only in table fresh");
-    project.edit(PROTO, "uint64 item = 1; string name = 5", "uint64 item = 1; string title = 5");
+    project.edit(PROTO, "string name = 5 [", "string title = 5 [");
     check_error(restore("with-row"), "Old.name` may have values from before their marking");
 }

@@ -5,9 +5,10 @@ use super::compile_text;
 const VALID: &str = "service S {
       rpc Bill(Q) returns (A) { option (onebox.method) = { timer: { key: ['customer'] } }; } }
     message Q { string plan = 1;
-                uint64 customer = 7 [(onebox.field) = { public_name: 'client' person: true }];
+                uint64 customer = 7 [(onebox.field) = { public_name: 'client' person_kind: 'person' }];
                 A address = 8; }
-    message A { string street = 1 [(onebox.field) = { personal: true }]; }";
+    message A { string street = 1 [(onebox.field) = { personal: true }];
+                uint64 of = 2 [(onebox.field).person_kind = 'person']; }";
 
 #[test]
 fn a_key_has_the_numbers_of_its_fields() {

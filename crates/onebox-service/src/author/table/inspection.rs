@@ -31,6 +31,7 @@ pub struct UniqueIndex {
     pub table: &'static TableInfo,
     /// The number of the index.
     pub number: u32,
+    personal: Option<&'static PersonalFields>,
 }
 
 impl UniqueIndex {
@@ -95,11 +96,13 @@ pub fn added_unique(schema: &Schema) -> Vec<(&'static TableInfo, &'static AddedI
 
 /// Returns each [`UniqueIndex`], in the order of their keys.
 pub fn unenforced_unique(schema: &Schema) -> Vec<UniqueIndex> {
+    let personal = PersonalFields::of(schema);
+    let index = |table, number| UniqueIndex { table, number, personal };
     let added = added_unique(schema).into_iter();
-    let mut all = Vec::from_iter(added.map(|(table, it)| UniqueIndex { table, number: it.number }));
+    let mut all = Vec::from_iter(added.map(|(table, it)| index(table, it.number)));
     for table in schema.tables {
-        let personal = (1..).zip(table.indexes).filter(|(_, it)| it.unique && it.personal != 0);
-        all.extend(personal.map(|(number, _)| UniqueIndex { table, number }));
+        let sealed = (1..).zip(table.indexes).filter(|(_, it)| it.unique && it.personal != 0);
+        all.extend(sealed.map(|(number, _)| index(table, number)));
     }
     all.sort_by_key(|index| (index.table.id, index.number));
     all
@@ -115,7 +118,7 @@ pub fn duplicate_at(
     tenant: TenantId,
     stored: &[u8],
 ) -> Result<Option<Duplicate>, Failure> {
-    with_reader(space, tenant, |reader| {
+    with_reader(unique.personal, space, tenant, |reader| {
         let speller = Speller::new(reader, reader.keyspace(), unique.index());
         let spellings = speller.stored(&speller.open(stored)?);
         unique.duplicate(unique.index().holders(reader, &spellings, DUPLICATE_ROWS_MAX + 1))
@@ -134,9 +137,9 @@ pub fn find_duplicates(
     position: &[u8],
     left: &mut usize,
 ) -> Result<Search, Failure> {
-    with_reader(schema, space, tenant, |reader| {
+    with_reader(indexes.first().and_then(|it| it.personal), space, tenant, |reader| {
         let mut search = Search::default();
-        for unique @ UniqueIndex { table, number } in indexes.iter().copied() {
+        for unique @ UniqueIndex { table, number, .. } in indexes.iter().copied() {
             let head = foundationdb_tuple::pack(&(table.id, number));
             let is_replaced = table.lifetime.replaced_in.is_some_and(|it| it <= reader.version());
             let from = position.max(&head[..]).strip_prefix(&head[..]);
@@ -234,18 +237,18 @@ pub fn scan_by_clear_values(
     if index.personal == 0 {
         return Ok(direction.scan(space, (&range.0, &range.1), each)?);
     }
-    with_reader(schema, space, key.tenant, |reader| {
+    with_reader(PersonalFields::of(schema), space, key.tenant, |reader| {
         Cursor { direction, ..Cursor::new(reader, index, prefix.len(), range) }.scan(reader, each);
     })
 }
 
 fn with_reader<T>(
-    schema: &Schema,
+    personal: Option<&'static PersonalFields>,
     space: &dyn Keyspace,
     tenant: TenantId,
     read: impl FnOnce(&Reader<'_>) -> T,
 ) -> Result<T, Failure> {
     let mut access = Access::new(&unlimited(tenant, Time(0)), None);
-    access.personal = PersonalFields::of(schema).map(|it| PersonalAccess::of_migration(it, tenant));
+    access.personal = personal.map(|it| PersonalAccess::of_migration(it, tenant));
     guarded(|| Ok(read(&Reader::new(space, &ANONYMOUS, access))))
 }
