@@ -177,6 +177,12 @@ fn check_runs(test: &str, binary: &'static str) {
     assert_eq!(office.mailer.texts("uncaught"), ["Ann-Qux", "Bob-Qux"]);
     office.inspect(&server, &format!("workflows cancel {}", text(&uncaught)));
     await_condition("the run fails", || state(&uncaught)["refusal"] == "FAILED_PRECONDITION");
+
+    // A run that has met only an erased person may still owe something to others.
+    let single = start("signalled")["run"].take();
+    office.release(&server, &single, 1);
+    let show = format!("workflows show {}", text(&single));
+    await_condition("it is parked", || office.inspect(&server, &show).contains("catch that error"));
 }
 
 #[test]

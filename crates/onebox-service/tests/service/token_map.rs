@@ -11,7 +11,7 @@ use onebox_service::{
     Bytes, Fault, IndexInfo, Keyspace, KeyspaceMut, Lifetime, TableInfo, TenantId,
 };
 
-use crate::fixture::TestKeyspace;
+use crate::fixture::{SCHEMA, TestKeyspace};
 
 const TENANT: TenantId = TenantId::DEFAULT;
 
@@ -71,7 +71,8 @@ impl Indexed {
         let prefix = keyspace::key(TENANT, 1, 1, &value);
         let range = (prefix.clone(), keyspace::end_of_prefix(prefix.clone()));
         let mut found = Vec::new();
-        scan_by_clear_values(self, (&LOGINS, &prefix), Direction::Forward, range, &mut |_, row| {
+        let index = (&LOGINS, &prefix[..]);
+        scan_by_clear_values(&SCHEMA, self, index, Direction::Forward, range, &mut |_, row| {
             found.push(usize::from_be_bytes(row.try_into().unwrap()));
             ControlFlow::Continue(())
         })

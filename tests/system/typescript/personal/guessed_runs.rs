@@ -86,6 +86,21 @@ fn transactions_whose_order_may_have_changed_wait_for_an_operator() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_mail_to_a_living_member_confirms_no_transaction() {
+    let step = format!("{MAIL} flow.record(Noted, {{ id, kind: 'bill ' + id }});");
+    let club = start("guessed-mixed", &step, &Mailer::start());
+    let bills = || club.inspect("events").matches("bill ").count();
+    signal(&club);
+    await_condition("Ann is billed", || bills() > 0);
+    let before = bills();
+    club.post("/actions", json!({ "id": 4, "action": "erase" }));
+    signal(&club);
+    await_problem(&club, "order of its steps");
+    assert_eq!(bills(), before);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_member_with_an_empty_value_is_not_taken_for_an_erased_one() {
     let mailer = Mailer::start();
     let club = start("guessed-empty", MAIL, &mailer);
