@@ -25,7 +25,7 @@ const FILES: &[(&str, &str)] = &[
     ("src/main.rs", include_str!("../template/main.rs")),
     ("tests/specs.rs", include_str!("../template/specs.rs")),
     (".gitignore", "/target\n/data\n/data-keys\n/cluster-data\n"),
-    (".dockerignore", ".git\ncluster-data\ndata\ntarget\n"),
+    (".dockerignore", ".git\ncluster-data\ndata\ndata-keys\ntarget\n"),
 ];
 
 /// The files of a TypeScript project that do not depend on its [`Pin`], by path.
@@ -40,7 +40,10 @@ const TYPESCRIPT_FILES: &[(&str, &str)] = &[
     ("schema.lock", include_str!("../template/schema.lock")),
     ("starter.proto", include_str!("../template/starter.proto")),
     (".gitignore", "/cluster-data\n/data\n/data-keys\n/generated\n/mirror-data\n/node_modules\n"),
-    (".dockerignore", ".git\ncluster-data\ndata\ngenerated\nmirror-data\nnode_modules\n"),
+    (
+        ".dockerignore",
+        ".git\ncluster-data\ndata\ndata-keys\ngenerated\nmirror-data\nnode_modules\n",
+    ),
     (".github/workflows/ci.yml", include_str!("../template/typescript/deploy/ci.yml")),
     ("deploy/install-onebox", include_str!("../template/typescript/deploy/install-onebox")),
 ];

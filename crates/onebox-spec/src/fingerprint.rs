@@ -14,8 +14,8 @@ use onebox_service::execute::{self, Context, RecordedEvents};
 use onebox_service::keyspace::{EachRow, tenant_of};
 use onebox_service::spec::{Given, Then};
 use onebox_service::{
-    Budget, Bytes, EncodedEvent, Fault, Format, Keyspace, KeyspaceMut, Service, Spec, TenantId,
-    format, person, version,
+    Budget, Bytes, EncodedEvent, Event, Fault, Format, Keyspace, KeyspaceMut, PersonErased,
+    Service, Spec, TenantId, format, person, version,
 };
 use xxhash_rust::xxh3::Xxh3;
 
@@ -176,7 +176,9 @@ impl Run<'_> {
     fn stored_form<'e>(&mut self, event: &'e EncodedEvent) -> Result<Cow<'e, [u8]>, Stop> {
         let clear = Cow::Borrowed(&event.bytes[..]);
         let Some(fields) = self.service.personal_fields() else { return Ok(clear) };
-        let Some(known) = &self.clear_values else {
+        // An erasure gets the kind of its person, which a spec may omit.
+        let known = self.clear_values.as_ref().filter(|_| event.event != PersonErased::ID);
+        let Some(known) = known else {
             let sealed =
                 personal::sealed(self.service, &self.rows, TenantId::DEFAULT, (event.event, clear));
             return sealed.map(|(_, bytes)| bytes).map_err(|_| Stop::Failed);

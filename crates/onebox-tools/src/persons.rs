@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use onebox_node::Keyring;
-use onebox_node::admin::client::block_on;
-use onebox_node::admin::{Address, Operator, decode_response};
+use onebox_node::admin::client::{block_on, complete};
+use onebox_node::admin::{Address, OperationError, Operator, decode_response};
 use onebox_node::machine::clocks::Clocks;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::persons::{KeyStatus, PersonAction, PersonCommand, PersonStatus};
@@ -44,10 +44,18 @@ impl<'p> Person<'p> {
     ///
     /// # Errors
     /// The tenant does not exist, or a partition has no leader.
-    pub fn status(self) -> Result<(PersonStatus, Vec<NodeKey>), String> {
-        let status = self.operator.command(self.command(PersonAction::Read, 0))?;
-        let keys = block_on(self.as_in(&status).keys())?;
+    pub fn status(self) -> Result<(PersonStatus, Vec<NodeKey>), OperationError> {
+        let status = self.read()?;
+        let keys = complete(self.as_in(&status).keys())?;
         Ok((status, keys))
+    }
+
+    /// Returns the status in the rows of the tenant.
+    ///
+    /// # Errors
+    /// As for [`Person::status`], or the schema has no such kind or id.
+    pub fn read(self) -> Result<PersonStatus, OperationError> {
+        self.operator.command(self.command(PersonAction::Read, 0))
     }
 
     /// Returns the person as the leader has identified it, because other nodes know no kinds.
@@ -63,8 +71,8 @@ impl<'p> Person<'p> {
     ///
     /// # Errors
     /// The tenant does not exist, or the cluster has a keyring.
-    pub fn erase_rows(self) -> Result<PersonStatus, String> {
-        Ok(self.operator.command(self.command(PersonAction::Erase, 0))?)
+    pub fn erase_rows(self) -> Result<PersonStatus, OperationError> {
+        self.operator.command(self.command(PersonAction::Erase, 0))
     }
 
     /// Erases the person, and returns the receipt. `progress` receives the reason of each wait.
@@ -77,12 +85,13 @@ impl<'p> Person<'p> {
         timeout: Duration,
         progress: &mut dyn FnMut(&str),
         search: &mut dyn FnMut() -> String,
-    ) -> Result<String, String> {
+    ) -> Result<String, OperationError> {
         let Operator { schema, settings, ref at, tenant } = *self.operator;
         let tree = Keyring::open(schema, settings)?.tree().ok_or(
-            "the receipt needs the cluster's keyring; set keyring and master_key. A cluster without \
-             a keyring keeps the data in its files; add --rows-only to hide it nevertheless (see \
-             docs/operate/persons.md)",
+            "the receipt needs the cluster's keyring; set keyring and master_key, or ONEBOX_DATA \
+             after `keyring setup`. A cluster without a keyring keeps the data in its files; add \
+             --rows-only to hide it nevertheless (see docs/operate/persons.md)"
+                .to_owned(),
         )?;
         let status: PersonStatus =
             self.operator.command(self.command(PersonAction::Erase, tree.id()))?;
@@ -90,16 +99,21 @@ impl<'p> Person<'p> {
         let erased = self.as_in(&status);
         let confirm = async || erased.confirm(tree.id()).await;
         let confirmed = block_on(await_confirmation(until, progress, confirm))?;
+        let kind = match self.id == erased.id && self.kind.is_none() {
+            true => String::new(),
+            false => format!("kind: {}\n", person::kind_and_id(erased.id).0),
+        };
         let mut text = format!(
-            "receipt of erasure\nperson: {:?}\ntenant: {tenant}\nservice: {}\ncluster: {}\n\
+            "receipt of erasure\nperson: {:?}\n{kind}tenant: {tenant}\nservice: {}\ncluster: {}\n\
              erased at {}, key destroyed\n{confirmed}",
-            person::display(erased.id),
+            self.id,
             schema.service,
             block_on(self.operator.client().status(at))?.cluster,
             Timestamp::from(Time(status.erased_at.unwrap_or_default())),
         );
         text += "not covered: the id, and values from fields that are not marked as personal\n";
         if status.has_personal_fields {
+            text += "not searched: results of calls and transactions from before their mark\n";
             text += &search();
         } else {
             text +=
@@ -134,7 +148,7 @@ impl<'p> Person<'p> {
         Ok(lines)
     }
 
-    async fn keys(self) -> Result<Vec<NodeKey>, String> {
+    async fn keys(self) -> Result<Vec<NodeKey>, OperationError> {
         let mut keys = Vec::new();
         for (node, (address, route)) in holders(self.operator).await? {
             let request = self.command(PersonAction::InspectKey, 0).into();
@@ -153,7 +167,7 @@ impl<'p> Person<'p> {
             person: self.id.to_owned(),
             keyring,
             after: 0,
-            kind: self.kind.map(str::to_owned),
+            kind: Some(self.kind.unwrap_or_default().to_owned()),
         })
     }
 }
@@ -176,11 +190,11 @@ impl NodeKey {
 ///
 /// # Errors
 /// A node is stopped, or runs without this keyring.
-pub fn activate_keyring(operator: &Operator<'_>) -> Result<(), String> {
+pub fn activate_keyring(operator: &Operator<'_>) -> Result<(), OperationError> {
     let tree = Keyring::open(operator.schema, operator.settings)?.tree();
-    let keyring = tree.ok_or("there is no keyring; set keyring and master_key")?.id();
+    let keyring = tree.ok_or("there is no keyring; set keyring and master_key".to_owned())?.id();
     let nobody = Person { operator, id: "", kind: None };
-    block_on(async {
+    complete(async {
         for key in nobody.keys().await? {
             key.status_in(keyring).map_err(|reason| {
                 format!("{reason}; restart it with a copy of the keyring, and repeat the command")
@@ -192,13 +206,15 @@ pub fn activate_keyring(operator: &Operator<'_>) -> Result<(), String> {
             let reply = operator.client_of(partition).ask_leader(&operator.at, &request).await?;
             decode_response::<()>(Some(reply))?;
         }
-        operator.client().confirm_partitions(&operator.at, partitions).await
+        Ok(operator.client().confirm_partitions(&operator.at, partitions).await?)
     })
 }
 
 /// Returns the members of all partitions and the running nodes without a replica, each with its peer
 /// address and the route to it.
-async fn holders(operator: &Operator<'_>) -> Result<BTreeMap<u64, (String, Address)>, String> {
+async fn holders(
+    operator: &Operator<'_>,
+) -> Result<BTreeMap<u64, (String, Address)>, OperationError> {
     let at = &operator.at;
     let mut holders = BTreeMap::new();
     let partitions = operator.client().status(at).await?.partitions;
@@ -216,5 +232,6 @@ async fn holders(operator: &Operator<'_>) -> Result<BTreeMap<u64, (String, Addre
             holders.entry(node).or_insert((known.address.clone(), route));
         }
     }
-    operator.client().confirm_partitions(at, partitions).await.map(|()| holders)
+    operator.client().confirm_partitions(at, partitions).await?;
+    Ok(holders)
 }

@@ -128,8 +128,12 @@ fn check_erasures(test: &str, binary: &'static str) {
     };
     check_error(erase(""), "name one of: customer, employee");
     check_error(erase(" --kind guest"), "is no kind of person");
+    for id in ["03", "customer:3"] {
+        let line = format!("person erase {id} --kind customer --at data");
+        check_error(run(&mut office.command(binary, &line)), "never has the id");
+    }
     let receipt = erase(" --kind employee").unwrap();
-    assert!(receipt.contains("\"employee:3\"") && receipt.contains("files: no value"), "{receipt}");
+    assert!(receipt.contains("kind: employee") && receipt.contains("files: no value"), "{receipt}");
     assert_eq!([employee(3), customer(3)["name"].take()], ["", "Dan-Qux"]);
     for (kind, key, is_living) in [("employee", "destroyed", false), ("customer", "present", true)]
     {
@@ -180,7 +184,7 @@ fn check_runs(test: &str, binary: &'static str) {
 
     // A run that has met only an erased person may still owe something to others.
     let single = start("signalled")["run"].take();
-    office.release(&server, &single, 1);
+    post(&server, "/actions", json!({ "id": 1, "action": "release", "run": single }));
     let show = format!("workflows show {}", text(&single));
     await_condition("it is parked", || office.inspect(&server, &show).contains("catch that error"));
 }

@@ -40,15 +40,15 @@ pub(super) fn needs_logged_rows(
         has_found: Cell::new(false),
     };
     // Only the rows that these trials meet matter. The replay itself reports their failures.
-    let savepoint = state.savepoint();
-    let events = private.events().map(|event| (event.id, event.data));
-    let mut watched = Watched { space: &mut *state, search: &search };
-    let _ = execute::apply(service, events, &mut watched, record.tenant, header.time);
-    state.rollback_to(savepoint);
-    let savepoint = state.savepoint();
-    let mut watched = Watched { space: &mut *state, search: &search };
-    let _ = execute::copy_rows(service, std::iter::empty(), rows, &mut watched);
-    state.rollback_to(savepoint);
+    state.with_rollback(|space| {
+        let events = private.events().map(|event| (event.id, event.data));
+        let mut watched = Watched { space, search: &search };
+        let _ = execute::apply(service, events, &mut watched, record.tenant, header.time);
+    });
+    state.with_rollback(|space| {
+        let mut watched = Watched { space, search: &search };
+        let _ = execute::copy_rows(service, std::iter::empty(), rows, &mut watched);
+    });
     Ok(search.has_found.get())
 }
 

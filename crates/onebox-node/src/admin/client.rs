@@ -147,7 +147,10 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, S
 }
 
 /// Like [`block_on`], for an operation.
-pub(super) fn complete<T>(
+///
+/// # Errors
+/// The error of `work`, or the runtime cannot start.
+pub fn complete<T>(
     work: impl Future<Output = Result<T, OperationError>>,
 ) -> Result<T, OperationError> {
     block_on(async { Ok(work.await) })?

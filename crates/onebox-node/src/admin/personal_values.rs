@@ -7,9 +7,9 @@ use onebox_service::personal::{PersonalFields, Stored, may_be_sealed};
 use onebox_service::timer::AnyRequest;
 use prost::Message;
 
-use super::Operator;
-use super::client::block_on;
+use super::client::complete;
 use super::tenant_commands::send;
+use super::{OperationError, Operator};
 use crate::peers::placement_wire::{
     HolderRead, HolderRequest, NamedResidence, StoredMessage, StoredMessages,
 };
@@ -37,12 +37,12 @@ impl Operator<'_> {
     ///
     /// # Errors
     /// The tenant has no leader, or the leader lacks the keyring.
-    pub fn open_requests(&self, requests: &mut [AnyRequest]) -> Result<(), String> {
+    pub fn open_requests(&self, requests: &mut [AnyRequest]) -> Result<(), OperationError> {
         let fields = PersonalFields::of(self.schema);
         let names = Vec::from_iter(requests.iter().map(|it| it.name().to_owned()));
         let slots =
             names.iter().zip(requests).map(|(name, it)| (Stored::Body(name), &mut it.value));
-        block_on(self.open_slots(slots.filter(|slot| needs_opening(fields, slot)).collect()))
+        complete(self.open_slots(slots.filter(|slot| needs_opening(fields, slot)).collect()))
     }
 
     /// Opens messages from the log of a partition, in which their tenant had this id.
@@ -51,14 +51,14 @@ impl Operator<'_> {
         partition: u32,
         tenant: TenantId,
         slots: Vec<Slot<'_>>,
-    ) -> Result<(), String> {
+    ) -> Result<(), OperationError> {
         let body = request(HolderRead::Residence(tenant.0));
         let response = self.client_of(partition).response_of_leader(&self.at, &body).await?;
         let NamedResidence { name, .. } = decode(&response)?;
         Operator { at: self.at.clone(), tenant: &name, ..*self }.open_slots(slots).await
     }
 
-    async fn open_slots(&self, mut slots: Vec<Slot<'_>>) -> Result<(), String> {
+    async fn open_slots(&self, mut slots: Vec<Slot<'_>>) -> Result<(), OperationError> {
         while !slots.is_empty() {
             let mut batch = StoredMessages { tenant: self.tenant.to_owned(), messages: Vec::new() };
             let mut targets = Vec::new();

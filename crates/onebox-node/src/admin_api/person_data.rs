@@ -60,7 +60,8 @@ impl AdminApi {
 
 /// Joins the id and the kind, which the active schema must have.
 fn with_kind(read: &TenantRead, (id, kind): (String, Option<String>)) -> Outcome<String> {
-    read.opener()?.fields().map_or_else(|| Ok(id.clone()), |it| it.person(kind.as_deref(), &id))
+    let Some(fields) = read.opener()?.fields() else { return Ok(id) };
+    fields.typed_person(&kind.unwrap_or_default(), &id)
 }
 
 fn response(page: Page<PersonDataItem>, findings: Findings, next: Option<Place>) -> PersonDataPage {

@@ -38,7 +38,7 @@ impl Settings {
             return Ok(());
         }
         Err(SettingsError(format!(
-            "cannot start a new node: {} --data {}`. A further node of a cluster needs a copy of \
+            "{} --data {}`. A further node of a cluster needs a copy of \
              the cluster's keyring instead (see docs/operate/persons.md)",
             advice(service).trim_end_matches('`'),
             self.data.display()

@@ -31,7 +31,7 @@ pub struct PersonCommand {
     /// The name of the tenant.
     #[prost(string, tag = "2")]
     pub tenant: String,
-    /// The id of the person. Without a `kind`, it can also be a result of [`person::of_kind`].
+    /// The id of the person. Without a `kind`, it is a result of [`person::of_kind`].
     #[prost(string, tag = "3")]
     pub person: String,
     /// The id of the sender's keyring. 0 accepts an erasure that destroys no key.
@@ -40,7 +40,7 @@ pub struct PersonCommand {
     /// The number of obsolete keys that the sender has destroyed.
     #[prost(uint64, tag = "5")]
     pub after: u64,
-    /// The kind of the person. It is optional while the schema has only one.
+    /// The kind of the person. It can be empty while the schema has only one.
     #[prost(string, optional, tag = "6")]
     pub kind: Option<String>,
 }
@@ -144,14 +144,14 @@ impl PersonCommand {
 
     /// Joins the id and the kind, which the active schema must have.
     fn with_kind(self, writer: &StateWriter) -> Result<PersonCommand, CommandError> {
-        let person = match (personal::active_fields(&*writer.service, &writer.state)?, &self.kind) {
-            (_, None) if self.person.contains(person::MARK) => return Ok(self),
-            (None, None) => return Ok(self),
-            (None, Some(_)) => {
+        let Some(kind) = &self.kind else { return Ok(self) };
+        let person = match personal::active_fields(&*writer.service, &writer.state)? {
+            Some(fields) => fields.typed_person(kind, &self.person),
+            None if kind.is_empty() => return Ok(self),
+            None => {
                 let message = "the schema marks no field as personal, so it has no kind of person";
                 return refuse(Code::InvalidArgument, message);
             }
-            (Some(fields), kind) => fields.person(kind.as_deref(), &self.person),
         };
         Ok(PersonCommand { person: person.map_err(CommandError::Refused)?, kind: None, ..self })
     }

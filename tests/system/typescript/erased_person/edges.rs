@@ -13,7 +13,7 @@ use crate::capabilities::erasure::all_files;
 use crate::copies::mirror::test_server::TestServer;
 use crate::setup::client::Request;
 use crate::turn;
-use crate::typescript::{check_error, run};
+use crate::typescript::run;
 use crate::world::assert_contains;
 
 const SENDERS: &str = r#"[{ method = "Rename", secrets = "test", tenant = "acme" }]"#;
@@ -41,7 +41,8 @@ fn grpc_webhooks_prepared_calls_and_postgres_follow_an_erasure() {
     club.erase("ann");
     outputs(club, gateway).check(false);
     await_postgres(postgres, false);
-    check_error(rename(club, gateway, "late", ("ann", ANN)), "is erased");
+    // The sender of a webhook could not react to a refusal, so only the value is dropped.
+    rename(club, gateway, "late", ("ann", ANN)).unwrap();
     assert_eq!(call(gateway, print_badge("ann"))["text"], "Dear ");
 
     // The header of an envelope would exempt a request from its sealing.

@@ -118,7 +118,10 @@ impl Search {
             ((opener, &self.person[..]), Neighbours::of(&named, &self.person));
         for stored in Vec::from_iter(private.events()).into_iter().rev() {
             let kind = Stored::Event(stored.id);
-            self.findings.count(reader, ("event", neighbours), kind, stored.data)?;
+            // An event of the schema can concern another person than its neighbours.
+            let is_declared = opener.fields().is_some_and(|it| it.has_event(stored.id));
+            let of_event = if is_declared { Neighbours::Nobody } else { neighbours };
+            self.findings.count(reader, ("event", of_event), kind, stored.data)?;
             if let Some(own) = opener.open_for(&self.person, kind, stored.data)?
                 && let Some(event) = event(&self.formats, stored.id, &own)
             {

@@ -19,6 +19,7 @@ const METHOD_INPUT: u32 = 2;
 const METHOD_OUTPUT: u32 = 3;
 const MESSAGE_FIELD: u32 = 2;
 const MESSAGE_NESTED: u32 = 3;
+const MESSAGE_OPTIONS: u32 = 7;
 const FIELD_NUMBER: u32 = 3;
 const FIELD_LABEL: u32 = 4;
 const FIELD_TYPE: u32 = 5;
@@ -30,6 +31,8 @@ const MAP_VALUE: u32 = 2;
 /// Numbers of fields in `onebox/options.proto`.
 const ONEBOX_FIELD: u32 = 52_704;
 const ONEBOX_SERVICE: u32 = 52_705;
+const ONEBOX_CALL: u32 = 52_710;
+const RETURNS: u32 = 2;
 const EDITION: u32 = 11;
 const SECRET: u32 = 2;
 const PERSONAL: u32 = 13;
@@ -64,6 +67,8 @@ pub(super) struct Declarations {
     pub(super) messages: BTreeMap<String, BTreeMap<u32, Field>>,
     /// The response for each request.
     pub(super) responses: BTreeMap<String, String>,
+    /// The response for each outside call.
+    pub(super) call_responses: BTreeMap<String, String>,
 }
 
 impl Declarations {
@@ -71,7 +76,15 @@ impl Declarations {
         let mut all = Declarations::default();
         for file in parts(descriptors, SET_FILE) {
             let package = name(file, FILE_PACKAGE);
-            parts(file, FILE_MESSAGE).for_each(|message| all.add_message(&package, message));
+            for message in parts(file, FILE_MESSAGE) {
+                all.add_message(&package, message);
+                let call = parts(message, MESSAGE_OPTIONS).flat_map(|it| parts(it, ONEBOX_CALL));
+                let returns = name(&Vec::from_iter(call).concat(), RETURNS);
+                if !returns.is_empty() {
+                    let request = format!("{package}.{}", name(message, NAME));
+                    all.call_responses.insert(request, format!("{package}.{returns}"));
+                }
+            }
             for method in parts(file, FILE_SERVICE).flat_map(|it| parts(it, SERVICE_METHOD)) {
                 all.responses.insert(name(method, METHOD_INPUT), name(method, METHOD_OUTPUT));
             }

@@ -162,6 +162,41 @@ impl PersonalFields {
         Err(Refusal::platform(Code::InvalidArgument, problem))
     }
 
+    /// Like [`PersonalFields::person`], for the text of an operator. An empty kind is the only one.
+    ///
+    /// # Errors
+    /// No field could name this person, so that an erasure would miss the intended one.
+    pub fn typed_person(&self, kind: &str, id: &str) -> Result<String, Refusal> {
+        let person = self.person(Some(kind).filter(|it| !it.is_empty()), id).map_err(|it| {
+            Refusal::platform(Code::InvalidArgument, format!("{} (--kind)", it.message))
+        })?;
+        let kind = if self.declares_owners { person::kind_and_id(&person).0 } else { FIRST_KIND };
+        let all = self.declared.messages.values().flat_map(BTreeMap::values);
+        let ids =
+            all.filter(|it| it.mark == Mark::Person && kind_of(it, self.declares_owners) == kind);
+        let ids = Vec::from_iter(ids);
+        let number = id.trim().parse::<i128>().ok();
+        let is_hexadecimal = id.bytes().all(|it| it.is_ascii_hexdigit());
+        let can_hold = |field: &&Field| match field.kind {
+            Type::String => true,
+            Type::Bytes => is_hexadecimal && id.len().is_multiple_of(2) && id == id.to_lowercase(),
+            _ => number.is_some_and(|it| it.to_string() == id),
+        };
+        // Edition 2026 accepts any word, and blocks it.
+        let is_word = !self.declares_owners && number.is_none() && !is_hexadecimal;
+        match ids.first().filter(|_| !is_word && !ids.iter().any(can_hold)) {
+            None => Ok(person),
+            Some(field) => Err(Refusal::platform(
+                Code::InvalidArgument,
+                format!(
+                    "{} never has the id {id:?}; write a number in decimal without leading zeros, \
+                     and bytes in lowercase hexadecimal",
+                    field.full_name
+                ),
+            )),
+        }
+    }
+
     /// Returns true if a message has a personal field, at any depth.
     pub fn has(&self, name: &str) -> bool {
         self.personal.contains(name)
@@ -185,6 +220,11 @@ impl PersonalFields {
     /// Returns the name of the response to a request of any service, or an empty name.
     pub(crate) fn response_name(&self, request: &str) -> &str {
         self.declared.responses.get(request).map_or("", String::as_str)
+    }
+
+    /// Like [`PersonalFields::response_name`], also for an outside call.
+    pub(crate) fn result_name(&self, request: &str) -> &str {
+        self.declared.call_responses.get(request).map_or(self.response_name(request), |it| it)
     }
 
     /// Returns the name of the result of a workflow, or an empty name.

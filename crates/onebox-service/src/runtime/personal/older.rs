@@ -82,11 +82,13 @@ impl Sealer {
                 has_erased_person |= self.keys(space)?.is_erased(space, &person)?;
             }
         }
+        let mut has_marks = false;
         for (name, entry) in names.iter().zip(entries) {
-            // The result of a transaction or of an outside call has no known marks.
+            has_marks |= is_envelope(&entry.data);
+            // The result of a transaction has no known type, and may precede the marks.
             if has_erased_person
+                && !has_marks
                 && name.is_empty()
-                && !is_envelope(&entry.data)
                 && encoding::fields(&entry.data).any(|it| matches!(it.1, Value::Delimited(_)))
             {
                 entry.data.clear();
@@ -136,7 +138,7 @@ impl PersonalFields {
         let calls = BTreeMap::from_iter(calls.map(|it| (it.number, &it.name[..])));
         let type_of = |entry: &Entry| match calls.get(&entry.step) {
             Some(call) if entry.kind() == EntryKind::Result && entry.refusal.is_empty() => {
-                self.response_name(call).to_owned()
+                self.result_name(call).to_owned()
             }
             _ if !entry.refusal.is_empty() => entry.refusal.clone(),
             Some(_) | None => self.type_of_entry(workflow, entry),
@@ -165,7 +167,7 @@ impl PersonalFields {
         let is_public = |token: &[u8]| persons.public_owners(token).iter().any(|it| it == person);
         let mut search = |name: &str, stored: &[u8]| {
             for _ in super::tokens(stored).iter().filter(|token| is_public(token)) {
-                each(name, Unprotected::BeforeKeyring);
+                each(if name.is_empty() { "a result" } else { name }, Unprotected::BeforeKeyring);
             }
             self.visit(name, stored, &mut |it| match it.person {
                 _ if is_public(it.value) => each(it.field, Unprotected::BeforeKeyring),

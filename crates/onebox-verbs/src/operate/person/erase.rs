@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use onebox_node::admin::OperationError;
+use onebox_service::Code;
+
 use super::Named;
 use super::survey::{Extent, Survey};
 use crate::admin_api::AdminApi;
@@ -44,8 +47,14 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String>
         false => survey(context, arguments, extent),
     };
     if !arguments.yes {
+        if let Err(OperationError::Refused(refusal)) = person.read()
+            && refusal.code == Code::InvalidArgument
+        {
+            return Err(refusal.message);
+        }
         let found = survey(Extent::Recent);
-        let text = found.describe_data(person.id, &arguments.tenant) + &found.describe_values();
+        let text =
+            found.describe_data(&arguments.person, &arguments.tenant) + &found.describe_values();
         text.lines().for_each(print_error);
         confirm(&format!("the id of the person in the tenant {}", arguments.tenant), person.id)?;
     }
@@ -58,7 +67,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String>
     let mut search = || {
         let found = survey(Extent::Complete);
         if arguments.yes && !arguments.skip_search {
-            found.describe_data(person.id, &arguments.tenant).lines().for_each(print_error);
+            found.describe_data(&arguments.person, &arguments.tenant).lines().for_each(print_error);
         }
         found.describe_files()
     };

@@ -92,7 +92,8 @@ impl Survey {
     }
 
     /// Lists the data that names the person, without a personal value.
-    pub(super) fn describe_data(&self, person: &str, tenant: &str) -> String {
+    pub(super) fn describe_data(&self, person: &Named, tenant: &str) -> String {
+        let person = format!("{} {:?}", person.kind.as_deref().unwrap_or("person"), person.id);
         let rows = self
             .rows
             .iter()
@@ -103,13 +104,13 @@ impl Survey {
         }
         match &self.failure {
             Some(reason) if found.is_empty() => {
-                format!("The data of the person {person:?} was not searched: {reason}\n")
+                format!("The data of the {person} was not searched: {reason}\n")
             }
             None if found.is_empty() => format!(
-                "NOTHING in the tenant {tenant} names the person {person:?}; check the id and \
+                "NOTHING in the tenant {tenant} names the {person}; check the id and \
                  --tenant.\n"
             ),
-            Some(_) | None => format!("The person {person:?} of the tenant {tenant} has:\n{found}"),
+            Some(_) | None => format!("The {person} of the tenant {tenant} has:\n{found}"),
         }
     }
 

@@ -102,6 +102,7 @@ fn three_nodes_follow_an_upgrade_under_load(release: Release) {
     let mut machine = typescript::unpack(release, "rebuilding");
     let provider = Provider::start();
     machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
+    machine.set("ONEBOX_WITHOUT_KEYRING", "true");
     copy_deployed_project(&mut machine);
     let peers = [0; 3].map(|_| free_address().to_string());
     let mut nodes = start_nodes(&machine, &peers);

@@ -38,6 +38,8 @@ struct Journal {
     received: BTreeMap<Vec<u8>, usize>,
     /// The calls for living persons that have not failed, by the number of their entry.
     calls: BTreeMap<u64, Step>,
+    /// An operator has given up the remaining calls.
+    is_cancelled: bool,
 }
 
 #[derive(Debug)]
@@ -124,6 +126,7 @@ impl PersonalRuns {
 
 impl Journal {
     fn add_input(&mut self, owners: &Owners, entry: &Entry, values: Vec<Value>) {
+        self.is_cancelled |= entry.kind() == EntryKind::Cancel;
         if entry.kind() == EntryKind::Result && !entry.refusal.is_empty() {
             self.calls.remove(&entry.step);
         } else if matches!(entry.kind(), EntryKind::Compensation | EntryKind::Retry) {
@@ -143,7 +146,7 @@ impl Journal {
             && codes.iter().any(|code| code.name() == run.refusal)
             && run.reason.contains("erased");
         let dropped = Vec::from_iter(self.unserved.difference(&owners.erased));
-        if !is_by_erasure || dropped.is_empty() {
+        if !is_by_erasure || self.is_cancelled || dropped.is_empty() {
             return Ok(());
         }
         let Run { id, workflow, reason, .. } = run;
