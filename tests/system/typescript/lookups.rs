@@ -89,7 +89,7 @@ fn a_spec_that_reuses_the_value_of_an_erased_person_has_its_fingerprints() {
     let (code, text) = transcript(project.command(&[]).arg("check"));
     assert!(code == Some(0) && !text.contains("panicked"), "{text}");
 
-    project.edit("src/add_item.ts", "id: item,", "id: item === 8n ? 9n : item,");
+    project.edit("src/add_item.ts", "at: rows.now()", "at: item === 8n ? undefined : rows.now()");
     check_error(project.run("check"), "the meaning of old events has changed");
 }
 
