@@ -59,7 +59,12 @@ fn collect(
             let _ = format::set_active(&mut rows, oldest);
             let _ = version::set_active(&mut rows, version);
             for clear_values in [Some(BTreeMap::new()), None] {
-                let rows = rows.clone();
+                let mut rows = rows.clone();
+                let mut kinds = service.personal_fields().into_iter().flat_map(|it| it.kinds());
+                // Format 5 seals no value for another kind.
+                if clear_values.is_none() && kinds.any(|kind| kind != person::FIRST_KIND) {
+                    let _ = format::set_active(&mut rows, Format::V6);
+                }
                 let mut run = Run { service, spec: &spec, version, catalogue, rows, clear_values };
                 if run.apply_all(budget, &mut fingerprints) != Err(Stop::NeedsSealing) {
                     break;
