@@ -92,6 +92,9 @@ pub enum Origin {
     Reply = 1,
     /// The result of an outside call. These results have no order.
     CallResult = 2,
+    /// The refusal of a call that an erasure has withdrawn, and that may be for a living person. It
+    /// waits for an operator. Needs format 6.
+    DoubtfulResult = 3,
 }
 
 /// A [`ReplyRequest`] without the result of its message.

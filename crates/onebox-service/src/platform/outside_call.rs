@@ -214,6 +214,11 @@ pub fn refusal_of_status(status: u16) -> String {
     format!("http.{status}")
 }
 
+/// Returns true for the refusals with which an erasure ends a call.
+pub(crate) fn may_be_withdrawn(refusal: &str) -> bool {
+    [Code::FailedPrecondition, Code::Unknown].iter().any(|code| code.name() == refusal)
+}
+
 impl DueCall {
     /// Returns the fields of the row's key.
     #[must_use]

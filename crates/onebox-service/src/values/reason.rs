@@ -47,7 +47,7 @@ reasons! {
     TenantMissing = 4, "TENANT_MISSING", NotFound;
     /// The tenant was erased.
     TenantErased = 5, "TENANT_ERASED", NotFound;
-    /// The delivery waits for an operator, because its code has stopped a node.
+    /// The delivery waits for an operator, for example because its code has stopped a node.
     DeliveryParked = 6, "DELIVERY_PARKED", Aborted;
     /// A restore has broken the numbering of the messages between two tenants.
     NumberingBroken = 7, "NUMBERING_BROKEN", DataLoss;

@@ -4,7 +4,7 @@ use serde_json::json;
 use test_harness::await_condition;
 
 use super::{Club, FOLDER, Mailer, Project, SERVER};
-use crate::setup::client::Request;
+use crate::setup::client::{Request, text};
 
 /// The members 1 to 4, whose run has the id 5.
 const NAMES: [&str; 4] = ["Ann", "Bob", "Cat", "Zed"];
@@ -119,4 +119,52 @@ fn a_member_with_an_empty_value_is_not_taken_for_an_erased_one() {
     signal();
     await_condition("the run is parked", || show().contains("order of its steps"));
     assert_eq!(mailer.keys().len(), 1);
+}
+
+/// Starts a club whose mail has no value of a member, so onebox guesses all that the code has met.
+fn start_with_constant_mail(test: &str, (old, new): (&str, &str), mailer: &Mailer) -> Club {
+    let project = Project::of(FOLDER, test);
+    project.edit("src/members.ts", old, new);
+    let club = Club::start(project, SERVER, &mailer.endpoints);
+    for name in &NAMES[..3] {
+        club.post("/members", json!({ "name": name }));
+    }
+    club
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_reply_to_a_withdrawn_call_of_a_guessed_person_waits_for_an_operator() {
+    let mailer = Mailer::start();
+    let call = "else if (kind === '503' && [...tx.members.all()].length)
+      tx.callEndpoint(SendMail, { text: 'Sale', kind }, { reply: [Replied, { id, kind }] });
+    else tx.callEndpoint";
+    let club = start_with_constant_mail("guessed-reply", ("else tx.callEndpoint", call), &mailer);
+    club.post("/actions", json!({ "id": 3, "action": "erase" }));
+    club.act("503");
+    await_condition("the erased member stops no call", || !mailer.texts("503").is_empty());
+    club.post("/actions", json!({ "id": 2, "action": "erase" }));
+    await_condition("the reply is parked", || club.inspect("messages").contains("living one"));
+    assert_eq!(club.send(&Request::get("/members/1/notes/503"))["kind"], json!(null));
+    club.inspect("messages retry members/.parked");
+    assert!(text(&club.await_note("503")["error"]).starts_with("UNKNOWN"));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_is_parked_before_it_catches_the_withdrawn_call_of_a_guessed_person() {
+    let mailer = Mailer::start();
+    let body = "flow.transact('both', Member, (tx) => (tx.members.get(2n), tx.members.get(1n)!));
+      try {
+        await flow.call(SendMail, { text: 'Sale', kind: '503' });
+      } catch {}
+      return {};
+      const { name } = flow";
+    let club = start_with_constant_mail("guessed-caught", ("const { name } = flow", body), &mailer);
+    club.post("/welcomes", json!({}));
+    await_condition("the first attempt", || !mailer.texts("503").is_empty());
+    club.post("/actions", json!({ "id": 2, "action": "erase" }));
+    await_condition("the run is parked", || club.inspect("workflows show 4").contains("living one"));
+    club.inspect("workflows retry 4");
+    await_condition("the run ends", || club.send(&Request::get("/welcomes/4"))["done"] == true);
 }

@@ -7,7 +7,7 @@ mod claims;
 
 use onebox_service::delivery::DeliveryResponse;
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
-use onebox_service::message::{MessageSent, Origin, Receipt};
+use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
 use onebox_service::{Code, Format, KeyspaceMut, Service};
@@ -104,11 +104,12 @@ pub(crate) fn store_results(
     let mut queue = CallQueue::get(space, tenant, &name)?.unwrap_or_default();
     let waited = queue.waiting;
     let reply = |space: &mut dyn KeyspaceMut, replies: &mut Replies, call, receipt: &Receipt| {
+        let origin = replies.origin_of(space, tenant, &call, receipt)?;
         let EndpointCalled { request, reply, http, .. } = call;
         let sent = MessageSent { request, reply: Some(reply), ..MessageSent::default() };
         let reply =
             replies.reply_to(space, (service, tenant), (sent, Some(&http.returns)), receipt)?;
-        replies.send(space, scope, reply.expect("a call has a reply"), Origin::CallResult)
+        replies.send(space, scope, reply.expect("a call has a reply"), origin)
     };
     let mut claimed_calls = Vec::new();
     for CallResult { number, due, key, receipt, error, delay, is_claim } in results {

@@ -304,9 +304,17 @@ fn execute_or_park(
     row: &MessageSent,
     parking: &mut Parking,
 ) -> Result<Receipt, CommandError> {
-    let result = match parking.precedes(row) && incoming.skip.is_none() {
-        true => refuse(Code::FailedPrecondition, "an earlier step of the run is parked"),
-        false => execute_incoming(entry, incoming),
+    let result = if incoming.skip.is_none() && parking.precedes(row) {
+        refuse(Code::FailedPrecondition, "an earlier step of the run is parked")
+    } else if incoming.skip.is_none() && incoming.origin == Origin::DoubtfulResult {
+        let message = format!(
+            "parked until `messages retry`: an erasure has withdrawn the call whose reply is {}, but \
+             that call names no person, and may be for a living one; repeat its work if it was",
+            incoming.name
+        );
+        refuse_for(Reason::DeliveryParked, message)
+    } else {
+        execute_incoming(entry, incoming)
     };
     match result {
         Err(CommandError::Refused(refusal))
@@ -526,7 +534,7 @@ fn run_incoming(
         }
     };
     let body = body.map_err(|bad| match incoming.origin {
-        Origin::CallResult => Failure::Bug(bad.to_string()),
+        Origin::CallResult | Origin::DoubtfulResult => Failure::Bug(bad.to_string()),
         Origin::Sent | Origin::Reply => refused(Code::InvalidArgument, bad.to_string()),
     })?;
     let now = entry.writer.open.time;

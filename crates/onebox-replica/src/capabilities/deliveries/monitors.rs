@@ -43,7 +43,7 @@ fn of_outbox(row @ Outbox { to, error, delivered, .. }: &Outbox, tenant: &str) -
             "return --missing".into(),
         ),
         Some(Reason::DeliveryParked) => {
-            ("Deploy the corrected build, and then retry:", format!("retry {to}"))
+            ("Correct the cause, and then retry:", format!("retry {to}"))
         }
         Some(Reason::NumberingBroken) => {
             ("Compare the data of both sides, and then continue:", format!("reset {to}"))

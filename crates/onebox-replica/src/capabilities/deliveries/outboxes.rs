@@ -122,13 +122,21 @@ pub(crate) fn give_back(
     Ok(response(outbox))
 }
 
-/// Lets the dispatcher try a parked outbox again.
+/// Lets the dispatcher try a parked outbox again, and releases a doubtful result at its head.
 pub(crate) fn retry(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
 ) -> Result<DeliveryResponse, CommandError> {
     match find(space, scope)? {
-        outbox if outbox.is_parked() => store(space, scope, outbox.without_error()),
+        outbox if outbox.is_parked() => {
+            let key = (scope.name, outbox.delivered + 1);
+            let first = MessageSent::get(space, scope.tenant, &key)?;
+            if let Some(mut reply) = first.filter(|it| it.origin() == Origin::DoubtfulResult) {
+                reply.set_origin(Origin::CallResult);
+                reply.put(space, scope.tenant, &key)?;
+            }
+            store(space, scope, outbox.without_error())
+        }
         outbox => Ok(response(outbox)),
     }
 }

@@ -54,7 +54,11 @@ impl Parking {
     /// Returns false if the message must keep its place.
     pub(super) fn try_add(&mut self, number: u64, message: &MessageSent) -> bool {
         let run = run_of(message);
-        if self.room == 0 || (run.is_none() && message.origin() != Origin::CallResult) {
+        let has_order = match message.origin() {
+            Origin::Sent | Origin::Reply => run.is_none(),
+            Origin::CallResult | Origin::DoubtfulResult => false,
+        };
+        if self.room == 0 || has_order {
             return false;
         }
         self.room -= 1;

@@ -42,6 +42,20 @@ impl Replies {
         }
     }
 
+    /// Returns the origin of the reply to an outside call.
+    pub(super) fn origin_of(
+        &self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        call: &EndpointCalled,
+        receipt: &Receipt,
+    ) -> Result<Origin, Fault> {
+        let Some(fields) = self.fields else { return Ok(Origin::CallResult) };
+        let is_doubtful = Sealer::new(fields, tenant).is_doubtful(space, call, receipt)?
+            && format::active(space)? >= Format::V6;
+        Ok(if is_doubtful { Origin::DoubtfulResult } else { Origin::CallResult })
+    }
+
     /// Returns the error of an attempt without the personal values of its call.
     pub(super) fn scrub(
         &self,

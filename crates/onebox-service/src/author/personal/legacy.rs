@@ -9,7 +9,7 @@ use super::envelope::{Header, SealedValue};
 use super::fields::Leaf;
 use super::owners::{OWNERS_MAX, Owners, normalized};
 use super::sealer::{Purpose, Sealer};
-use crate::{Failure, Keyspace};
+use crate::{Failure, Fault, Keyspace};
 
 /// Replaces the erased values of a workflow that takes other steps with empty ones.
 pub(crate) const STAND_IN: &[u8] = b"erased@erased.invalid";
@@ -100,6 +100,38 @@ impl Sealer {
             Purpose::Record | Purpose::Result => self.unsealed.contains(leaf.value),
         };
         Ok((!owners.is_empty() || !is_older).then_some(owners))
+    }
+
+    /// Removes the erased persons from several guessed owners. Their values are empty, so none of them
+    /// is the source of a value.
+    pub(super) fn living_among(
+        &mut self,
+        space: &dyn Keyspace,
+        guessed: Vec<String>,
+    ) -> Result<Vec<String>, Fault> {
+        let mut living = Vec::new();
+        for person in guessed.iter().filter(|_| guessed.len() > 1) {
+            if !self.is_erased(space, Some(person))? {
+                living.push(person.clone());
+            }
+        }
+        Ok(if living.is_empty() { guessed } else { living })
+    }
+
+    /// Returns true if an envelope lacks a value that has several guessed owners. Its true owner may
+    /// be alive.
+    pub(crate) fn lacks_guessed_value(
+        &mut self,
+        space: &dyn Keyspace,
+        stored: &[u8],
+    ) -> Result<bool, Fault> {
+        let values = Header::split(stored).into_iter().flat_map(|(header, _)| header.values);
+        for value in values.filter(|value| value.layers > 1) {
+            if value.open(self.keys(space)?, space)?.is_none() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The rows of an upgraded service need not name their person. Returns the owner of such a value,

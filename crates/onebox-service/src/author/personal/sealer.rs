@@ -438,7 +438,10 @@ impl Sealer {
                 true => self.guess_owners((name, clear), &leaf, purpose)?,
                 false => self.declared_owner(&leaf, purpose)?,
             };
-            let Some(owners) = owners else { return Ok(Edit::Keep) };
+            let Some(mut owners) = owners else { return Ok(Edit::Keep) };
+            if purpose == Purpose::Work {
+                owners = self.living_among(space, owners)?;
+            }
             let sealed = SealedValue {
                 path: leaf.path.to_vec(),
                 has_presence: leaf.field.has_presence,

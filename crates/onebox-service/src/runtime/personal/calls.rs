@@ -13,7 +13,7 @@ use crate::author::personal::envelope::Header;
 use crate::author::personal::sealer::{CallResult, Purpose};
 use crate::person::Persons;
 use crate::platform::message::{MessageSent, RETURNED, Receipt, ReplyTemplate};
-use crate::platform::outside_call::{EndpointCalled, HttpCall};
+use crate::platform::outside_call::{EndpointCalled, HttpCall, may_be_withdrawn};
 use crate::platform::personal_timers::identity_of;
 use crate::platform::timer::AnyRequest;
 use crate::runtime::workflow::Wake;
@@ -129,6 +129,20 @@ impl Sealer {
             None => {}
         }
         Ok(Some(reply))
+    }
+
+    /// Returns true if an erasure has withdrawn a call that may be for a living person.
+    ///
+    /// # Errors
+    /// As for [`open_call`].
+    pub fn is_doubtful(
+        &mut self,
+        space: &dyn Keyspace,
+        call: &EndpointCalled,
+        receipt: &Receipt,
+    ) -> Result<bool, Fault> {
+        Ok(may_be_withdrawn(&receipt.refusal)
+            && self.lacks_guessed_value(space, &call.request.value)?)
     }
 
     /// Like [`Sealer::scrub`], for the error of a destination. Such a text can quote erased values,

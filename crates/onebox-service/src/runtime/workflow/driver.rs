@@ -52,7 +52,7 @@ pub(super) fn advance<'t>(
     let stored_next = event.run.next - event.entries.len() as u64;
     let flow = open(tx, event);
     if let Some(journal) = &flow.replay.borrow().sealed.clear {
-        journal.check_order();
+        journal.check_certainty();
     }
     // The end of the execution drops the sleeps for which the function still waits.
     let dropped_sleeps = {

@@ -23,6 +23,7 @@ use crate::author::personal::owners::Owners;
 use crate::author::personal::sealer::Sealer;
 use crate::person::erased_at;
 use crate::platform::journal::{Entry, EntryKind, Run};
+use crate::platform::outside_call::may_be_withdrawn;
 use crate::{Fault, Keyspace, Reason, Time, restore_time};
 
 /// The persons in the journal of a run.
@@ -42,6 +43,8 @@ pub(super) struct ClearJournal {
     start: (u64, Vec<u8>),
     /// An erasure may have changed the order of steps that the journal cannot compare.
     has_uncertain_order: bool,
+    /// A call whose new result an erasure has changed, although its person may be alive.
+    doubtful_call: Option<u64>,
 }
 
 impl ClearJournal {
@@ -53,6 +56,9 @@ impl ClearJournal {
         entries: &mut [Entry],
     ) -> Result<ClearJournal, Fault> {
         let mut journal = ClearJournal::default();
+        if !sealer.guesses.is_order_accepted {
+            journal.doubtful_call = doubtful_call(sealer, space, run, entries)?;
+        }
         let mut received = Vec::new();
         let mut named = BTreeSet::new();
         let mut has_others = false;
@@ -146,8 +152,16 @@ impl ClearJournal {
         })
     }
 
-    /// Ends the execution if an erasure may have changed the person of a transaction.
-    pub(super) fn check_order(&self) {
+    /// Ends the execution if an erasure may have changed the person of a transaction, or the call of
+    /// a living person.
+    pub(super) fn check_certainty(&self) {
+        if let Some(number) = self.doubtful_call {
+            stop(Reason::CallKeysUncertain.refusal(format!(
+                "an erasure has withdrawn the call in entry {number} or emptied its result, but that \
+                 call names no person, and may be for a living one; complete its work, and then \
+                 `retry` this run by its id, or `abandon` it"
+            )));
+        }
         if self.has_uncertain_order {
             stop(Reason::CallKeysUncertain.refusal(
                 "one of the persons of this run is erased, and the function now sees empty values \
@@ -221,6 +235,25 @@ impl ClearJournal {
         let is_certain = owners.iter().all(is_known) && met.all(|it| owners.contains(it));
         !is_certain && named_in(&owners, message).is_empty()
     }
+}
+
+/// Returns the first call with several guessed owners whose result an erasure has changed, among the
+/// results that the function has not received yet.
+fn doubtful_call(
+    sealer: &mut Sealer,
+    space: &dyn Keyspace,
+    run: &Run,
+    stored: &[Entry],
+) -> Result<Option<u64>, Fault> {
+    let new_inputs = stored.iter().filter(|it| it.is_input()).skip(run.consumed as usize);
+    for result in new_inputs.filter(|it| it.kind() == EntryKind::Result) {
+        let call = stored.iter().find(|it| it.number == result.step);
+        let evidence = call.filter(|_| may_be_withdrawn(&result.refusal)).unwrap_or(result);
+        if sealer.lacks_guessed_value(space, &evidence.data)? {
+            return Ok(Some(result.step));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns true if a path leads through an item of a list that has several messages.
