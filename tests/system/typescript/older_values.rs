@@ -206,6 +206,19 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     });
 }
 
+#[test]
+fn an_erasure_ends_the_rollback_of_a_mark() {
+    let _turn = turn();
+    let site = Site::new("older-rollback", Source::default());
+    let server = site.serve();
+    post(&server, "/drop", member(1));
+    site.push(MARKED, "").unwrap();
+    site.run("rollback --unchecked --at data").unwrap();
+    site.push(MARKED, "").unwrap();
+    site.run("person erase 1 --yes --rows-only").unwrap();
+    check_error(site.run("rollback --unchecked --at data"), "the erasure of a person");
+}
+
 /// Without a terminal, the verb shows the person and erases nothing.
 fn check_preview(site: &Site) {
     let preview = |id| transcript(&mut site.command(&format!("person erase {id}"))).1;

@@ -8,9 +8,10 @@ pub mod required_keyring;
 pub(super) mod row_sealing;
 
 use onebox_service::attempt::Reply;
+use onebox_service::execute::RecordedEvents;
 use onebox_service::mutant::mutant;
 use onebox_service::person::{self, PersonKeys, Sealing};
-use onebox_service::{Code, Fault, Format, Keyspace, PersonErased, TenantId, personal};
+use onebox_service::{Code, Event, Fault, Format, Keyspace, PersonErased, TenantId, personal};
 use prost::Message;
 
 use self::obsolete_keys::{ObsoleteKeys, UnlistedKeys};
@@ -180,6 +181,9 @@ impl PersonCommand {
         // A repetition is logged, too, because the first erasure may have preceded the keyring.
         let entry = &mut leader.begin_entry()?;
         entry.log(tenant, &PersonErased { person: self.person.clone(), address })?;
+        let mut erasure = RecordedEvents::default();
+        erasure.push_encoded(PersonErased::ID, &[]);
+        entry.end_rollbacks(&erasure)?;
         self.status(entry.writer)
     }
 

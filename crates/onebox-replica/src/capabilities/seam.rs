@@ -308,11 +308,15 @@ impl EntryContext<'_> {
         let tenant = record.tenant;
         let first_event = self.writer.add_record(record, recorded)?;
         if recorded.rows().is_some() {
-            for mark in first_uses(&*self.writer.service, &self.writer.state, recorded)? {
-                self.log(TenantId::PLATFORM, &mark)?;
-            }
+            self.end_rollbacks(recorded)?;
         }
         self.memory.migrations.keep_events(self.writer, (tenant, first_event), recorded)
+    }
+
+    /// Marks each pushed module on which these events make the data depend.
+    pub(crate) fn end_rollbacks(&mut self, recorded: &RecordedEvents) -> Result<(), Fault> {
+        let marks = first_uses(&*self.writer.service, &self.writer.state, recorded)?;
+        marks.iter().try_for_each(|mark| self.log(TenantId::PLATFORM, mark))
     }
 
     /// Returns the refusal if a new write request cannot be executed now.

@@ -3,10 +3,11 @@
 use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_service::migration::{Migration, Origin};
 use onebox_service::pushed::{NewData, ServiceChange};
+use onebox_service::{Event, PersonErased};
 
 use super::LoadedSchema;
 use crate::bundle::SchemaSource;
-use crate::message::shape::{Kind, Shape};
+use crate::message::shape::{Field, Kind, Shape};
 
 /// Checks that `new` can replace `old`, and lists the data that only `new` understands.
 pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceChange, String> {
@@ -62,8 +63,10 @@ pub(crate) fn of_edition(was: &LoadedSchema, now: &LoadedSchema, version: u32) -
 }
 
 fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
-    let is_new = |old: Option<&Shape>, new: &Shape| {
-        old.is_none_or(|old| has_more(old, new, &mut Vec::new()))
+    let mut has_new_mark = false;
+    let mut is_new = |old: Option<&Shape>, new: &Shape| {
+        has_new_mark |= old.is_some_and(|old| has_field(old, new, gains_mark, &mut Vec::new()));
+        old.is_none_or(|old| has_field(old, new, is_extended, &mut Vec::new()))
     };
     // `migrate cancel` removes all data of a migration, so its state decides on a rollback.
     let migration = Migration::after(&now.info, *was.versions.end());
@@ -88,15 +91,21 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
         let name = &target.request.public_full_name;
         let old = was.targets.values().find(|it| it.request.public_full_name == *name);
         let is_changed = is_new(old.map(|it| &*it.request), &target.request)
-            || is_new(old.map(|it| &*it.response), &target.response);
+            | is_new(old.map(|it| &*it.response), &target.response);
         new.requests.extend(is_changed.then(|| name.clone()));
     }
+    // Without the mark, outputs would show the older values of an erased person again.
+    new.events.extend(has_new_mark.then_some(PersonErased::ID.0));
     new
 }
 
-/// Returns true if `new` has a field, a mark `personal` or a value of an enum that `old` lacks, at
-/// any depth.
-fn has_more<'s>(old: &'s Shape, new: &'s Shape, seen: &mut Vec<[&'s str; 2]>) -> bool {
+/// Returns true if a field of `new`, at any depth, passes a test with its counterpart in `old`.
+fn has_field<'s>(
+    old: &'s Shape,
+    new: &'s Shape,
+    test: fn(Option<&Field>, &Field) -> bool,
+    seen: &mut Vec<[&'s str; 2]>,
+) -> bool {
     let pair = [old, new].map(|shape| &shape.public_full_name[..]);
     if seen.contains(&pair) {
         return false;
@@ -104,16 +113,25 @@ fn has_more<'s>(old: &'s Shape, new: &'s Shape, seen: &mut Vec<[&'s str; 2]>) ->
     seen.push(pair);
     new.fields.iter().any(|field| {
         let old = old.fields.iter().find(|it| it.number == field.number);
-        match (
-            old.filter(|it| it.is_personal || !field.is_personal).map(|it| &it.kind),
-            &field.kind,
-        ) {
-            (None, _) => true,
-            (Some(Kind::Message(old)), Kind::Message(new)) => has_more(old, new, seen),
-            (Some(Kind::Enum(old)), Kind::Enum(new)) => {
-                new.iter().any(|value| old.iter().all(|it| it.number != value.number))
-            }
-            (Some(_), _) => false,
+        match (old.map(|it| &it.kind), &field.kind) {
+            _ if test(old, field) => true,
+            (Some(Kind::Message(old)), Kind::Message(new)) => has_field(old, new, test, seen),
+            _ => false,
         }
     })
+}
+
+fn gains_mark(old: Option<&Field>, new: &Field) -> bool {
+    old.is_some_and(|old| new.is_personal && !old.is_personal)
+}
+
+/// Returns true for a new field, a new mark `personal` or a new value of an enum.
+fn is_extended(old: Option<&Field>, new: &Field) -> bool {
+    match (old.map(|it| &it.kind), &new.kind) {
+        (None, _) => true,
+        (Some(Kind::Enum(old)), Kind::Enum(new)) => {
+            new.iter().any(|value| old.iter().all(|it| it.number != value.number))
+        }
+        (Some(_), _) => gains_mark(old, new),
+    }
 }

@@ -18,7 +18,7 @@ use crate::simulation_hooks::mutant::mutant;
 use crate::storage::row_numbers::{SERVING_MODULE, TENANT, UNSTORED_DATA};
 use crate::storage::{format, keyspace, version};
 use crate::{
-    Code, EventId, Fault, Format, Keyspace, KeyspaceMut, Outcome, Refusal, Service, TenantId, Time,
+    Code, Event, EventId, Fault, Format, Keyspace, KeyspaceMut, Outcome, PersonErased, Refusal, Service, TenantId, Time,
 };
 
 /// The tenants of one trial. Each request looks up all of them.
@@ -236,6 +236,7 @@ pub fn first_uses(
     let (schema, registry) = (active_schema(service, space)?, Registry::read(space)?);
     let mark = |(module, change): (&Module, &ServiceChange)| {
         let dependent_data = match first_use(&change.new_data, recorded)? {
+            Use::Event(PersonErased::ID) => "the erasure of a person".to_owned(),
             Use::Event(id) => format!("an event {}", schema.event_name(id)),
             Use::Table(id) => {
                 format!("a row of table {}", schema.tables.iter().find(|it| it.id == id)?.name)
