@@ -12,7 +12,7 @@ use onebox_replica::capabilities::repairs::{self, Repair};
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
-use onebox_service::personal::{PersonalFields, Stored};
+use onebox_service::personal::Stored;
 use onebox_service::{EventId, Format, Schema, TenantId, Time};
 use onebox_store::keys::Keys;
 
@@ -74,6 +74,7 @@ pub fn read(
         let (at, status) = &client.holder(&operator.at).await?;
         let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let (mut committed, mut without_leader) = (status.committed, 0);
+        let mut has_marks = status.has_personal_fields;
         let mut format = status.format;
         let mut next = match part {
             Part::From(first) | Part::Follow(Some(first)) => first.max(1),
@@ -94,7 +95,7 @@ pub fn read(
                     decoded.map_err(|what| format!("entry {}: {what}", entry.index))?;
                 }
                 if format >= Format::V5 {
-                    for (tenant, slots) in personal_messages(schema, &mut requests) {
+                    for (tenant, slots) in personal_messages(schema, has_marks, &mut requests) {
                         operator.open_logged(partition, tenant, slots).await?;
                     }
                 }
@@ -113,6 +114,7 @@ pub fn read(
             }
             committed = status.committed;
             format = status.format;
+            has_marks = status.has_personal_fields;
             without_leader = if status.leader.is_some() { 0 } else { without_leader + 1 };
             if without_leader > POLLS_WITHOUT_LEADER_MAX {
                 return Err(
@@ -125,16 +127,16 @@ pub fn read(
 
 fn personal_messages<'r>(
     schema: &Schema,
+    cluster_has_marks: bool,
     requests: &'r mut [LoggedRequest],
 ) -> BTreeMap<TenantId, Vec<Slot<'r>>> {
-    let fields = PersonalFields::of(schema);
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
     for LoggedRequest { tenant, method, request, response, events, .. } in requests {
         let info = schema.methods.iter().find(|info| info.name == method);
         let types = info.map_or(["", ""], |info| [info.request, info.response]).map(Stored::Body);
         let events = events.iter_mut().map(|(id, data)| (Stored::Event(*id), data));
         for slot in events.chain(types.into_iter().zip([request, response])) {
-            if needs_opening(fields, &slot) {
+            if needs_opening(cluster_has_marks, &slot) {
                 by_tenant.entry(*tenant).or_default().push(slot);
             }
         }

@@ -176,6 +176,8 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     assert_contains(&receipt, "1 value of a.v1.Note.text in rows, in clear text and without a");
     assert!(!receipt.contains("-of-") && receipt.starts_with("receipt"), "{receipt}");
 
+    // The verbs have the bundle from before the marks.
+    site.write(Source::default());
     let query = json!({ "query": "SELECT * FROM events" });
     for output in [
         get(&server, "/onebox/v1/events?type=Saved"),
@@ -189,6 +191,7 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     ] {
         assert!(output.contains("mail-of-2!") && !output.contains("-of-1!"), "{output:.2000}");
     }
+    site.write(MARKED);
     assert!(!site.run("person export 1 --at data").unwrap().contains("-of-1!"));
     post(&server, "/save", json!({ "id": 153, "mail": "mail-of-1!" }));
 

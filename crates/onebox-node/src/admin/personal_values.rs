@@ -2,8 +2,9 @@
 //!
 //! Invariant: a verb uses no key of a person. Its copy of the keyring may lack an erasure.
 
+use onebox_replica::capabilities::timers::TimerList;
 use onebox_service::TenantId;
-use onebox_service::personal::{PersonalFields, Stored, may_be_sealed};
+use onebox_service::personal::{Stored, may_be_sealed};
 use onebox_service::timer::AnyRequest;
 use prost::Message;
 
@@ -21,28 +22,27 @@ const BATCH_BYTES: usize = 256 << 10;
 /// An encoded message with its type.
 pub type Slot<'m> = (Stored<'m>, &'m mut Vec<u8>);
 
-/// Returns true if a message can have a token, or a value from before its mark.
+/// Returns true if a message can have a token, or a value from before its mark. The schema of the
+/// verb cannot decide the latter, because it may precede the marks.
 #[must_use]
-pub fn needs_opening(fields: Option<&PersonalFields>, (kind, bytes): &Slot<'_>) -> bool {
-    may_be_sealed(bytes)
-        || fields.is_some_and(|fields| match *kind {
-            // The events of the platform contain requests.
-            Stored::Event(id) => fields.event_name(id).is_none_or(|name| fields.has(name)),
-            Stored::Row(name) | Stored::Body(name) => fields.has(name),
-        })
+pub fn needs_opening(cluster_has_marks: bool, (_, bytes): &Slot<'_>) -> bool {
+    may_be_sealed(bytes) || (cluster_has_marks && !bytes.is_empty())
 }
 
 impl Operator<'_> {
-    /// Opens the personal values in the requests of timers.
+    /// Returns the requests of timers in clear text.
     ///
     /// # Errors
     /// The tenant has no leader, or the leader lacks the keyring.
-    pub fn open_requests(&self, requests: &mut [AnyRequest]) -> Result<(), OperationError> {
-        let fields = PersonalFields::of(self.schema);
+    pub fn open_timers(&self, list: &TimerList) -> Result<Vec<AnyRequest>, OperationError> {
+        let mut requests =
+            Vec::from_iter(list.timers.iter().map(|it| it.request.clone().unwrap_or_default()));
         let names = Vec::from_iter(requests.iter().map(|it| it.name().to_owned()));
         let slots =
-            names.iter().zip(requests).map(|(name, it)| (Stored::Body(name), &mut it.value));
-        complete(self.open_slots(slots.filter(|slot| needs_opening(fields, slot)).collect()))
+            names.iter().zip(&mut requests).map(|(name, it)| (Stored::Body(name), &mut it.value));
+        let slots = slots.filter(|slot| needs_opening(list.has_personal_fields, slot));
+        complete(self.open_slots(slots.collect()))?;
+        Ok(requests)
     }
 
     /// Opens messages from the log of a partition, in which their tenant had this id.

@@ -82,6 +82,8 @@ pub struct ClusterStatus {
     pub is_archive_behind: bool,
     /// The archive is known to restore all writes up to this time.
     pub restorable_until: Option<Time>,
+    /// Whether the active schema marks a field as personal.
+    pub has_personal_fields: bool,
 }
 
 impl ClusterStatus {
@@ -250,6 +252,7 @@ pub fn cluster_status(address: &Address, hello: Hello, status: StatusMessage) ->
         voters_promised: status.voters_promised as usize,
         has_damaged_entries: status.has_damaged_entries,
         is_archive_behind: status.is_archive_behind,
+        has_personal_fields: status.has_personal_fields,
         restorable_until: (status.restorable_until != 0).then_some(Time(status.restorable_until)),
     }
 }

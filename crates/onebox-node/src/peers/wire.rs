@@ -488,6 +488,9 @@ pub struct StatusMessage {
     pub(crate) is_ready: Option<bool>,
     #[prost(bool, optional, tag = "30")]
     pub(crate) is_fenced: Option<bool>,
+    /// The active schema marks a field as personal.
+    #[prost(bool, tag = "31")]
+    pub(crate) has_personal_fields: bool,
 }
 
 /// A gateway node or an observer with an older build.

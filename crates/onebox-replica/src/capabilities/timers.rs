@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::Run;
+use onebox_service::personal::active_fields;
 use onebox_service::timer::{self, Timer, TimerCancelled, TimerId, TimerRetried};
 use onebox_service::workflow::Wake;
 use onebox_service::{Code, Event, EventId, Fault, Keyspace, Refusal, TenantId};
@@ -63,6 +64,9 @@ pub struct TimerList {
     /// The id after which the list continues. Empty at its end.
     #[prost(bytes = "vec", tag = "2")]
     pub continues_after: Vec<u8>,
+    /// The active schema marks a field as personal.
+    #[prost(bool, tag = "3")]
+    pub has_personal_fields: bool,
 }
 
 impl Command for TimerCommand {
@@ -82,7 +86,9 @@ impl Command for TimerCommand {
         let state = &entry.writer.state;
         let tenant = self.find_tenant(state)?;
         if self.action == TimerAction::List as i32 {
-            return Ok(Response::bytes(self.list(state, tenant)?));
+            let has_personal_fields = active_fields(&*entry.writer.service, state)?.is_some();
+            let list = TimerList { has_personal_fields, ..self.list(state, tenant)? };
+            return Ok(Response::done(&list));
         }
         let (id, event) = self.event(state, tenant)?;
         firing::record_timer_event(&mut entry, tenant, id, &event)?;
@@ -107,7 +113,7 @@ impl TimerCommand {
     }
 
     /// Returns the timers after the id in this command.
-    fn list(&self, state: &dyn Keyspace, tenant: TenantId) -> Result<Vec<u8>, Fault> {
+    fn list(&self, state: &dyn Keyspace, tenant: TenantId) -> Result<TimerList, Fault> {
         let mut list = TimerList::default();
         let from =
             if self.id.is_empty() { TimerId(0) } else { TimerId(self.timer().0.saturating_add(1)) };
@@ -124,7 +130,7 @@ impl TimerCommand {
             list.continues_after = id.0.to_be_bytes().to_vec();
             ControlFlow::Break(())
         })?;
-        Ok(list.encode_to_vec())
+        Ok(list)
     }
 
     /// Returns the event that executes the command, or the refusal if it is not possible.

@@ -71,10 +71,7 @@ fn list(
     loop {
         let list: TimerList = operator.command(PartitionCommand::Timers(command.clone()))?;
         let mut lines = String::new();
-        // The id of a timer follows from its stored request.
-        let mut requests =
-            Vec::from_iter(list.timers.iter().map(|it| it.request.clone().unwrap_or_default()));
-        operator.open_requests(&mut requests)?;
+        let requests = operator.open_timers(&list)?;
         for (timer, clear) in list.timers.iter().zip(&requests) {
             match arguments.json {
                 true => lines += &format!("{}\n", to_json(&catalogue, timer, clear)),

@@ -238,6 +238,7 @@ impl PartitionHandle {
                 .published_view()
                 .and_then(|view| residences_version(&view).ok())
                 .unwrap_or(0),
+            has_personal_fields: self.service().personal_fields().is_some(),
             format,
             outdated,
             ..StatusMessage::default()
