@@ -2,8 +2,10 @@
 //!
 //! Each such verb accepts any address of a node, and a token. `ONEBOX_URL` is the default of `--at`.
 
+use std::cell::OnceCell;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::{Arg, ArgAction};
@@ -32,6 +34,9 @@ pub(crate) struct Target {
     /// API key or JWT, for requests to the port for clients
     #[arg(long, env = "ONEBOX_TOKEN", hide_env_values = true, global = true)]
     token: Option<String>,
+    /// The settings of the process, with the keyring beside the directory in `--at`.
+    #[arg(skip)]
+    settings: OnceCell<Settings>,
 }
 
 /// A tenant of a running cluster.
@@ -70,6 +75,10 @@ pub(crate) fn url_access(context: &Context<'_>, token: Option<&str>) -> Result<U
 }
 
 impl Target {
+    fn new(at: String, token: Option<String>) -> Target {
+        Target { at: vec![at], token, settings: OnceCell::new() }
+    }
+
     pub(crate) fn token(&self) -> Result<Option<String>, String> {
         values::token(self.token.as_deref())
     }
@@ -97,12 +106,16 @@ impl Target {
 
     /// Returns the executor of the operations that consist of commands to leaders.
     pub(crate) fn operator<'o>(
-        &self,
+        &'o self,
         context: &'o Context<'_>,
         tenant: &'o str,
     ) -> Result<Operator<'o>, String> {
         let at = self.admin_address(context)?;
-        Ok(Operator { schema: context.schema(), settings: context.settings()?, at, tenant })
+        let (schema, mut settings) = (context.schema(), context.settings()?);
+        if let Some(data) = self.at.first().map(Path::new).filter(|it| it.is_dir()) {
+            settings = self.settings.get_or_init(|| settings.clone().with_keyring_beside(data, schema));
+        }
+        Ok(Operator { schema, settings, at, tenant })
     }
 
     /// Like [`Self::admin_address`], with another last default.
@@ -138,14 +151,14 @@ impl Target {
         let at = self.client_addresses(settings).remove(0)?;
         let url =
             if at.contains("://") { at } else { format!("{}://{at}", default_scheme(settings)) };
-        Ok(Target { at: vec![url], token: self.token.clone() })
+        Ok(Target::new(url, self.token.clone()))
     }
 
     /// Returns a target whose [`Self::client`] reaches the node of [`Self::admin_address`]. Their
     /// defaults differ.
     pub(crate) fn of_same_node(&self, context: &Context<'_>) -> Result<Target, String> {
         let data = context.settings()?.data.to_string_lossy().into_owned();
-        Ok(Target { at: vec![self.named()?.unwrap_or(data)], token: self.token.clone() })
+        Ok(Target::new(self.named()?.unwrap_or(data), self.token.clone()))
     }
 
     /// Returns the target of any verb, if `--at` or `ONEBOX_URL` names one.
@@ -155,7 +168,7 @@ impl Target {
         }
         let text = |name| verb.try_get_one::<String>(name).ok().flatten().cloned();
         let at = text("at").or_else(default_url)?;
-        Some(Target { at: vec![at], token: text("token") })
+        Some(Target::new(at, text("token")))
     }
 
     /// Returns a client for the HTTP API of the node.

@@ -244,6 +244,9 @@ fn edition_2027_stores_no_personal_value_without_a_keyring() {
     let server = site.serve();
     check_protected(&site, &server);
 
+    let mut elsewhere = site.command("person erase 7 --yes --at data");
+    assert_contains(run(elsewhere.env("ONEBOX_DATA", "elsewhere")).unwrap(), "key destroyed");
+
     // The files of a tenant outlive its rows.
     post(&server, "/onebox/v1/tenants", json!({ "name": "gone" }));
     site.run("tenant erase gone --yes --rows-only").unwrap();

@@ -19,7 +19,14 @@ impl Settings {
     /// Adds the keyring beside the data directory, if it exists and the settings name none.
     #[must_use]
     pub fn with_own_keyring(self, schema: &Schema) -> Settings {
-        let folder = folder_of(&self.data);
+        let data = self.data.clone();
+        self.with_keyring_beside(&data, schema)
+    }
+
+    /// Like [`Settings::with_own_keyring`], for another data directory.
+    #[must_use]
+    pub fn with_keyring_beside(self, data: &Path, schema: &Schema) -> Settings {
+        let folder = folder_of(data);
         let files = [MASTER_KEY, &format!("{}.keyring", schema.name)].map(|it| folder.join(it));
         let is_used = self.has_no_keyring() && files.iter().all(|file| file.exists());
         if is_used { self.with_keyring_in(&folder) } else { self }

@@ -374,7 +374,8 @@ fn parse_capabilities<'a>(arguments: &'a Args) -> Result<(Mix, Mix), String> {
         None | Some("all") => Ok(Mix::default()),
         Some(list) => list.split(',').map(|word| Capability::named(word).ok_or(word)).collect(),
     };
-    let unknown = |word| format!("unknown capability {word:?}; expected some of {}", Mix::ALL);
+    let known = Mix::from_iter(Mix::ALL.iter().chain([Capability::Persons]));
+    let unknown = |word| format!("unknown capability {word:?}; expected some of {known}");
     let (mut with, mut without): (Mix, Mix) = (
         list(arguments.with.as_deref()).map_err(unknown)?,
         list(arguments.without.as_deref()).map_err(unknown)?,
