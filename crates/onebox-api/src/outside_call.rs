@@ -82,7 +82,7 @@ pub struct CallDeclaration {
     pub times: Times,
     /// The field that is the whole body, or empty.
     pub body: &'static str,
-    /// The fields that the endpoint does not receive.
+    /// The fields that the endpoint does not receive, such as `to.id`.
     pub omit: &'static [&'static str],
     /// The full names of the fields that declare a `json_name`.
     pub with_json_name: &'static [&'static str],
@@ -111,8 +111,7 @@ impl CallDeclaration {
         let mut path = self.filled_path(request)?;
         let templates = self.headers.concat() + self.path;
         let is_elsewhere = |name: &str| templates.contains(&format!("{{{name}}}"));
-        let fields =
-            self.object(request, &|name| is_elsewhere(name) || self.omit.contains(&name))?;
+        let fields = self.object(request, self.omit, &is_elsewhere)?;
         let (content_type, body) = match self.verb {
             "GET" | "DELETE" => {
                 let query = form(&fields, self.lists)?;
@@ -121,7 +120,10 @@ impl CallDeclaration {
             }
             _ if self.is_form => ("application/x-www-form-urlencoded", form(&fields, self.lists)?),
             _ => match request.get_field_by_name(self.body) {
-                Some(whole) => ("application/json", self.json(&whole)?.to_string()),
+                Some(whole) => (
+                    "application/json",
+                    self.json_without(&whole, &inside(self.omit, self.body))?.to_string(),
+                ),
                 None => ("application/json", Json::Object(fields).to_string()),
             },
         };
@@ -194,10 +196,12 @@ impl CallDeclaration {
     fn object(
         &self,
         message: &DynamicMessage,
+        omit: &[&str],
         skips: &dyn Fn(&str) -> bool,
     ) -> Result<Map<String, Json>, String> {
         let mut object = Map::new();
-        for field in message.descriptor().fields().filter(|field| !skips(field.name())) {
+        let is_sent = |name: &str| !skips(name) && !omit.contains(&name);
+        for field in message.descriptor().fields().filter(|field| is_sent(field.name())) {
             let value = message.get_field(&field);
             // A provider's default can differ from 0 and false: `capture` is true if it is absent.
             let can_be_absent = field.supports_presence()
@@ -205,7 +209,8 @@ impl CallDeclaration {
             if message.has_field(&field) || !can_be_absent {
                 let is_renamed = self.with_json_name.contains(&field.full_name());
                 let name = if is_renamed { field.json_name() } else { field.name() };
-                let value = self.json(&value).map_err(|error| format!("`{name}`: {error}"))?;
+                let value = self.json_without(&value, &inside(omit, field.name()));
+                let value = value.map_err(|error| format!("`{name}`: {error}"))?;
                 object.insert(name.to_owned(), value);
             }
         }
@@ -232,6 +237,10 @@ impl CallDeclaration {
     }
 
     fn json(&self, value: &Value) -> Result<Json, String> {
+        self.json_without(value, &[])
+    }
+
+    fn json_without(&self, value: &Value, omit: &[&str]) -> Result<Json, String> {
         // The detour over text keeps the float 0.1 from becoming 0.10000000149.
         let float = |text: String| text.parse().map_err(|_| format!("JSON has no number {text}"));
         Ok(match value {
@@ -249,8 +258,10 @@ impl CallDeclaration {
             Value::Message(it) if it.descriptor().package_name() == "google.protobuf" => {
                 self.well_known(it)?
             }
-            Value::Message(it) => self.object(it, &|_| false)?.into(),
-            Value::List(all) => all.iter().map(|it| self.json(it)).collect::<Result<_, _>>()?,
+            Value::Message(it) => self.object(it, omit, &|_| false)?.into(),
+            Value::List(all) => {
+                all.iter().map(|it| self.json_without(it, omit)).collect::<Result<_, _>>()?
+            }
             Value::Map(all) => {
                 let mut all = Vec::from_iter(all);
                 all.sort_by_key(|(key, _)| *key);
@@ -262,6 +273,11 @@ impl CallDeclaration {
             Value::Bytes(_) | Value::EnumNumber(_) => unreachable!("the build rejects this type"),
         })
     }
+}
+
+/// Returns the rest of each path that leads through a field.
+fn inside<'p>(paths: &[&'p str], field: &str) -> Vec<&'p str> {
+    paths.iter().filter_map(|path| path.strip_prefix(field)?.strip_prefix('.')).collect()
 }
 
 /// Bytes of the path and the query of an outside call.

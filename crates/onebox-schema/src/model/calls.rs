@@ -86,7 +86,7 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
             "it returns {returns:?}, which is no message of this schema; add `returns: \"NAME\"`"
         )
     })?;
-    check_fields(request, &response)?;
+    check_secrets(request, &response)?;
     let can_refuse =
         |status: u32| matches!(status, 400..500) && !matches!(status, 401 | 407 | 408 | 425 | 429);
     if let Some(status) = refusals.iter().find(|status| !can_refuse(**status)) {
@@ -122,6 +122,7 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
     if options.lists.is_some() && call.has_json_body() {
         return Err("`lists` applies to forms and queries; remove it, or add `form: true`".into());
     }
+    check_types(&call)?;
     check_body(&call).map(|()| call)
 }
 
@@ -141,17 +142,25 @@ fn find_error(
     let full_name = format!("{}.{name}", request.package_name());
     let error = request.parent_pool().get_message_by_name(&full_name);
     let error = error.ok_or_else(|| format!("its error {name:?} is no message of this schema"))?;
-    check_fields(request, &error).map(|()| Some(error))
+    check_secrets(request, &error).map(|()| Some(error))
+}
+
+fn has_path(message: &MessageDescriptor, path: &str) -> bool {
+    let Some((first, rest)) = path.split_once('.') else {
+        return message.get_field_by_name(path).is_some();
+    };
+    let field = message.get_field_by_name(first).filter(|field| !field.is_map());
+    field.is_some_and(|field| field.kind().as_message().is_some_and(|inner| has_path(inner, rest)))
 }
 
 fn check_body(call: &OutsideCall) -> Result<(), String> {
     let templates = call.headers.concat() + &call.path;
     let is_in_template = |name: &str| templates.contains(&format!("{{{name}}}"));
-    let is_invalid =
-        |it: &&String| call.request.get_field_by_name(it).is_none() || is_in_template(it);
+    let is_invalid = |it: &&String| !has_path(&call.request, it) || is_in_template(it);
     if let Some(name) = call.omit.iter().find(is_invalid) {
         return Err(format!(
-            "`omit` has {name:?}; name a field that is in neither the path nor a header"
+            "`omit` has {name:?}; name a field, such as `id` or `to.id`, that is in neither the \
+             path nor a header"
         ));
     }
     let is_in_body = |it: &FieldDescriptor| {
@@ -233,7 +242,7 @@ fn check_path(path: &str, request: &MessageDescriptor) -> Result<(), String> {
     ))
 }
 
-fn check_fields(request: &MessageDescriptor, response: &MessageDescriptor) -> Result<(), String> {
+fn check_secrets(request: &MessageDescriptor, response: &MessageDescriptor) -> Result<(), String> {
     if let Some(message) = [request, response].into_iter().find(|it| contains_secret(it)) {
         return Err(format!(
             "the log would store the secret field in {}; remove it, and put credentials into the \
@@ -241,7 +250,15 @@ fn check_fields(request: &MessageDescriptor, response: &MessageDescriptor) -> Re
             message.name()
         ));
     }
-    let lacks_spelling = |it: &FieldDescriptor| matches!(it.kind(), Kind::Enum(_) | Kind::Bytes);
+    Ok(())
+}
+
+fn check_types(OutsideCall { request, omit, .. }: &OutsideCall) -> Result<(), String> {
+    let lacks_spelling = |it: &FieldDescriptor| {
+        let is_omitted =
+            it.parent_message() == request && omit.iter().any(|name| name == it.name());
+        matches!(it.kind(), Kind::Enum(_) | Kind::Bytes) && !is_omitted
+    };
     nested_fields(request).into_iter().find(lacks_spelling).map_or(Ok(()), |field| {
         Err(format!(
             "providers spell enums and bytes differently; make `{}` a string",

@@ -97,6 +97,7 @@ fn rename_message(set: &mut FileSet, message: &MessageDescriptor) {
         replace(call, "returns", &|name| message_name(&file, name));
         replace(call, "error", &|name| message_name(&file, name));
         replace(call, "body", &field);
+        replace(call, "omit", &field);
         replace(call, "headers", &|line| with_public_fields(line, message));
         for verb in ["get", "put", "post", "delete", "patch"] {
             replace(call, verb, &|path| with_public_fields(path, message));

@@ -114,6 +114,10 @@ fn edition_2027_demands_the_owner_of_each_stored_value() {
     ] {
         check(&declared(method, &messages), None, expected);
     }
+    let renamed =
+        "bytes buyer = 2 [(onebox.field) = { person_kind: \"customer\" public_name: \"id\" }];";
+    let omitted = call("omit: \"buyer\"", &format!("{name} {renamed}"), "message R {}");
+    compile_text(&declared("", &omitted), None).unwrap();
     let sign_up = format!("message Q {{ {name} }} message A {{ {owned} }}");
     compile_text(&declared("", &sign_up), None).unwrap();
     let query = format!("message Q {{ {name} }} message A {{ {name} }}");
