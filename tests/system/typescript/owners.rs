@@ -245,6 +245,7 @@ fn the_check_names_each_line_that_compares_or_tests_a_handle() {
         ("if (rows.customers.get(id)?.profile?.title !== undefined) {}", ""),
         ("const d = rows.customers.get(id)?.name ?? name;", ""),
         ("if (Symbol.iterator === Symbol.for(`${id}`)) {}", ""),
+        ("const e = rows.customers.get(id)\n  ?.profile;", ""),
     ];
     let code = lines.map(|(code, _)| code).join("\n");
     project.write(
@@ -260,6 +261,8 @@ fn the_check_names_each_line_that_compares_or_tests_a_handle() {
         assert_eq!(is_reported, !problem.is_empty(), "{code}\n{errors}");
     }
     assert!(errors.contains("tx.openPersonal(") && !errors.contains("office.ts"), "{errors}");
+    project.edit("src/mistakes.ts", "if (name) {}", "const f: string = name;");
+    check_error(project.run("check"), "fits only a field with the mark");
 }
 
 #[test]
@@ -275,4 +278,7 @@ fn a_handle_that_escapes_the_types_throws() {
         check_error(project.run("spec"), "can only pass a personal value on");
         project.edit("src/office.ts", &new, old);
     }
+    project.edit("src/office.ts", old, &format!("(console.log({{ ...customer }}), {old})"));
+    let printed = project.run("spec employee").unwrap();
+    assert!(printed.contains(r#""id":"1","name":"(personal)""#), "{printed}");
 }

@@ -42,8 +42,24 @@ const TRIALS: [Trial; 2] = [
 
 const REMEDY: &str = "`apply` and the body of a workflow run again after an erasure, so they can \
     only pass personal values on. Decide in the feature, and record the decision in the event. In a \
-    workflow, write `flow.transact(\"decide\", Decision, (tx) => ({ isMatch: \
-    tx.openPersonal(email) === \"ann@example.com\" }))`. See docs/build/personal-data.md";
+    workflow, sort or decide in a transaction: `flow.transact(\"decide\", Decision, (tx) => ({ \
+    isMatch: tx.openPersonal(email) === \"ann@example.com\" }))`. A released version of `apply` keeps \
+    its comparison after a test of `rows.version()`, with a cast `as unknown as string`. See \
+    docs/build/personal-data.md";
+
+const TYPE_REMEDY: &str = "Here a personal value is a handle, which fits only a field with the mark \
+    `(onebox.field).personal`. Mark that field, or compute the value in the feature, and record it in \
+    the event. A key cannot be personal: use the id of the person as the key, and an index on the \
+    value. If the table is released, push that migration first, and the marks after it. See \
+    docs/build/personal-data.md";
+
+/// Adds the remedy to the errors of tsc if they concern a handle.
+pub(super) fn explain(errors: io::Error) -> io::Error {
+    match errors.to_string() {
+        text if text.contains("Handle<") => io::Error::other(format!("{text}\n{TYPE_REMEDY}")),
+        _ => errors,
+    }
+}
 
 /// Checks a project whose types are correct.
 pub(super) fn check(folder: &Path) -> io::Result<()> {
@@ -116,13 +132,15 @@ fn with_present_values(schema: &str) -> String {
 
 /// `a?.b` would add `undefined` to a handle, and `a ?? b` tests only for presence.
 fn without_optional_values(source: &str) -> String {
-    let operators = Regex::new(r"\?\?=?|\?\.[(\[\d]?").expect("the pattern is valid");
-    let replaced = operators.replace_all(source, |found: &Captures<'_>| match &found[0] {
-        "??" => "|".to_owned(),
-        "??=" => "|=".to_owned(),
-        "?." => "!.".to_owned(),
-        "?.(" | "?.[" => found[0].replace("?.", "!"),
-        number => number.to_owned(),
+    let operators = Regex::new(r"\?\?=?|(\s*)\?\.([(\[\d]?)").expect("the pattern is valid");
+    let replaced = operators.replace_all(source, |found: &Captures<'_>| {
+        let Some(next) = found.get(2) else { return found[0].replace("??", "|") };
+        // Unlike `?.`, a `!` must be on the line of its operand.
+        match next.as_str() {
+            "" => format!("!{}.", &found[1]),
+            bracket @ ("(" | "[") => format!("!{}{bracket}", &found[1]),
+            _ => found[0].to_owned(),
+        }
     });
     replaced.into_owned()
 }

@@ -11,7 +11,7 @@ use super::{handle_check, renames, tools, types};
 pub(crate) fn check_types(folder: &Path) -> io::Result<()> {
     let mut model = read_model(folder)?;
     if model.edition >= Edition::E2027 {
-        tools::run_tsc(folder, "tsconfig.json")?;
+        tools::run_tsc(folder, "tsconfig.json").map_err(handle_check::explain)?;
         return if types::has_handles(&model) { handle_check::check(folder) } else { Ok(()) };
     }
     model.edition = Edition::E2027;

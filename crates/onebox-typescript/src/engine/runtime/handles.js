@@ -36,8 +36,24 @@ class Handle {
 
 // `handle.length` or `handle.startsWith` would otherwise be `undefined`.
 const textMembers = ["length", "0", ...Object.getOwnPropertyNames(String.prototype)];
-for (const name of [...textMembers, "toJSON", Symbol.toPrimitive, Symbol.iterator]) {
+for (const name of [...textMembers, Symbol.toPrimitive, Symbol.iterator]) {
   if (name !== "constructor") Object.defineProperty(Handle.prototype, name, { get: misuseHandle });
+}
+
+// A line of the log omits the values, and keeps the rest of its message.
+let isLogging = false;
+Object.defineProperty(Handle.prototype, "toJSON", {
+  get: () => (isLogging ? () => "(personal)" : misuseHandle()),
+});
+const logs = /** @type {Foreign} */ (globalThis).console;
+for (const name of Object.keys(logs)) {
+  const write = logs[name];
+  /** @type {Code} */
+  logs[name] = (...values) => {
+    isLogging = true;
+    write(...values);
+    isLogging = false;
+  };
 }
 
 /** These functions compare by identity, and would silently miss an equal value. */
