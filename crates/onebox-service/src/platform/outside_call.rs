@@ -310,7 +310,7 @@ impl Tx<'_> {
 pub(crate) fn prepared_request(tx: &Tx<'_>, name: &str, request: Vec<u8>) -> Vec<u8> {
     let prepared = tx.with_sealer(|sealer, space| {
         let clear = sealer.open_handles(space, name, &request)?;
-        Ok(sealer.with_placeholders(space, name, &clear)?.unwrap_or_else(|| clear.into_owned()))
+        Ok(sealer.prepare_call(space, name, &clear)?)
     });
     prepared.unwrap_or(request)
 }

@@ -346,21 +346,33 @@ impl Sealer {
         })
     }
 
-    /// Fills the empty fields of an erased person, so that the sealing reports them as omitted.
-    /// Edition 2026 sends a call with empty values instead.
-    pub(crate) fn with_placeholders(
+    /// Fills the empty fields of a call whose person is erased, so that the sealing reports them as
+    /// omitted. The call of a living person is sent, with empty values for the erased ones. Edition
+    /// 2026 sends each call in that way.
+    pub(crate) fn prepare_call(
         &mut self,
         space: &dyn Keyspace,
         name: &str,
         clear: &[u8],
-    ) -> Result<Option<Vec<u8>>, Fault> {
+    ) -> Result<Vec<u8>, Fault> {
         if self.guesses.is_enabled {
-            return Ok(None);
+            return Ok(clear.to_vec());
         }
         let fields = self.fields;
-        fields.fill_empty(name, clear, None, &mut Vec::new(), &mut |person, _| {
-            Ok(self.is_erased(space, Some(person))?.then(|| PLACEHOLDER.to_vec()))
-        })
+        let own = fields.own_person(name, clear);
+        if own.is_some() && !self.is_erased(space, own.as_deref())? {
+            let blanked = fields.edit_personal::<Fault>(name, clear, &mut |leaf| {
+                let is_erased =
+                    leaf.person != own.as_deref() && self.is_erased(space, leaf.person)?;
+                Ok(if is_erased { leaf.set(Vec::new()) } else { Edit::Keep })
+            })?;
+            return Ok(blanked.into_owned());
+        }
+        let filled =
+            fields.fill_empty::<Fault>(name, clear, None, &mut Vec::new(), &mut |person, _| {
+                Ok(self.is_erased(space, Some(person))?.then(|| PLACEHOLDER.to_vec()))
+            })?;
+        Ok(filled.unwrap_or_else(|| clear.to_vec()))
     }
 
     pub(crate) fn is_erased(
