@@ -4,8 +4,8 @@
 
 use std::cell::OnceCell;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
-use std::sync::Arc;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Arg, ArgAction};
@@ -36,7 +36,7 @@ pub(crate) struct Target {
     token: Option<String>,
     /// The settings of the process, with the keyring beside the directory in `--at`.
     #[arg(skip)]
-    settings: OnceCell<Settings>,
+    settings: OnceCell<Box<Settings>>,
 }
 
 /// A tenant of a running cluster.
@@ -113,7 +113,9 @@ impl Target {
         let at = self.admin_address(context)?;
         let (schema, mut settings) = (context.schema(), context.settings()?);
         if let Some(data) = self.at.first().map(Path::new).filter(|it| it.is_dir()) {
-            settings = self.settings.get_or_init(|| settings.clone().with_keyring_beside(data, schema));
+            settings = self
+                .settings
+                .get_or_init(|| Box::new(settings.clone().with_keyring_beside(data, schema)));
         }
         Ok(Operator { schema, settings, at, tenant })
     }
