@@ -119,7 +119,11 @@ impl Feeder {
                 if is_next {
                     let (time, id) = (entry.header.time.0, event.id.0);
                     let to = EventPosition { last_event: event.number, ..position };
-                    self.push(tenant, Some(PastEvent { time, id, data: event.data.to_vec() }), to);
+                    self.push(
+                        tenant,
+                        Some(PastEvent { time, id, data: event.data.as_stored().to_vec() }),
+                        to,
+                    );
                 }
             }
         }

@@ -25,8 +25,8 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, keyspace, row_numbers};
 
 use self::responses::{
-    acknowledged_rows, delete_responses, find_response, first_response_rows, is_listed,
-    scan_response_rows,
+    OpenedResponse, acknowledged_rows, delete_responses, find_response, first_response_rows,
+    is_listed, scan_response_rows,
 };
 use crate::limits::{Limits, SESSION_TRIM_STEP, SESSIONS_SKIPPED};
 use crate::log::counters::{Counter, read_counter, write_counter};
@@ -41,7 +41,7 @@ pub(crate) enum KnownRequest {
     /// The request has not taken effect.
     New,
     /// The request took effect, and its response is retained.
-    Answered(RetainedResponse),
+    Answered(OpenedResponse),
     /// The client has acknowledged the response, so it is not retained anymore.
     Acknowledged,
     /// The session has expired or was never opened.
@@ -266,7 +266,7 @@ impl RequestTable {
             {
                 RequestStatus::NoEffect
             }
-            KnownRequest::Answered(RetainedResponse { method, response }) => {
+            KnownRequest::Answered(OpenedResponse { method, response }) => {
                 RequestStatus::TookEffect { method, response }
             }
             KnownRequest::Acknowledged | KnownRequest::SessionGone => RequestStatus::Forgotten,

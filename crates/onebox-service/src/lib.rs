@@ -83,9 +83,10 @@ pub use values::fault::{Fault, FaultKind};
 pub use values::identifiers::{EventId, MethodId, TenantId, Time};
 pub use values::reason::Reason;
 pub use values::refusal::{Code, Outcome, Refusal, RefusalMessage, WRONG_PARTITION, refuse};
+pub use values::sealed::{Payload, Sealed};
 pub use values::structure::{Struct, StructValue};
 pub use values::text::Text;
 pub use values::timestamp::{Duration, Timestamp};
 pub use values::{budget, caller, fault, identifiers, refusal, timestamp};
 #[doc(hidden)]
-pub use {storage::key_fields, values::prost_with_text, values::wire};
+pub use {storage::key_fields, values::delimited, values::prost_with_text, values::wire};

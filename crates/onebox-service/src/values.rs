@@ -6,12 +6,14 @@
 pub(crate) mod backoff;
 pub mod budget;
 pub mod caller;
+pub mod delimited;
 pub(crate) mod failure;
 pub mod fault;
 pub mod identifiers;
 pub mod prost_with_text;
 pub(crate) mod reason;
 pub mod refusal;
+pub(crate) mod sealed;
 pub(crate) mod structure;
 pub(crate) mod text;
 pub mod timestamp;

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 
 use onebox_service::dialogue::SpecStep;
-use onebox_service::personal::{PersonalFields, Sealer};
+use onebox_service::personal::{Opener, PersonalFields, Sealer, Stored};
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::{
-    EncodedEvent, Event, EventId, Failure, Fault, Keyspace, PersonErased, Service, TenantId,
-    keyspace, person,
+    EncodedEvent, Event, EventId, Failure, Fault, Keyspace, PersonErased, Sealed, Service,
+    TenantId, keyspace, person,
 };
 use prost::Message;
 
@@ -41,7 +41,7 @@ pub(crate) fn opened(
     (id, stored): (EventId, &[u8]),
 ) -> Result<Vec<u8>, Fault> {
     if id != PersonErased::ID {
-        return readable(fields.open_event(space, tenant, id, stored));
+        return open(fields, space, tenant, Stored::Event(id), stored);
     }
     let mut erased = PersonErased::decode(stored).unwrap_or_default();
     if fields.kinds().len() == 1 {
@@ -66,7 +66,7 @@ pub(crate) fn opened_rows(
         match fields.row_name(table).filter(|name| fields.has(name)) {
             None => opened.push((key, value)),
             Some(name) if index == 0 => {
-                opened.push((key, readable(fields.open(space, tenant, name, &value))?));
+                opened.push((key, open(fields, space, tenant, Stored::Row(name), &value)?));
             }
             Some(_) => {}
         }
@@ -74,11 +74,15 @@ pub(crate) fn opened_rows(
     Ok(opened)
 }
 
-fn readable(opened: Result<Cow<'_, [u8]>, Failure>) -> Result<Vec<u8>, Fault> {
-    opened.map(Cow::into_owned).map_err(|failure| match failure {
-        Failure::Fault(fault) => fault,
-        Failure::Bug(_) | Failure::Refused(_) => panic!("a sandbox has stored {failure:?}"),
-    })
+fn open(
+    fields: &'static PersonalFields,
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    kind: Stored<'_>,
+    stored: &[u8],
+) -> Result<Vec<u8>, Fault> {
+    let opener = Opener::with_fields(Some(fields), space, tenant).for_service();
+    Ok(opener.open(kind, Sealed::from_stored(stored))?.into_owned())
 }
 
 /// Fails if a value of a personal field also stands in a field without the mark.

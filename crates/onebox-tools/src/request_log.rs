@@ -166,9 +166,12 @@ fn decode(keys: &Keys, entry: &RaftEntry, requests: &mut Vec<LoggedRequest>) -> 
             time: decoded.header.time,
             tenant: record.tenant,
             method: record.method.to_owned(),
-            request: private.request.to_vec(),
-            response: private.response.to_vec(),
-            events: private.events().map(|event| (event.id, event.data.to_vec())).collect(),
+            request: private.request.as_stored().to_vec(),
+            response: private.response.as_stored().to_vec(),
+            events: private
+                .events()
+                .map(|event| (event.id, event.data.as_stored().to_vec()))
+                .collect(),
         });
     }
     Ok(())

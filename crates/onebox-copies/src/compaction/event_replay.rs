@@ -41,11 +41,12 @@ pub fn events_of(entry: &[u8]) -> Result<Vec<RecordEvents>, String> {
     for record in entry.records() {
         let record = record?;
         if record.kind == RecordKind::ActivateVersion {
-            let bytes = record.private()?.request.try_into();
+            let bytes = record.private()?.request.into_stored().try_into();
             version = u32::from_be_bytes(bytes.map_err(|_| "a version is not 4 bytes")?);
         } else if record.event_count > 0 && !record.is_erased() {
             let events = record.private()?.events();
-            let events = events.map(|it| StreamEvent::new(time, version, it.id, it.data.to_vec()));
+            let events = events
+                .map(|it| StreamEvent::new(time, version, it.id, it.data.as_stored().to_vec()));
             let (tenant, first) = (record.tenant, record.first_event);
             found.push(RecordEvents { tenant, first, events: events.collect() });
         }

@@ -105,7 +105,10 @@ mod tests {
         let message = MessageSent { to: to.clone(), sent_at, ..MessageSent::default() };
         let request_hash = request_hash(&message.request, 5);
         let outbox = Outbox { to, sent: 1, delivered: 1, execution, ..Outbox::default() };
-        all[0].extend([Change::Sent(id, Box::new(message)), Change::Outbox(id, outbox)]);
+        all[0].extend([
+            Change::Sent(id, Box::new(message.map(onebox_service::Sealed::from_stored))),
+            Change::Outbox(id, outbox),
+        ]);
         let name = || ("s/a".to_owned(), "s/b".to_owned());
         all[1].extend([
             Change::Receipt(

@@ -182,7 +182,8 @@ pub(super) fn first_version(copy: &mut dyn PartitionCopy) -> Result<Option<u32>,
         // A new partition activates its version in its first record.
         let record = entry.records().next().and_then(Result::ok);
         let activated = record.filter(|record| record.kind == RecordKind::ActivateVersion);
-        let activated = activated.and_then(|record| record.private().ok()?.request.try_into().ok());
+        let activated = activated
+            .and_then(|record| record.private().ok()?.request.into_stored().try_into().ok());
         return Ok(Some(activated.map_or(entry.header.service_version, u32::from_be_bytes)));
     }
     Ok(None)

@@ -22,7 +22,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::message::{MessageSent, Outbox, Receipt};
-use onebox_service::{Event, Fault, Keyspace, TenantId, Time, row_numbers};
+use onebox_service::{Event, Fault, Keyspace, Sealed, TenantId, Time, row_numbers};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use prost::Message;
@@ -87,7 +87,7 @@ pub(super) enum Change {
     Inbox(TenantId, InboxName, Inbox),
     Source(TenantId, String, Option<EventCursor>),
     /// A message with the time of its entry.
-    Sent(TenantId, Box<MessageSent>),
+    Sent(TenantId, Box<MessageSent<Sealed>>),
     Receipt(TenantId, InboxName, Receipt),
     ReceiptRemoved(TenantId, InboxName, u64),
     /// A row that a move has copied. Its cause is the switch.
@@ -214,46 +214,54 @@ impl Change {
             return Ok(());
         }
         let private = record.private()?;
-        let name = || String::from_utf8_lossy(private.request).into_owned();
+        let name = || String::from_utf8_lossy(private.request.into_stored()).into_owned();
         let invalid = |error| format!("a record of the kind {:?} is invalid: {error}", record.kind);
         match record.kind {
             Call | Timer | Received => {
                 for event in private.events().filter(|event| event.id == MessageSent::ID) {
-                    let message = MessageSent::decode(event.data).map_err(invalid)?;
+                    let message =
+                        MessageSent::<Sealed>::decode(event.data.into_stored()).map_err(invalid)?;
                     let message = MessageSent { sent_at: time.0, ..message };
                     out.push(Change::Sent(record.tenant, Box::new(message)));
                 }
             }
             Delivery | MoveTenant => {
-                let rows = RowChanges::decode(private.request).map_err(invalid)?.changes;
+                let rows =
+                    RowChanges::decode(private.request.into_stored()).map_err(invalid)?.changes;
                 out.extend(rows.iter().filter_map(|it| Self::of_row(&it.key, it.value.as_deref())));
             }
             ImportRows => {
                 let prefix = foundationdb_tuple::pack(&record.tenant.0);
                 for RowChange { key, value } in
-                    Batch::decode(private.request).map_err(invalid)?.rows
+                    Batch::decode(private.request.into_stored()).map_err(invalid)?.rows
                 {
                     let change = Change::of_row(&[&prefix[..], &key].concat(), value.as_deref());
                     out.extend(change.map(Box::new).map(Change::Imported));
                 }
             }
             CreateTenant => {
-                let tenant = tenant_id(private.response).ok_or("the id of a tenant is invalid")?;
+                let tenant = tenant_id(private.response.into_stored())
+                    .ok_or("the id of a tenant is invalid")?;
                 out.extend([Change::Named(tenant, name()), Change::Served(name(), Some(tenant))]);
             }
             Function => {
-                let command = FunctionCommand::decode(private.request).map_err(invalid)?;
+                let command =
+                    FunctionCommand::decode(private.request.into_stored()).map_err(invalid)?;
                 if matches!(command.verb(), Verb::Activate | Verb::Deactivate) {
                     out.push(Change::Revision(command.revision + 1, command.after));
                 }
             }
-            PlaceTenant => out.push(Change::Placed(name(), partition(private.response))),
+            PlaceTenant => {
+                out.push(Change::Placed(name(), partition(private.response.into_stored())))
+            }
             Removal => {
-                let change = RemovalChange::decode(private.request).map_err(invalid)?;
+                let change =
+                    RemovalChange::decode(private.request.into_stored()).map_err(invalid)?;
                 out.extend(change.name.map(Change::Erased));
             }
             ForgetErased => {
-                let it = peers::ForgetErased::decode(private.request).map_err(invalid)?;
+                let it =
+                    peers::ForgetErased::decode(private.request.into_stored()).map_err(invalid)?;
                 out.extend(
                     (record.tenant == TenantId::PLATFORM)
                         .then_some(Change::Forgotten(it.tenant, it.partitions)),

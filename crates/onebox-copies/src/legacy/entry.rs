@@ -12,7 +12,7 @@ use onebox_replica::writer::StateWriter;
 use onebox_replica::writer::records::platform_record;
 use onebox_service::attempt::{Attempt, Command, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Failure, RecordedEvents};
-use onebox_service::{ANONYMOUS, EventId, Fault, TenantId, Time, version};
+use onebox_service::{ANONYMOUS, EventId, Fault, Sealed, TenantId, Time, version};
 use onebox_store::LogIndex;
 use prost::Message;
 
@@ -145,8 +145,12 @@ impl Converter {
         };
         let method = self.name(entry.methods.get(old.method as usize).map_or("", String::as_str));
         let (request, response) = (&old.request[..], &old.response[..]);
-        let record =
-            |kind| NewRecord { method, request, response, ..platform_record(kind, &attempt) };
+        let record = |kind| NewRecord {
+            method,
+            request: Sealed::from_stored(request),
+            response: Sealed::from_stored(response),
+            ..platform_record(kind, &attempt)
+        };
         let bug = |what: &str| Failure::Bug(what.to_owned());
         let name = || str::from_utf8(request).map_err(|_| bug("a tenant's name is not UTF-8"));
         let number = || response.try_into().map(u64::from_be_bytes).map_err(|_| bug("bad number"));
@@ -203,7 +207,7 @@ impl Converter {
         execute::apply(&**service, events.clone(), state, tenant, now)?;
         events.for_each(|(id, data)| self.events.push_encoded(id, data));
         // Format 1 has no callers, and its fingerprints lack the caller's name.
-        let fingerprint = fingerprint(&ANONYMOUS, record.method, record.request);
+        let fingerprint = fingerprint(&ANONYMOUS, record.method, record.request.into_stored());
         let idempotency_key = &old.idempotency_key[..];
         let record = NewRecord { tenant, idempotency_key, fingerprint, ..record };
         self.executor.writer.add_record(record, &self.events).map(drop).map_err(Failure::Fault)

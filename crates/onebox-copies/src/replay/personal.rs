@@ -1,10 +1,8 @@
 //! Opens the personal values of a replayed request, for its comparison and its export as a spec.
 
-use std::borrow::Cow;
-
-use onebox_service::personal::{Sealer, Unnamed};
+use onebox_service::personal::{Opener, Stored};
 use onebox_service::spec::Then;
-use onebox_service::{Failure, Fault, Keyspace, Service, keyspace};
+use onebox_service::{Fault, Keyspace, Sealed, Service, keyspace};
 
 use super::Case;
 
@@ -15,35 +13,29 @@ pub(super) fn open_case(
     case: &mut Case,
 ) -> Result<bool, Fault> {
     let Some(fields) = service.personal_fields() else { return Ok(false) };
-    let mut sealer = Sealer::new(fields, case.tenant);
+    let opener = Opener::with_fields(Some(fields), space, case.tenant).for_service();
     let info = service.schema().info(case.method);
-    let mut open = |name: &str, stored: &[u8]| -> Result<Vec<u8>, Fault> {
-        let hidden = sealer.hide_older(space, name, stored, Unnamed::Show)?;
-        Ok(sealer.open(space, &hidden)?.into_owned())
+    let mut lacks_values = false;
+    let mut open = |kind: Stored<'_>, stored: &[u8]| -> Result<Vec<u8>, Fault> {
+        let stored = Sealed::from_stored(stored);
+        if let Stored::Body(name) = kind {
+            lacks_values |= opener.lacks_values(name, stored)?;
+        }
+        Ok(opener.open(kind, stored)?.into_owned())
     };
-    case.request = open(info.request, &case.request)?;
+    case.request = open(Stored::Body(info.request), &case.request)?;
     for result in [&mut case.recorded, &mut case.got] {
         let Then::Returns { response, events } = result else { continue };
-        *response = open(info.response, response)?;
+        *response = open(Stored::Body(info.response), response)?;
         for event in events {
-            let opened = fields.open_event(space, case.tenant, event.event, &event.bytes);
-            event.bytes = or_stored(opened, &event.bytes)?;
+            event.bytes = open(Stored::Event(event.event), &event.bytes)?;
         }
     }
     for (key, row) in &mut case.rows {
         let key = keyspace::split(key).filter(|key| key.index == 0);
         if let Some(name) = key.and_then(|key| fields.row_name(key.table)) {
-            *row = or_stored(fields.open(space, case.tenant, name, row), row)?.into();
+            *row = open(Stored::Row(name), row)?.into();
         }
     }
-    Ok(sealer.has_missed_values())
-}
-
-/// The comparison reports a message that this build cannot decode.
-fn or_stored(opened: Result<Cow<'_, [u8]>, Failure>, stored: &[u8]) -> Result<Vec<u8>, Fault> {
-    match opened {
-        Ok(clear) => Ok(clear.into_owned()),
-        Err(Failure::Fault(fault)) => Err(fault),
-        Err(Failure::Bug(_) | Failure::Refused(_)) => Ok(stored.to_vec()),
-    }
+    Ok(lacks_values)
 }

@@ -17,7 +17,7 @@ use onebox_service::timer::{self, Timer, TimerFailed, TimerFired, TimerId};
 use onebox_service::workflow::Wake;
 use onebox_service::{
     Caller, Code, EncodedEvent, Event, EventId, Fault, Keyspace, KeyspaceMut, MethodId, Outcome,
-    Refusal, Schema, Service, TenantId, Time, personal,
+    Refusal, Schema, Sealed, Service, TenantId, Time, personal,
 };
 use prost::Message;
 
@@ -75,9 +75,10 @@ impl<'r> Recorded<'r> {
         } else {
             (seed_of(record.session, record.sequence), Some(private.response), None)
         };
+        let response = response.map(Sealed::into_stored);
         let result = refused.map_or(Ok(Success { response, private: Some(private) }), Err);
         let (body, caller) = (private.request, private.caller(record.caller));
-        Ok(Recorded { tenant, method, body, timer, caller, now, seed, result })
+        Ok(Recorded { tenant, method, body: body.into_stored(), timer, caller, now, seed, result })
     }
 
     pub(super) fn of_sample(sample: &'r Sample) -> Recorded<'r> {
@@ -204,7 +205,10 @@ impl<'r> Recorded<'r> {
 
 impl<'r> Success<'r> {
     fn events(&self) -> impl Iterator<Item = (EventId, &'r [u8])> {
-        self.private.into_iter().flat_map(Private::events).map(|event| (event.id, event.data))
+        self.private
+            .into_iter()
+            .flat_map(Private::events)
+            .map(|event| (event.id, event.data.into_stored()))
     }
 }
 
@@ -246,5 +250,5 @@ fn returns<'e>(response: &[u8], events: impl Iterator<Item = (EventId, &'e [u8])
 }
 
 fn first_event<E: Event + Message + Default>(private: &Private<'_>) -> Option<E> {
-    E::decode(private.events().next().filter(|event| event.id == E::ID)?.data).ok()
+    E::decode(private.events().next().filter(|event| event.id == E::ID)?.data.into_stored()).ok()
 }

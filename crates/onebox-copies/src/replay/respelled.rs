@@ -25,7 +25,8 @@ pub(super) fn needs_logged_rows(
     let (Some(fields), Some(rows)) = (service.personal_fields(), private.rows) else {
         return Ok(false);
     };
-    let has_tokens = may_be_sealed(rows) || private.events().any(|it| may_be_sealed(it.data));
+    let has_tokens =
+        may_be_sealed(rows) || private.events().any(|it| may_be_sealed(it.data.into_stored()));
     if header.format < Format::V6 || !has_tokens {
         return Ok(false);
     }
@@ -41,7 +42,7 @@ pub(super) fn needs_logged_rows(
     };
     // Only the rows that these trials meet matter. The replay itself reports their failures.
     state.with_rollback(|space| {
-        let events = private.events().map(|event| (event.id, event.data));
+        let events = private.events().map(|event| (event.id, event.data.into_stored()));
         let mut watched = Watched { space, search: &search };
         let _ = execute::apply(service, events, &mut watched, record.tenant, header.time);
     });

@@ -9,7 +9,7 @@ use onebox_replica::archive::Archive;
 use onebox_replica::log::encryption::decrypt_entry;
 use onebox_replica::log::entry::{Entry, EntryHeader, EntryWriter, KIND_DATA, NewRecord};
 use onebox_service::execute::RecordedEvents;
-use onebox_service::{ANONYMOUS, Fault, TenantId};
+use onebox_service::{ANONYMOUS, Fault, Sealed, TenantId};
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
 
@@ -76,7 +76,10 @@ impl History {
             }
             let mut events = RecordedEvents::default();
             for event in record.private()?.events() {
-                events.push_encoded(event.id, &self.stand_ins.event(event.id, event.data));
+                events.push_encoded(
+                    event.id,
+                    &self.stand_ins.event(event.id, event.data.into_stored()),
+                );
             }
             let reduced = NewRecord {
                 kind: record.kind,
@@ -88,8 +91,8 @@ impl History {
                 acknowledged_below: 0,
                 caller: "",
                 rows_hash: 0,
-                request: &[],
-                response: &[],
+                request: Sealed::default(),
+                response: Sealed::default(),
                 idempotency_key: "",
                 fingerprint: 0,
                 hash_key: None,

@@ -152,7 +152,7 @@ impl Writer<'_> {
 
     /// A request without its personal values has another id.
     fn add_timer(&mut self, tenant: TenantId, timer: Timer) -> Result<(), Fault> {
-        let Some(request) = timer.request.as_ref().filter(|it| Wake::of(&it.value).is_none())
+        let Some(request) = timer.request.as_ref().filter(|it| Wake::in_request(it).is_none())
         else {
             return Ok(());
         };

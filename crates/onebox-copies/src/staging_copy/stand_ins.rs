@@ -16,7 +16,7 @@ use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::personal::{self, PersonalFields};
 use onebox_service::timer::AnyRequest;
 use onebox_service::{
-    EventId, Keyspace, Schema, Service, TableInfo, TenantId, keyspace, person, pushed,
+    EventId, Keyspace, Schema, Sealed, Service, TableInfo, TenantId, keyspace, person, pushed,
 };
 
 use super::unmarked_tables::{self, Doubt};
@@ -142,15 +142,16 @@ impl StandIns {
     }
 
     /// Returns the request of a timer with empty personal fields, or `None` if its marks are unknown.
-    pub(super) fn request(&self, request: &AnyRequest) -> Option<AnyRequest> {
+    pub(super) fn request(&self, request: &AnyRequest<Sealed>) -> Option<AnyRequest<Sealed>> {
         if self.later.or(self.active).is_some_and(|it| !it.declares(request.name())) {
             return None;
         }
         let blank = |value: Vec<u8>, marks: &&PersonalFields| {
             marks.blank(request.name(), &value).into_owned()
         };
-        let value = self.marks.iter().fold(personal::blank_envelope(&request.value), blank);
-        let value = self.without_retired(request.name(), &value);
+        let value =
+            self.marks.iter().fold(personal::blank_envelope(request.value.as_stored()), blank);
+        let value = Sealed::impersonal(self.without_retired(request.name(), &value));
         Some(AnyRequest { type_url: request.type_url.clone(), value })
     }
 

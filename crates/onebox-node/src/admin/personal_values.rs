@@ -3,9 +3,9 @@
 //! Invariant: a verb uses no key of a person. Its copy of the keyring may lack an erasure.
 
 use onebox_replica::capabilities::timers::TimerList;
-use onebox_service::TenantId;
 use onebox_service::personal::{Stored, may_be_sealed};
 use onebox_service::timer::AnyRequest;
+use onebox_service::{Sealed, TenantId};
 use prost::Message;
 
 use super::client::complete;
@@ -35,8 +35,8 @@ impl Operator<'_> {
     /// # Errors
     /// The tenant has no leader, or the leader lacks the keyring.
     pub fn open_timers(&self, list: &TimerList) -> Result<Vec<AnyRequest>, OperationError> {
-        let mut requests =
-            Vec::from_iter(list.timers.iter().map(|it| it.request.clone().unwrap_or_default()));
+        let stored = list.timers.iter().map(|it| it.request.clone().unwrap_or_default());
+        let mut requests = Vec::from_iter(stored.map(|it| it.map(Sealed::into_stored)));
         let names = Vec::from_iter(requests.iter().map(|it| it.name().to_owned()));
         let slots =
             names.iter().zip(&mut requests).map(|(name, it)| (Stored::Body(name), &mut it.value));

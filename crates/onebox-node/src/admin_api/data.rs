@@ -9,7 +9,9 @@ use onebox_service::personal::{Opener, Stored};
 use onebox_service::service::FieldInfo;
 use onebox_service::timer::{self, TimerId};
 use onebox_service::workflow::Wake;
-use onebox_service::{Bytes, EventId, Refusal, Schema, TableInfo, Time, Timestamp, keyspace};
+use onebox_service::{
+    Bytes, EventId, Refusal, Schema, Sealed, TableInfo, Time, Timestamp, keyspace,
+};
 use serde_json::Value;
 
 use super::limits::{PAGE_ITEMS_MAX, SEARCHED_BYTES_MAX, SEARCHED_ITEMS_MAX};
@@ -77,8 +79,8 @@ pub(super) fn timers(read: &TenantRead, query: TimerQuery) -> Result<TimerPage, 
         let request = timer.request.unwrap_or_default();
         page.admit(&id, request.value.len() + timer.message.len())?;
         if timer.failures > 0 || !query.failed {
-            let wake = Wake::of(&request.value);
-            let clear = opener.open(Stored::Body(request.name()), &request.value);
+            let wake = Wake::in_request(&request);
+            let clear = opener.open(Stored::Body(request.name()), request.value.borrowed());
             let Ok(clear) = clear.map_err(|fault| opened = Err(fault)) else {
                 return ControlFlow::Break(());
             };
@@ -138,14 +140,18 @@ fn describe(
     rows: &[&RowChange],
 ) -> Result<onebox_admin::RecordedRequest, Refusal> {
     let opener = read.opener()?;
-    let events =
-        events(&read.formats, &opener, recorded.events.iter().map(|(id, data)| (*id, &data[..])))?;
+    let events = events(
+        &read.formats,
+        &opener,
+        recorded.events.iter().map(|(id, data)| (*id, data.borrowed())),
+    )?;
     let mut changes = Vec::new();
     for table in read.schema.tables {
         let head = head_of(read, table);
         let format = |row: &Option<Bytes>| {
             let Some(row) = row else { return Ok(Value::Null) };
-            let clear = opener.open(Stored::Row(table.row), row).map_err(unreadable);
+            let clear =
+                opener.open(Stored::Row(table.row), Sealed::from_stored(row)).map_err(unreadable);
             clear.map(|clear| (read.formats.message)(table.row, &clear))
         };
         for row in rows.iter().filter(|row| row.key.starts_with(&head)) {
@@ -172,7 +178,7 @@ fn describe(
 pub(super) fn events<'e>(
     formats: &Formats,
     opener: &Opener<'_>,
-    stored: impl Iterator<Item = (EventId, &'e [u8])>,
+    stored: impl Iterator<Item = (EventId, Sealed<&'e [u8]>)>,
 ) -> Result<Vec<Event>, Refusal> {
     let mut events = Vec::new();
     for (id, data) in stored {

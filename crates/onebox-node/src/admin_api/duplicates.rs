@@ -4,7 +4,7 @@ use onebox_admin::{Duplicate, DuplicatePage, DuplicateQuery};
 use onebox_service::migration::uniqueness::searchable_indexes;
 use onebox_service::personal::Stored;
 use onebox_service::table::inspection::{self, find_duplicates};
-use onebox_service::{Failure, Keyspace, Outcome, Reason, version};
+use onebox_service::{Failure, Keyspace, Outcome, Reason, Sealed, version};
 
 use super::data::{head_of, hex, parse_hex};
 use super::limits::SEARCHED_ITEMS_MAX;
@@ -42,7 +42,9 @@ fn describe(read: &TenantRead, found: &inspection::Duplicate) -> Outcome<Duplica
     for key in &found.keys {
         let row = read.view.get(&[&head[..], &key[..]].concat()).map_err(unreadable)?;
         let row = row.expect("each index entry has its row");
-        let row = opener.open(Stored::Row(found.table.row), &row).map_err(unreadable)?;
+        let row = opener
+            .open(Stored::Row(found.table.row), Sealed::from_stored(&row))
+            .map_err(unreadable)?;
         rows.push((read.formats.message)(found.table.row, &row));
     }
     Ok(Duplicate {

@@ -12,7 +12,7 @@ use onebox_gateway::erased;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA};
 use onebox_replica::peer::RaftEntry;
-use onebox_service::{Bytes, EventId, Refusal, TenantId, Time, canvas, execute};
+use onebox_service::{Bytes, EventId, Refusal, Sealed, TenantId, Time, canvas, execute};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 
@@ -46,7 +46,7 @@ pub(super) struct RecordedRequest {
     pub(super) position: String,
     pub(super) method: String,
     pub(super) caller: String,
-    pub(super) events: Vec<(EventId, Vec<u8>)>,
+    pub(super) events: Vec<(EventId, Sealed)>,
     pub(super) rows: Vec<RowChange>,
 }
 
@@ -135,7 +135,7 @@ impl Step {
             let events = record.private().ok()?.events();
             let events: Vec<_> = events.map(|event| (event.id, event.data.to_vec())).collect();
             // The events of timers and messages write no table of the service.
-            let own = events.iter().map(|(id, data)| (*id, &data[..]));
+            let own = events.iter().map(|(id, data)| (*id, data.as_stored()));
             let own = own.filter(|(id, _)| {
                 canvas::is_event(*id) || service.schema().events.iter().any(|it| it.id == *id)
             });

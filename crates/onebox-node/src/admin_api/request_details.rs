@@ -10,7 +10,7 @@ use onebox_admin::{LoggedRequestId, RequestDetails};
 use onebox_gateway::refusal_to_json;
 use onebox_replica::entry::RecordKind;
 use onebox_service::personal::Stored;
-use onebox_service::{Code, Outcome, Refusal, Service};
+use onebox_service::{Code, Outcome, Refusal, Sealed, Service};
 
 use super::backward_log::{BackwardLog, Logged};
 use super::data::{events, timestamp};
@@ -118,7 +118,7 @@ fn describe_logged(
     let opener = view.opener()?;
     let Logged { record, private, .. } = logged;
     let (request, response) = types_of(service, record.method);
-    let shown = |name: &str, body: &[u8]| {
+    let shown = |name: &str, body: Sealed<&[u8]>| {
         let clear = opener.open(Stored::Body(name), body).map_err(unreadable);
         clear.map(|clear| (clear.len() <= SHOWN_BODY_BYTES_MAX).then(|| clear.into_owned()))
     };

@@ -7,7 +7,7 @@ use onebox_service::keyspace::{self, Direction, EachRow};
 use onebox_service::personal::Stored;
 use onebox_service::service::FieldInfo;
 use onebox_service::table::inspection::scan_by_clear_values;
-use onebox_service::{Code, Failure, Keyspace, Outcome, Refusal, TableInfo, added_index};
+use onebox_service::{Code, Failure, Keyspace, Outcome, Refusal, Sealed, TableInfo, added_index};
 
 use super::data::{Page, head_of, hex, matches, parse_hex, requested_table};
 use super::limits::{COUNTED_BYTES_MAX, COUNTED_ROWS_MAX};
@@ -39,7 +39,9 @@ pub(super) fn list(read: &TenantRead, query: RowQuery) -> Outcome<RowPage> {
         };
         let row: onebox_service::Bytes = row.expect("each index entry has its row");
         page.admit(&key[selection.prefix.len()..], row.len())?;
-        let Ok(row) = opener.open(Stored::Row(table.row), &row).map_err(|it| fault = Some(it))
+        let Ok(row) = opener
+            .open(Stored::Row(table.row), Sealed::from_stored(&row))
+            .map_err(|it| fault = Some(it))
         else {
             return ControlFlow::Break(());
         };

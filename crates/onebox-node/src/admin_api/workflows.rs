@@ -3,14 +3,13 @@
 use onebox_admin::{Run, RunPage, RunQuery};
 use onebox_replica::capabilities::workflows::{Journal, RunFilter, no_such_run};
 use onebox_service::Outcome;
-use onebox_service::personal::Unnamed;
 
 use super::limits::PAGE_ITEMS_MAX;
 use super::{TenantRead, invalid, unreadable};
 
 pub(super) fn show(read: &TenantRead, id: u64) -> Outcome<Run> {
-    let marks = (read.opener()?.fields(), Unnamed::Hide);
-    let journal = Journal::read(&read.view, marks, read.tenant, id).map_err(unreadable)?;
+    let journal =
+        Journal::read(&read.view, &read.opener()?, read.tenant, id).map_err(unreadable)?;
     let Journal { run, entries, .. } = journal.ok_or_else(|| no_such_run(id))?;
     Ok((read.formats.run)(&run, &entries))
 }

@@ -549,7 +549,7 @@ fn decode(
                 continue;
             }
             for event in record.private().map_err(invalid)?.events() {
-                let Some((name, data)) = format(event.id, event.data) else {
+                let Some((name, data)) = format(event.id, event.data.into_stored()) else {
                     // Some events of the platform have no public form.
                     if event.id.0 >= PLATFORM_EVENT_ID_MIN {
                         continue;
@@ -575,7 +575,7 @@ fn decode(
                     ),
                     name,
                     time: entry.header.time,
-                    data: Bytes::copy_from_slice(event.data),
+                    data: Bytes::copy_from_slice(event.data.into_stored()),
                     shared: OnceLock::new(),
                 });
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use onebox_gateway::erased;
 use onebox_service::personal::{Opener, Stored};
-use onebox_service::{Code, EventId, Fault, Outcome, Refusal, Service, TenantId};
+use onebox_service::{Code, EventId, Fault, Outcome, Refusal, Sealed, Service, TenantId};
 use onebox_store::state::View;
 
 use super::event_feed::{stopping, unreadable};
@@ -60,8 +60,12 @@ pub(crate) async fn open_messages(
         let opener = view.opener()?;
         let open = |StoredMessage { event, data, name }: &mut StoredMessage| -> Result<(), Fault> {
             let kind = event.map_or(Stored::Body(name), |id| Stored::Event(EventId(id)));
-            let clear =
-                if tenant.is_some() { opener.open(kind, data) } else { opener.blank(kind, data) };
+            let sealed = Sealed::from_stored(&data[..]);
+            let clear = if tenant.is_some() {
+                opener.open(kind, sealed)
+            } else {
+                opener.blank(kind, sealed)
+            };
             *data = clear?.into_owned();
             Ok(())
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use onebox_gateway::erased;
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::personal::{Opener, Stored};
-use onebox_service::{Code, EventId, Outcome, Refusal};
+use onebox_service::{Code, EventId, Outcome, Refusal, Sealed};
 
 use crate::partition::event_feed::{EventFormat, stopping, unreadable};
 use crate::partition::tenant_view::TenantView;
@@ -55,8 +55,9 @@ fn open_event(
 ) -> Outcome<()> {
     let Some(sealed) = &mut event.sealed else { return Ok(()) };
     let id = EventId(sealed.id);
-    let (clear, persons) =
-        opener.open_with_persons(Stored::Event(id), &sealed.data).map_err(unreadable)?;
+    let (clear, persons) = opener
+        .open_with_persons(Stored::Event(id), Sealed::from_stored(&sealed.data))
+        .map_err(unreadable)?;
     sealed.persons = persons;
     let Some((_, data)) = format(id, &clear) else {
         let message = format!(

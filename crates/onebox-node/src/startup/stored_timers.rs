@@ -134,16 +134,19 @@ impl LoggedTimers<'_> {
             let id = |identity: &AnyRequest| (record.tenant, TimerId::of(identity));
             for event in record.private().ok()?.events() {
                 if event.id == TimerSet::ID {
-                    let identity = TimerSet::decode(event.data).ok()?.identity();
+                    let identity = TimerSet::decode(event.data.into_stored()).ok()?.identity();
                     if let Some(conflict) = self.conflicts.get(identity.name())
                         && Wake::of(&identity.value).is_none()
                     {
                         self.waiting.insert(id(&identity), conflict);
                     }
                 } else if event.id == TimerCancelled::ID {
-                    self.waiting.remove(&id(&TimerCancelled::decode(event.data).ok()?.request?));
+                    self.waiting.remove(&id(&TimerCancelled::decode(event.data.into_stored())
+                        .ok()?
+                        .request?));
                 } else if event.id == TimerFired::ID
-                    && let Ok(TimerFired { request, planned: 0 }) = TimerFired::decode(event.data)
+                    && let Ok(TimerFired { request, planned: 0 }) =
+                        TimerFired::decode(event.data.into_stored())
                 {
                     self.waiting.remove(&id(&request?));
                 }

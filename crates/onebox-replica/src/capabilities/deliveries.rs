@@ -19,7 +19,7 @@ pub mod topic_reader;
 mod value_leases;
 
 use onebox_service::timer::{AnyRequest, TimerId};
-use onebox_service::{TenantId, Time, personal};
+use onebox_service::{Payload, TenantId, Time, personal};
 
 use crate::limits::DELIVERY_ERROR_BYTES_MAX;
 
@@ -46,6 +46,7 @@ pub(crate) fn shortened(error: &str) -> String {
 }
 
 /// Returns the [`request_hash`](onebox_service::message::Receipt::request_hash) of a message.
-pub fn request_hash(request: &AnyRequest, sent_at: u64) -> u64 {
-    personal::identity(&request.value).unwrap_or_else(|| TimerId::of(request).0 as u64) ^ sent_at
+pub fn request_hash(request: &AnyRequest<impl Payload>, sent_at: u64) -> u64 {
+    personal::identity(request.value.content()).unwrap_or_else(|| TimerId::of(request).0 as u64)
+        ^ sent_at
 }

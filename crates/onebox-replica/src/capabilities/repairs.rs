@@ -12,7 +12,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::repair::{self, Expectation, RepairEvent};
 use onebox_service::row_numbers::{REPAIR, REPAIR_NAME};
 use onebox_service::{
-    ANONYMOUS, Code, Context, Fault, Format, Keyspace, Refusal, TenantId, keyspace,
+    ANONYMOUS, Code, Context, Fault, Format, Keyspace, Refusal, Sealed, TenantId, keyspace,
 };
 use prost::Message;
 
@@ -192,7 +192,7 @@ impl Command for RecordRepair {
             tenant,
             caller: &repair.caller,
             method: METHOD,
-            request: &request,
+            request: Sealed::impersonal(&request),
             ..platform_record(RecordKind::Repair, &entry.writer.without_session())
         };
         entry.add_record(record, &recorded)?;

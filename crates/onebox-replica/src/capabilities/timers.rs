@@ -143,7 +143,7 @@ impl TimerCommand {
             let message = "there is no timer with this id; it may have fired or been cancelled";
             return refuse(Code::NotFound, message);
         };
-        let request = Some(timer.identity());
+        let request = Some(timer.stored_identity());
         if self.action == TimerAction::Cancel as i32
             && let Some(wake) = request.as_ref().and_then(|request| Wake::of(&request.value))
             && let Some(run) = Run::get(state, tenant, &wake.run)?

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use onebox_service::attempt::{Attempt, Command, ImportRow, RequestId};
 use onebox_service::mutant::mutant;
 use onebox_service::row_numbers::{KEY, SESSION, UNCONFIRMED};
-use onebox_service::{Fault, Format, Keyspace, TenantId, Time};
+use onebox_service::{Fault, Format, Keyspace, Sealed, TenantId, Time};
 use prost::Message;
 
 use super::moves::Residence;
@@ -150,7 +150,7 @@ impl MessageRecord for Unconfirmed {
         let state = &mut entry.writer.state;
         if place.tenant != TenantId::PLATFORM {
             let Some(row) = key_row(&*state, place.tenant, &self.key)? else { return Ok(()) };
-            let row = IdempotencyRow { is_refused: true, response: Vec::new(), ..row };
+            let row = IdempotencyRow { is_refused: true, response: Sealed::default(), ..row };
             return rows::put(state, place.tenant, KEY, &self.key, &row.encode());
         }
         let Some(session) = session_row(&*state, self.session)? else { return Ok(()) };

@@ -5,7 +5,7 @@ mod decisions;
 pub(super) mod monitor;
 mod reads;
 
-use onebox_service::personal::{Unnamed, active_fields};
+use onebox_service::personal::{Opener, active_fields};
 use onebox_service::{Code, Format};
 use prost::{Message, Oneof};
 
@@ -97,7 +97,8 @@ impl Command for WorkflowCommand {
             }
             Some(RunOperation::Read(run)) => {
                 let tenant = find_tenant(state, &self.tenant)?;
-                let journal = Journal::read(state, (fields, Unnamed::Hide), tenant, run)?;
+                let opener = Opener::with_fields(fields, state, tenant);
+                let journal = Journal::read(state, &opener, tenant, run)?;
                 Ok(Response::done(&journal.ok_or_else(|| CommandError::Refused(no_such_run(run)))?))
             }
             Some(RunOperation::ReadUnfinished(from)) => {

@@ -179,14 +179,17 @@ impl Executor {
         }
         let times = (header.time, header.retention);
         let (request, properties) = (private.request, record.kind.properties());
-        capabilities::apply(&mut self.entry(), Logged { index, header: &header, record, request })?;
+        capabilities::apply(
+            &mut self.entry(),
+            Logged { index, header: &header, record, request: request.into_stored() },
+        )?;
         if properties.has_events {
             self.apply_call(index, times, record, private)?;
         }
         match record.kind {
             RecordKind::CreateTenant => {
-                let name = decode_name(index, private.request)?;
-                let tenant = TenantId(decode_number(index, private.response)?);
+                let name = decode_name(index, private.request.into_stored())?;
+                let tenant = TenantId(decode_number(index, private.response.into_stored())?);
                 directory::apply_tenant(&mut self.writer.state, name, tenant)
                     .and_then(|()| {
                         bounds::note_creation(&mut self.writer.state, tenant, private.inputs)
@@ -194,14 +197,15 @@ impl Executor {
                     .map_err(StopReason::Fault)?;
             }
             RecordKind::PlaceTenant => {
-                let name = decode_name(index, private.request)?;
-                let partition = u32::try_from(decode_number(index, private.response)?)
-                    .map_err(|_| cannot_apply(index, "a partition number exceeds 32 bits"))?;
+                let name = decode_name(index, private.request.into_stored())?;
+                let partition =
+                    u32::try_from(decode_number(index, private.response.into_stored())?)
+                        .map_err(|_| cannot_apply(index, "a partition number exceeds 32 bits"))?;
                 directory::apply_placement(&mut self.writer.state, name, partition)
                     .map_err(StopReason::Fault)?;
             }
             RecordKind::OpenSession => {
-                let session = SessionId(decode_number(index, private.response)?);
+                let session = SessionId(decode_number(index, private.response.into_stored())?);
                 self.writer
                     .requests
                     .apply_session(&mut self.writer.state, session, times.0, times.1)
@@ -226,7 +230,7 @@ impl Executor {
                 sequence: record.sequence,
                 acknowledged_below: record.acknowledged_below,
                 method: record.method,
-                response: private.response,
+                response: private.response.into_stored(),
             });
         }
         Ok(())
@@ -242,7 +246,7 @@ impl Executor {
         reexecution::check(&mut self.writer, times.0, record, private)
             .map_err(StopReason::Fault)?;
         let tenant = record.tenant;
-        let events = private.events().map(|LoggedEvent { id, data, .. }| (id, data));
+        let events = private.events().map(|LoggedEvent { id, data, .. }| (id, data.into_stored()));
         let (service, state) = (&*self.writer.service, &mut self.writer.state);
         match private.rows {
             Some(rows) => execute::copy_rows(service, events.map(|(id, _)| id), rows, state),

@@ -2,7 +2,7 @@
 
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence};
 use onebox_service::execute::{self, Failure, RecordedEvents};
-use onebox_service::{Code, EventId, Fault, TenantId};
+use onebox_service::{Code, EventId, Fault, Sealed, TenantId};
 
 use super::Executor;
 use crate::capabilities::deliveries::execution::execute_delivery;
@@ -107,7 +107,7 @@ impl Executor {
         };
         let response = session.0.to_be_bytes();
         let record = NewRecord {
-            response: &response,
+            response: Sealed::impersonal(&response),
             ..platform_record(RecordKind::OpenSession, &self.writer.without_session())
         };
         self.writer.push_record(record, None, &RecordedEvents::default());

@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
-use onebox_service::personal::{Sealer, Unnamed, blank_envelope};
+use onebox_service::personal::{Opener, Sealer, Stored};
 use onebox_service::pushed::{check_again, with_active};
 use onebox_service::table::INDEX_LOADING;
 use onebox_service::{
-    Caller, Code, Fault, Format, MethodId, Reason, Refusal, TenantId, function, webhook,
+    Caller, Code, Fault, Format, MethodId, Reason, Refusal, Sealed, TenantId, function, webhook,
 };
 use onebox_store::state::Savepoint;
 use prost::Message;
@@ -122,7 +122,7 @@ impl Executor {
         // The log has the request as the feature receives it. Retries have the bytes as sent.
         let sent = body;
         let body = cleared.as_deref().unwrap_or(sent);
-        let mut logged_request = match cleared {
+        let logged_request = match cleared {
             None => logged_request,
             Some(_) => with_active(&*self.writer.service, &self.writer.state, method, |it, id| {
                 it.redact_request(id, body)
@@ -191,26 +191,34 @@ impl Executor {
                     }
                     logged_response = Cow::Borrowed(&response);
                 }
-                if let Some(mut sealer) = recorded.sealer.take() {
-                    let state = &self.writer.state;
-                    let info = with_active(&*self.writer.service, state, method, |it, id| {
-                        it.schema().info(id)
-                    })?;
-                    logged_response = sealer.seal_record(state, info.response, logged_response)?;
-                    logged_request = sealer.seal_record(state, info.request, logged_request)?;
-                    if sealer.has_missed_values() {
-                        inputs.clear();
+                let (request, logged_response) = match recorded.sealer.take() {
+                    None => {
+                        (Sealed::impersonal(logged_request), Sealed::impersonal(logged_response))
                     }
-                    if let Some(whole) = unmarked.filter(|_| row.is_none()) {
-                        logged_response =
-                            sealer.add_fingerprint(state, &logged_response, whole)?.into();
+                    Some(mut sealer) => {
+                        let state = &self.writer.state;
+                        let info = with_active(&*self.writer.service, state, method, |it, id| {
+                            it.schema().info(id)
+                        })?;
+                        let mut response =
+                            sealer.seal_record(state, info.response, logged_response)?;
+                        let request = sealer.seal_record(state, info.request, logged_request)?;
+                        if sealer.has_missed_values() {
+                            inputs.clear();
+                        }
+                        if let Some(whole) = unmarked.filter(|_| row.is_none()) {
+                            let extended =
+                                sealer.add_fingerprint(state, response.borrowed(), whole)?;
+                            response = Sealed::from_stored(extended.into_stored().into());
+                        }
+                        (request, response)
                     }
-                }
+                };
                 let record = NewRecord {
                     tenant,
                     method: method_name,
-                    request: &logged_request,
-                    response: &logged_response,
+                    request: request.borrowed(),
+                    response: logged_response.borrowed(),
                     idempotency_key: key.unwrap_or(""),
                     fingerprint,
                     caller: &caller.name,
@@ -258,15 +266,14 @@ impl Executor {
         let (fields, name) = with_active(&*self.writer.service, state, method, |it, id| {
             (it.personal_fields(), it.schema().info(id).response)
         })?;
-        let Some(mut sealer) = fields.map(|fields| Sealer::new(fields, tenant)) else {
-            return Ok(());
-        };
-        let mut hide = |name: &str, clear: &mut Vec<u8>| -> Result<bool, Fault> {
-            let Cow::Owned(hidden) = sealer.hide_older(state, name, clear, Unnamed::Show)? else {
+        let opener = Opener::with_fields(fields, state, tenant).for_service();
+        // A response from before the mark has no envelope, so it is still as it was stored.
+        let hide = |name: &str, body: &mut Vec<u8>| -> Result<bool, Fault> {
+            let Cow::Owned(hidden) = opener.open(Stored::Body(name), Sealed::from_stored(body))?
+            else {
                 return Ok(false);
             };
-            *clear = blank_envelope(&hidden);
-            Ok(true)
+            Ok(std::mem::replace(body, hidden) != *body)
         };
         if let ExecutionOutcome::NoEffect(Reply::Done { response, .. }) = outcome {
             hide(name, response)?;
@@ -314,12 +321,12 @@ impl Executor {
     ) -> Result<ExecutionOutcome, Fault> {
         let encode = |refusal: Refusal| RefusalMessage::from(refusal).encode_to_vec();
         let response = match sealer {
-            None => encode(refusal.clone()),
+            None => Sealed::impersonal(encode(refusal.clone())),
             Some(mut sealer) => {
                 let (state, fields) = (&self.writer.state, RefusalMessage::PERSONAL_FIELDS);
                 let sealed = sealer.seal_refusal(state, refusal.clone(), fields, encode)?;
                 match whole {
-                    Some(whole) => sealer.add_fingerprint(state, &sealed, whole)?,
+                    Some(whole) => sealer.add_fingerprint(state, sealed.borrowed(), whole)?,
                     None => sealed,
                 }
             }
@@ -327,7 +334,7 @@ impl Executor {
         let record = NewRecord {
             tenant,
             method: REFUSED,
-            response: &response,
+            response: response.borrowed(),
             idempotency_key,
             fingerprint,
             ..platform_record(RecordKind::Refuse, attempt)

@@ -2,7 +2,7 @@
 
 use onebox_service::attempt::{Attempt, Reply};
 use onebox_service::execute::RecordedEvents;
-use onebox_service::{Code, Fault, Refusal};
+use onebox_service::{Code, Fault, Refusal, Sealed};
 
 use super::Executor;
 use crate::log::entry::{NewRecord, RecordKind};
@@ -43,8 +43,8 @@ impl Executor {
         let record = NewRecord {
             inputs: &inputs,
             method: "CreateTenant",
-            request: name.as_bytes(),
-            response: &response,
+            request: Sealed::impersonal(name.as_bytes()),
+            response: Sealed::impersonal(&response),
             ..platform_record(RecordKind::CreateTenant, attempt)
         };
         self.entry().add_record(record, &RecordedEvents::default())?;
@@ -94,8 +94,8 @@ impl Executor {
         }
         let record = NewRecord {
             method: "PlaceTenant",
-            request: name.as_bytes(),
-            response: &response,
+            request: Sealed::impersonal(name.as_bytes()),
+            response: Sealed::impersonal(&response),
             ..platform_record(RecordKind::PlaceTenant, attempt)
         };
         self.entry().add_record(record, &RecordedEvents::default())?;

@@ -20,7 +20,7 @@
 
 use onebox_service::execute::RecordedEvents;
 use onebox_service::version::FIRST_VERSION;
-use onebox_service::{Caller, EventId, Format, TenantId, Time};
+use onebox_service::{Caller, EventId, Format, Sealed, TenantId, Time};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 pub use super::record_kind::{Properties, RecordKind};
@@ -80,9 +80,9 @@ pub struct Record<'e> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Private<'e> {
     /// The encoded request, without secrets.
-    pub request: &'e [u8],
+    pub request: Sealed<&'e [u8]>,
     /// The encoded response, without secrets.
-    pub response: &'e [u8],
+    pub response: Sealed<&'e [u8]>,
     /// The idempotency key; empty for none.
     pub idempotency_key: &'e str,
     /// Hash of method and request, if there is an idempotency key.
@@ -108,7 +108,7 @@ pub struct LoggedEvent<'e> {
     /// The event's id in the schema.
     pub id: EventId,
     /// The encoded event.
-    pub data: &'e [u8],
+    pub data: Sealed<&'e [u8]>,
 }
 
 impl<'e> Record<'e> {
@@ -130,8 +130,8 @@ impl<'e> Record<'e> {
     pub fn private(&self) -> Result<Private<'e>, String> {
         let bytes = self.private;
         let mut private = Private {
-            request: &[],
-            response: &[],
+            request: Sealed::default(),
+            response: Sealed::default(),
             idempotency_key: "",
             fingerprint: 0,
             hash_key: None,
@@ -151,14 +151,14 @@ impl<'e> Record<'e> {
             let at = bytes.len() - wire.0.len();
             let Some((field, value)) = wire.next()? else { break };
             match (field, value) {
-                (1, Value::Bytes(bytes)) => private.request = bytes,
+                (1, Value::Bytes(bytes)) => private.request = Sealed::from_stored(bytes),
                 (2, Value::Bytes(event)) => {
                     events_from.get_or_insert(at);
                     events_to = bytes.len() - wire.0.len();
                     event_count += 1;
                     event_bytes += decode_event(event)?.1.len();
                 }
-                (3, Value::Bytes(bytes)) => private.response = bytes,
+                (3, Value::Bytes(bytes)) => private.response = Sealed::from_stored(bytes),
                 (4, Value::Bytes(bytes)) => private.idempotency_key = decode_text(bytes)?,
                 (5, Value::Bytes(bytes)) => private.fingerprint = decode_hash(bytes)?,
                 (6, Value::Bytes(bytes)) => private.hash_key = Some(HashKey::decode(bytes)?),
@@ -260,8 +260,8 @@ pub struct NewRecord<'r> {
     pub method: &'static str,
     pub first_event: u64,
     pub rows_hash: u128,
-    pub request: &'r [u8],
-    pub response: &'r [u8],
+    pub request: Sealed<&'r [u8]>,
+    pub response: Sealed<&'r [u8]>,
     pub idempotency_key: &'r str,
     pub fingerprint: u128,
     pub hash_key: Option<HashKey>,
@@ -329,7 +329,7 @@ impl EntryWriter {
     fn encode_private(&mut self, new: &NewRecord<'_>, events: &RecordedEvents) {
         let out = &mut self.private;
         out.clear();
-        put_bytes(out, 1, new.request);
+        put_bytes(out, 1, new.request.into_stored());
         for (id, event) in events.iter() {
             let length =
                 1 + varint_len(u64::from(id.0)) + 1 + varint_len(event.len() as u64) + event.len();
@@ -338,7 +338,7 @@ impl EntryWriter {
             put_length(out, 2, event.len());
             out.extend_from_slice(event);
         }
-        put_bytes(out, 3, new.response);
+        put_bytes(out, 3, new.response.into_stored());
         put_bytes(out, 4, new.idempotency_key.as_bytes());
         if !new.idempotency_key.is_empty() {
             put_bytes(out, 5, &new.fingerprint.to_le_bytes());
@@ -579,7 +579,7 @@ impl<'e> Iterator for Events<'e> {
         let (id, data) = decode_event(event).expect("Record::private has decoded the events");
         let number = self.number;
         self.number = number.saturating_add(1);
-        Some(LoggedEvent { number, id, data })
+        Some(LoggedEvent { number, id, data: Sealed::from_stored(data) })
     }
 }
 

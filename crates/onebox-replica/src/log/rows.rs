@@ -5,7 +5,7 @@
 //! panics.
 
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
-use onebox_service::{Fault, Key, Keyspace, KeyspaceMut, TenantId, Time};
+use onebox_service::{Fault, Key, Keyspace, KeyspaceMut, Sealed, TenantId, Time};
 
 use crate::log::row_hashes::HashKey;
 
@@ -154,7 +154,7 @@ pub(crate) struct IdempotencyRow {
     /// The request was refused, and `response` contains the refusal. An empty refusal means that
     /// the request took effect with an unconfirmed result.
     pub(crate) is_refused: bool,
-    pub(crate) response: Vec<u8>,
+    pub(crate) response: Sealed,
 }
 
 impl IdempotencyRow {
@@ -163,7 +163,7 @@ impl IdempotencyRow {
         out.extend_from_slice(&self.fingerprint.to_le_bytes());
         out.extend_from_slice(&self.expires.0.to_le_bytes());
         out.push(u8::from(self.is_refused));
-        out.extend_from_slice(&self.response);
+        out.extend_from_slice(self.response.as_stored());
         out
     }
 
@@ -173,7 +173,12 @@ impl IdempotencyRow {
             u128::from_le_bytes(take(&mut rest, 16).try_into().expect("16 bytes were taken"));
         let expires = Time(take_u64(&mut rest));
         let is_refused = take(&mut rest, 1) == [1];
-        IdempotencyRow { fingerprint, expires, is_refused, response: rest.to_vec() }
+        IdempotencyRow {
+            fingerprint,
+            expires,
+            is_refused,
+            response: Sealed::from_stored(rest.to_vec()),
+        }
     }
 }
 
@@ -182,7 +187,7 @@ impl IdempotencyRow {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RetainedResponse {
     pub(crate) method: String,
-    pub(crate) response: Vec<u8>,
+    pub(crate) response: Sealed,
 }
 
 impl RetainedResponse {
@@ -199,7 +204,7 @@ impl RetainedResponse {
     pub(crate) fn find(row: &[u8], sequence: u64) -> Option<RetainedResponse> {
         let (_, method, response) = responses(row).find(|(number, _, _)| *number == sequence)?;
         let method = String::from_utf8_lossy(method).into_owned();
-        Some(RetainedResponse { method, response: response.to_vec() })
+        Some(RetainedResponse { method, response: Sealed::from_stored(response.to_vec()) })
     }
 
     /// Returns the sequence numbers in a row, in execution order.

@@ -1,9 +1,9 @@
 //! The idempotency keys of the request table: their lookup, their rows and their expiry.
 
 use onebox_service::mutant::mutant;
-use onebox_service::personal::{open_fingerprint, open_stored};
+use onebox_service::personal::{Opener, open_fingerprint};
 use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
-use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, Sealed, TenantId, Time, row_numbers};
 
 use super::{Expired, RequestTable, expired};
 use crate::limits::{EXPIRED_PER_ENTRY_MAX, TIME_RESET_KEYS_MAX};
@@ -47,16 +47,17 @@ impl RequestTable {
         {
             let is_same = match whole {
                 Some(whole) if row.fingerprint == fingerprint => {
-                    open_fingerprint(space, tenant, &row.response)?.is_none_or(|it| it == whole)
+                    open_fingerprint(space, tenant, row.response.borrowed())?
+                        .is_none_or(|it| it == whole)
                 }
                 Some(_) | None => row.fingerprint == fingerprint,
             };
             return Ok(match is_same {
                 true if row.is_refused && row.response.is_empty() => KnownKey::Unconfirmed,
                 true if row.is_refused => {
-                    KnownKey::Refused(open_stored(space, tenant, row.response)?)
+                    KnownKey::Refused(Opener::open_response(space, tenant, row.response)?)
                 }
-                true => KnownKey::Answered(open_stored(space, tenant, row.response)?),
+                true => KnownKey::Answered(Opener::open_response(space, tenant, row.response)?),
                 false => KnownKey::DifferentRequest,
             });
         }
@@ -77,7 +78,7 @@ impl RequestTable {
         space: &mut dyn KeyspaceMut,
         (tenant, key): (TenantId, &str),
         fingerprint: u128,
-        (response, is_refused): (&[u8], bool),
+        (response, is_refused): (Sealed<&[u8]>, bool),
         (now, retention): (Time, Retention),
     ) -> Result<(), Fault> {
         let micros_min = if webhook::is_key(key) { WEBHOOK_ID_RETENTION_MICROS } else { 1 };

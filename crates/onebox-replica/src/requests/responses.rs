@@ -3,13 +3,20 @@
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::RequestId;
-use onebox_service::personal;
+use onebox_service::personal::Opener;
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, keyspace, row_numbers};
 
 use crate::log::rows::{RetainedResponse, SessionRow, delete, key, unpack};
 
 /// A row of responses of some session: its tenant and its first sequence number.
 pub(super) type ResponsesKey = (TenantId, u64);
+
+/// A [`RetainedResponse`] in clear text.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct OpenedResponse {
+    pub(crate) method: String,
+    pub(crate) response: Vec<u8>,
+}
 
 /// Returns true if a session's row of responses in this tenant is listed under
 /// [`row_numbers::OTHER_RESPONSES`].
@@ -21,7 +28,7 @@ pub(super) fn find_response(
     space: &dyn Keyspace,
     id: RequestId,
     session: &SessionRow,
-) -> Result<Option<RetainedResponse>, Fault> {
+) -> Result<Option<OpenedResponse>, Fault> {
     // Usually a session has only one request in an entry. The key of the row then has the sequence
     // number of this request.
     let own_key = key(session.main_tenant, row_numbers::RESPONSES, &(id.session.0, id.sequence.0));
@@ -41,8 +48,8 @@ pub(super) fn find_response(
 pub(super) fn opened(
     space: &dyn Keyspace,
     (tenant, RetainedResponse { method, response }): (TenantId, RetainedResponse),
-) -> Result<RetainedResponse, Fault> {
-    Ok(RetainedResponse { method, response: personal::open_stored(space, tenant, response)? })
+) -> Result<OpenedResponse, Fault> {
+    Ok(OpenedResponse { method, response: Opener::open_response(space, tenant, response)? })
 }
 
 /// Deletes a row of responses of a session.

@@ -6,7 +6,7 @@
 use onebox_service::attempt::{Attempt, Command, ImportRow, RequestId, Sequence, SessionId};
 use onebox_service::execute::RecordedEvents;
 use onebox_service::mutant::mutant;
-use onebox_service::{ANONYMOUS, Fault, TenantId, Time};
+use onebox_service::{ANONYMOUS, Fault, Sealed, TenantId, Time};
 
 use super::StateWriter;
 use crate::log::entry::{NewRecord, RecordKind, Retention};
@@ -24,8 +24,11 @@ impl StateWriter {
     ) -> Result<(), Fault> {
         self.count_bytes(tenant)?;
         let key = self.hash_key(tenant)?;
-        let record =
-            NewRecord { tenant, request, ..platform_record(kind, &self.without_session()) };
+        let record = NewRecord {
+            tenant,
+            request: Sealed::impersonal(request),
+            ..platform_record(kind, &self.without_session())
+        };
         self.push_record(record, key.as_ref(), &RecordedEvents::default());
         Ok(())
     }
@@ -67,7 +70,7 @@ impl StateWriter {
                 sequence: record.sequence,
                 acknowledged_below: record.acknowledged_below,
                 method: record.method,
-                response: record.response,
+                response: record.response.into_stored(),
             });
         }
         let first_event = record.first_event;
@@ -80,7 +83,7 @@ impl StateWriter {
         &mut self,
         (tenant, key): (TenantId, &str),
         (caller, fingerprint): (&str, u128),
-        response: (&[u8], bool),
+        response: (Sealed<&[u8]>, bool),
         times: (Time, Retention),
     ) -> Result<(), Fault> {
         let StateWriter { requests, state, .. } = self;
@@ -167,8 +170,8 @@ pub fn platform_record<'r>(kind: RecordKind, attempt: &Attempt) -> NewRecord<'r>
         method: "",
         first_event: 0,
         rows_hash: 0,
-        request: &[],
-        response: &[],
+        request: Sealed::default(),
+        response: Sealed::default(),
         idempotency_key: "",
         fingerprint: 0,
         hash_key: None,

@@ -9,7 +9,7 @@ use onebox_service::buggify::buggify;
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::function::registry::{self, Registry};
 use onebox_service::function::{self};
-use onebox_service::personal::open_stored;
+use onebox_service::personal::Opener;
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
 use onebox_service::{Fault, Keyspace, Reason, Schema, TenantId, Time};
 use prost::Message;
@@ -112,7 +112,8 @@ pub(crate) fn check(
     }
     let is_refused = |inputs: &ExecutionInputs| {
         let slow = &writer.slow_requests;
-        let reply = slow.reply_to(&inputs.tenant_name, record.method, private.request);
+        let reply =
+            slow.reply_to(&inputs.tenant_name, record.method, private.request.into_stored());
         matches!(reply, Some(Reply::Refused(_)))
     };
     let difference = match ExecutionInputs::decode(private.inputs) {
@@ -156,12 +157,22 @@ fn find_difference(
     let (service, state) = (&*writer.service, &mut writer.state);
     let (savepoint, mut events) = (state.savepoint(), RecordedEvents::default());
     let result = loop {
-        writer.running.begin(&tenant_name, schema.info(method).name, private.request, Some(id));
+        writer.running.begin(
+            &tenant_name,
+            schema.info(method).name,
+            private.request.into_stored(),
+            Some(id),
+        );
         let result = match &timer {
             Some(timer) => execute::fire(service, method, timer, state, &context, &mut events),
-            None => {
-                execute::execute(service, method, private.request, state, &context, &mut events)
-            }
+            None => execute::execute(
+                service,
+                method,
+                private.request.into_stored(),
+                state,
+                &context,
+                &mut events,
+            ),
         };
         writer.running.end();
         state.rollback_to(savepoint);
@@ -172,7 +183,7 @@ fn find_difference(
             Ok(_) | Err(_) => break result,
         }
     };
-    let logged = private.events().map(|event| (event.id, event.data));
+    let logged = private.events().map(|event| (event.id, event.data.into_stored()));
     Ok(match result {
         Err(Failure::Fault(fault)) => return Err(fault),
         // A wait for the index would stop this follower for seconds.
@@ -182,7 +193,8 @@ fn find_difference(
         Ok(_) if !events.iter().eq(logged) => Some("the events differ"),
         // The record of a timer has no response.
         Ok(response)
-            if !is_timer && response != open_stored(state, tenant, private.response.to_vec())? =>
+            if !is_timer
+                && response != Opener::open_response(state, tenant, private.response.to_vec())? =>
         {
             Some("the response differs")
         }
@@ -207,7 +219,8 @@ fn fired_timer(
     tenant: TenantId,
     private: &Private<'_>,
 ) -> Result<Option<Timer>, Fault> {
-    let fired = private.events().next().and_then(|event| TimerFired::decode(event.data).ok());
+    let fired =
+        private.events().next().and_then(|event| TimerFired::decode(event.data.into_stored()).ok());
     let Some(request) = fired.and_then(|fired| fired.request) else { return Ok(None) };
     timer::get(&writer.state, tenant, TimerId::of(&request))
 }

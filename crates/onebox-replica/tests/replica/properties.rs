@@ -7,7 +7,7 @@ use onebox_replica::request_ids::{RequestIds, RequestOwner};
 use onebox_replica::{Membership, TimelineId};
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
 use onebox_service::execute::RecordedEvents;
-use onebox_service::{Caller, Format, TenantId, Time};
+use onebox_service::{Caller, Format, Sealed, TenantId, Time};
 use onebox_store::LogIndex;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -24,7 +24,7 @@ fn events_of(entry: &[u8]) -> Vec<Vec<u8>> {
         let Ok(private) = record.private() else { continue };
         assert_eq!(private.caller(record.caller).name, record.caller);
         assert_eq!(private.events().count(), record.event_count as usize);
-        events.extend(private.events().map(|event| event.data.to_vec()));
+        events.extend(private.events().map(|event| event.data.as_stored().to_vec()));
     }
     events
 }
@@ -48,8 +48,8 @@ fn an_entry_returns_its_records_and_survives_changes() {
                 method: ["", "Get", "Set"][request.len() % 3],
                 first_event,
                 rows_hash: u128::from(seed),
-                request,
-                response,
+                request: Sealed::from_stored(request),
+                response: Sealed::from_stored(response),
                 idempotency_key: key,
                 fingerprint: 1,
                 hash_key: None,
@@ -72,8 +72,8 @@ fn an_entry_returns_its_records_and_survives_changes() {
             (
                 [it.tenant.0, it.session, it.sequence, it.acknowledged_below, it.first_event],
                 private.caller(it.caller),
-                private.request.to_vec(),
-                private.response.to_vec(),
+                private.request.as_stored().to_vec(),
+                private.response.as_stored().to_vec(),
                 private.idempotency_key.to_owned(),
             )
         });

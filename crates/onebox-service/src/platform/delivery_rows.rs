@@ -15,7 +15,8 @@ use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers;
 pub use crate::storage::row_numbers::ACTIVE;
 use crate::{
-    Fault, FaultKind, Format, Key, Keyspace, KeyspaceMut, Reason, TenantId, format, released_texts,
+    Fault, FaultKind, Format, Key, Keyspace, KeyspaceMut, Reason, Sealed, TenantId, format,
+    released_texts,
 };
 
 /// A row in the platform table of a tenant. All methods return the fault of reading a row.
@@ -69,7 +70,7 @@ pub trait DeliveryRow: Message + Default {
 }
 
 macro_rules! rows {
-    ($($row:ident = $index:expr;)+) => {
+    ($($row:ty = $index:expr;)+) => {
         $(impl DeliveryRow for $row {
             const INDEX: u32 = $index;
         })+
@@ -78,7 +79,7 @@ macro_rules! rows {
 rows! {
     Outbox = row_numbers::OUTBOX;
     OutboxCount = row_numbers::OUTBOX_COUNT;
-    MessageSent = row_numbers::MESSAGE;
+    MessageSent<Sealed> = row_numbers::MESSAGE;
     Receipt = row_numbers::RECEIPT;
     Inbox = row_numbers::INBOX;
     Source = row_numbers::SOURCE;

@@ -9,7 +9,8 @@ use crate::platform::delivery_rows::DeliveryRow;
 use crate::platform::events::PLATFORM_EVENT_ID_MIN;
 use crate::storage::row_numbers;
 use crate::{
-    Apply, Caller, Event, EventId, Fault, Keyspace, KeyspaceMut, Read, Reason, Rows, TenantId,
+    Apply, Caller, Event, EventId, Fault, Keyspace, KeyspaceMut, Payload, Read, Reason, Rows,
+    Sealed, TenantId,
 };
 
 /// Entries in the journal of a workflow's run. Compensations may use as many again.
@@ -44,7 +45,8 @@ pub enum RunState {
 
 /// The row of one execution of a workflow.
 #[derive(Clone, PartialEq, Message)]
-pub struct Run {
+#[prost(prost_path = "crate::values::sealed::prost_with_payload")]
+pub struct Run<P: Payload = Vec<u8>> {
     /// An id of the tenant, as from `tx.new_id()`.
     #[prost(uint64, tag = "1")]
     pub id: u64,
@@ -80,7 +82,7 @@ pub struct Run {
     pub consumed: u64,
     /// The encoded result of a completed run.
     #[prost(bytes = "vec", tag = "12")]
-    pub response: Vec<u8>,
+    pub response: P,
     /// The full name or the code of the refusal with which the function has failed.
     #[prost(string, tag = "13")]
     pub refusal: String,
@@ -153,7 +155,8 @@ pub enum EntryKind {
 /// A row of a journal. [`EntryKind`] explains the fields.
 #[derive(Clone, PartialEq, Message)]
 #[expect(missing_docs, reason = "the meaning of a field depends on the kind")]
-pub struct Entry {
+#[prost(prost_path = "crate::values::sealed::prost_with_payload")]
+pub struct Entry<P: Payload = Vec<u8>> {
     #[prost(uint64, tag = "1")]
     pub number: u64,
     #[prost(enumeration = "EntryKind", tag = "2")]
@@ -164,7 +167,7 @@ pub struct Entry {
     #[prost(string, tag = "4")]
     pub name: String,
     #[prost(bytes = "vec", tag = "5")]
-    pub data: Vec<u8>,
+    pub data: P,
     #[prost(string, tag = "6")]
     pub refusal: String,
     #[prost(string, tag = "7")]
@@ -213,11 +216,11 @@ pub struct WorkflowExpired {
     pub run: u64,
 }
 
-impl DeliveryRow for Run {
+impl DeliveryRow for Run<Sealed> {
     const INDEX: u32 = row_numbers::WORKFLOW_RUN;
 }
 
-impl DeliveryRow for Entry {
+impl DeliveryRow for Entry<Sealed> {
     const INDEX: u32 = row_numbers::WORKFLOW_ENTRY;
 }
 
@@ -225,7 +228,45 @@ impl DeliveryRow for OpenRun {
     const INDEX: u32 = row_numbers::OPEN_WORKFLOW_RUN;
 }
 
-impl Run {
+impl Run<Sealed> {
+    /// Returns a run that has not ended. It has no result to open.
+    #[must_use]
+    pub fn unless_ended(self) -> Option<Run> {
+        (!self.has_ended()).then(|| self.map(Sealed::into_stored))
+    }
+}
+
+impl<P: Payload> Run<P> {
+    /// Converts the field `response`.
+    #[must_use]
+    pub fn map<Q: Payload>(self, convert: impl FnOnce(P) -> Q) -> Run<Q> {
+        Run {
+            id: self.id,
+            workflow: self.workflow,
+            state: self.state,
+            caller: self.caller,
+            roles: self.roles,
+            has_all_roles: self.has_all_roles,
+            started_at: self.started_at,
+            first: self.first,
+            next: self.next,
+            bytes: self.bytes,
+            consumed: self.consumed,
+            response: convert(self.response),
+            refusal: self.refusal,
+            reason: self.reason,
+            problem: self.problem,
+            has_failed_compensation: self.has_failed_compensation,
+            seed: self.seed,
+            format: self.format,
+            compensations: self.compensations,
+            has_uncertain_keys: self.has_uncertain_keys,
+            accepted_restore: self.accepted_restore,
+            edition: self.edition,
+            has_handles: self.has_handles,
+        }
+    }
+
     /// Returns true if the run has completed or failed.
     #[must_use]
     pub fn has_ended(&self) -> bool {
@@ -243,7 +284,11 @@ impl Run {
     ///
     /// # Errors
     /// The fault of reading a row.
-    pub fn journal(&self, space: &dyn Keyspace, tenant: TenantId) -> Result<Vec<Entry>, Fault> {
+    pub fn journal(
+        &self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Vec<Entry<Sealed>>, Fault> {
         Entry::range(space, tenant, (&(self.id, self.first), &(self.id, self.next)), usize::MAX)
     }
 
@@ -265,6 +310,27 @@ impl Run {
 impl Entry {
     pub(crate) fn new(kind: EntryKind, name: &str) -> Entry {
         Entry { kind: kind.into(), name: name.to_owned(), ..Entry::default() }
+    }
+}
+
+impl<P: Payload> Entry<P> {
+    /// Converts the field `data`.
+    #[must_use]
+    pub fn map<Q: Payload>(self, convert: impl FnOnce(P) -> Q) -> Entry<Q> {
+        Entry {
+            number: self.number,
+            kind: self.kind,
+            time: self.time,
+            name: self.name,
+            data: convert(self.data),
+            refusal: self.refusal,
+            reason: self.reason,
+            step: self.step,
+            event: self.event,
+            until: self.until,
+            tenant: self.tenant,
+            inputs: self.inputs,
+        }
     }
 
     /// Returns true for an input, and false for a step.
@@ -298,8 +364,8 @@ impl WorkflowAdvanced {
         self.entries.push(entry);
     }
 
-    pub(crate) fn write(&self, space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
-        let (run, id) = (&self.run, self.run.id);
+    pub(crate) fn write(self, space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
+        let (id, run) = (self.run.id, self.run.map(Sealed::from_stored));
         let before = Run::get(space, tenant, &id)?;
         let mut dropped = before.as_ref().map_or(0..0, |it| it.first..it.next.min(run.first));
         dropped.try_for_each(|number| Entry::delete(space, tenant, &(id, number)))?;
@@ -308,7 +374,8 @@ impl WorkflowAdvanced {
             old_key.iter().try_for_each(|key| OpenRun::delete(space, tenant, key))?;
             new_key.iter().try_for_each(|key| OpenRun { id }.put(space, tenant, key))?;
         }
-        self.entries.iter().try_for_each(|it| it.put(space, tenant, &(id, it.number)))?;
+        let mut entries = self.entries.into_iter().map(|it| it.map(Sealed::from_stored));
+        entries.try_for_each(|it| it.put(space, tenant, &(id, it.number)))?;
         run.put(space, tenant, &id)
     }
 }
@@ -340,12 +407,16 @@ impl Apply for WorkflowExpired {
 }
 
 /// Reads a run within the budget of a request.
-pub(crate) fn find_run(rows: &dyn Read, id: u64) -> Option<Run> {
+pub(crate) fn find_run(rows: &dyn Read, id: u64) -> Option<Run<Sealed>> {
     find(rows, &id)
 }
 
 /// Reads these entries of a run within the budget of a request.
-pub(crate) fn find_entries(rows: &dyn Read, run: u64, numbers: std::ops::Range<u64>) -> Vec<Entry> {
+pub(crate) fn find_entries(
+    rows: &dyn Read,
+    run: u64,
+    numbers: std::ops::Range<u64>,
+) -> Vec<Entry<Sealed>> {
     numbers.map(|number| find(rows, &(run, number)).expect("a journal has no gaps")).collect()
 }
 

@@ -17,8 +17,8 @@ pub use crate::values::caller::Address;
 use crate::values::failure::{Abort, or_abort};
 use crate::values::identifiers::check_tenant_name;
 use crate::{
-    Apply, Code, Fault, Keyspace, KeyspaceMut, Outcome, Read, Reason, Refusal, Request, Rows,
-    TenantId, Time,
+    Apply, Code, Fault, Keyspace, KeyspaceMut, Outcome, Payload, Read, Reason, Refusal, Request,
+    Rows, Sealed, TenantId, Time,
 };
 
 /// Bytes of a message with its reply request, and of the response in a reply.
@@ -62,18 +62,18 @@ pub enum To<'t> {
     Tenant(&'t str),
 }
 
-/// The event that sends a message. It is also the row of the message in its outbox.
+/// The event that sends a message. With [`Sealed`], it is the row of the message in its outbox.
 #[derive(Clone, PartialEq, Message)]
-pub struct MessageSent {
+pub struct MessageSent<P: Payload = Vec<u8>> {
     /// The destination.
     #[prost(message, required, tag = "1")]
     pub to: Address,
     /// The request that the destination executes.
     #[prost(message, required, tag = "2")]
-    pub request: AnyRequest,
+    pub request: AnyRequest<P>,
     /// The request that receives the result.
     #[prost(message, optional, tag = "3")]
-    pub reply: Option<ReplyTemplate>,
+    pub reply: Option<ReplyTemplate<P>>,
     /// The log time of the event. Only the row has it.
     #[prost(uint64, tag = "4")]
     pub sent_at: u64,
@@ -99,16 +99,23 @@ pub enum Origin {
 
 /// A [`ReplyRequest`] without the result of its message.
 #[derive(Clone, PartialEq, Message)]
-pub struct ReplyTemplate {
+pub struct ReplyTemplate<P: Payload = Vec<u8>> {
     /// The request, with the fields that the sender has set.
     #[prost(message, required, tag = "1")]
-    pub request: AnyRequest,
+    pub request: AnyRequest<P>,
     #[prost(uint32, tag = "2")]
     response_field: u32,
     #[prost(uint32, tag = "3")]
     refusal_field: u32,
     #[prost(uint32, tag = "4")]
     reason_field: u32,
+}
+
+impl<P: Payload> ReplyTemplate<P> {
+    pub(crate) fn map<Q: Payload>(self, convert: impl FnOnce(P) -> Q) -> ReplyTemplate<Q> {
+        let ReplyTemplate { request, response_field, refusal_field, reason_field } = self;
+        ReplyTemplate { request: request.map(convert), response_field, refusal_field, reason_field }
+    }
 }
 
 impl ReplyTemplate {
@@ -232,6 +239,16 @@ impl Outbox {
     }
 }
 
+impl<P: Payload> MessageSent<P> {
+    /// Converts the request and the reply.
+    #[must_use]
+    pub fn map<Q: Payload>(self, convert: impl Fn(P) -> Q) -> MessageSent<Q> {
+        let MessageSent { to, request, reply, sent_at, origin } = self;
+        let reply = reply.map(|reply| reply.map(&convert));
+        MessageSent { to, request: request.map(convert), reply, sent_at, origin }
+    }
+}
+
 impl MessageSent {
     /// Creates the event of a message without a reply.
     pub fn new<R: Sendable>(to: To<'_>, request: &R) -> MessageSent {
@@ -297,7 +314,9 @@ impl MessageSent {
         let reason = format!("cannot send a message to {}: {reason}", self.to);
         Ok(Some(Refusal::platform(Code::ResourceExhausted, reason)))
     }
+}
 
+impl MessageSent<Sealed> {
     /// Appends this message to the outbox of its destination.
     ///
     /// # Errors
@@ -342,7 +361,7 @@ impl OutboxCount {
 impl Apply for MessageSent {
     fn apply(self, rows: &mut Rows<'_>) {
         let (tenant, now) = (rows.tenant(), rows.now());
-        rows.write_directly(4, |space| self.enqueue(space, tenant, now));
+        rows.write_directly(4, |space| self.map(Sealed::from_stored).enqueue(space, tenant, now));
     }
 }
 

@@ -14,8 +14,8 @@ use crate::platform::timer::AnyRequest;
 use crate::storage::{format, row_numbers};
 use crate::values::failure::{Abort, or_abort};
 use crate::{
-    Apply, Code, Fault, Format, KeyspaceMut, Outcome, Read, Refusal, ReplyRequest, Rows, TenantId,
-    Time, Tx,
+    Apply, Code, Fault, Format, KeyspaceMut, Outcome, Payload, Read, Refusal, ReplyRequest, Rows,
+    Sealed, TenantId, Time, Tx,
 };
 
 /// Bytes of an outside call: its request as protobuf and as text, and its reply request.
@@ -96,18 +96,19 @@ impl HttpCall {
     }
 }
 
-/// The event that makes an outside call. It is also the row of the call, which never changes.
+/// The event that makes an outside call. With [`Sealed`], it is the row of the call, which never
+/// changes.
 #[derive(Clone, PartialEq, Message)]
-pub struct EndpointCalled {
+pub struct EndpointCalled<P: Payload = Vec<u8>> {
     /// The name of the endpoint.
     #[prost(string, tag = "1")]
     pub endpoint: String,
     /// The request, for specs, the simulator and readers of events.
     #[prost(message, required, tag = "2")]
-    pub request: AnyRequest,
+    pub request: AnyRequest<P>,
     /// The request that receives the result.
     #[prost(message, required, tag = "3")]
-    pub reply: ReplyTemplate,
+    pub reply: ReplyTemplate<P>,
     /// The request as the endpoint receives it.
     #[prost(message, required, tag = "4")]
     pub http: HttpCall,
@@ -200,7 +201,7 @@ impl DeliveryRow for CallQueue {
     const INDEX: u32 = row_numbers::CALL_QUEUE;
 }
 
-impl DeliveryRow for EndpointCalled {
+impl DeliveryRow for EndpointCalled<Sealed> {
     const INDEX: u32 = row_numbers::OUTSIDE_CALL;
 }
 
@@ -257,7 +258,9 @@ impl EndpointCalled {
         let message = MessageSent { reply: Some(self.reply), ..MessageSent::default() };
         message.into_reply(service, receipt).expect("the message has a reply")
     }
+}
 
+impl<P: Payload> EndpointCalled<P> {
     /// Returns the time in the key: that of the request, or of the start of the run.
     #[must_use]
     pub fn key_time(&self) -> Option<Time> {
@@ -265,6 +268,16 @@ impl EndpointCalled {
         Some(Time(((digits(0, 8)? << 16) | digits(9, 13)?) * 1_000 + digits(15, 18)?))
     }
 
+    /// Converts the request and the reply.
+    #[must_use]
+    pub fn map<Q: Payload>(self, convert: impl Fn(P) -> Q) -> EndpointCalled<Q> {
+        let EndpointCalled { endpoint, request, reply, http, key, deadline } = self;
+        let (request, reply) = (request.map(&convert), reply.map(convert));
+        EndpointCalled { endpoint, request, reply, http, key, deadline }
+    }
+}
+
+impl EndpointCalled<Sealed> {
     fn enqueue(self, space: &mut dyn KeyspaceMut, tenant: TenantId, now: u64) -> Result<(), Fault> {
         let endpoint = self.endpoint.clone();
         let old = CallQueue::get(space, tenant, &endpoint)?.unwrap_or_default();
@@ -283,7 +296,7 @@ impl EndpointCalled {
 impl Apply for EndpointCalled {
     fn apply(self, rows: &mut Rows<'_>) {
         let (tenant, now) = (rows.tenant(), rows.now());
-        rows.write_directly(4, |space| self.enqueue(space, tenant, now.0));
+        rows.write_directly(4, |space| self.map(Sealed::from_stored).enqueue(space, tenant, now.0));
     }
 }
 

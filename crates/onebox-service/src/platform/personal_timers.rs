@@ -38,9 +38,9 @@ pub(crate) fn cancel_equal(tx: &mut Tx<'_>, clear: &AnyRequest, kept: &AnyReques
         sealer.forbid_handles(name, &clear.value)?;
         let identity = u128::from(identity_of(fields, clear));
         let unsealed = timer::get(space, sealer.tenant, TimerId::of(clear))?;
-        let mut similar = Vec::from_iter(unsealed.map(|it| it.identity()));
+        let mut similar = Vec::from_iter(unsealed.map(|it| it.stored_identity()));
         timer::list(space, sealer.tenant, TimerId(identity << 64), &mut |timer| {
-            let request = timer.identity();
+            let request = timer.stored_identity();
             if TimerId::of(&request).0 >> 64 != identity {
                 return ControlFlow::Break(());
             }

@@ -28,7 +28,7 @@ pub use crate::storage::row_numbers::{DUE, TIMER};
 use crate::values::failure::or_abort;
 use crate::{
     Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Format, Keyspace, Outcome,
-    Read, Reason, Refusal, TenantId, Time, Timestamp, format,
+    Payload, Read, Reason, Refusal, Sealed, TenantId, Time, Timestamp, format,
 };
 
 /// The prefix of type names in `google.protobuf.Any`.
@@ -46,13 +46,28 @@ const RETRY_WITHOUT_METHOD: u64 = 10_000_000;
 
 /// An encoded message with its type: `google.protobuf.Any`.
 #[derive(Clone, PartialEq, Message)]
-pub struct AnyRequest {
+#[prost(prost_path = "crate::values::sealed::prost_with_payload")]
+pub struct AnyRequest<P: Payload = Vec<u8>> {
     /// The prefix `type.googleapis.com/` and the full name of the message.
     #[prost(string, tag = "1")]
     pub type_url: String,
     /// The encoded message.
     #[prost(bytes = "vec", tag = "2")]
-    pub value: Vec<u8>,
+    pub value: P,
+}
+
+impl<P: Payload> AnyRequest<P> {
+    /// Returns the full name of the message.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.type_url.strip_prefix(TYPE_URL).unwrap_or(&self.type_url)
+    }
+
+    /// Converts the encoded message.
+    #[must_use]
+    pub fn map<Q: Payload>(self, convert: impl FnOnce(P) -> Q) -> AnyRequest<Q> {
+        AnyRequest { type_url: self.type_url, value: convert(self.value) }
+    }
 }
 
 impl AnyRequest {
@@ -65,12 +80,6 @@ impl AnyRequest {
     #[must_use]
     pub fn new(name: &str, value: Vec<u8>) -> AnyRequest {
         AnyRequest { type_url: format!("{TYPE_URL}{name}"), value }
-    }
-
-    /// Returns the full name of the message.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        self.type_url.strip_prefix(TYPE_URL).unwrap_or(&self.type_url)
     }
 
     /// Returns the identity of a timer with this request. `key` is a [`Request::TIMER_KEY`].
@@ -164,7 +173,7 @@ pub struct Timer {
     pub due: u64,
     /// The request.
     #[prost(message, optional, tag = "2")]
-    pub request: Option<AnyRequest>,
+    pub request: Option<AnyRequest<Sealed>>,
     /// See [`TimerSet::every_micros`].
     #[prost(uint64, tag = "3")]
     pub every_micros: u64,
@@ -188,7 +197,7 @@ pub struct Timer {
     pub calendar: Option<Box<Calendar>>,
     /// See [`TimerSet::key`].
     #[prost(message, optional, boxed, tag = "10")]
-    pub key: Option<Box<AnyRequest>>,
+    pub key: Option<Box<AnyRequest<Sealed>>>,
 }
 
 /// Identifies a timer within its tenant: a hash of its identity.
@@ -198,12 +207,12 @@ pub struct TimerId(pub u128);
 impl TimerId {
     /// Returns the id of the timer with this identity.
     #[must_use]
-    pub fn of(request: &AnyRequest) -> TimerId {
+    pub fn of<P: Payload>(request: &AnyRequest<P>) -> TimerId {
         let mut hash = Xxh3::new();
         hash.update(&(request.type_url.len() as u64).to_le_bytes());
         hash.update(request.type_url.as_bytes());
-        hash.update(&request.value);
-        match envelope::identity(&request.value) {
+        hash.update(request.value.content());
+        match envelope::identity(request.value.content()) {
             None => TimerId(hash.digest128()),
             Some(identity) => TimerId(u128::from(identity) << 64 | u128::from(hash.digest())),
         }
@@ -403,26 +412,27 @@ impl TimerSet {
             key.starts_with(&head).then(|| decode(value))?.ok()?;
         Some(TimerSet {
             at: Some(Time(planned).into()),
-            request,
+            request: request.map(|it| it.map(Sealed::into_stored)),
             every_micros,
             catches_up,
             calendar,
-            key,
+            key: key.map(|it| Box::new(it.map(Sealed::into_stored))),
         })
     }
 }
 
 impl Timer {
-    /// Returns the identity, by which events name the timer.
+    /// Returns the identity in its stored form, by which events name the timer.
     #[must_use]
-    pub fn identity(&self) -> AnyRequest {
-        self.key.as_deref().or(self.request.as_ref()).cloned().unwrap_or_default()
+    pub fn stored_identity(&self) -> AnyRequest {
+        let identity = self.key.as_deref().or(self.request.as_ref());
+        identity.cloned().unwrap_or_default().map(Sealed::into_stored)
     }
 
     /// Returns the id of the row.
     #[must_use]
     pub fn id(&self) -> TimerId {
-        TimerId::of(&self.identity())
+        TimerId::of(&self.stored_identity())
     }
 
     /// Returns true if the timer has an interval or a calendar.
@@ -437,7 +447,7 @@ impl Timer {
     /// A temporary refusal if only a later build has the time zone of the timer.
     pub fn fired(&self, now: Time) -> Outcome<TimerFired> {
         let planned = if self.repeats() { self.next_time(now)? } else { 0 };
-        Ok(TimerFired { request: Some(self.identity()), planned })
+        Ok(TimerFired { request: Some(self.stored_identity()), planned })
     }
 
     /// Returns the event for a refusal or a failure at the log time `now`. `has_method` is false if
@@ -463,7 +473,7 @@ impl Timer {
             (now.0.saturating_add(delay), self.planned)
         };
         let (code, message) = (refusal.code as i32, refusal.message.clone());
-        TimerFailed { request: Some(self.identity()), code, message, due, planned }
+        TimerFailed { request: Some(self.stored_identity()), code, message, due, planned }
     }
 
     /// Returns the event for a request that must not run, because it does not end on some node.
@@ -503,11 +513,11 @@ impl Apply for TimerSet {
         let timer = Timer {
             due: planned.max(1),
             planned,
-            request: self.request,
+            request: self.request.map(|it| it.map(Sealed::from_stored)),
             every_micros: self.every_micros,
             catches_up: self.catches_up,
             calendar: self.calendar,
-            key: self.key,
+            key: self.key.map(|it| Box::new(it.map(Sealed::from_stored))),
             ..Timer::default()
         };
         replace(rows, id, before.as_ref(), Some(timer));

@@ -61,7 +61,7 @@ pub fn fire(
     context: &Context<'_>,
     recorded: &mut RecordedEvents,
 ) -> Result<Vec<u8>, Failure> {
-    let request = timer.request.as_ref().map_or(&[][..], |request| &request.value);
+    let request = timer.request.as_ref().map_or(&[][..], |it| it.value.as_stored());
     let fired = timer.fired(context.now).map_err(Failure::Refused)?;
     run(service, method, request, keyspace, context, recorded, |tx| {
         tx.begin_stored_work();

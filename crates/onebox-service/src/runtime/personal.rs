@@ -15,16 +15,17 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-pub use self::calls::{CallErased, open_call, open_for_destination};
+pub use self::calls::{CallErased, seal_reply};
 pub use self::older::{Unprotected, hide_in_request};
 pub use self::opener::{Opener, Stored, may_be_sealed};
 pub use self::row_sealing::{
     RowSealing, SEALING_REPEAT_MICROS, SealingLimits, SealingProgress, SealingStep,
 };
 pub use crate::author::personal::envelope::{
-    blank as blank_envelope, enclose, identity, is_envelope, open_envelope, open_fingerprint,
-    open_stored, open_with_keys, sealed_field_numbers, tokens, without_header,
+    blank as blank_envelope, enclose, identity, is_envelope, open_fingerprint, open_with_keys,
+    sealed_field_numbers, tokens, without_header,
 };
+use crate::author::personal::envelope::{open_envelope, open_stored};
 pub use crate::author::personal::fields::{PersonalFields, PersonalValue};
 pub use crate::author::personal::older::Unnamed;
 pub use crate::author::personal::owners::OWNERS_MAX;
@@ -77,10 +78,7 @@ pub fn check_rules(
 
 impl PersonalFields {
     /// Returns an event, a row or an envelope in clear text. Erased values are empty.
-    ///
-    /// # Errors
-    /// A row cannot be read, or the node lacks the keyring.
-    pub fn open<'b>(
+    fn open<'b>(
         &'static self,
         space: &dyn Keyspace,
         tenant: TenantId,

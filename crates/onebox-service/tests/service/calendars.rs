@@ -22,7 +22,7 @@ fn set(format: Format, calendar: Calendar, after: &str) -> Result<Timer, Failure
     let context = context(UNLIMITED);
     run(&mut rows, &context, move |tx| calendar::schedule(tx, event.clone()).map(|_| Vec::new()))
         .outcome?;
-    Ok(timer::get(&rows, context.tenant, TimerId::of(&AnyRequest::default())).unwrap().unwrap())
+    Ok(timer::get(&rows, context.tenant, TimerId::of(&<AnyRequest>::default())).unwrap().unwrap())
 }
 
 /// The first of the times sets the timer, and the others are expected.

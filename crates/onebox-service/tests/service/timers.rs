@@ -76,7 +76,7 @@ fn timers(rows: &TestKeyspace) -> Vec<Timer> {
 
 fn bills(rows: &TestKeyspace) -> Vec<Bill> {
     let requests = timers(rows).into_iter().map(|it| it.request.unwrap());
-    requests.map(|it| Bill::decode(&it.value[..]).unwrap()).collect()
+    requests.map(|it| Bill::decode(it.value.as_stored()).unwrap()).collect()
 }
 
 #[test]

@@ -9,7 +9,7 @@ use onebox_service::outside_call::{EndpointCalled, EndpointRequest, HttpCall};
 use onebox_service::workflow::{
     Flow, FlowResult, Wake, WakeAction, Workflow, first, get_run, resume,
 };
-use onebox_service::{Caller, Code, Context, Duration, Failure, Reader, Spec, Tx};
+use onebox_service::{Caller, Code, Context, Duration, Failure, Reader, Sealed, Spec, Tx};
 
 use self::world::{Build, TENANT, Text, World, text};
 use crate::fixture::{Changed, Running, UNLIMITED, context, delete, item, items, put};
@@ -260,7 +260,7 @@ fn a_retried_compensation_has_a_new_key_only_after_a_refusal() {
     world.operate(WakeAction::Cancel).unwrap();
     for refusal in ["", "UNKNOWN", "DEADLINE_EXCEEDED", "", "http.402", "", ""] {
         let call = EndpointCalled::all(&world.rows, TENANT, 99).unwrap().pop().unwrap();
-        let wake = Wake::of(&call.reply.request.value).unwrap();
+        let wake = Wake::in_request(&call.reply.request).unwrap();
         keys.push(call.key);
         world.wake(Wake { refusal: refusal.to_owned(), ..wake }).unwrap();
         world.operate(WakeAction::Retry).unwrap();
@@ -304,7 +304,7 @@ fn only_the_starter_and_administrators_see_a_run() {
     ] {
         let mut run = world.run().unwrap();
         starter.clone_into(&mut run.caller);
-        run.put(&mut world.rows, TENANT, &1).unwrap();
+        run.map(Sealed::from_stored).put(&mut world.rows, TENANT, &1).unwrap();
         let context = Context { caller: &Caller::user(name, &[role]), ..context(UNLIMITED) };
         let got = with_reader(&service, &world.rows, &context, |it| get_run::<Order>(it, 1).ok());
         assert_eq!(got, Ok(sees.then_some(1)));

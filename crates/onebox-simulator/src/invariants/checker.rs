@@ -186,25 +186,32 @@ impl Checker {
         if record.kind == RecordKind::Migrate {
             self.migrating.get_or_insert(index..index).end = index;
         } else if record.kind == RecordKind::Function {
-            self.functions.add(request, &*tenants.all[0].workload)?;
+            self.functions.add(request.into_stored(), &*tenants.all[0].workload)?;
         } else if record.kind == RecordKind::BeginTimeline {
             self.timeline_begins = index;
             self.erased.begin_timeline(index);
         } else if record.kind == RecordKind::PlaceTenant {
-            touch(tenants, request, commit).1.history.is_placed = true;
+            touch(tenants, request.into_stored(), commit).1.history.is_placed = true;
         } else if record.kind == RecordKind::CreateTenant {
-            let id = id_in(private.response).expect("the response is an id");
-            self.add_id(commit, (id, request), tenants);
-            touch(tenants, request, commit).1.history.serve(self.partition, Some(id))?;
+            let id = id_in(private.response.into_stored()).expect("the response is an id");
+            self.add_id(commit, (id, request.into_stored()), tenants);
+            touch(tenants, request.into_stored(), commit)
+                .1
+                .history
+                .serve(self.partition, Some(id))?;
         } else if record.kind == RecordKind::Removal {
-            if let Some(name) = self.erased.add_removal(index, request) {
+            if let Some(name) = self.erased.add_removal(index, request.into_stored()) {
                 let (number, tenant) = touch(tenants, &name, commit);
                 tenant.history.serve(self.partition, None)?;
                 let ids = self.ids.iter().filter(|(_, of)| **of == number);
                 self.erased.begin(&tenant.name, ids.map(|(id, _)| *id));
             }
         } else if record.kind == RecordKind::MoveTenant {
-            self.add_move(commit, RowChanges::decode(request).expect("it was applied"), tenants)?;
+            self.add_move(
+                commit,
+                RowChanges::decode(request.into_stored()).expect("it was applied"),
+                tenants,
+            )?;
         }
         Ok(())
     }
@@ -260,7 +267,8 @@ impl Checker {
         let position = |number| EventPosition { entry: commit.index, number };
         self.events.extend(private.events().map(|event| (record.tenant, position(event.number))));
         if record.kind == RecordKind::Delivery {
-            let rows = RowChanges::decode(private.request).expect("a replica has applied it");
+            let rows = RowChanges::decode(private.request.into_stored())
+                .expect("a replica has applied it");
             history.add_delivery(record.tenant, &rows, (accepted, &topic.written))?;
         }
         if record.kind == RecordKind::Call {
@@ -286,14 +294,14 @@ impl Checker {
         Tenant { workload, modules, history, name, .. }: &mut Tenant,
     ) -> Result<(), String> {
         if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received)
-            || Wake::of(private.request).is_some()
+            || Wake::of(private.request.into_stored()).is_some()
             || private.events().any(|it| [TimerFailed::ID, DeliveryRefused::ID].contains(&it.id))
         {
             return Ok(());
         }
         let Some(method) = workload.service().schema().method(record.method) else { return Ok(()) };
         let [body, response] = [private.request, private.response]
-            .map(|it| history.clear_values.open(&self.keys, name, it));
+            .map(|it| history.clear_values.open(&self.keys, name, it.into_stored()));
         let call = Call { method, body, read_only: false, always_writes: false };
         self.functions.tell(modules, &mut **workload);
         workload.set_time(time);
@@ -333,8 +341,10 @@ fn add_reply(
     if !is_own {
         return Ok(());
     }
-    let request =
-        (schema.method(record.method).map_or("", |it| schema.info(it).request), private.request);
+    let request = (
+        schema.method(record.method).map_or("", |it| schema.info(it).request),
+        private.request.into_stored(),
+    );
     let fields = tenant.workload.service().personal_fields();
     let Tenant { history, provider, checks_persons, .. } = tenant;
     let may_withdraw = |key: &str| !*checks_persons || history.persons.may_withdraw(key);

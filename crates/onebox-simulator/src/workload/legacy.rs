@@ -102,7 +102,7 @@ pub struct Record<'e> {
 impl<'e> Record<'e> {
     /// Returns the events, in order.
     pub fn events(&self) -> impl Iterator<Item = (EventId, &'e [u8])> + use<'e> {
-        self.private.events().map(|event| (event.id, event.data))
+        self.private.events().map(|event| (event.id, event.data.into_stored()))
     }
 }
 
@@ -122,10 +122,10 @@ pub(crate) fn report_committed(
         sequence,
         acknowledged_below,
         method,
-        request,
+        request: request.into_stored(),
         key,
         fingerprint,
-        answer,
+        answer: answer.into_stored(),
         private,
     })
 }

@@ -11,11 +11,11 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::dialogue::{SpecStep, StepKind};
 use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::outside_call::EndpointCalled;
-use onebox_service::personal::{self, Sealer};
+use onebox_service::personal::{Opener, Stored, seal_reply};
 use onebox_service::spec::{Spec, Then};
 use onebox_service::timer::{AnyRequest, Timer, TimerFired};
 use onebox_service::{
-    Address, Caller, Code, Duration, EncodedEvent, Fault, MethodId, TenantId, Timestamp,
+    Address, Caller, Code, Duration, EncodedEvent, Fault, MethodId, Sealed, TenantId, Timestamp,
 };
 use prost::Message;
 
@@ -149,27 +149,22 @@ impl Sandbox {
     ) -> Result<Vec<(String, AnyRequest)>, Fault> {
         let (state, service) = (self.executor.state(), self.service.schema().name);
         let mut replies = Vec::new();
-        let mut add =
-            |key: String, sent: MessageSent, returns: Option<&str>| -> Result<(), Fault> {
-                let clear = personal::open_stored(state, tenant, sent.request.value.clone())?;
-                if sent.request.name() != request.name() || clear != request.value {
-                    return Ok(());
-                }
-                let reply = match self.service.personal_fields() {
-                    Some(fields) => Sealer::new(fields, tenant).seal_reply(
-                        state,
-                        service,
-                        (sent, returns),
-                        receipt,
-                    )?,
-                    None => sent.into_reply(service, receipt),
-                };
-                if let Some(MessageSent { mut request, .. }) = reply {
-                    request.value = personal::open_stored(state, tenant, request.value)?;
-                    replies.push((key, request));
-                }
-                Ok(())
-            };
+        let fields = self.service.personal_fields();
+        let opener = Opener::with_fields(fields, state, tenant).for_service();
+        let open = |stored: &AnyRequest<Sealed>| -> Result<AnyRequest, Fault> {
+            let clear = opener.open(Stored::Body(stored.name()), stored.value.borrowed())?;
+            Ok(AnyRequest::new(stored.name(), clear.into_owned()))
+        };
+        let mut add = |key: String, sent: MessageSent<Sealed>, returns: Option<&str>| {
+            let clear = open(&sent.request)?;
+            if (clear.name(), &clear.value) == (request.name(), &request.value)
+                && let Some(reply) =
+                    seal_reply(fields, state, (service, tenant), (sent, returns), receipt)?
+            {
+                replies.push((key, open(&reply.request)?));
+            }
+            Ok::<(), Fault>(())
+        };
         let messages = MessageSent::all(state, tenant, usize::MAX)?;
         for outbox in messages.chunk_by(|left, right| left.to == right.to) {
             for (number, sent) in outbox.iter().enumerate() {
@@ -224,7 +219,7 @@ impl Sandbox {
         // The event has only the fields of the key.
         let request = fired.and(row.request).unwrap_or_default();
         if let Some(method) = self.service.schema().feature_of_request(request.name()) {
-            let clear = personal::open_stored(self.state(), tenant, request.value)?;
+            let clear = Opener::open_response(self.state(), tenant, request.value)?;
             self.add_to_sequel(tenant, (onebox_service::ANONYMOUS.clone(), method, clear));
         }
         Ok(())

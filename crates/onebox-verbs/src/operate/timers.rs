@@ -107,7 +107,7 @@ fn describe(catalogue: &Catalogue, timer: &Timer, clear: &AnyRequest, out: &mut 
 
 fn to_json(catalogue: &Catalogue, timer: &Timer, clear: &AnyRequest) -> Value {
     let request = timer.request.clone().unwrap_or_default();
-    let wake = Wake::of(&request.value);
+    let wake = Wake::in_request(&request);
     let message = catalogue.find(request.name()).filter(|_| wake.is_none());
     let has_failed = timer.failures > 0;
     json!({

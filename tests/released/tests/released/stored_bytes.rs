@@ -47,7 +47,7 @@ fn encode_again(bytes: &[u8]) -> Result<Vec<u8>, String> {
     for record in entry.records() {
         let record = record?;
         let (private, mut events) = (record.private()?, RecordedEvents::default());
-        private.events().for_each(|event| events.push_encoded(event.id, event.data));
+        private.events().for_each(|event| events.push_encoded(event.id, event.data.into_stored()));
         let new = NewRecord {
             kind: record.kind,
             tenant: record.tenant,

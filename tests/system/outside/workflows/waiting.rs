@@ -70,7 +70,7 @@ fn the_bytes_of_a_client_are_never_a_wake() {
     let node = serve(payments(&[]), &folder.join("data"));
     let tenant = Tenant(&node, "default");
     let (id, workflow) = (tenant.start_payout("a"), "payments.v1.PayoutRequest".to_owned());
-    let run = Run { id: id.parse().unwrap(), workflow, ..Run::default() };
+    let run: Run = Run { id: id.parse().unwrap(), workflow, ..Run::default() };
     let request = Wake::timer(&run, WakeAction::Cancel, Time(0)).request.unwrap();
     assert_contains(grpc(&folder, &node, "Payout", &request.value), "grpc-status: 3");
     let batch = MessageBatch {

@@ -164,7 +164,9 @@ fn a_run_is_parked_before_it_catches_the_withdrawn_call_of_a_guessed_person() {
     club.post("/welcomes", json!({}));
     await_condition("the first attempt", || !mailer.texts("503").is_empty());
     club.post("/actions", json!({ "id": 2, "action": "erase" }));
-    await_condition("the run is parked", || club.inspect("workflows show 4").contains("living one"));
+    await_condition("the run is parked", || {
+        club.inspect("workflows show 4").contains("living one")
+    });
     club.inspect("workflows retry 4");
     await_condition("the run ends", || club.send(&Request::get("/welcomes/4"))["done"] == true);
 }

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_admin::{PersonDataPage, UnprotectedReason, UnprotectedValues};
-use onebox_service::Fault;
 use onebox_service::personal::{Opener, Stored, Unprotected};
+use onebox_service::{Fault, Sealed};
 
 /// The values of the person that a page lists.
 const EXAMPLES_MAX: usize = 3;
@@ -46,9 +46,9 @@ impl Findings {
         (opener, person): (&Opener<'_>, &str),
         (kind, neighbours): (&'static str, Neighbours),
         stored: Stored<'_>,
-        bytes: &[u8],
+        sealed: Sealed<&[u8]>,
     ) -> Result<(), Fault> {
-        opener.find_unprotected(person, stored, bytes, &mut |field, reason| {
+        opener.find_unprotected(person, stored, sealed, &mut |field, reason| {
             let reason = match (reason, neighbours) {
                 (Unprotected::WithoutPerson, Neighbours::OtherPersons) => return,
                 (Unprotected::WithoutPerson, Neighbours::ThisPerson) => Unprotected::BeforeMark,

@@ -109,9 +109,10 @@ impl Search {
         let mut named = BTreeSet::new();
         if let Some(fields) = opener.fields() {
             for stored in private.events() {
-                named.extend(
-                    fields.persons(fields.event_name(stored.id).unwrap_or(""), stored.data),
-                );
+                named.extend(fields.persons(
+                    fields.event_name(stored.id).unwrap_or(""),
+                    stored.data.into_stored(),
+                ));
             }
         }
         let (reader, neighbours) =

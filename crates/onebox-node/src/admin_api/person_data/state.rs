@@ -11,7 +11,7 @@ use onebox_service::personal::{Opener, Stored};
 use onebox_service::row_treatment::Export;
 use onebox_service::timer::{self, TimerId};
 use onebox_service::workflow::Wake;
-use onebox_service::{Fault, Keyspace, Outcome, keyspace, row_numbers};
+use onebox_service::{Fault, Keyspace, Outcome, Sealed, keyspace, row_numbers};
 use serde_json::{Value, json};
 
 use super::findings::{Findings, Neighbours};
@@ -70,6 +70,7 @@ impl Search<'_> {
         let mut added = Ok(());
         read.view.scan(&first.min(end.clone()), &end, &mut |key, row| {
             self.page.admit(&key[head.len()..], row.len())?;
+            let row = Sealed::from_stored(row);
             added = self.own("row", Neighbours::Nobody, Stored::Row(table.row), row).map(|own| {
                 own.iter().for_each(|it| self.findings.add_examples(&self.opener, table.row, it));
                 self.add("row", table.name, own.map(|it| (read.formats.body)(table.row, &it)));
@@ -93,8 +94,13 @@ impl Search<'_> {
                 return ControlFlow::Break(());
             }
             let name = request.name();
-            match self.own("timer", Neighbours::Nobody, Stored::Body(name), &request.value) {
-                Ok(_) if Wake::of(&request.value).is_some() => {}
+            match self.own(
+                "timer",
+                Neighbours::Nobody,
+                Stored::Body(name),
+                request.value.borrowed(),
+            ) {
+                Ok(_) if Wake::in_request(&request).is_some() => {}
                 Ok(own) => self.add("timer", name, own.map(|it| (read.formats.body)(name, &it))),
                 Err(fault) => {
                     next = Err(fault);
@@ -123,26 +129,29 @@ impl Search<'_> {
     }
 
     /// Returns a run with only those data of its entries that concern the person, if it has any.
-    fn own_journal(&mut self, mut run: Run) -> Result<Option<Value>, Fault> {
+    fn own_journal(&mut self, run: Run<Sealed>) -> Result<Option<Value>, Fault> {
         // Only the sealed form of an entry names the persons of its values.
-        let mut entries = run.journal(&self.read.view, self.read.tenant)?;
+        let entries = run.journal(&self.read.view, self.read.tenant)?;
         let fields = self.opener.fields().expect("the search has checked the schema");
         let names = fields.types_in_journal(&run.workflow, &entries);
-        let named =
-            names.iter().zip(&entries).flat_map(|(name, it)| fields.persons(name, &it.data));
+        let named = names
+            .iter()
+            .zip(&entries)
+            .flat_map(|(name, it)| fields.persons(name, it.data.as_stored()));
         let neighbours = Neighbours::of(&BTreeSet::from_iter(named), &self.person);
         let mut is_own = false;
-        let mut open = |name: &str, data: &mut Vec<u8>| -> Result<(), Fault> {
+        let mut open = |name: &str, data: Sealed<&[u8]>| -> Result<Vec<u8>, Fault> {
             let own = self.own("run", neighbours, Stored::Body(name), data)?;
             is_own |= own.is_some();
-            *data = own.unwrap_or_default();
-            Ok(())
+            Ok(own.unwrap_or_default())
         };
-        for (name, entry) in names.iter().zip(&mut entries) {
-            open(name, &mut entry.data)?;
+        let mut opened = Vec::new();
+        for (name, entry) in names.iter().zip(entries) {
+            let data = open(name, entry.data.borrowed())?;
+            opened.push(entry.map(|_| data));
         }
-        open(fields.type_of_result(&run), &mut run.response)?;
-        Ok(is_own.then(|| json!((self.read.formats.run)(&run, &entries))))
+        let response = open(fields.type_of_result(&run), run.response.borrowed())?;
+        Ok(is_own.then(|| json!((self.read.formats.run)(&run.map(|_| response), &opened))))
     }
 
     /// Counts the unprotected values of a message, and returns the part that concerns the person.
@@ -151,10 +160,10 @@ impl Search<'_> {
         kind: &'static str,
         neighbours: Neighbours,
         stored: Stored<'_>,
-        bytes: &[u8],
+        sealed: Sealed<&[u8]>,
     ) -> Result<Option<Vec<u8>>, Fault> {
-        self.findings.count((&self.opener, &self.person), (kind, neighbours), stored, bytes)?;
-        self.opener.open_for(&self.person, stored, bytes)
+        self.findings.count((&self.opener, &self.person), (kind, neighbours), stored, sealed)?;
+        self.opener.open_for(&self.person, stored, sealed)
     }
 
     fn add(&mut self, kind: &str, name: &str, data: Option<Value>) {

@@ -8,12 +8,12 @@ use onebox_admin::{NewRepair, RepairResult, RepairedRow};
 use onebox_replica::Limits;
 use onebox_replica::capabilities::repairs::{RecordRepair, Repair, outdated, outdated_with_ids};
 use onebox_service::execute::RecordedEvents;
-use onebox_service::personal::PersonalFields;
+use onebox_service::personal::{Opener, PersonalFields, Stored};
 use onebox_service::pushed::{Script, active_schema};
 use onebox_service::repair::{self, ChangedRow, Effects, Expectation, RepairEvent, TimedFields};
 use onebox_service::{
-    Budget, Bytes, Caller, Context, Failure, Format, Outcome, Reason, Refusal, Schema, TenantId,
-    Time, format,
+    Budget, Bytes, Caller, Context, Failure, Format, Outcome, Reason, Refusal, Schema, Sealed,
+    TenantId, Time, format,
 };
 use prost::Message;
 use serde_json::Value;
@@ -232,10 +232,9 @@ impl Trial<'_> {
 
     fn json(&self, name: &str, stored: &[u8]) -> Outcome<Value> {
         let view = &self.preview.frozen.view;
-        let opened = match PersonalFields::of(self.schema) {
-            Some(personal) => personal.open(view, self.tenant(), name, stored).map_err(refusal)?,
-            None => stored.into(),
-        };
+        let opener = Opener::with_fields(PersonalFields::of(self.schema), view, self.tenant());
+        let opened =
+            opener.open(Stored::Row(name), Sealed::from_stored(stored)).map_err(unreadable)?;
         Some((self.preview.format)(name, &opened)).filter(|json| !json.is_null()).ok_or_else(|| {
             rejected(format!("cannot show a {name}: JSON has no form for one of its values"))
         })

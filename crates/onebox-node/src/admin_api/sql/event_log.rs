@@ -4,7 +4,6 @@
 //! Invariant: a scan ends at the entry of the query's view. It fails at entries that this node
 //! lacks, unless an operator has given them up.
 
-use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::ops::{Range, RangeInclusive};
@@ -12,7 +11,7 @@ use std::ops::{Range, RangeInclusive};
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA};
 use onebox_service::personal::{Opener, Stored};
-use onebox_service::{Code, Outcome, Refusal, TenantId};
+use onebox_service::{Code, Outcome, Refusal, Sealed, TenantId};
 use onebox_sql::{Direction, Event, EventBatches, Events};
 use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
@@ -182,16 +181,20 @@ impl Reader<'_> {
                 })?;
             }
         }
-        for event in &mut events {
-            let clear = self.log.opener.open(Stored::Event(event.kind), &event.data);
-            if let Cow::Owned(clear) = clear.map_err(unreadable)? {
-                event.data = clear;
-            }
-        }
-        Ok((events, next))
+        let open = |(event, sealed): (Event, Sealed)| {
+            let clear = self.log.opener.open(Stored::Event(event.kind), sealed.borrowed());
+            Ok(Event { data: clear.map_err(unreadable)?.into_owned(), ..event })
+        };
+        Ok((events.into_iter().map(open).collect::<Outcome<_>>()?, next))
     }
 
-    fn decode(&self, keys: &Keys, entry: &[u8], events: &mut Vec<Event>) -> Result<(), String> {
+    /// Adds each event without its data, and the data as it is stored.
+    fn decode(
+        &self,
+        keys: &Keys,
+        entry: &[u8],
+        events: &mut Vec<(Event, Sealed)>,
+    ) -> Result<(), String> {
         let entry = decrypt_entry(keys, entry)?;
         let entry = Entry::decode(&entry)?;
         for record in entry.records() {
@@ -205,14 +208,19 @@ impl Reader<'_> {
                     ClientIds::request_prefix(self.stay.handle.partition, session, record.sequence)
                 }
             };
-            events.extend(record.private()?.events().map(|event| Event {
-                sequence: event.number,
-                time: entry.header.time,
-                kind: event.id,
-                data: event.data.to_vec(),
-                method: record.method.to_owned(),
-                caller: record.caller.to_owned(),
-                request: request.clone(),
+            events.extend(record.private()?.events().map(|event| {
+                (
+                    Event {
+                        sequence: event.number,
+                        time: entry.header.time,
+                        kind: event.id,
+                        data: Vec::new(),
+                        method: record.method.to_owned(),
+                        caller: record.caller.to_owned(),
+                        request: request.clone(),
+                    },
+                    event.data.to_vec(),
+                )
             }));
         }
         Ok(())

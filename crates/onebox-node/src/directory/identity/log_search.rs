@@ -106,7 +106,7 @@ impl<'l> Search<'l> {
         for record in entry.records() {
             let record = record.ok()?;
             if record.kind == RecordKind::ActivateVersion {
-                let version = record.private().ok()?.request.try_into().ok()?;
+                let version = record.private().ok()?.request.into_stored().try_into().ok()?;
                 self.is_active |= u32::from_be_bytes(version) >= self.version;
             }
             self.has_rows |= writes_rows(&record);

@@ -19,13 +19,13 @@ use onebox_service::message::{
     DeliveryRefused, MESSAGE_BYTES_MAX, MessageSent, OUTBOXES_MAX, Origin, Outbox, Receipt,
 };
 use onebox_service::mutant::mutant;
-use onebox_service::personal::{self, Sealer};
+use onebox_service::personal::{self, Opener, Sealer};
 use onebox_service::pushed::with_active;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use onebox_service::workflow::Wake;
 use onebox_service::{
-    Address, Caller, Code, Event, Fault, Format, MethodId, Reason, Refusal, TenantId,
+    Address, Caller, Code, Event, Fault, Format, MethodId, Reason, Refusal, Sealed, TenantId,
 };
 use prost::Message;
 
@@ -120,7 +120,7 @@ pub(crate) fn execute_delivery(
             entry.writer.rows_used += parallel.map_or(0, |it| u64::from(it.open_values));
             match response.receipts.iter().any(|it| personal::is_envelope(&it.response)) {
                 true => personal::enclose(&response.encode_to_vec(), &RESPONSES_OF_RECEIPTS),
-                false => response.encode_to_vec(),
+                false => Sealed::impersonal(response.encode_to_vec()),
             }
         }
         Err(CommandError::Fault(fault)) => return Err(fault),
@@ -130,19 +130,21 @@ pub(crate) fn execute_delivery(
         }
     };
     if log.changes.is_empty() {
-        let response = personal::open_stored(&entry.writer.state, tenant, stored)?;
+        let response = Opener::open_response(&entry.writer.state, tenant, stored)?;
         return Ok(ExecutionOutcome::NoEffect(Reply::NoChange(response)));
     }
     entry.writer.rows_used += log.changes.len() as u64;
+    // The rows have sealed payloads.
+    let request = log.encode_to_vec();
     let record = NewRecord {
         tenant,
-        request: &log.encode_to_vec(),
-        response: &stored,
+        request: Sealed::from_stored(&request),
+        response: stored.borrowed(),
         ..platform_record(RecordKind::Delivery, attempt)
     };
     entry.add_record(record, &RecordedEvents::default())?;
     replies.record(entry, scope)?;
-    let response = personal::open_stored(&entry.writer.state, tenant, stored)?;
+    let response = Opener::open_response(&entry.writer.state, tenant, stored)?;
     Ok(ExecutionOutcome::TookEffect(done(response, false)))
 }
 
@@ -251,8 +253,8 @@ fn receive(
             number,
             name: message.request.name(),
             // The row also has the persons of the values.
-            body: match personal::is_envelope(&row.request.value) {
-                true => &row.request.value,
+            body: match personal::is_envelope(row.request.value.as_stored()) {
+                true => row.request.value.as_stored(),
                 false => personal::without_header(&message.request.value),
             },
             has_reply: message.has_reply,
@@ -301,7 +303,7 @@ fn skipped(outbox: &Outbox, sent_at: u64) -> Refusal {
 fn execute_or_park(
     entry: &mut EntryContext<'_>,
     incoming: &Incoming<'_>,
-    row: &MessageSent,
+    row: &MessageSent<Sealed>,
     parking: &mut Parking,
 ) -> Result<Receipt, CommandError> {
     let result = if incoming.skip.is_none() && parking.precedes(row) {
@@ -440,8 +442,8 @@ pub(super) fn execute_incoming(
         caller: &caller.name,
         roles: &caller,
         method: method.map_or("", |method| entry.writer.service.schema().info(method).name),
-        request: &request.unwrap_or_default(),
-        response: &receipt.response,
+        request: request.as_ref().map(Sealed::borrowed).unwrap_or_default(),
+        response: Sealed::from_stored(&receipt.response),
         ..platform_record(RecordKind::Received, &entry.writer.without_session())
     };
     entry.add_record(record, &recorded)?;
@@ -455,17 +457,17 @@ fn logged_request<'i>(
     method: MethodId,
     sealer: Option<Box<Sealer>>,
     refusal: Option<&mut Refusal>,
-) -> Result<Cow<'i, [u8]>, Fault> {
+) -> Result<Sealed<Cow<'i, [u8]>>, Fault> {
     let state = &entry.writer.state;
     let (request, fields) = with_active(&*entry.writer.service, state, method, |it, method| {
         (it.redact_request(method, incoming.request(it.schema().name)), it.personal_fields())
     })?;
-    let Some(fields) = fields else { return Ok(request) };
+    let Some(fields) = fields else { return Ok(Sealed::impersonal(request)) };
     let mut sealer = sealer.unwrap_or_else(|| Box::new(Sealer::new(fields, incoming.tenant)));
     let sealed = sealer.seal_record(state, incoming.name, request)?;
     if let Some(refusal) = refusal {
         // A broken rule refuses the request before its feature has opened it.
-        sealer.open(state, &sealed)?;
+        sealer.note_stored(state, sealed.borrowed())?;
         refusal.message = sealer.scrub(&refusal.message);
     }
     Ok(sealed)
@@ -570,7 +572,9 @@ fn run_incoming(
             with_active(&*entry.writer.service, state, method, |service, method| {
                 let response = service.redact_response(method, &response).into_owned();
                 let Some(sealer) = &mut recorded.sealer else { return Ok(response) };
-                sealer.seal_work(state, service.schema().info(method).response, response)
+                sealer
+                    .seal_work(state, service.schema().info(method).response, response)
+                    .map(Sealed::into_stored)
             })?
         }
     }

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{MessageSent, Origin, Outbox};
 use onebox_service::workflow::Wake;
-use onebox_service::{Address, Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, format};
+use onebox_service::{
+    Address, Fault, Format, Keyspace, KeyspaceMut, Sealed, TenantId, Time, format,
+};
 
 use crate::limits::PARKED_MESSAGES_MAX;
 
@@ -19,7 +21,7 @@ pub(super) struct Parking {
     /// The runs that have a parked step.
     runs: BTreeSet<u64>,
     /// By their numbers in the own outbox.
-    added: Vec<(u64, MessageSent)>,
+    added: Vec<(u64, MessageSent<Sealed>)>,
 }
 
 impl Parking {
@@ -47,12 +49,12 @@ impl Parking {
     }
 
     /// Returns true if an earlier step of the message's run is parked.
-    pub(super) fn precedes(&self, message: &MessageSent) -> bool {
+    pub(super) fn precedes(&self, message: &MessageSent<Sealed>) -> bool {
         !self.runs.is_empty() && run_of(message).is_some_and(|run| self.runs.contains(&run))
     }
 
     /// Returns false if the message must keep its place.
-    pub(super) fn try_add(&mut self, number: u64, message: &MessageSent) -> bool {
+    pub(super) fn try_add(&mut self, number: u64, message: &MessageSent<Sealed>) -> bool {
         let run = run_of(message);
         let has_order = match message.origin() {
             Origin::Sent | Origin::Reply => run.is_none(),
@@ -87,6 +89,6 @@ impl Parking {
     }
 }
 
-fn run_of(message: &MessageSent) -> Option<u64> {
-    Some(Wake::of(&message.reply.as_ref()?.request.value)?.run)
+fn run_of(message: &MessageSent<Sealed>) -> Option<u64> {
+    Some(Wake::in_request(&message.reply.as_ref()?.request)?.run)
 }

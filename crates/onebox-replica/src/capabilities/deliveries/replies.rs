@@ -5,9 +5,9 @@
 
 use onebox_service::message::{MessageSent, Origin, Receipt};
 use onebox_service::outside_call::EndpointCalled;
-use onebox_service::personal::{PersonalFields, Sealer};
+use onebox_service::personal::{PersonalFields, Sealer, seal_reply};
 use onebox_service::workflow::{self, Wake};
-use onebox_service::{Address, Fault, Format, Keyspace, KeyspaceMut, TenantId, format};
+use onebox_service::{Address, Fault, Format, Keyspace, KeyspaceMut, Sealed, TenantId, format};
 use prost::Message;
 
 use super::Scope;
@@ -33,13 +33,10 @@ impl Replies {
         &self,
         space: &dyn Keyspace,
         (service, tenant): (&str, TenantId),
-        sent: (MessageSent, Option<&str>),
+        sent: (MessageSent<Sealed>, Option<&str>),
         receipt: &Receipt,
-    ) -> Result<Option<MessageSent>, Fault> {
-        match self.fields {
-            None => Ok(sent.0.into_reply(service, receipt)),
-            Some(fields) => Sealer::new(fields, tenant).seal_reply(space, service, sent, receipt),
-        }
+    ) -> Result<Option<MessageSent<Sealed>>, Fault> {
+        seal_reply(self.fields, space, (service, tenant), sent, receipt)
     }
 
     /// Returns the origin of the reply to an outside call.
@@ -47,7 +44,7 @@ impl Replies {
         &self,
         space: &dyn Keyspace,
         tenant: TenantId,
-        call: &EndpointCalled,
+        call: &EndpointCalled<Sealed>,
         receipt: &Receipt,
     ) -> Result<Origin, Fault> {
         let Some(fields) = self.fields else { return Ok(Origin::CallResult) };
@@ -61,12 +58,12 @@ impl Replies {
         &self,
         space: &dyn Keyspace,
         tenant: TenantId,
-        call: &EndpointCalled,
+        call: &EndpointCalled<Sealed>,
         error: &str,
     ) -> Result<String, Fault> {
         let Some(fields) = self.fields else { return Ok(error.to_owned()) };
         let mut sealer = Sealer::new(fields, tenant);
-        sealer.open(space, &call.request.value)?;
+        sealer.note_stored(space, call.request.value.borrowed())?;
         Ok(sealer.scrub_foreign(error))
     }
 
@@ -74,10 +71,10 @@ impl Replies {
         &mut self,
         space: &mut dyn KeyspaceMut,
         scope: Scope<'_>,
-        reply: MessageSent,
+        reply: MessageSent<Sealed>,
         origin: Origin,
     ) -> Result<(), Fault> {
-        let Some(wake) = Wake::of(&reply.request.value) else {
+        let Some(wake) = Wake::in_request(&reply.request) else {
             let origin = if format::active(space)? < Format::V5 { Origin::Sent } else { origin };
             return MessageSent { origin: origin.into(), ..reply }.enqueue(
                 space,
@@ -98,14 +95,15 @@ impl Replies {
         let now = entry.writer.open.time;
         for wake in self.wakes {
             let caller = Address::new(entry.writer.service.schema().name, tenant_name).caller();
-            let request = &wake.encode_to_vec();
+            // The result in the wake is sealed already.
+            let request = Sealed::from_stored(wake.encode_to_vec());
             let events = workflow::deliver_result(&entry.writer.state, tenant, now, wake)?;
             apply_platform_events(entry, tenant, &events)?;
             let record = NewRecord {
                 tenant,
                 caller: &caller.name,
                 roles: &caller,
-                request,
+                request: request.borrowed(),
                 ..platform_record(RecordKind::Received, &entry.writer.without_session())
             };
             entry.add_record(record, &events)?;

@@ -10,7 +10,7 @@ use onebox_service::function::services::Serving;
 use onebox_service::migration::Migration;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{
-    Fault, Format, Keyspace, Refusal, TenantId, Time, added_index, row_numbers, version,
+    Fault, Format, Keyspace, Refusal, Sealed, TenantId, Time, added_index, row_numbers, version,
 };
 use onebox_store::state::State;
 use prost::Message;
@@ -202,7 +202,8 @@ fn import_batch(
 ) -> Result<(), Fault> {
     batch.apply(entry, entry.place(tenant))?;
     let record = platform_record(Batch::KIND, &entry.writer.without_session());
-    let record = NewRecord { tenant, request: &batch.encode_to_vec(), ..record };
+    let rows = batch.encode_to_vec();
+    let record = NewRecord { tenant, request: Sealed::from_stored(&rows), ..record };
     entry.add_record(record, &RecordedEvents::default())
 }
 

@@ -246,7 +246,7 @@ fn fire(entry: &mut EntryContext<'_>, due: DueTimer) -> Result<FiredTimer, Fault
     let record = NewRecord {
         tenant,
         method,
-        request: timer.request.as_ref().map_or(&[][..], |request| &request.value),
+        request: timer.request.as_ref().map(|it| it.value.borrowed()).unwrap_or_default(),
         inputs: &inputs,
         ..platform_record(RecordKind::Timer, &entry.writer.without_session())
     };
@@ -295,13 +295,16 @@ fn slow_timer(
     let (schema, request) = (entry.writer.service.schema(), timer.request.as_ref()?);
     let name = schema.methods.iter().find(|method| method.request == request.name())?.name;
     // The reports of timers have the id of their tenant instead of its name.
-    let refusal =
-        match entry.writer.slow_requests.reply_to(&tenant.to_string(), name, &request.value)? {
-            Reply::Refused(Refusal { code, message, .. }) => {
-                Refusal::platform(code, format!("{}: {message}", timer::PARKED))
-            }
-            _ => Refusal::platform(Code::Unavailable, "another node still runs the request"),
-        };
+    let refusal = match entry.writer.slow_requests.reply_to(
+        &tenant.to_string(),
+        name,
+        request.value.as_stored(),
+    )? {
+        Reply::Refused(Refusal { code, message, .. }) => {
+            Refusal::platform(code, format!("{}: {message}", timer::PARKED))
+        }
+        _ => Refusal::platform(Code::Unavailable, "another node still runs the request"),
+    };
     Some((name, refusal))
 }
 
@@ -334,7 +337,7 @@ fn run_timer(
         budget: entry.writer.limits.budget,
         caller: &ANONYMOUS,
     };
-    entry.writer.running.begin(&tenant_name, name, &request.value, Some(id));
+    entry.writer.running.begin(&tenant_name, name, request.value.as_stored(), Some(id));
     let result = execute::fire(
         &*entry.writer.service,
         method,

@@ -25,7 +25,7 @@ fn is_stuck(row: &Timer) -> bool {
 fn problem(row: &Timer, tenant: &str) -> Problem {
     let request = row.request.clone().unwrap_or_default();
     let (state, advice) = match row.due {
-        0 if Wake::of(&request.value).is_some() => {
+        0 if Wake::in_request(&request).is_some() => {
             ("waits for an operator", "Correct the workflow, and retry:")
         }
         0 => ("waits for an operator", "Correct the cause, and retry, or use `timers cancel`:"),

@@ -39,7 +39,7 @@ impl StoredRequests {
             page.examined += 1;
             bytes += request.value.len();
             page.names
-                .extend(Wake::of(&request.value).is_none().then(|| request.name().to_owned()));
+                .extend(Wake::in_request(&request).is_none().then(|| request.name().to_owned()));
             ControlFlow::Continue(())
         })?;
         Ok(page)

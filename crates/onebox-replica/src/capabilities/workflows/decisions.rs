@@ -8,7 +8,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::{Run, RunState};
 use onebox_service::timer::{self, TimerId, TimerSet};
 use onebox_service::workflow::{Wake, WakeAction};
-use onebox_service::{Code, Event, Fault, Keyspace, TenantId, Time};
+use onebox_service::{Code, Event, Fault, Keyspace, Payload, TenantId, Time};
 use prost::Message;
 
 use super::{LISTED_RUNS_MAX, RunFilter, RunList, no_such_run};
@@ -65,7 +65,7 @@ impl Decision {
 ///
 /// # Errors
 /// The rest of a sentence that begins with the run.
-pub fn check_decision(run: &Run, action: WakeAction) -> Result<(), &'static str> {
+pub fn check_decision(run: &Run<impl Payload>, action: WakeAction) -> Result<(), &'static str> {
     use WakeAction::{Abandon, Cancel, Check, Continue, Expire, Retry, Skip};
     let is_parked = run.state() == RunState::Parked;
     Err(match action {
@@ -105,7 +105,7 @@ pub(super) fn retry_parked(
 fn has_other_decision(
     space: &dyn Keyspace,
     tenant: TenantId,
-    run: &Run,
+    run: &Run<impl Payload>,
     action: WakeAction,
 ) -> Result<bool, Fault> {
     for other in [WakeAction::Retry, WakeAction::Skip, WakeAction::Abandon] {
@@ -121,7 +121,7 @@ fn has_other_decision(
 fn wake(
     entry: &mut EntryContext<'_>,
     tenant: TenantId,
-    run: &Run,
+    run: &Run<impl Payload>,
     action: WakeAction,
 ) -> Result<(), Fault> {
     let event = Wake::timer(run, action, entry.writer.open.time);

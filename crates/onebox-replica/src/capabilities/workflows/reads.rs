@@ -6,9 +6,9 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::{Entry, OpenRun, Run, RunState};
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
 use onebox_service::message::{MessageSent, Outbox};
-use onebox_service::personal::{PersonalFields, Sealer, Unnamed, open_stored};
+use onebox_service::personal::{Opener, PersonalFields};
 use onebox_service::timer::TimerId;
-use onebox_service::{Address, Code, Fault, Keyspace, Refusal, TenantId};
+use onebox_service::{Address, Code, Fault, Keyspace, Refusal, Sealed, TenantId};
 use prost::Message;
 
 use crate::capabilities::moves::Residence;
@@ -168,7 +168,7 @@ impl RunFilter {
             let run = Run::get(space, tenant, &id)?.expect("an index entry has its run");
             (last, bytes) = (Some(id), bytes + run.encoded_len());
             if self.state.is_none_or(|state| state == run.state) {
-                runs.push(Run { response: Vec::new(), ..run });
+                runs.push(run.map(|_| Vec::new()));
             }
         }
         Ok(RunList { runs, next: last.filter(|_| has_more) })
@@ -208,18 +208,13 @@ impl Journal {
     /// The fault of reading a row.
     pub fn read(
         space: &dyn Keyspace,
-        (fields, unnamed): (Option<&'static PersonalFields>, Unnamed),
+        opener: &Opener<'_>,
         tenant: TenantId,
         id: u64,
     ) -> Result<Option<Journal>, Fault> {
-        let Some(mut run) = Run::get(space, tenant, &id)? else { return Ok(None) };
-        let mut entries = run.journal(space, tenant)?;
-        if let Some(fields) = fields {
-            Sealer::new(fields, tenant).hide_in_run(space, (&mut run, &mut entries), unnamed)?;
-        }
-        for data in entries.iter_mut().map(|entry| &mut entry.data).chain([&mut run.response]) {
-            *data = open_stored(space, tenant, std::mem::take(data))?;
-        }
+        let Some(run) = Run::get(space, tenant, &id)? else { return Ok(None) };
+        let journal = run.journal(space, tenant)?;
+        let (run, entries) = opener.open_run(run, journal)?;
         Ok(Some(Journal { tenant: directory::tenant_name(space, tenant)?, run, entries }))
     }
 }
@@ -264,7 +259,8 @@ impl JournalCursor {
             for id in unfinished(space, tenant, page.next.run)? {
                 if self.selects(space, tenant, id)? {
                     // A check runs the code on these journals.
-                    let journal = Journal::read(space, (fields, Unnamed::Show), tenant, id)?;
+                    let opener = Opener::with_fields(fields, space, tenant).for_service();
+                    let journal = Journal::read(space, &opener, tenant, id)?;
                     let journal = journal.expect("an index entry has its run");
                     bytes += journal.encoded_len();
                     page.journals.push(journal);
@@ -316,7 +312,7 @@ impl JournalCursor {
         space: &dyn Keyspace,
         tenant: TenantId,
         service: &str,
-    ) -> Result<Option<MessageSent>, Fault> {
+    ) -> Result<Option<MessageSent<Sealed>>, Fault> {
         let parked = Address::parked(service).to_string();
         for (name, last) in [(service, &mut self.own_message), (&parked, &mut self.parked_message)]
         {

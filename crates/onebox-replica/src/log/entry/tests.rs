@@ -7,7 +7,7 @@ use expect_test::expect;
 use onebox_service::keyspace::EachRow;
 use onebox_service::{
     Apply, BadRequest, Event, Fault, Keyspace, KeyspaceMut, MethodId, Outcome, Reader, Rows,
-    Schema, Service, Tx, execute,
+    Schema, Sealed, Service, Tx, execute,
 };
 use prost::Message as _;
 
@@ -367,8 +367,8 @@ fn encode(entry: &schema::Entry) -> Vec<u8> {
             method: name,
             first_event: record.first_event,
             rows_hash: decode_hash(&record.rows_hash).unwrap_or(0),
-            request: &private.request,
-            response: &private.response,
+            request: Sealed::from_stored(&private.request),
+            response: Sealed::from_stored(&private.response),
             idempotency_key: &private.idempotency_key,
             fingerprint: decode_hash(&private.fingerprint).unwrap_or(0),
             hash_key: HashKey::decode(&private.hash_key).ok(),
@@ -415,16 +415,16 @@ fn decode(bytes: &[u8]) -> Result<schema::Entry, String> {
         );
         let events = private
             .events()
-            .map(|event| schema::Event { id: event.id.0, data: event.data.to_vec() });
+            .map(|event| schema::Event { id: event.id.0, data: event.data.as_stored().to_vec() });
         let fingerprint = if private.idempotency_key.is_empty() {
             Vec::new()
         } else {
             private.fingerprint.to_le_bytes().to_vec()
         };
         let private = schema::Private {
-            request: private.request.to_vec(),
+            request: private.request.as_stored().to_vec(),
             events: events.collect(),
-            response: private.response.to_vec(),
+            response: private.response.as_stored().to_vec(),
             idempotency_key: private.idempotency_key.to_owned(),
             fingerprint,
             hash_key: private.hash_key.map_or_else(Vec::new, |key| key.as_bytes().to_vec()),
@@ -533,8 +533,8 @@ fn a_writer_can_be_reused() {
         method: "Set",
         first_event: 0,
         rows_hash: 0,
-        request: &[],
-        response: &[],
+        request: Sealed::default(),
+        response: Sealed::default(),
         idempotency_key: "",
         fingerprint: 0,
         hash_key: None,

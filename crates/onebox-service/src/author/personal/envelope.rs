@@ -12,7 +12,7 @@ use prost::Message;
 
 use super::encoding::{Edit, Value, fields, rewrite, take_field};
 use crate::person::{Opened, Persons, person_of};
-use crate::{Failure, Fault, Keyspace, TenantId};
+use crate::{Failure, Fault, Keyspace, Sealed, TenantId};
 
 /// The key of the field 19010.
 const PREFIX: [u8; 3] = [0x92, 0xA4, 0x09];
@@ -132,13 +132,13 @@ pub fn identity(bytes: &[u8]) -> Option<u64> {
 /// Returns the fingerprint of the whole request in a stored response, unless it is erased.
 ///
 /// # Errors
-/// As for [`open_stored`].
+/// A row cannot be read, or the node lacks the keyring.
 pub fn open_fingerprint(
     space: &dyn Keyspace,
     tenant: TenantId,
-    response: &[u8],
+    response: Sealed<&[u8]>,
 ) -> Result<Option<u128>, Fault> {
-    let Some(sealed) = Header::split(response).and_then(|it| it.0.fingerprint) else {
+    let Some(sealed) = Header::split(response.into_stored()).and_then(|it| it.0.fingerprint) else {
         return Ok(None);
     };
     let opened = sealed.open(&Persons::of(space, tenant)?, space)?;
@@ -172,15 +172,12 @@ pub fn blank(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Returns an envelope for a message that has envelopes in the fields at this path of numbers.
-pub fn enclose(message: &[u8], numbers: &[u32]) -> Vec<u8> {
-    Header { nested: numbers.to_vec(), ..Header::default() }.wrap(message)
+pub fn enclose(message: &[u8], numbers: &[u32]) -> Sealed {
+    Sealed::from_stored(Header { nested: numbers.to_vec(), ..Header::default() }.wrap(message))
 }
 
 /// Like [`open_stored`], without a copy of an ordinary message.
-///
-/// # Errors
-/// As for [`open_stored`].
-pub fn open_envelope<'b>(
+pub(crate) fn open_envelope<'b>(
     space: &dyn Keyspace,
     tenant: TenantId,
     bytes: &'b [u8],
@@ -189,11 +186,8 @@ pub fn open_envelope<'b>(
 }
 
 /// Returns the clear message of an envelope, or else the message itself.
-///
-/// # Errors
-/// A row cannot be read, or the node lacks the keyring.
 #[inline]
-pub fn open_stored(
+pub(crate) fn open_stored(
     space: &dyn Keyspace,
     tenant: TenantId,
     bytes: Vec<u8>,
@@ -208,10 +202,10 @@ fn opened(space: &dyn Keyspace, tenant: TenantId, bytes: &[u8]) -> Result<Option
     open_with_keys(&Persons::of(space, tenant)?, space, bytes)
 }
 
-/// Like [`open_stored`]. Returns `None` for an ordinary message.
+/// Opens an envelope with the keys of a checker. Returns `None` for an ordinary message.
 ///
 /// # Errors
-/// As for [`open_stored`].
+/// As for [`open_fingerprint`].
 pub fn open_with_keys(
     keys: &Persons,
     space: &dyn Keyspace,

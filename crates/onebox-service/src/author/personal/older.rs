@@ -24,10 +24,7 @@ impl Sealer {
     /// Returns a stored request, response or other body in the form that it would have if it had
     /// been sealed: as an envelope that lacks the values of erased persons. Borrows `stored` if it
     /// has no such values.
-    ///
-    /// # Errors
-    /// A row cannot be read.
-    pub fn hide_older<'b>(
+    pub(crate) fn hide_older<'b>(
         &mut self,
         space: &dyn Keyspace,
         name: &str,

@@ -17,7 +17,7 @@ use super::handles::{Handles, PLACEHOLDER};
 use super::legacy::{Guesses, STAND_IN, has_stand_in};
 use super::owners::{OMITTED, OWNERS_MAX, Owners};
 use crate::person::{self, MARK, Opened, Persons, SealError, erased_token, person_of};
-use crate::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, format, version};
+use crate::{Code, Failure, Fault, Format, Keyspace, Refusal, Sealed, TenantId, format, version};
 
 /// Bytes that the sealing of personal values adds to a request, a response or a message.
 pub const SEALING_BYTES_MAX: usize = 256 * 1024;
@@ -131,10 +131,11 @@ impl Sealer {
         space: &dyn Keyspace,
         name: &str,
         clear: Cow<'b, [u8]>,
-    ) -> Result<Cow<'b, [u8]>, Fault> {
+    ) -> Result<Sealed<Cow<'b, [u8]>>, Fault> {
         // A sign-up has no id yet. It belongs to the person that it has created.
         self.default_owner = self.subjects.first().filter(|_| self.subjects.len() == 1).cloned();
-        Ok(self.seal_or_omit(space, name, &clear, Purpose::Record)?.map_or(clear, Cow::Owned))
+        let envelope = self.seal_or_omit(space, name, &clear, Purpose::Record)?;
+        Ok(Sealed::from_stored(envelope.map_or(clear, Cow::Owned)))
     }
 
     /// Adds the fingerprint of the whole request to a stored response or refusal. It is sealed,
@@ -145,16 +146,17 @@ impl Sealer {
     pub fn add_fingerprint(
         mut self,
         space: &dyn Keyspace,
-        response: &[u8],
+        response: Sealed<&[u8]>,
         fingerprint: u128,
-    ) -> Result<Vec<u8>, Fault> {
+    ) -> Result<Sealed, Fault> {
         let owners = Vec::from_iter(self.owners.persons.iter().take(OWNERS_MAX).cloned());
         let sealed = unless_refused(self.seal_value(space, &fingerprint.to_le_bytes(), &owners))?;
         let Some(sealed) = sealed.filter(|it| !it.token.is_empty()) else {
             return Ok(response.to_vec());
         };
+        let response = response.into_stored();
         let (header, message) = Header::split(response).unwrap_or((Header::default(), response));
-        Ok(Header { fingerprint: Some(sealed), ..header }.wrap(message))
+        Ok(Sealed::from_stored(Header { fingerprint: Some(sealed), ..header }.wrap(message)))
     }
 
     /// Returns a message that a later request needs, as it is stored.
@@ -166,8 +168,9 @@ impl Sealer {
         space: &dyn Keyspace,
         name: &str,
         clear: Vec<u8>,
-    ) -> Result<Vec<u8>, Failure> {
-        Ok(self.seal_message(space, name, &clear, Purpose::Work)?.unwrap_or(clear))
+    ) -> Result<Sealed, Failure> {
+        let envelope = self.seal_message(space, name, &clear, Purpose::Work)?;
+        Ok(Sealed::from_stored(envelope.unwrap_or(clear)))
     }
 
     /// Like [`Sealer::seal_work`], for a message that can contain handles.
@@ -182,7 +185,7 @@ impl Sealer {
         self.subjects.extend(self.default_owner.clone());
         let sealed = self.seal_work(space, name, clear);
         self.default_owner = None;
-        sealed
+        sealed.map(Sealed::into_stored)
     }
 
     /// Returns a refusal as it is stored for retries. `encode` puts its text and its detail into
@@ -196,10 +199,11 @@ impl Sealer {
         mut refusal: Refusal,
         [text_field, detail_field]: [u32; 2],
         encode: impl FnOnce(Refusal) -> Vec<u8>,
-    ) -> Result<Vec<u8>, Fault> {
+    ) -> Result<Sealed, Fault> {
         let named = self.fields.own_person(refusal.kind, &refusal.detail);
         self.subjects.clear();
-        refusal.detail = self.seal_record(space, refusal.kind, refusal.detail.into())?.into_owned();
+        let detail = self.seal_record(space, refusal.kind, refusal.detail.into())?;
+        refusal.detail = detail.into_stored().into_owned();
         let mut text = SealedValue::default();
         if self.owners.is_quoted_in(refusal.message.as_bytes()) {
             let owners = match self.guesses.is_enabled {
@@ -211,20 +215,26 @@ impl Sealer {
             refusal.message = self.scrub(&refusal.message);
         }
         if text.token.is_empty() && !is_envelope(&refusal.detail) {
-            return Ok(encode(refusal));
+            return Ok(Sealed::impersonal(encode(refusal)));
         }
         let message = encode(refusal);
         let position = super::encoding::fields(&message).position(|it| it.0 == text_field);
         text.path.extend(position.map(|it| it as u32));
         let values = if text.token.is_empty() { Vec::new() } else { vec![text] };
-        Ok(Header { values, nested: vec![detail_field], ..Header::default() }.wrap(&message))
+        let header = Header { values, nested: vec![detail_field], ..Header::default() };
+        Ok(Sealed::from_stored(header.wrap(&message)))
     }
 
-    /// Returns the clear message of an envelope, or else the message itself.
+    /// Lets [`Sealer::scrub`] find the values of a stored message.
     ///
     /// # Errors
     /// As for [`Sealer::seal_record`].
-    pub fn open<'b>(
+    pub fn note_stored(&mut self, space: &dyn Keyspace, body: Sealed<&[u8]>) -> Result<(), Fault> {
+        self.open(space, body.into_stored()).map(drop)
+    }
+
+    /// Returns the clear message of an envelope, or else the message itself.
+    pub(crate) fn open<'b>(
         &mut self,
         space: &dyn Keyspace,
         bytes: &'b [u8],

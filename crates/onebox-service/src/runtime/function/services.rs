@@ -18,7 +18,8 @@ use crate::simulation_hooks::mutant::mutant;
 use crate::storage::row_numbers::{SERVING_MODULE, TENANT, UNSTORED_DATA};
 use crate::storage::{format, keyspace, version};
 use crate::{
-    Code, Event, EventId, Fault, Format, Keyspace, KeyspaceMut, Outcome, PersonErased, Refusal, Service, TenantId, Time,
+    Code, Event, EventId, Fault, Format, Keyspace, KeyspaceMut, Outcome, PersonErased, Refusal,
+    Service, TenantId, Time,
 };
 
 /// The tenants of one trial. Each request looks up all of them.

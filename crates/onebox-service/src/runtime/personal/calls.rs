@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use prost::Message;
 
-use super::{OWNERS_MAX, Sealer, identity, is_envelope, open_stored};
+use super::{OWNERS_MAX, PersonalFields, Sealer, identity, is_envelope, open_stored};
 use crate::author::personal::encoding;
 use crate::author::personal::envelope::Header;
 use crate::author::personal::sealer::{CallResult, Purpose};
@@ -17,7 +17,7 @@ use crate::platform::outside_call::{EndpointCalled, HttpCall, may_be_withdrawn};
 use crate::platform::personal_timers::identity_of;
 use crate::platform::timer::AnyRequest;
 use crate::runtime::workflow::Wake;
-use crate::{Failure, Fault, Keyspace, TenantId};
+use crate::{Failure, Fault, Keyspace, Sealed, TenantId};
 
 /// An erasure has removed values of an outside call, which therefore cannot be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,10 +29,7 @@ pub enum CallErased {
 }
 
 /// Restores the request and the HTTP request of a stored call.
-///
-/// # Errors
-/// A row cannot be read, or the node lacks the keyring.
-pub fn open_call(
+pub(super) fn open_call(
     space: &dyn Keyspace,
     tenant: TenantId,
     call: &mut EndpointCalled,
@@ -51,10 +48,7 @@ pub fn open_call(
 
 /// Returns the clear request of a message. It keeps its [`identity`], so that the destination
 /// recognizes a repetition after an erasure.
-///
-/// # Errors
-/// As for [`open_call`].
-pub fn open_for_destination(
+pub(super) fn open_for_destination(
     space: &dyn Keyspace,
     tenant: TenantId,
     request: AnyRequest,
@@ -65,13 +59,30 @@ pub fn open_for_destination(
     Ok(AnyRequest { type_url: request.type_url, value })
 }
 
+/// Like [`MessageSent::into_reply`], with a sealed result. `returns` is the full name of the response
+/// of an outside call.
+///
+/// # Errors
+/// A row cannot be read, or the node lacks the keyring.
+pub fn seal_reply(
+    fields: Option<&'static PersonalFields>,
+    space: &dyn Keyspace,
+    (service, tenant): (&str, TenantId),
+    (sent, returns): (MessageSent<Sealed>, Option<&str>),
+    receipt: &Receipt,
+) -> Result<Option<MessageSent<Sealed>>, Fault> {
+    let sent = sent.map(Sealed::into_stored);
+    let reply = match fields {
+        None => sent.into_reply(service, receipt),
+        Some(fields) => {
+            Sealer::new(fields, tenant).seal_reply(space, service, (sent, returns), receipt)?
+        }
+    };
+    Ok(reply.map(|reply| reply.map(Sealed::from_stored)))
+}
+
 impl Sealer {
-    /// Like [`MessageSent::into_reply`], with a sealed result. `returns` is the full name of the
-    /// response of an outside call.
-    ///
-    /// # Errors
-    /// As for [`open_call`].
-    pub fn seal_reply(
+    fn seal_reply(
         mut self,
         space: &dyn Keyspace,
         service: &str,
@@ -134,15 +145,15 @@ impl Sealer {
     /// Returns true if an erasure has withdrawn a call that may be for a living person.
     ///
     /// # Errors
-    /// As for [`open_call`].
+    /// As for [`seal_reply`].
     pub fn is_doubtful(
         &mut self,
         space: &dyn Keyspace,
-        call: &EndpointCalled,
+        call: &EndpointCalled<Sealed>,
         receipt: &Receipt,
     ) -> Result<bool, Fault> {
         Ok(may_be_withdrawn(&receipt.refusal)
-            && self.lacks_guessed_value(space, &call.request.value)?)
+            && self.lacks_guessed_value(space, call.request.value.as_stored())?)
     }
 
     /// Like [`Sealer::scrub`], for the error of a destination. Such a text can quote erased values,
@@ -245,7 +256,7 @@ impl Sealer {
         if is_envelope(&request.value) {
             return Ok(());
         }
-        let sealed = self.seal_work(space, request.name(), request.value.clone())?;
+        let sealed = self.seal_work(space, request.name(), request.value.clone())?.into_stored();
         if is_envelope(&sealed) || !result_owners.is_empty() {
             let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
             let identity = identity_of(self.fields, request);

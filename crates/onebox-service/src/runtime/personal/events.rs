@@ -13,17 +13,14 @@ use crate::platform::personal_timers;
 use crate::platform::timer::{
     AnyRequest, TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet,
 };
-use crate::{Event, EventId, Failure, Keyspace, PersonErased, TenantId, Tx, person};
+use crate::{Event, EventId, Failure, Keyspace, Payload, PersonErased, TenantId, Tx, person};
 
 /// Receives the full name of a message, which is empty if it is unknown, and the message.
 type EachMessage<'e> = dyn FnMut(&str, &mut Vec<u8>) -> Result<(), Failure> + 'e;
 
 impl PersonalFields {
     /// Like [`PersonalFields::open`], for an event of the schema or of the platform.
-    ///
-    /// # Errors
-    /// As for [`PersonalFields::open`].
-    pub fn open_event<'b>(
+    pub(super) fn open_event<'b>(
         &'static self,
         space: &dyn Keyspace,
         tenant: TenantId,
@@ -95,7 +92,7 @@ impl PersonalFields {
     }
 
     /// Returns the full name of the data of an entry, or an empty name.
-    pub(crate) fn type_of_entry(&self, workflow: &str, entry: &Entry) -> String {
+    pub(crate) fn type_of_entry<P: Payload>(&self, workflow: &str, entry: &Entry<P>) -> String {
         match entry.kind() {
             EntryKind::Start => workflow.to_owned(),
             EntryKind::Call => entry.name.clone(),

@@ -14,7 +14,7 @@ use crate::platform::journal::{Entry, EntryKind, Run};
 use crate::platform::outside_call::EndpointCalled;
 use crate::platform::timer::{AnyRequest, TimerId};
 use crate::runtime::workflow::Wake;
-use crate::{Event, EventId, Failure, Fault, Keyspace, TenantId};
+use crate::{Event, EventId, Failure, Fault, Keyspace, Payload, Sealed, TenantId};
 
 /// The reason why the destruction of a key leaves a stored value readable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +27,8 @@ pub enum Unprotected {
     WithoutPerson,
 }
 
-/// Like [`Sealer::hide_older`], for a waiting message or call. Returns true after a change.
+/// Removes the values of erased persons that a waiting message or call has from before their mark.
+/// Returns true after a change.
 ///
 /// # Errors
 /// A row cannot be read.
@@ -35,29 +36,26 @@ pub fn hide_in_request(
     fields: Option<&'static PersonalFields>,
     space: &dyn Keyspace,
     tenant: TenantId,
-    request: &mut AnyRequest,
+    request: &mut AnyRequest<Sealed>,
 ) -> Result<bool, Fault> {
-    let Some(fields) = fields.filter(|_| Wake::of(&request.value).is_none()) else {
+    let Some(fields) = fields.filter(|_| Wake::in_request(request).is_none()) else {
         return Ok(false);
     };
     let sealer = &mut Sealer::new(fields, tenant);
-    let hidden = sealer.hide_older(space, request.name(), &request.value, Unnamed::Show)?;
+    let stored = request.value.as_stored();
+    let hidden = sealer.hide_older(space, request.name(), stored, Unnamed::Show)?;
     let Cow::Owned(mut hidden) = hidden else { return Ok(false) };
     // The destination recognizes a repetition by this number.
-    if let Some((header, message)) = Header::split(&hidden).filter(|_| !is_envelope(&request.value))
-    {
+    if let Some((header, message)) = Header::split(&hidden).filter(|_| !is_envelope(stored)) {
         hidden = Header { identity: TimerId::of(request).0 as u64, ..header }.wrap(message);
     }
-    request.value = hidden;
+    request.value = Sealed::from_stored(hidden);
     Ok(true)
 }
 
 impl Sealer {
     /// Like [`Sealer::hide_older`], for a run and its journal.
-    ///
-    /// # Errors
-    /// A row cannot be read.
-    pub fn hide_in_run(
+    pub(super) fn hide_in_run(
         &mut self,
         space: &dyn Keyspace,
         (run, entries): (&mut Run, &mut [Entry]),
@@ -100,18 +98,19 @@ impl Sealer {
         Ok(())
     }
 
-    /// Like [`Sealer::hide_older`], for an event of the platform that an operator reads.
+    /// Like [`Sealer::hide_older`], for an event of the platform.
     pub(super) fn hide_in_event<'b>(
         &mut self,
         space: &dyn Keyspace,
         id: EventId,
         stored: &'b [u8],
+        unnamed: Unnamed,
     ) -> Result<Cow<'b, [u8]>, Failure> {
         let fields = self.fields;
         let mut is_changed = false;
         let edited = fields.edit_messages(id, stored, &mut |name, message| {
             if Wake::of(message).is_none()
-                && let Cow::Owned(hidden) = self.hide_older(space, name, message, Unnamed::Hide)?
+                && let Cow::Owned(hidden) = self.hide_older(space, name, message, unnamed)?
             {
                 (*message, is_changed) = (hidden, true);
             }
@@ -120,7 +119,7 @@ impl Sealer {
         if !is_changed {
             return Ok(Cow::Borrowed(stored));
         }
-        let call = (id == EndpointCalled::ID).then(|| EndpointCalled::decode(&edited[..]).ok());
+        let call = (id == EndpointCalled::ID).then(|| <EndpointCalled>::decode(&edited[..]).ok());
         let Some(mut call) = call.flatten() else { return Ok(edited) };
         // The HTTP request repeats the values.
         (call.http.path, call.http.body, call.http.headers) = Default::default();
@@ -133,10 +132,14 @@ impl Sealer {
 
 impl PersonalFields {
     /// Returns the full name of the data of each entry, or an empty name.
-    pub fn types_in_journal(&self, workflow: &str, entries: &[Entry]) -> Vec<String> {
+    pub fn types_in_journal<P: Payload>(
+        &self,
+        workflow: &str,
+        entries: &[Entry<P>],
+    ) -> Vec<String> {
         let calls = entries.iter().filter(|it| it.kind() == EntryKind::Call);
         let calls = BTreeMap::from_iter(calls.map(|it| (it.number, &it.name[..])));
-        let type_of = |entry: &Entry| match calls.get(&entry.step) {
+        let type_of = |entry: &Entry<P>| match calls.get(&entry.step) {
             Some(call) if entry.kind() == EntryKind::Result && entry.refusal.is_empty() => {
                 self.result_name(call).to_owned()
             }
@@ -147,7 +150,7 @@ impl PersonalFields {
     }
 
     /// Returns the full name of the result of a run, or an empty name.
-    pub fn type_of_result(&self, run: &Run) -> &str {
+    pub fn type_of_result<P: Payload>(&self, run: &Run<P>) -> &str {
         self.output_name(&run.workflow)
     }
 

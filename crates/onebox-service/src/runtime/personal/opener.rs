@@ -1,4 +1,5 @@
-//! Opens stored data on its way out of onebox: to subscribers, administrators, mirrors and exports.
+//! Opens [`Sealed`] data on its way out of onebox: to callers, destinations, subscribers,
+//! administrators, mirrors and exports.
 //!
 //! Invariant: the keyspace is that of the partition that serves the tenant now. Only this partition
 //! has all erasures, also for the events from before a move.
@@ -8,12 +9,17 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use super::calls::{self, CallErased};
 use super::{
-    PersonalFields, Sealer, Unnamed, Unprotected, active_fields, is_envelope, open_envelope,
+    PersonalFields, Sealer, Unnamed, Unprotected, active_fields, hide_in_request, is_envelope,
+    open_envelope, open_stored,
 };
 use crate::keyspace::{self, EachRow};
 use crate::person::{MARK, PersonKeys, erased_by_key, is_sealed};
-use crate::{Bytes, EventId, Failure, Fault, FaultKind, Keyspace, Service, TenantId};
+use crate::platform::journal::{Entry, Run};
+use crate::platform::outside_call::EndpointCalled;
+use crate::platform::timer::AnyRequest;
+use crate::{Bytes, EventId, Failure, Fault, FaultKind, Keyspace, Sealed, Service, TenantId};
 
 /// Opens the data of one tenant. Erased values are empty. As a [`Keyspace`], it has the rows of the
 /// tenant's tables in clear text; the keys of indexes keep their tokens.
@@ -22,6 +28,7 @@ pub struct Opener<'s> {
     tenant: TenantId,
     /// `None` for a service without personal fields.
     sealer: Option<RefCell<Sealer>>,
+    unnamed: Unnamed,
 }
 
 /// The type of a stored message.
@@ -61,7 +68,34 @@ impl<'s> Opener<'s> {
         space: &'s dyn Keyspace,
         tenant: TenantId,
     ) -> Opener<'s> {
-        Opener { space, tenant, sealer: fields.map(|it| RefCell::new(Sealer::new(it, tenant))) }
+        let sealer = fields.map(|it| RefCell::new(Sealer::new(it, tenant)));
+        Opener { space, tenant, sealer, unnamed: Unnamed::Hide }
+    }
+
+    /// Opens a response without a schema, so it hides no value from before a mark.
+    #[inline]
+    pub fn open_response(
+        space: &dyn Keyspace,
+        tenant: TenantId,
+        response: Sealed,
+    ) -> Result<Vec<u8>, Fault> {
+        open_stored(space, tenant, response.into_stored())
+    }
+
+    /// Opens for the code of the service or for a caller. These keep a value from before its mark whose
+    /// message names no person.
+    #[must_use]
+    pub fn for_service(self) -> Opener<'s> {
+        Opener { unnamed: Unnamed::Show, ..self }
+    }
+
+    /// Returns true if a body lacks a value, because it is erased or was not stored.
+    pub fn lacks_values(&self, name: &str, body: Sealed<&[u8]>) -> Result<bool, Fault> {
+        let Some(fields) = self.fields() else { return Ok(false) };
+        let mut sealer = Sealer::new(fields, self.tenant);
+        let hidden = sealer.hide_older(self.space, name, body.into_stored(), self.unnamed)?;
+        sealer.open(self.space, &hidden)?;
+        Ok(sealer.has_missed_values())
     }
 
     /// Returns `None` for a service without personal fields.
@@ -70,25 +104,69 @@ impl<'s> Opener<'s> {
     }
 
     /// Returns a message in clear text.
-    pub fn open<'b>(&self, kind: Stored<'_>, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Fault> {
-        self.open_in(self.space, kind, bytes)
+    pub fn open<'b>(
+        &self,
+        kind: Stored<'_>,
+        sealed: Sealed<&'b [u8]>,
+    ) -> Result<Cow<'b, [u8]>, Fault> {
+        self.open_in(self.space, kind, sealed.into_stored())
+    }
+
+    /// Returns the request of a message for its destination.
+    pub fn open_message(&self, mut request: AnyRequest<Sealed>) -> Result<AnyRequest, Fault> {
+        hide_in_request(self.fields(), self.space, self.tenant, &mut request)?;
+        calls::open_for_destination(self.space, self.tenant, request.map(Sealed::into_stored))
+    }
+
+    /// Returns a call with its HTTP request, unless an erasure has removed one of its values.
+    pub fn open_call(
+        &self,
+        mut call: EndpointCalled<Sealed>,
+    ) -> Result<Result<EndpointCalled, CallErased>, Fault> {
+        let is_hidden = hide_in_request(self.fields(), self.space, self.tenant, &mut call.request)?;
+        let mut call = call.map(Sealed::into_stored);
+        let erased = calls::open_call(self.space, self.tenant, &mut call)?;
+        let reply = &mut call.reply.request.value;
+        *reply = open_stored(self.space, self.tenant, std::mem::take(reply))?;
+        Ok(erased.or(is_hidden.then_some(CallErased::WhileWaiting)).map_or(Ok(call), Err))
+    }
+
+    /// Returns a run and its journal in clear text.
+    pub fn open_run(
+        &self,
+        run: Run<Sealed>,
+        journal: Vec<Entry<Sealed>>,
+    ) -> Result<(Run, Vec<Entry>), Fault> {
+        let mut run = run.map(Sealed::into_stored);
+        let mut entries = Vec::from_iter(journal.into_iter().map(|it| it.map(Sealed::into_stored)));
+        if let Some(sealer) = &self.sealer {
+            sealer.borrow_mut().hide_in_run(self.space, (&mut run, &mut entries), self.unnamed)?;
+        }
+        for data in entries.iter_mut().map(|entry| &mut entry.data).chain([&mut run.response]) {
+            *data = open_stored(self.space, self.tenant, std::mem::take(data))?;
+        }
+        Ok((run, entries))
     }
 
     /// Like [`Opener::open`]. Also returns the persons whose erasure would change the result.
     pub fn open_with_persons(
         &self,
         kind: Stored<'_>,
-        bytes: &[u8],
+        sealed: Sealed<&[u8]>,
     ) -> Result<(Vec<u8>, Vec<String>), Fault> {
         let erasures = Erasures::new(self.space, &|_| false);
-        let clear = self.open_in(&erasures, kind, bytes)?.into_owned();
+        let clear = self.open_in(&erasures, kind, sealed.into_stored())?.into_owned();
         let shown = erasures.checked.into_inner().into_iter().filter(|(_, is_erased)| !is_erased);
         Ok((clear, shown.map(|(person, _)| person).collect()))
     }
 
     /// Returns a message as if all persons were erased.
-    pub fn blank<'b>(&self, kind: Stored<'_>, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Fault> {
-        self.open_in(&Erasures::new(self.space, &|_| true), kind, bytes)
+    pub fn blank<'b>(
+        &self,
+        kind: Stored<'_>,
+        sealed: Sealed<&'b [u8]>,
+    ) -> Result<Cow<'b, [u8]>, Fault> {
+        self.open_in(&Erasures::new(self.space, &|_| true), kind, sealed.into_stored())
     }
 
     /// Returns a message without the personal values of other persons, if it names this person or
@@ -97,8 +175,9 @@ impl<'s> Opener<'s> {
         &self,
         person: &str,
         kind: Stored<'_>,
-        bytes: &[u8],
+        sealed: Sealed<&[u8]>,
     ) -> Result<Option<Vec<u8>>, Fault> {
+        let bytes = sealed.into_stored();
         let Some(fields) = self.fields() else { return Ok(None) };
         let name = match kind {
             Stored::Event(id) => fields.event_name(id).unwrap_or_default(),
@@ -124,13 +203,18 @@ impl<'s> Opener<'s> {
         &self,
         person: &str,
         kind: Stored<'_>,
-        bytes: &[u8],
+        sealed: Sealed<&[u8]>,
         each: &mut dyn FnMut(&str, Unprotected),
     ) -> Result<(), Fault> {
         let Some(sealer) = &self.sealer else { return Ok(()) };
         let sealer = &mut *sealer.borrow_mut();
         let fields = sealer.fields;
-        fields.find_unprotected((sealer.keys(self.space)?, person), kind, bytes, each);
+        fields.find_unprotected(
+            (sealer.keys(self.space)?, person),
+            kind,
+            sealed.into_stored(),
+            each,
+        );
         Ok(())
     }
 
@@ -140,16 +224,22 @@ impl<'s> Opener<'s> {
         kind: Stored<'_>,
         bytes: &'b [u8],
     ) -> Result<Cow<'b, [u8]>, Fault> {
-        let Some(sealer) = &self.sealer else { return Ok(Cow::Borrowed(bytes)) };
+        let Some(sealer) = &self.sealer else {
+            // A version with marks may have stored an envelope.
+            return match kind {
+                Stored::Body(_) => open_envelope(space, self.tenant, bytes).map_err(fault_of),
+                Stored::Event(_) | Stored::Row(_) => Ok(Cow::Borrowed(bytes)),
+            };
+        };
         let sealer = &mut *sealer.borrow_mut();
         let fields = sealer.fields;
         let hidden = match kind {
             Stored::Row(name) => return sealer.open_fields(space, name, bytes, false),
             Stored::Event(id) => match fields.event_name(id) {
                 Some(name) => return sealer.open_fields(space, name, bytes, false),
-                None => sealer.hide_in_event(space, id, bytes).map_err(fault_of)?,
+                None => sealer.hide_in_event(space, id, bytes, self.unnamed).map_err(fault_of)?,
             },
-            Stored::Body(name) => sealer.hide_older(space, name, bytes, Unnamed::Hide)?,
+            Stored::Body(name) => sealer.hide_older(space, name, bytes, self.unnamed)?,
         };
         if matches!(hidden, Cow::Borrowed(_)) && !may_be_sealed(bytes) {
             return Ok(hidden);
@@ -164,7 +254,7 @@ impl<'s> Opener<'s> {
     fn open_value<'v>(&self, key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, Fault> {
         let key = keyspace::split(key).filter(|key| key.tenant == self.tenant && key.index == 0);
         match key.and_then(|key| self.fields()?.row_name(key.table)) {
-            Some(name) => self.open(Stored::Row(name), value),
+            Some(name) => self.open_in(self.space, Stored::Row(name), value),
             None => Ok(Cow::Borrowed(value)),
         }
     }

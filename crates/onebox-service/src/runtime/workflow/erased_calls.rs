@@ -16,7 +16,7 @@ use crate::author::personal::envelope::Header;
 use crate::author::personal::legacy::named_in;
 use crate::author::personal::sealer::Sealer;
 use crate::platform::journal::{Entry, EntryKind, Run};
-use crate::{Fault, Keyspace, Reason};
+use crate::{Fault, Keyspace, Reason, Sealed};
 
 /// Ends the execution if the function has failed with the error of such a call.
 pub(super) fn check(flow: &Flow<'_>, error: &FlowError) {
@@ -53,7 +53,8 @@ fn harmful_call(
     let fields = sealer.fields;
     let mut erased = BTreeSet::new();
     let (mut has_living, mut is_own, mut found) = (false, false, None);
-    let journal = run.journal(space, sealer.tenant)?;
+    let journal = run.journal(space, sealer.tenant)?.into_iter();
+    let journal = Vec::from_iter(journal.map(|entry| entry.map(Sealed::into_stored)));
     for entry in &journal {
         let (header, message) =
             Header::split(&entry.data).unwrap_or((Header::default(), &entry.data));

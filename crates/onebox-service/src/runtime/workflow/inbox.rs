@@ -26,7 +26,7 @@ pub fn deliver_result(
 ) -> Result<RecordedEvents, Fault> {
     let mut events = RecordedEvents::default();
     let run = Run::get(space, tenant, &wake.run)?;
-    let Some(run) = run.filter(|run| !run.has_ended() && wake.step >= run.first) else {
+    let Some(run) = run.and_then(Run::unless_ended).filter(|run| wake.step >= run.first) else {
         return Ok(events);
     };
     let mut advanced = WorkflowAdvanced::of(run);

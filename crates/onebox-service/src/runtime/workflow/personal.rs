@@ -16,9 +16,9 @@ use crate::author::personal::envelope::{Header, is_envelope, open_stored};
 use crate::author::personal::fields::PersonalFields;
 use crate::author::personal::older::Unnamed;
 use crate::person::person_of;
-use crate::platform::journal::{Entry, EntryKind, Run};
+use crate::platform::journal::{Entry, EntryKind, Run, WorkflowAdvanced};
 use crate::values::failure::or_abort;
-use crate::{Format, Read, Tx, format};
+use crate::{Format, Read, Sealed, Tx, format};
 
 /// The facts about sealed calls that a replay needs.
 #[derive(Default)]
@@ -31,14 +31,20 @@ pub(super) struct SealedCalls {
 }
 
 impl SealedCalls {
-    /// Replaces the data of each entry by the form that the function sees. The entries from the
-    /// position `stored` on are new, and can be clear.
+    /// Returns the stored entries, and then those of the event, in the form that the function sees.
     pub(super) fn open(
         tx: &Tx<'_>,
-        run: &Run,
-        entries: &mut [Entry],
-        stored: usize,
-    ) -> SealedCalls {
+        event: &WorkflowAdvanced,
+        stored: Vec<Entry<Sealed>>,
+    ) -> (SealedCalls, Vec<Entry>) {
+        let count = stored.len();
+        let stored = stored.into_iter().map(|entry| entry.map(Sealed::into_stored));
+        let mut entries = Vec::from_iter(stored.chain(event.entries.iter().cloned()));
+        (SealedCalls::open_in_place(tx, &event.run, &mut entries, count), entries)
+    }
+
+    /// The entries from the position `stored` on are new, and can be clear.
+    fn open_in_place(tx: &Tx<'_>, run: &Run, entries: &mut [Entry], stored: usize) -> SealedCalls {
         let sealed = entries.iter().filter(|it| it.kind() == EntryKind::Call);
         let headers = sealed.filter_map(|it| Some((it.number, Header::split(&it.data)?.0)));
         let mut calls = SealedCalls { headers: headers.collect(), ..SealedCalls::default() };
@@ -54,7 +60,7 @@ impl SealedCalls {
                 let mut data = std::mem::take(&mut entry.data);
                 if position >= stored {
                     let name = sealer.fields.type_of_entry(&run.workflow, entry);
-                    data = sealer.seal_work(space, &name, data)?;
+                    data = sealer.seal_work(space, &name, data)?.into_stored();
                 }
                 entry.data = sealer.handles.hand_out(data);
             }

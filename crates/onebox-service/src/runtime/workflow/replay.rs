@@ -15,7 +15,7 @@ use crate::platform::journal::{
     Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Room, RunState, WorkflowAdvanced,
 };
 use crate::values::failure::Abort;
-use crate::{Code, Refusal, Time, Tx};
+use crate::{Code, Refusal, Sealed, Time, Tx};
 
 pub(super) struct Replay {
     /// The run, and the entries that are not stored yet.
@@ -32,15 +32,20 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    pub(super) fn new(tx: &Tx<'_>, event: WorkflowAdvanced, mut stored: Vec<Entry>) -> Replay {
+    pub(super) fn new(
+        tx: &Tx<'_>,
+        event: WorkflowAdvanced,
+        mut stored: Vec<Entry<Sealed>>,
+    ) -> Replay {
         let lookups = Rc::<RefCell<Lookups>>::default();
         for entry in stored.extract_if(.., |entry| entry.kind() == EntryKind::Lookups) {
-            lookups.borrow_mut().add_stored(&entry.data).expect("the rows of workflows are valid");
+            lookups
+                .borrow_mut()
+                .add_stored(entry.data.as_stored())
+                .expect("the rows of workflows are valid");
         }
-        let count = stored.len();
-        stored.extend(event.entries.iter().cloned());
-        let sealed = SealedCalls::open(tx, &event.run, &mut stored, count);
-        let (inputs, steps) = stored.into_iter().partition(Entry::is_input);
+        let (sealed, entries) = SealedCalls::open(tx, &event, stored);
+        let (inputs, steps) = entries.into_iter().partition(Entry::is_input);
         Replay { event, inputs, steps, received: 0, draws: Draws::default(), lookups, sealed }
     }
 

@@ -15,16 +15,16 @@ use super::step::data_of;
 use super::wake::{Wake, WakeAction};
 use super::{Workflow, WorkflowMethod, driver, inbox, uncertain_keys};
 use crate::author::context::{RecordedEvents, unlimited};
-use crate::author::personal::envelope::open_stored;
 use crate::platform::journal::{
     Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
 };
 use crate::platform::timer::TimerSet;
+use crate::runtime::personal::Opener;
 use crate::runtime::prefetch::{Empty, Overlay};
 use crate::runtime::{execute, nested};
 use crate::values::failure::{Abort, guarded, or_abort};
 use crate::{
-    Apply, Code, Failure, Format, Outcome, Read, Reader, Reason, Refusal, Request, Service,
+    Apply, Code, Failure, Format, Outcome, Read, Reader, Reason, Refusal, Request, Sealed, Service,
     TenantId, Time, Tx, format,
 };
 
@@ -179,7 +179,7 @@ fn open_run(tx: &mut Tx<'_>, wake: &Wake) -> Option<Run> {
     if run.has_ended() && wake.action() == WakeAction::Expire {
         tx.record(WorkflowExpired { run: run.id });
     }
-    Some(run).filter(|run| !run.has_ended())
+    run.unless_ended()
 }
 
 /// Stores the input of a run whose function cannot continue.
@@ -255,18 +255,14 @@ pub fn get_run<W: WorkflowMethod>(reader: &Reader<'_>, id: u64) -> Outcome<W::Re
 /// As for [`get_run`].
 pub fn visible_run(reader: &Reader<'_>, (method, request): (&str, &str), id: u64) -> Outcome<Run> {
     let caller = reader.caller();
-    let is_visible = |run: &Run| {
+    let is_visible = |run: &Run<Sealed>| {
         let is_own = !caller.name.is_empty() && run.caller == caller.name;
         run.workflow == request && (is_own || caller.has_role("admin"))
     };
-    let opened = |mut run: Run| {
-        if let Some(personal) = &reader.access().personal {
-            let sealer = &mut *personal.sealer.borrow_mut();
-            let show = crate::personal::Unnamed::Show;
-            or_abort(sealer.hide_in_run(reader.keyspace(), (&mut run, &mut []), show));
-        }
-        run.response = or_abort(open_stored(reader.keyspace(), reader.tenant(), run.response));
-        run
+    let opened = |run| {
+        let fields = reader.access().personal.as_ref().map(|it| it.sealer.borrow().fields);
+        let opener = Opener::with_fields(fields, reader.keyspace(), reader.tenant()).for_service();
+        or_abort(opener.open_run(run, Vec::new())).0
     };
     find_run(reader, id).filter(is_visible).map(opened).ok_or_else(|| {
         let message = format!("{method} has no run {id} of this caller; it may have expired");
@@ -312,7 +308,7 @@ impl Tx<'_> {
     }
 
     pub(super) fn pass_signal(&mut self, run: u64, signal: Entry) -> bool {
-        let Some(run) = find_run(self, run).filter(|run| !run.has_ended()) else { return false };
+        let Some(run) = find_run(self, run).and_then(Run::unless_ended) else { return false };
         let mut advanced = WorkflowAdvanced::of(run);
         inbox::append(self, &mut advanced, signal);
         if advanced.run.exceeds(Room::Signals) {
@@ -331,7 +327,7 @@ impl Tx<'_> {
     /// Cancels a run, unless an earlier input ends it. Its compensations then run.
     /// Returns false if the run has ended or does not exist.
     pub fn cancel_workflow(&mut self, run: u64) -> bool {
-        let Some(run) = find_run(self, run).filter(|run| !run.has_ended()) else { return false };
+        let Some(run) = find_run(self, run).and_then(Run::unless_ended) else { return false };
         self.record(Wake::timer(&run, WakeAction::Cancel, self.now()));
         true
     }

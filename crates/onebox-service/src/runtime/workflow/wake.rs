@@ -6,10 +6,10 @@
 
 use prost::{Enumeration, Message};
 
-use crate::Time;
 use crate::platform::journal::{Entry, EntryKind, Run};
 use crate::platform::message::ReplyTemplate;
 use crate::platform::timer::{AnyRequest, TimerSet};
+use crate::{Payload, Time};
 
 /// The key of the field `run`, with which each wake begins.
 const PREFIX: [u8; 3] = [0xC0, 0xA3, 0x09];
@@ -69,9 +69,15 @@ impl Wake {
         request.starts_with(&PREFIX).then(|| Wake::decode(request).ok())?
     }
 
+    /// Like [`Wake::of`], also for a stored request.
+    #[must_use]
+    pub fn in_request<P: Payload>(request: &AnyRequest<P>) -> Option<Wake> {
+        Wake::of(request.value.content())
+    }
+
     /// Returns the event that wakes a run at a time.
     #[must_use]
-    pub fn timer(run: &Run, action: WakeAction, at: Time) -> TimerSet {
+    pub fn timer<P: Payload>(run: &Run<P>, action: WakeAction, at: Time) -> TimerSet {
         let request = Some(Wake::request(run, action, 0));
         TimerSet { at: Some(at.into()), request, ..TimerSet::default() }
     }
@@ -96,7 +102,7 @@ impl Wake {
         Entry { step, data, refusal, reason, ..Entry::new(kind, "") }
     }
 
-    pub(super) fn request(run: &Run, action: WakeAction, step: u64) -> AnyRequest {
+    pub(super) fn request<P: Payload>(run: &Run<P>, action: WakeAction, step: u64) -> AnyRequest {
         let wake = Wake { run: run.id, action: action.into(), step, ..Wake::default() };
         AnyRequest::new(&run.workflow, wake.encode_to_vec())
     }

@@ -14,7 +14,7 @@ use onebox_service::outside_call::EndpointCalled;
 use onebox_service::workflow::{self, Flow, FlowResult, Wake, WakeAction, Workflow};
 use onebox_service::{
     Apply, BadRequest, Convert, Event, EventId, Format, Lifetime, MethodId, NewRows, Outcome, Read,
-    Reader, Row, Rows, Schema, Service, Spec, Table, TenantId, Time, Tx, format,
+    Reader, Row, Rows, Schema, Sealed, Service, Spec, Table, TenantId, Time, Tx, format,
 };
 use prost::Message;
 
@@ -215,7 +215,7 @@ impl Tenant {
     }
 
     fn run(&self) -> Run {
-        Run::get(&self.rows, TENANT, &1).unwrap().unwrap()
+        Run::get(&self.rows, TENANT, &1).unwrap().unwrap().map(Sealed::into_stored)
     }
 
     fn reply(&mut self) {

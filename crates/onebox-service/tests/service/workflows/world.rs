@@ -6,8 +6,8 @@ use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::timer::{self, Timer, TimerId};
 use onebox_service::workflow::{self, Wake, WakeAction, Workflow, WorkflowMethod};
 use onebox_service::{
-    Context, Event, Failure, Format, Method, MethodId, Outcome, Request, Sendable, TenantId, Time,
-    Tx, format,
+    Context, Event, Failure, Format, Method, MethodId, Outcome, Request, Sealed, Sendable,
+    TenantId, Time, Tx, format,
 };
 use prost::Message;
 
@@ -110,7 +110,7 @@ impl World {
 
     pub(super) fn fire_next_timer(&mut self) {
         let timer = self.timers().into_iter().min_by_key(|timer| timer.due).unwrap();
-        let wake = Wake::of(&timer.request.as_ref().unwrap().value).unwrap();
+        let wake = Wake::in_request(timer.request.as_ref().unwrap()).unwrap();
         self.request(move |tx| tx.record(timer.fired(Time(0)).unwrap())).unwrap();
         self.wake(wake).unwrap();
     }
@@ -133,7 +133,7 @@ impl World {
     }
 
     pub(super) fn run(&self) -> Option<Run> {
-        Run::get(&self.rows, TENANT, &1).unwrap()
+        Some(Run::get(&self.rows, TENANT, &1).unwrap()?.map(Sealed::into_stored))
     }
 
     pub(super) fn wake(&mut self, wake: Wake) -> Result<(), Failure> {

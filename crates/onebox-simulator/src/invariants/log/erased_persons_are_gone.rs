@@ -58,7 +58,7 @@ impl ErasedPersons {
 pub(crate) fn erased_by(record: &Record<'_>, private: &Private<'_>) -> Vec<String> {
     let by_operator = (record.kind == RecordKind::ErasePerson).then_some(private.request);
     let by_feature = private.events().filter(|it| it.id == PersonErased::ID).map(|it| it.data);
-    let decoded = by_feature.chain(by_operator).map(PersonErased::decode);
+    let decoded = by_feature.chain(by_operator).map(|it| PersonErased::decode(it.into_stored()));
     decoded.map(|it| it.expect("a replica has applied the record").person).collect()
 }
 

@@ -45,7 +45,8 @@ impl Formats {
         let violated = |what: String| Err((NAME, format!("entry {index} {what}")));
         for record in entry.records().map_while(Result::ok) {
             if record.kind == RecordKind::ActivateFormat {
-                match record.private().ok().and_then(|it| Format::decode(it.request)) {
+                match record.private().ok().and_then(|it| Format::decode(it.request.into_stored()))
+                {
                     Some(format) if format <= self.allowed => self.active = format,
                     format => return violated(format!("activates {format:?} during the upgrade")),
                 }

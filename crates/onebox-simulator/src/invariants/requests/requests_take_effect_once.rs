@@ -48,7 +48,7 @@ impl CommittedRequests {
             // The request that opens a session belongs to no session.
             return Ok(());
         }
-        let effect = (index, LoggedResponse::of(private.response));
+        let effect = (index, LoggedResponse::of(private.response.into_stored()));
         match self.by_id.insert((record.session, record.sequence), effect) {
             None => Ok(()),
             Some((first, _)) => {

@@ -8,7 +8,7 @@ use onebox_service::message::MessageSent;
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::personal::{Stored, may_be_sealed};
 use onebox_service::timer::{self, TimerId, TimerSet};
-use onebox_service::{Event, Fault, Keyspace, Schema, TenantId, keyspace};
+use onebox_service::{Event, Fault, Keyspace, Schema, Sealed, TenantId, keyspace};
 
 use crate::invariants::tenants::history::History;
 
@@ -40,16 +40,21 @@ pub(crate) fn list(
         })?;
     }
     timer::list(space, tenant, TimerId(0), &mut |timer| {
-        all.push(holding("a timer", &TimerSet { request: timer.request, ..TimerSet::default() }));
+        let request = timer.request.map(|it| it.map(Sealed::into_stored));
+        all.push(holding("a timer", &TimerSet { request, ..TimerSet::default() }));
         ControlFlow::Continue(())
     })?;
     let calls = EndpointCalled::all(space, tenant, usize::MAX)?;
-    all.extend(calls.iter().map(|call| holding("a waiting call", call)));
+    all.extend(calls.into_iter().map(|it| holding("a waiting call", &it.map(Sealed::into_stored))));
     let messages = MessageSent::all(space, tenant, usize::MAX)?;
-    all.extend(messages.iter().map(|message| holding("a waiting message", message)));
+    all.extend(
+        messages.into_iter().map(|it| holding("a waiting message", &it.map(Sealed::into_stored))),
+    );
     for open in history.runs.open() {
         let Some(run) = Run::get(space, tenant, &open.id)? else { continue };
         let entries = run.journal(space, tenant)?;
+        let run = run.map(Sealed::into_stored);
+        let entries = entries.into_iter().map(|it| it.map(Sealed::into_stored)).collect();
         all.push(holding(RUN, &WorkflowAdvanced { run, entries, new_ids: Vec::new() }));
     }
     all.retain(|holding| may_be_sealed(&holding.bytes));

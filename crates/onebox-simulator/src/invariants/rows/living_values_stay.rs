@@ -1,6 +1,7 @@
 //! A replica opens each value of a living person to the text that was sealed: in events, rows,
 //! timers, waiting calls and messages, and journals.
 
+use onebox_service::Sealed;
 use onebox_service::personal::{Opener, Stored};
 
 use super::TenantRows;
@@ -30,7 +31,7 @@ pub(super) fn check(rows: &TenantRows<'_>) -> Result<(), Violation> {
     let unsealer = Unsealer::new(fields, keys, &tenant.name);
     let step = if is_final { 1 } else { 1 + all.len() / SAMPLE_MAX };
     for Holding { place, kind, bytes } in all.iter().step_by(step) {
-        let Ok(shown) = opener.open(*kind, bytes) else { return Ok(()) };
+        let Ok(shown) = opener.open(*kind, Sealed::from_stored(bytes)) else { return Ok(()) };
         for value in unsealer.values(*kind, bytes) {
             let Some(owners) = model.owners.living(&value) else { continue };
             if !has_field(&shown, &value.text) {

@@ -49,13 +49,14 @@ impl OutsideCalls {
     /// Adds the calls of a committed request.
     pub(crate) fn add(&mut self, private: &Private<'_>) -> Result<(), Violation> {
         for event in private.events().filter(|event| event.id == WorkflowAdvanced::ID) {
-            let event = WorkflowAdvanced::decode(event.data).expect("a replica has applied it");
+            let event = WorkflowAdvanced::decode(event.data.into_stored())
+                .expect("a replica has applied it");
             let retries = event.entries.iter().filter(|entry| entry.kind() == EntryKind::Retry);
             self.retries.extend(retries.map(|entry| (event.run.id, entry.number)));
         }
         for event in private.events().filter(|event| event.id == EndpointCalled::ID) {
-            let mut call =
-                EndpointCalled::decode(event.data).expect("a replica has applied the event");
+            let mut call = <EndpointCalled>::decode(event.data.into_stored())
+                .expect("a replica has applied the event");
             call.reply.request.value = blank_envelope(&call.reply.request.value);
             let reply = &call.reply.request;
             let groups =

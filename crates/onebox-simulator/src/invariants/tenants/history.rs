@@ -119,7 +119,11 @@ impl History {
                 let message = format!("event {number} of {} follows event {last}", place());
                 return Err(("events are numbered without gaps", message));
             }
-            self.events.push((id.expect("the id has a name"), index, xxh3_64(event.data)));
+            self.events.push((
+                id.expect("the id has a name"),
+                index,
+                xxh3_64(event.data.into_stored()),
+            ));
         }
         self.keys.add(commit, retention, record, private)?;
         self.timers.add(time, record, private)?;

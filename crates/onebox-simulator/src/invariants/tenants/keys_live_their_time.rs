@@ -47,11 +47,13 @@ impl KeyUses {
         private: &Private<'_>,
     ) -> Result<(), Violation> {
         if record.kind == RecordKind::ForgetImport {
-            let step = ForgetImport::decode(private.request).expect("a replica has applied it");
+            let step = ForgetImport::decode(private.request.into_stored())
+                .expect("a replica has applied it");
             self.forget(&step.name, commit.time);
         }
         if record.kind == RecordKind::NoteImport {
-            let note = NoteImport::decode(private.request).expect("a replica has applied it");
+            let note = NoteImport::decode(private.request.into_stored())
+                .expect("a replica has applied it");
             self.epochs.insert(note.name, note.epoch);
         }
         let key = private.idempotency_key;
@@ -79,8 +81,8 @@ impl KeyUses {
             let message = format!("the key {key:?} is used in {:?} and {commit:?}", last.commit);
             return Err((invariant, message));
         }
-        let response =
-            (record.kind == RecordKind::Call).then(|| LoggedResponse::of(private.response));
+        let response = (record.kind == RecordKind::Call)
+            .then(|| LoggedResponse::of(private.response.into_stored()));
         uses.push(KeyUse { commit, response, expires });
         Ok(())
     }

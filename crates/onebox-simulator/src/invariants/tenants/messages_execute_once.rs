@@ -29,11 +29,12 @@ impl Messages {
     /// Records a committed request.
     pub(crate) fn add(&mut self, record: &Record<'_>, private: &Private<'_>) {
         if record.kind == RecordKind::Received {
-            let request = (record.method.to_owned(), blank_envelope(private.request));
+            let request = (record.method.to_owned(), blank_envelope(private.request.into_stored()));
             self.received.entry(record.caller.to_owned()).or_default().push(request);
         }
         for event in private.events().filter(|event| event.id == MessageSent::ID) {
-            let message = MessageSent::decode(event.data).expect("a replica has applied the event");
+            let message = MessageSent::decode(event.data.into_stored())
+                .expect("a replica has applied the event");
             self.sent.entry(message.to.clone()).or_default().push(message);
         }
     }

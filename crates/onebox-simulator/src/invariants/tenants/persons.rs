@@ -53,19 +53,22 @@ impl PersonModel {
         private: &Private<'_>,
     ) -> Result<(), Violation> {
         const VALID: &str = "a replica has applied the event";
-        for event in private.events().filter(|event| may_be_sealed(event.data)) {
-            self.owners.note(&unsealer.values(Stored::Event(event.id), event.data));
-            self.events.push((event.id, event.data.to_vec()));
+        for event in private.events().filter(|event| may_be_sealed(event.data.into_stored())) {
+            self.owners.note(&unsealer.values(Stored::Event(event.id), event.data.into_stored()));
+            self.events.push((event.id, event.data.as_stored().to_vec()));
         }
         let mut result = Ok(());
         for event in private.events() {
             if event.id == EndpointCalled::ID {
-                self.add_call(unsealer, EndpointCalled::decode(event.data).expect(VALID));
+                self.add_call(
+                    unsealer,
+                    EndpointCalled::decode(event.data.into_stored()).expect(VALID),
+                );
             } else if event.id == WorkflowAdvanced::ID {
-                let advanced = WorkflowAdvanced::decode(event.data).expect(VALID);
+                let advanced = WorkflowAdvanced::decode(event.data.into_stored()).expect(VALID);
                 result = result.and(self.runs.add(unsealer, &self.owners, advanced));
             } else if event.id == DeliveryRefused::ID {
-                let refused = DeliveryRefused::decode(event.data).expect(VALID);
+                let refused = DeliveryRefused::decode(event.data.into_stored()).expect(VALID);
                 result = result.and(check_refusal(method, &refused.refusal, &refused.reason));
             }
         }

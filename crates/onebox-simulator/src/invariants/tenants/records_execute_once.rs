@@ -28,7 +28,9 @@ impl Consumed {
         private: &Private<'_>,
     ) -> Result<(), Violation> {
         let is_consumed = record.caller.strip_prefix("service:kafka/") == Some(TOPIC);
-        if is_consumed && self.0.insert(private.request.to_vec(), self.0.len()).is_some() {
+        if is_consumed
+            && self.0.insert(private.request.as_stored().to_vec(), self.0.len()).is_some()
+        {
             return Err((INVARIANT, format!("offset {} repeats a request", record.sequence)));
         }
         Ok(())

@@ -38,7 +38,8 @@ impl Runs {
     /// Checks the events of a committed request.
     pub(crate) fn add(&mut self, private: &Private<'_>) -> Result<(), Violation> {
         for event in private.events().filter(|event| event.id == WorkflowAdvanced::ID) {
-            let event = WorkflowAdvanced::decode(event.data).expect("a replica has applied it");
+            let event = WorkflowAdvanced::decode(event.data.into_stored())
+                .expect("a replica has applied it");
             let mut model = self.0.remove(&event.run.id).unwrap_or_default();
             model.advance(event).map_err(|(invariant, what)| (invariant, model.describe(&what)))?;
             self.0.extend((!model.run.has_ended()).then_some((model.run.id, model)));

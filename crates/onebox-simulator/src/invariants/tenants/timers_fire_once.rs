@@ -63,7 +63,7 @@ impl Timers {
         for event in private.events() {
             if event.id == TimerSet::ID {
                 let TimerSet { at, request, every_micros: every, catches_up, calendar, key } =
-                    decode(event.data)?;
+                    decode(event.data.into_stored())?;
                 let at = at.and_then(|at| at.to_log_time()).unwrap_or_default();
                 if let Some(calendar) = &calendar
                     && calendar_times::next(calendar, at.0.saturating_sub(1)) != at.0
@@ -75,15 +75,16 @@ impl Timers {
                     Timer { due: at.max(time), planned: at.0, every, catches_up, calendar },
                 );
             } else if event.id == TimerCancelled::ID {
-                self.0.remove(&id(decode::<TimerCancelled>(event.data)?.request));
+                self.0.remove(&id(decode::<TimerCancelled>(event.data.into_stored())?.request));
             } else if event.id == TimerFired::ID {
-                let TimerFired { request, planned } = decode(event.data)?;
+                let TimerFired { request, planned } = decode(event.data.into_stored())?;
                 let (id, due) = (id(request), Time(planned).max(time));
                 let timer = self.take(time, id)?;
                 check_next(&timer, time, planned)?;
                 self.0.extend((planned > 0).then_some((id, Timer { due, planned, ..timer })));
             } else if event.id == TimerFailed::ID {
-                let TimerFailed { request, due, planned, message, .. } = decode(event.data)?;
+                let TimerFailed { request, due, planned, message, .. } =
+                    decode(event.data.into_stored())?;
                 if due > 0 && message.starts_with(PARKED) {
                     return Err((INVARIANT, format!("a timer is due again, and is {message}")));
                 }

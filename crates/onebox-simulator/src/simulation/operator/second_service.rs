@@ -113,7 +113,7 @@ impl SecondService {
                 if record.kind == RecordKind::Received {
                     let executed =
                         &mut self.executed[(record.tenant.0 - TenantId::DEFAULT.0) as usize];
-                    executed.push((entry.index, record.private()?.request.to_vec()));
+                    executed.push((entry.index, record.private()?.request.as_stored().to_vec()));
                     if record.sequence != executed.len() as u64 * FOLLOWED_ONE_IN {
                         return Err(format!(
                             "event {} is execution {}",

@@ -10,7 +10,7 @@
 use onebox_service::message::Receipt;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{DueCall, EndpointCalled};
-use onebox_service::{Code, Fault, Keyspace, restore_time};
+use onebox_service::{Code, Fault, Keyspace, Sealed, restore_time};
 
 use crate::capabilities::deliveries::Scope;
 
@@ -18,7 +18,7 @@ use crate::capabilities::deliveries::Scope;
 pub(super) fn refusal(
     space: &dyn Keyspace,
     Scope { tenant, now, .. }: Scope<'_>,
-    call: &EndpointCalled,
+    call: &EndpointCalled<Sealed>,
     row: &DueCall,
 ) -> Result<Option<Receipt>, Fault> {
     let began = call.key_time().unwrap_or_default();

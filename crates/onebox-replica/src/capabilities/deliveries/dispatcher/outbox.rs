@@ -9,7 +9,7 @@ use onebox_service::delivery::{
 use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
-use onebox_service::personal::{hide_in_request, open_for_destination};
+use onebox_service::personal::Opener;
 use onebox_service::{Address, Code, Fault};
 use prost::Message;
 
@@ -100,14 +100,14 @@ fn oldest_messages(
     outbox: &Outbox,
 ) -> Result<Vec<BatchedMessage>, Fault> {
     let (mut messages, mut bytes) = (Vec::new(), 0);
+    let opener = Opener::with_fields(context.personal, context.state, context.tenant);
     for number in (outbox.delivered + 1..=outbox.sent).take(context.config.batch_max) {
         let message = MessageSent::get(context.state, context.tenant, &(context.name, number))?;
-        let Some(mut message) = message.filter(|_| bytes < BATCH_BYTES) else { break };
-        hide_in_request(context.personal, context.state, context.tenant, &mut message.request)?;
+        let Some(message) = message.filter(|_| bytes < BATCH_BYTES) else { break };
         bytes += message.encoded_len();
         let has_reply = message.reply.is_some();
         messages.push(BatchedMessage {
-            request: open_for_destination(context.state, context.tenant, message.request)?,
+            request: opener.open_message(message.request)?,
             has_reply,
             sent_at: message.sent_at,
         });

@@ -109,7 +109,7 @@ impl Simulation {
             {
                 let Ok(entry) = Entry::decode(&data) else { continue };
                 let requests = entry.records().flatten().flat_map(|record| record.private());
-                revived.extend(requests.map(|private| private.request.to_vec()));
+                revived.extend(requests.map(|private| private.request.as_stored().to_vec()));
             }
         }
         for (number, operation) in self.tenants.operations.iter_mut().enumerate() {

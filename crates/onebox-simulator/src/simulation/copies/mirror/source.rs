@@ -8,7 +8,7 @@ use onebox_copies::second_site::Primary;
 use onebox_replica::peer::{SnapshotChunk, SnapshotRequest, SnapshotRow};
 use onebox_service::person::{erased_at, person_of};
 use onebox_service::personal::{Opener, Stored};
-use onebox_service::{Keyspace, TenantId, keyspace};
+use onebox_service::{Keyspace, Sealed, TenantId, keyspace};
 use onebox_store::LogIndex;
 use onebox_store::log::LogEntry;
 use onebox_store::state::{SnapshotSource, State};
@@ -73,7 +73,9 @@ impl<'s> Expected<'s> {
                             is_certain &= !person_of(it.value).is_some_and(is_uncertain);
                         });
                     }
-                    let clear = opener.open(Stored::Row(table.row), value).expect(READABLE);
+                    let clear = opener
+                        .open(Stored::Row(table.row), Sealed::from_stored(value))
+                        .expect(READABLE);
                     let clear = is_certain.then(|| clear.into_owned());
                     rows.insert((table.id, key[from.len()..].to_vec()), clear);
                     ControlFlow::Continue(())

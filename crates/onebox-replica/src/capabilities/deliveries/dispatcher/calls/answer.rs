@@ -10,11 +10,11 @@
 //!
 //! An error is therefore a refusal only if the schema lists its status.
 
-use onebox_service::Code;
 use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallResult, DueCall, EndpointCalled, refusal_of_status};
 use onebox_service::personal::CallErased;
+use onebox_service::{Code, Sealed};
 
 use crate::capabilities::deliveries::dispatcher::{Completion, FailureKind, retry};
 use crate::capabilities::deliveries::shortened;
@@ -57,7 +57,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn new(row: &DueCall, call: &EndpointCalled, delay_max: u64) -> Attempt {
+    pub(super) fn new(row: &DueCall, call: &EndpointCalled<Sealed>, delay_max: u64) -> Attempt {
         let DueCall { number, due, failures, .. } = *row;
         let longest = retry::delay(failures, delay_max);
         // Calls that have failed together do not return together.

@@ -12,8 +12,8 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::personal::{CallErased, hide_in_request, open_call};
-use onebox_service::{Fault, Keyspace, TenantId};
+use onebox_service::personal::{CallErased, Opener};
+use onebox_service::{Fault, Keyspace, Sealed, TenantId};
 use prost::Message;
 
 use super::Poll;
@@ -139,7 +139,7 @@ impl Queue {
         &mut self,
         poll: Poll<'_>,
         tenant: TenantId,
-        (row, mut call): (&DueCall, EndpointCalled),
+        (row, call): (&DueCall, EndpointCalled<Sealed>),
         turn: u64,
     ) -> Result<Next, Fault> {
         let attempt = Attempt::new(row, &call, poll.config.slow_retry_max);
@@ -151,12 +151,13 @@ impl Queue {
             self.results.push(attempt.withdraw(CallErased::WhileWaiting));
             return Ok(Next::Store);
         }
-        let is_hidden = hide_in_request(poll.personal, poll.state, tenant, &mut call.request)?;
-        let erased = open_call(poll.state, tenant, &mut call)?;
-        if let Some(erased) = erased.or(is_hidden.then_some(CallErased::WhileWaiting)) {
-            self.results.push(attempt.withdraw(erased));
-            return Ok(Next::Store);
-        }
+        let call = match Opener::with_fields(poll.personal, poll.state, tenant).open_call(call)? {
+            Ok(call) => call,
+            Err(erased) => {
+                self.results.push(attempt.withdraw(erased));
+                return Ok(Next::Store);
+            }
+        };
         self.attempts.insert(turn, attempt);
         self.last_turn = turn;
         Ok(Next::Send(Box::new(call)))
@@ -228,7 +229,7 @@ fn read_call(
     Poll { state, endpoint, .. }: Poll<'_>,
     tenant: TenantId,
     (due, number): Position,
-) -> Result<Option<(DueCall, EndpointCalled)>, Fault> {
+) -> Result<Option<(DueCall, EndpointCalled<Sealed>)>, Fault> {
     let row = DueCall::get(state, tenant, &(endpoint, due, number))?;
     Ok(row.zip(EndpointCalled::get(state, tenant, &(endpoint, number))?))
 }
