@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -18,15 +19,20 @@ type Provider struct {
 	*httptest.Server
 	// IsFailing makes the provider return an error after it has executed a call.
 	IsFailing atomic.Bool
+	// DelaysMails does the same only for mails.
+	DelaysMails atomic.Bool
 
 	mutex   sync.Mutex
 	keys    map[string]string
 	effects model.Effects
+	// mails has the name in each mail, by its member and its idempotency key.
+	mails map[string]map[string]string
 }
 
 // NewProvider starts a provider.
 func NewProvider() *Provider {
-	p := &Provider{keys: map[string]string{}, effects: model.Effects{}}
+	p := &Provider{keys: map[string]string{}, effects: model.Effects{},
+		mails: map[string]map[string]string{}}
 	p.Server = httptest.NewServer(http.HandlerFunc(p.serve))
 	return p
 }
@@ -38,7 +44,33 @@ func (p *Provider) Effects() model.Effects {
 	return maps.Clone(p.effects)
 }
 
+// Mails returns the name in each mail to a member.
+func (p *Provider) Mails(member string) []string {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	return slices.Collect(maps.Values(p.mails[member]))
+}
+
+func (p *Provider) serveMail(response http.ResponseWriter, request *http.Request, member string) {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	if p.mails[member] == nil {
+		p.mails[member] = map[string]string{}
+	}
+	p.mails[member][request.Header.Get("Idempotency-Key")] = request.FormValue("name")
+	if p.IsFailing.Load() || p.DelaysMails.Load() {
+		response.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	response.Header().Set("Content-Type", "application/json")
+	fmt.Fprintf(response, `{"id": %q, "paid": true}`, member)
+}
+
 func (p *Provider) serve(response http.ResponseWriter, request *http.Request) {
+	if member := request.FormValue("member"); member != "" {
+		p.serveMail(response, request, member)
+		return
+	}
 	reference := request.FormValue("card")
 	switch {
 	case reference == "":

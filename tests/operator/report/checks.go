@@ -31,7 +31,8 @@ var (
 	CopiesAgree = declare("copies-agree")
 	// A backup or an archive of a healthy cluster restores its acknowledged writes.
 	Restorable = declare("restorable")
-	// An erased person has no name in any copy and no key in any keyring. Others keep theirs.
+	// An erased person has no name in any copy and no key in any keyring. Others keep theirs,
+	// with their lookups, timers and calls.
 	PersonsErased = declare("persons-erased")
 	// A process gives the same answers before and after a restart.
 	RestartKeepsAnswers = declare("restart-keeps-answers")

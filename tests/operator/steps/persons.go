@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"onebox/operator/cluster"
@@ -47,6 +48,9 @@ func erasePerson(w *world) {
 	tenant := w.tenant()
 	erased, kept := w.enrol(tenant), w.enrol(tenant)
 	w.expectName(erased, erased.name)
+	members := []person{erased, kept, w.enrol(tenant)}
+	w.random.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	mailing := w.beginMailing(members)
 	if w.flip() {
 		w.post(tenant, "/v1/members:leave", cluster.Object{"id": erased.id})
 		w.expectName(erased, "")
@@ -58,6 +62,7 @@ func erasePerson(w *world) {
 	}
 	w.expectName(erased, "")
 	w.expectName(kept, kept.name)
+	w.endMailing(mailing, members, erased)
 	w.expect(w.answers(erased.enrolment(), http.StatusBadRequest))
 	// The steps since then may have moved, rebuilt or restored these persons.
 	for _, earlier := range w.erased {
@@ -65,6 +70,58 @@ func erasePerson(w *world) {
 	}
 	if w.HasKeyring() {
 		w.erased = append(w.erased, erased)
+	}
+}
+
+// beginMailing starts a run over the members, and returns while its first call waits.
+func (w *world) beginMailing(members []person) (run string) {
+	var ids []string
+	for _, p := range members {
+		ids = append(ids, p.id)
+	}
+	w.load.Provider.DelaysMails.Store(true)
+	run = w.beginRun(members[0].tenant, "/v1/mailings", cluster.Object{"ids": ids})
+	w.await(func() error {
+		return report.Expect(len(w.load.Provider.Mails(ids[0])) > 0, "%v has no mail", members[0])
+	})
+	return run
+}
+
+// endMailing checks the calls, the timers and the lookups of the members after an erasure.
+func (w *world) endMailing(run string, members []person, erased person) {
+	w.load.Provider.DelaysMails.Store(false)
+	w.Report.Eventually(report.PersonsErased, w.reaches(erased.tenant, run, "completed"))
+	for _, p := range members {
+		mails := w.load.Provider.Mails(p.id)
+		isRight := slices.Equal(mails, []string{p.name})
+		found := p
+		if p == erased {
+			// Edition 2026 sends a later call of an erased person with empty values.
+			isRight = len(mails) == 0 || p == members[0] && isRight || slices.Equal(mails, []string{""})
+			found = person{}
+		}
+		w.Report.Check(report.PersonsErased, report.Expect(isRight, "%v has the mails %q", p, mails))
+		row := cluster.Request{Tenant: p.tenant, Path: "/v1/members/" + p.id}
+		w.Report.Eventually(report.PersonsErased, w.returns(row, member{p.id, found.name, 1}))
+		lookup := cluster.Request{Tenant: p.tenant, Path: "/v1/members:find",
+			Body: cluster.Object{"name": p.name}}
+		want := member{found.id, found.name, min(1, len(found.id))}
+		w.Report.Eventually(report.PersonsErased, w.returns(lookup, want))
+	}
+}
+
+// member has the fields of a row that its timer writes.
+type member struct {
+	ID, Greeting string
+	Greetings    int
+}
+
+func (w *world) returns(request cluster.Request, want member) func() error {
+	return func() error {
+		var got member
+		reply := w.Send(request)
+		err := reply.Decode(&got)
+		return cmp.Or(err, report.Expect(got == want, "expected %+v in %v", want, reply))
 	}
 }
 
