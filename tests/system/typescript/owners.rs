@@ -1,5 +1,7 @@
 //! Declared owners and handles of edition 2027, in both languages.
 
+mod clerks;
+
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::Arc;
@@ -229,30 +231,6 @@ fn a_restored_run_repeats_the_key_of_a_call_only_for_the_same_person() {
     }
     let keys = office.mailer.keys();
     assert_eq!((BTreeSet::from_iter(&keys).len(), &keys[0]), (2, &keys[2]));
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn the_mail_to_a_living_customer_is_sent_without_its_erased_clerk() {
-    let (office, server) = Office::start("owners-nested", SERVER);
-    let edit = |file, old, new| office.project.edit(file, old, new);
-    edit("office.proto", r#"omit: ["customer"]"#, r#"omit: ["customer", "clerk.id"]"#);
-    edit(
-        "office.proto",
-        "kind = 3;\n}\nmessage Letter",
-        "kind = 3; Employee clerk = 4; } message Letter",
-    );
-    edit("src/office.ts", "text: name }, {", "text: name, clerk: tx.employees.get(1n) }, {");
-    office.run("push --unchecked --at data");
-    act(&server, 1, "hire");
-    for (count, clerk) in [(1, json!({ "name": "Cat-Qux" })), (2, json!({}))] {
-        act(&server, 2, "mail");
-        await_condition("the mail arrives", || office.mailer.mails().len() == count);
-        assert_eq!(office.mailer.mails()[count - 1]["clerk"], clerk);
-        let notes = || office.inspect(&server, "events").matches("Noted").count();
-        await_condition("its reply is recorded", || notes() == count);
-        act(&server, 1, "dismiss");
-    }
 }
 
 #[test]

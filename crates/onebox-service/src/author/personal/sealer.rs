@@ -369,11 +369,12 @@ impl Sealer {
             return Ok(clear.to_vec());
         }
         let fields = self.fields;
+        // A call with only nested persons belongs to all of them.
         let own = fields.own_person(name, clear);
-        if own.is_some() && !self.is_erased(space, own.as_deref())? {
+        let owners = own.map_or_else(|| fields.persons(name, clear), |own| BTreeSet::from([own]));
+        if self.erased_among(space, &owners)?.len() < owners.len() {
             let blanked = fields.edit_personal::<Fault>(name, clear, &mut |leaf| {
-                let is_erased =
-                    leaf.person != own.as_deref() && self.is_erased(space, leaf.person)?;
+                let is_erased = self.is_erased(space, leaf.person)?;
                 Ok(if is_erased { leaf.set(Vec::new()) } else { Edit::Keep })
             })?;
             return Ok(blanked.into_owned());
@@ -394,6 +395,20 @@ impl Sealer {
             return Ok(false);
         };
         self.keys(space)?.is_erased(space, person)
+    }
+
+    pub(crate) fn erased_among(
+        &mut self,
+        space: &dyn Keyspace,
+        persons: &BTreeSet<String>,
+    ) -> Result<Vec<String>, Fault> {
+        let mut erased = Vec::new();
+        for person in persons {
+            if self.is_erased(space, Some(person))? {
+                erased.push(person.clone());
+            }
+        }
+        Ok(erased)
     }
 
     /// Keeps the values and persons of a clear message as evidence.

@@ -16,6 +16,7 @@ use crate::author::personal::envelope::Header;
 use crate::author::personal::legacy::named_in;
 use crate::author::personal::sealer::Sealer;
 use crate::platform::journal::{Entry, EntryKind, Run};
+use crate::platform::outside_call::may_be_withdrawn;
 use crate::{Fault, Keyspace, Reason, Sealed};
 
 /// Ends the execution if the function has failed with the error of such a call.
@@ -28,7 +29,8 @@ pub(super) fn check(flow: &Flow<'_>, error: &FlowError) {
     let results = received.results.values();
     let failed = results.filter(|it| (&it.refusal, &it.reason) == (&error.refusal, &error.reason));
     let steps = BTreeSet::from_iter(failed.map(|result| result.step));
-    if steps.is_empty() {
+    // With handles, a call of an erased person is never sent, so no provider has refused it.
+    if steps.is_empty() || (replay.event.run.has_handles && !may_be_withdrawn(&error.refusal)) {
         return;
     }
     let run = &replay.event.run;

@@ -2,13 +2,15 @@
 //!
 //! Calls that differ only in personal values receive their keys by order, which a restore can change.
 //! Invariant: until an operator accepts the risk, a restored run sends at most the first of them, and
-//! only if its person is certain.
+//! only if its person is certain, and no erasure has changed its body.
 
 use super::replay::{Replay, stop};
-use crate::author::personal::envelope::is_envelope;
+use crate::author::personal::envelope::{is_envelope, without_header};
+use crate::author::personal::sealer::Sealer;
+use crate::person::erased_at;
 use crate::platform::journal::{Entry, Run};
 use crate::values::failure::or_abort;
-use crate::{Failure, Read, Reason, Time, Tx, restore_time};
+use crate::{Failure, Fault, Keyspace, Read, Reason, Time, Tx, restore_time};
 
 /// Ends the execution unless the key that the run has just drawn for an outside call is safe.
 pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
@@ -19,6 +21,16 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
     let Some(restored_at) = last_restore(tx, run).filter(|at| at.0 != run.accepted_restore) else {
         return;
     };
+    if tx.with_sealer(|sealer, space| Ok(has_lost_a_person(sealer, space, call, restored_at)?))
+        == Some(true)
+    {
+        stop(Reason::CallKeysUncertain.refusal(format!(
+            "a person of the call `{}` was erased after the backup, so a lost call may have had the \
+             same idempotency key and other values; look it up at the provider; `retry` this run by \
+             its id if there is none, or else `abandon` it",
+            call.name
+        )));
+    }
     let clear = replay.sealed.clear.as_ref().zip(replay.sealed.fields);
     if replay.draws.depends_on_order
         || clear.is_some_and(|(journal, fields)| {
@@ -33,6 +45,23 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
             call.name
         )));
     }
+}
+
+/// Returns true if a call for a living person also names one whose erasure the backup lacks.
+fn has_lost_a_person(
+    sealer: &mut Sealer,
+    space: &dyn Keyspace,
+    call: &Entry,
+    restored_at: Time,
+) -> Result<bool, Fault> {
+    let persons = sealer.fields.persons(&call.name, without_header(&call.data));
+    let erased = sealer.erased_among(space, &persons)?;
+    for person in erased.iter().filter(|_| erased.len() < persons.len()) {
+        if erased_at(space, sealer.tenant, person)?.is_none_or(|at| at >= restored_at) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns true for the failure of [`check`].
