@@ -170,3 +170,17 @@ fn a_run_is_parked_before_it_catches_the_withdrawn_call_of_a_guessed_person() {
     club.inspect("workflows retry 4");
     await_condition("the run ends", || club.send(&Request::get("/welcomes/4"))["done"] == true);
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_value_that_a_request_erases_is_sealed_for_no_bystander() {
+    let mailer = Mailer::start();
+    let call = "else if (kind === 'leave' && tx.members.get(2n)) {
+      tx.erasePerson(id);
+      tx.callEndpoint(SendMail, { text: `${name[0]}. left`, kind }, { reply: [Replied, { id, kind }] });
+    } else tx.callEndpoint";
+    let club = start_with_constant_mail("guessed-leave", ("else tx.callEndpoint", call), &mailer);
+    club.act("leave");
+    await_condition("the reply is parked", || club.inspect("messages").contains("living one"));
+    assert!(!club.inspect("events").contains("A. left") && mailer.keys().is_empty());
+}

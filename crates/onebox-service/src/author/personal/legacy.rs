@@ -102,8 +102,8 @@ impl Sealer {
         Ok((!owners.is_empty() || !is_older).then_some(owners))
     }
 
-    /// Removes the erased persons from several guessed owners. Their values are empty, so none of them
-    /// is the source of a value.
+    /// Removes the erased persons from several guessed owners, unless the request has read their values
+    /// before it erased them.
     pub(super) fn living_among(
         &mut self,
         space: &dyn Keyspace,
@@ -111,7 +111,8 @@ impl Sealer {
     ) -> Result<Vec<String>, Fault> {
         let mut living = Vec::new();
         for person in guessed.iter().filter(|_| guessed.len() > 1) {
-            if !self.is_erased(space, Some(person))? {
+            let is_source = self.owners.values.values().any(|owners| owners.contains(person));
+            if is_source || !self.is_erased(space, Some(person))? {
                 living.push(person.clone());
             }
         }
