@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use super::escapes::DECODERS;
 use super::fields::PersonalFields;
 
 /// Persons whose values one outside call has, and for whom edition 2026 seals one value.
@@ -54,8 +55,16 @@ impl Owners {
         self.quotes(text).next().is_some()
     }
 
-    /// Returns a text without the known values.
+    /// Returns a text without the known values. It keeps its escapes unless they hide a value.
     pub(crate) fn scrub(&self, text: &str) -> String {
+        DECODERS.iter().fold(self.without_quotes(text), |text, decode| {
+            let decoded = decode(&text);
+            let is_hidden = decoded != text && self.is_quoted_in(decoded.as_bytes());
+            if is_hidden { self.without_quotes(&decoded) } else { text }
+        })
+    }
+
+    fn without_quotes(&self, text: &str) -> String {
         let mut ranges = Vec::from_iter(self.quotes(text.as_bytes()).map(|(range, _)| range));
         ranges.retain(|range| text.get(range.clone()).is_some());
         ranges.sort_by_key(|range| range.start);
