@@ -24,7 +24,11 @@ const SCRIPT: &str = "
       if (it.id < 3) tx.schedule(tx.now() + 10n ** 15n, 'a.v1.FindRequest', it);
       return it;
     });
-    onebox.feature('a.v1.DropRequest', (tx, it) => (tx.record('a.v1.Dropped', it), {}));
+    onebox.feature('a.v1.DropRequest', (tx, it) => {
+      if (it.id == 999) onebox.refuse('a.v1.Stranger', { id: it.id, mail: it.mail });
+      tx.record('a.v1.Dropped', it);
+      return {};
+    });
     onebox.feature('a.v1.FindRequest', (tx, { id, mail }) =>
       (mail ? table(tx).byMail(mail) : table(tx).get(id)) ?? {});
     onebox.apply('a.v1.Saved', (db, it) => {
@@ -81,6 +85,7 @@ impl Source {
             service A {{ option (onebox.service) = {{ {options} }}; {methods} }} {messages} {next}
             message Saved {{ option (onebox.event) = {{ id: 1 }}; {fields} }}
             message Dropped {{ option (onebox.event) = {{ id: 2 }}; {fields} }}
+            message Stranger {{ option (onebox.refusal) = {{ code: NOT_FOUND message: 'no' }}; {mail} }}
             message Member {{ option (onebox.table) = {{ {MEMBERS} {replaced} }}; {fields} }}
             message Mail {{ option (onebox.table) = {{ id: 3 name: 'mails' key: 'id' }}; {mail} }}
             message Note {{ option (onebox.table) = {{ id: 2 name: 'notes' key: 'number' }};
@@ -151,6 +156,8 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     for id in 1..=150 {
         connection.succeed(&save(id));
     }
+    let refused = connection.request(&Request::post("/drop", &member(999)).keyed("refused"));
+    assert_eq!(refused.json()["code"], "NOT_FOUND");
     site.push(MARKED, "").unwrap();
     post(&server, "/drop", json!({ "id": 3, "aliases": ["first-of-3!"] }));
     post(&server, "/save", member(151));
@@ -170,6 +177,7 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
         assert_contains(&receipt, "1 value of a.v1.Saved.mail in events, from before the keyring");
         !receipt.contains("in rows, from before")
     });
+    assert_contains(site.run("person erase 999 --yes").unwrap(), "1 value of a.v1.Stranger.mail");
     let receipt = site.run("person erase 1 --yes").unwrap();
     assert_contains(&receipt, "3 values of a.v1.Saved.aliases in events, from before the mark");
     assert_contains(&receipt, "1 value of a.v1.FindRequest.mail in timers, from before the mark");
@@ -227,7 +235,7 @@ fn check_preview(site: &Site) {
     let preview = |id| transcript(&mut site.command(&format!("person erase {id}"))).1;
     assert_contains(preview(4), "1 row in the table members");
     assert_contains(preview(4), "\"mail-of-4!\"");
-    assert_contains(preview(999), "NOTHING in the tenant default names");
+    assert_contains(preview(998), "NOTHING in the tenant default names");
 }
 
 #[test]

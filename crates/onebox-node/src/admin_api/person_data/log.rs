@@ -7,9 +7,11 @@ use std::time::Instant;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use onebox_admin::{PersonDataItem, PersonDataPage};
 use onebox_replica::entry::RecordKind;
+use onebox_replica::refusal_message::RefusalMessage;
 use onebox_service::personal::{Opener, Stored};
-use onebox_service::{Code, Fault, Outcome, Refusal, Schema};
+use onebox_service::{Code, Fault, Outcome, Refusal, Schema, Sealed};
 use onebox_store::LogIndex;
+use prost::Message;
 use serde_json::json;
 
 use super::findings::{Findings, Neighbours};
@@ -131,6 +133,13 @@ impl Search {
                 self.findings.add_examples(opener, name.unwrap_or(""), &own);
                 self.page.items.push(item("event", event.r#type, event.data));
             }
+        }
+        if record.kind == RecordKind::Refuse
+            && let Ok(refusal) = RefusalMessage::decode(private.response.into_stored())
+        {
+            let (kind, detail) =
+                (Stored::Body(&refusal.kind), Sealed::from_stored(&refusal.detail[..]));
+            self.findings.count(reader, ("response", neighbours), kind, detail)?;
         }
         if !matches!(record.kind, RecordKind::Call | RecordKind::Timer | RecordKind::Received) {
             return Ok(());
