@@ -133,9 +133,9 @@ pub(super) fn open_request<'r>(
             Some(Cow::Borrowed(_)) | None => sealer.open(space, request)?,
         };
         sealer.note(name, &clear);
-        // Such a request brings no new value, and its refusal would stop the work for everybody.
-        if sealer.fields.declares_owners && *sealer.fields.blank(name, &clear) == *clear {
-            sealer.after_erasure = AfterErasure::Omit;
+        // A refusal over a value that the caller has not sent would stop the work for everybody.
+        if sealer.fields.declares_owners && sealer.after_erasure == AfterErasure::Refuse {
+            sealer.after_erasure = AfterErasure::of_request(sealer.fields, name, &clear);
         }
         Ok(clear)
     });

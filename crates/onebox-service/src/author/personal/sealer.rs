@@ -34,12 +34,31 @@ pub(crate) enum Purpose {
 }
 
 /// The treatment of the values of erased persons.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum AfterErasure {
     /// A new value in an event refuses the request.
     Refuse,
     /// Such a value is omitted, because no caller could react to a refusal.
     Omit,
+    /// Only the values of these persons, for whom the caller has sent some, refuse the request.
+    RefuseFor(BTreeSet<String>),
+}
+
+impl AfterErasure {
+    /// Returns the treatment for a request of edition 2027. A sign-up can name any person.
+    pub(crate) fn of_request(fields: &PersonalFields, name: &str, clear: &[u8]) -> AfterErasure {
+        let mut persons = Vec::new();
+        fields.visit(name, clear, &mut |it| persons.push(it.person.map(str::to_owned)));
+        Option::from_iter(persons).map_or(AfterErasure::Refuse, AfterErasure::RefuseFor)
+    }
+
+    fn refuses(&self, person: &str) -> bool {
+        match self {
+            AfterErasure::Refuse => true,
+            AfterErasure::Omit => false,
+            AfterErasure::RefuseFor(persons) => persons.contains(person),
+        }
+    }
 }
 
 /// The response of a call within its reply, which can name another person.
@@ -318,7 +337,7 @@ impl Sealer {
             if is_before(space, leaf.field.personal_since)? {
                 return Ok(Edit::Keep);
             }
-            if self.after_erasure == AfterErasure::Omit {
+            if !self.after_erasure.refuses(person) {
                 return Ok(
                     leaf.set(self.seal_value(space, leaf.value, &[person.to_owned()])?.token)
                 );
