@@ -1,7 +1,7 @@
 //! The type of a stored request, response, event or row of a service.
 //!
-//! Invariant: a log record or a row of the platform has such a payload only as [`Sealed`]. Code that
-//! forgets to open it, or to seal it, does not compile.
+//! Invariant: a log record or a row of the platform has such a payload only as [`Sealed`]. Code
+//! that forgets to open it, or to seal it, does not compile.
 
 use std::fmt::Debug;
 

@@ -43,15 +43,15 @@ const TRIALS: [Trial; 2] = [
 const REMEDY: &str = "`apply` and the body of a workflow run again after an erasure, so they can \
     only pass personal values on. Decide in the feature, and record the decision in the event. In a \
     workflow, sort or decide in a transaction: `flow.transact(\"decide\", Decision, (tx) => ({ \
-    isMatch: tx.openPersonal(email) === \"ann@example.com\" }))`. A released version of `apply` keeps \
-    its comparison after a test of `rows.version()`, with a cast `as unknown as string`. See \
+    isMatch: tx.openPersonal(email) === \"ann@example.com\" }))`. A released version of `apply` \
+    keeps its comparison after a test of `rows.version()`, with a cast `as unknown as string`. See \
     docs/build/personal-data.md";
 
-const TYPE_REMEDY: &str = "Here a personal value is a handle, which fits only a field with the mark \
-    `(onebox.field).personal`. Mark that field, or compute the value in the feature, and record it in \
-    the event. A key cannot be personal: use the id of the person as the key, and an index on the \
-    value. If the table is released, push that migration first, and the marks after it. See \
-    docs/build/personal-data.md";
+const TYPE_REMEDY: &str = "Here a personal value is a handle, which fits only a field with the \
+    mark `(onebox.field).personal`. Mark that field, or compute the value in the feature, and \
+    record it in the event. A key cannot be personal: use the id of the person as the key, and an \
+    index on the value. If the table is released, push that migration first, and the marks after \
+    it. See docs/build/personal-data.md";
 
 /// Adds the remedy to the errors of tsc if they concern a handle.
 pub(super) fn explain(errors: io::Error) -> io::Error {

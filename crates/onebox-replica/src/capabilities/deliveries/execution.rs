@@ -310,8 +310,8 @@ fn execute_or_park(
         refuse(Code::FailedPrecondition, "an earlier step of the run is parked")
     } else if incoming.skip.is_none() && incoming.origin == Origin::DoubtfulResult {
         let message = format!(
-            "parked until `messages retry`: an erasure has withdrawn the call whose reply is {}, but \
-             that call names no person, and may be for a living one; repeat its work if it was",
+            "parked until `messages retry`: an erasure has withdrawn the call whose reply is {}, \
+             but that call names no person, and may be for a living one; repeat its work if it was",
             incoming.name
         );
         refuse_for(Reason::DeliveryParked, message)

@@ -102,8 +102,8 @@ impl Sealer {
         Ok((!owners.is_empty() || !is_older).then_some(owners))
     }
 
-    /// Removes the erased persons from several guessed owners, unless the request has read their values
-    /// before it erased them.
+    /// Removes the erased persons from several guessed owners, unless the request has read their
+    /// values before it erased them.
     pub(super) fn living_among(
         &mut self,
         space: &dyn Keyspace,
@@ -119,8 +119,8 @@ impl Sealer {
         Ok(if living.is_empty() { guessed } else { living })
     }
 
-    /// Returns true if an envelope lacks a value that has several guessed owners. Its true owner may
-    /// be alive.
+    /// Returns true if an envelope lacks a value that has several guessed owners. Its true owner
+    /// may be alive.
     pub(crate) fn lacks_guessed_value(
         &mut self,
         space: &dyn Keyspace,

@@ -59,8 +59,8 @@ pub(super) fn open_for_destination(
     Ok(AnyRequest { type_url: request.type_url, value })
 }
 
-/// Like [`MessageSent::into_reply`], with a sealed result. `returns` is the full name of the response
-/// of an outside call.
+/// Like [`MessageSent::into_reply`], with a sealed result. `returns` is the full name of the
+/// response of an outside call.
 ///
 /// # Errors
 /// A row cannot be read, or the node lacks the keyring.

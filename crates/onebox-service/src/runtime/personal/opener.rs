@@ -82,8 +82,8 @@ impl<'s> Opener<'s> {
         open_stored(space, tenant, response.into_stored())
     }
 
-    /// Opens for the code of the service or for a caller. These keep a value from before its mark whose
-    /// message names no person.
+    /// Opens for the code of the service or for a caller. These keep a value from before its mark
+    /// whose message names no person.
     #[must_use]
     pub fn for_service(self) -> Opener<'s> {
         Opener { unnamed: Unnamed::Show, ..self }

@@ -152,14 +152,14 @@ impl ClearJournal {
         })
     }
 
-    /// Ends the execution if an erasure may have changed the person of a transaction, or the call of
-    /// a living person.
+    /// Ends the execution if an erasure may have changed the person of a transaction, or the call
+    /// of a living person.
     pub(super) fn check_certainty(&self) {
         if let Some(number) = self.doubtful_call {
             stop(Reason::CallKeysUncertain.refusal(format!(
-                "an erasure has withdrawn the call in entry {number} or emptied its result, but that \
-                 call names no person, and may be for a living one; complete its work, and then \
-                 `retry` this run by its id, or `abandon` it"
+                "an erasure has withdrawn the call in entry {number} or emptied its result, but \
+                 that call names no person, and may be for a living one; complete its work, and \
+                 then `retry` this run by its id, or `abandon` it"
             )));
         }
         if self.has_uncertain_order {
@@ -237,8 +237,8 @@ impl ClearJournal {
     }
 }
 
-/// Returns the first call with several guessed owners whose result an erasure has changed, among the
-/// results that the function has not received yet.
+/// Returns the first call with several guessed owners whose result an erasure has changed, among
+/// the results that the function has not received yet.
 fn doubtful_call(
     sealer: &mut Sealer,
     space: &dyn Keyspace,

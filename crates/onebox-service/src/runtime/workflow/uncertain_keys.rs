@@ -25,9 +25,9 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
         == Some(true)
     {
         stop(Reason::CallKeysUncertain.refusal(format!(
-            "a person of the call `{}` was erased after the backup, so a lost call may have had the \
-             same idempotency key and other values; look it up at the provider; `retry` this run by \
-             its id if there is none, or else `abandon` it",
+            "a person of the call `{}` was erased after the backup, so a lost call may have had \
+             the same idempotency key and other values; look it up at the provider; `retry` this \
+             run by its id if there is none, or else `abandon` it",
             call.name
         )));
     }
