@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use test_harness::{Server, await_condition, command_of};
+use test_harness::{Server, await_condition, command_of, transcript};
 
 use super::personal::mailer::Mailer;
 use super::{Project, SERVER, check_error, run};
@@ -281,6 +281,6 @@ fn a_handle_that_escapes_the_types_throws() {
         project.edit("src/office.ts", &new, old);
     }
     project.edit("src/office.ts", old, &format!("(console.log({{ ...customer }}), {old})"));
-    let printed = project.run("spec employee").unwrap();
+    let (_, printed) = transcript(project.command(&[]).args(["spec", "employee"]));
     assert!(printed.contains(r#""id":"1","name":"(personal)""#), "{printed}");
 }

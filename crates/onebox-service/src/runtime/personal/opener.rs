@@ -241,14 +241,15 @@ impl<'s> Opener<'s> {
             },
             Stored::Body(name) => sealer.hide_older(space, name, bytes, self.unnamed)?,
         };
-        if matches!(hidden, Cow::Borrowed(_)) && !may_be_sealed(bytes) {
-            return Ok(hidden);
-        }
-        let clear = match kind {
+        let opened = match kind {
+            // The envelope inside an event of the platform need not have a token.
             Stored::Event(id) => fields.open_event(space, self.tenant, id, &hidden),
             Stored::Row(_) | Stored::Body(_) => open_envelope(space, self.tenant, &hidden),
         };
-        Ok(Cow::Owned(clear.map_err(fault_of)?.into_owned()))
+        Ok(match opened.map_err(fault_of)? {
+            Cow::Owned(clear) => Cow::Owned(clear),
+            Cow::Borrowed(_) => hidden,
+        })
     }
 
     fn open_value<'v>(&self, key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, Fault> {
