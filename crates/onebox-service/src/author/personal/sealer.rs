@@ -550,7 +550,9 @@ impl Sealer {
             };
         }
         self.missing += usize::from(token.is_empty());
-        Ok(SealedValue { token, layers: owners.len() as u32, ..SealedValue::default() })
+        // A stand-in certainly belongs to an erased person, whatever the guess is.
+        let layers = if is_omitted { 0 } else { owners.len() as u32 };
+        Ok(SealedValue { token, layers, ..SealedValue::default() })
     }
 
     pub(crate) fn require_format(&mut self, space: &dyn Keyspace) -> Result<(), Failure> {

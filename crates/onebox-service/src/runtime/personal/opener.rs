@@ -246,10 +246,11 @@ impl<'s> Opener<'s> {
             Stored::Event(id) => fields.open_event(space, self.tenant, id, &hidden),
             Stored::Row(_) | Stored::Body(_) => open_envelope(space, self.tenant, &hidden),
         };
-        Ok(match opened.map_err(fault_of)? {
-            Cow::Owned(clear) => Cow::Owned(clear),
-            Cow::Borrowed(_) => hidden,
-        })
+        let changed = match opened.map_err(fault_of)? {
+            Cow::Owned(clear) => Some(clear),
+            Cow::Borrowed(_) => None,
+        };
+        Ok(changed.map_or(hidden, Cow::Owned))
     }
 
     fn open_value<'v>(&self, key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, Fault> {

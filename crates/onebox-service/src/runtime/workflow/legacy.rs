@@ -247,9 +247,11 @@ fn doubtful_call(
 ) -> Result<Option<u64>, Fault> {
     let new_inputs = stored.iter().filter(|it| it.is_input()).skip(run.consumed as usize);
     for result in new_inputs.filter(|it| it.kind() == EntryKind::Result) {
-        let call = stored.iter().find(|it| it.number == result.step);
-        let evidence = call.filter(|_| may_be_withdrawn(&result.refusal)).unwrap_or(result);
-        if sealer.lacks_guessed_value(space, &evidence.data)? {
+        let Some(call) = stored.iter().find(|it| it.number == result.step) else { continue };
+        if sealer.lacks_guessed_value(space, &call.data)?
+            && (may_be_withdrawn(&result.refusal)
+                || sealer.lacks_guessed_value(space, &result.data)?)
+        {
             return Ok(Some(result.step));
         }
     }
