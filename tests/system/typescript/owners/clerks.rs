@@ -82,11 +82,11 @@ fn start_run(test: &str, kind: &str) -> (Office, Server, serde_json::Value) {
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_refusal_of_the_provider_ends_a_run_with_an_erased_clerk() {
-    let (office, server, run) = start_run("clerks-refused", "400");
+    let (office, server, run) = start_run("clerks-refused", "402");
     act(&server, 1, "dismiss");
     office.release(&server, &run, 2);
     let path = format!("/invoices/{}", run.as_str().unwrap());
-    await_condition("the run fails", || get(&server, &path)["refusal"] == "http.400");
+    await_condition("the run fails", || get(&server, &path)["refusal"] == "http.402");
 }
 
 #[test]
