@@ -242,6 +242,8 @@ impl<'s> Opener<'s> {
             Stored::Body(name) => sealer.hide_older(space, name, bytes, self.unnamed)?,
         };
         let opened = match kind {
+            // A staging copy has such events, to which an encoding would add the required fields.
+            Stored::Event(_) if hidden.is_empty() => return Ok(hidden),
             // The envelope inside an event of the platform need not have a token.
             Stored::Event(id) => fields.open_event(space, self.tenant, id, &hidden),
             Stored::Row(_) | Stored::Body(_) => open_envelope(space, self.tenant, &hidden),
