@@ -114,6 +114,17 @@ fn an_erasure_changes_nothing_for_other_members() {
 }
 
 #[test]
+fn a_cluster_begins_with_a_format_that_has_the_persons_of_its_service() {
+    let _turn = turn();
+    // These seeds draw an older format, and break a minority before its upgrade.
+    for (seed, (_, new)) in [16_723_011, 16_723_005].into_iter().zip(EDITIONS) {
+        let with = Mix::from_iter([Persons]);
+        let options = Options { micros: 10_000_000, with, ..Options::of_seed(seed) };
+        assert_eq!(simulate(&options, new, ALL).verdict, Verdict::Passed, "seed {seed}");
+    }
+}
+
+#[test]
 fn only_edition_2027_has_erasures_by_default() {
     let _turn = turn();
     let plain = Options { micros: 3_000_000, faults: Vec::new(), ..Options::only(1, &[]) };
