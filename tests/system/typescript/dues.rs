@@ -125,6 +125,14 @@ fn a_cluster_begins_with_a_format_that_has_the_persons_of_its_service() {
 }
 
 #[test]
+fn a_follower_whose_keyring_has_a_later_erasure_disputes_no_request() {
+    let _turn = turn();
+    let with = Mix::from_iter([Persons]);
+    let options = Options { micros: 10_000_000, with, ..Options::of_seed(25_376_009) };
+    assert_eq!(simulate(&options, edition_2027::workload::new, ALL).verdict, Verdict::Passed);
+}
+
+#[test]
 fn only_edition_2027_has_erasures_by_default() {
     let _turn = turn();
     let plain = Options { micros: 3_000_000, faults: Vec::new(), ..Options::only(1, &[]) };

@@ -186,6 +186,8 @@ fn find_difference(
     let logged = private.events().map(|event| (event.id, event.data.into_stored()));
     Ok(match result {
         Err(Failure::Fault(fault)) => return Err(fault),
+        // The keyring of a lagging follower can have an erasure that follows this record.
+        _ if events.sealer.as_ref().is_some_and(|sealer| sealer.has_missed_values()) => None,
         // A wait for the index would stop this follower for seconds.
         Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(&refusal) => None,
         Err(Failure::Refused(_)) => Some("the feature refuses the request"),
