@@ -114,7 +114,7 @@ fn an_erasure_changes_nothing_for_other_members() {
 }
 
 #[test]
-fn a_cluster_begins_with_a_format_that_has_the_persons_of_its_service() {
+fn an_inactive_format_does_not_fail_the_simulation_of_persons() {
     let _turn = turn();
     // These seeds draw an older format, and break a minority before its upgrade.
     for (seed, (_, new)) in [16_723_011, 16_723_005].into_iter().zip(EDITIONS) {
