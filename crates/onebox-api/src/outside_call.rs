@@ -122,7 +122,7 @@ impl CallDeclaration {
             _ => match request.get_field_by_name(self.body) {
                 Some(whole) => (
                     "application/json",
-                    self.json_without(&whole, &inside(self.omit, self.body))?.to_string(),
+                    self.json(&whole, &inside(self.omit, self.body))?.to_string(),
                 ),
                 None => ("application/json", Json::Object(fields).to_string()),
             },
@@ -155,7 +155,7 @@ impl CallDeclaration {
         let fill = |piece: &str| {
             let Some((name, rest)) = piece.split_once('}') else { return Ok(piece.to_owned()) };
             let value = request.get_field_by_name(name).expect("the build has checked the path");
-            match &text(&self.json(&value)?)[..] {
+            match &text(&self.json(&value, &[])?)[..] {
                 dots @ ("" | "." | "..") => {
                     Err(format!("`{name}` is a part of the path, and cannot be {dots:?}"))
                 }
@@ -173,7 +173,7 @@ impl CallDeclaration {
             };
             let field = request.descriptor().get_field_by_name(name);
             let field = field.expect("the build has checked the header");
-            let value = text(&self.json(&request.get_field(&field))?);
+            let value = text(&self.json(&request.get_field(&field), &[])?);
             if !value.chars().all(|it| matches!(it, ' '..='~')) {
                 return Err(format!("`{name}` is a part of a header, and must be printable ASCII"));
             }
@@ -209,7 +209,7 @@ impl CallDeclaration {
             if message.has_field(&field) || !can_be_absent {
                 let is_renamed = self.with_json_name.contains(&field.full_name());
                 let name = if is_renamed { field.json_name() } else { field.name() };
-                let value = self.json_without(&value, &inside(omit, field.name()));
+                let value = self.json(&value, &inside(omit, field.name()));
                 let value = value.map_err(|error| format!("`{name}`: {error}"))?;
                 object.insert(name.to_owned(), value);
             }
@@ -229,18 +229,14 @@ impl CallDeclaration {
                 serde_json::to_value(message.transcode_to::<StructValue>().map_err(invalid)?)
             }
             (name, Some(only)) if name.ends_with("Value") && name != "BytesValue" => {
-                return self.json(&only);
+                return self.json(&only, &[]);
             }
             _ => serde_json::to_value(message),
         };
         json.map_err(|error| error.to_string())
     }
 
-    fn json(&self, value: &Value) -> Result<Json, String> {
-        self.json_without(value, &[])
-    }
-
-    fn json_without(&self, value: &Value, omit: &[&str]) -> Result<Json, String> {
+    fn json(&self, value: &Value, omit: &[&str]) -> Result<Json, String> {
         // The detour over text keeps the float 0.1 from becoming 0.10000000149.
         let float = |text: String| text.parse().map_err(|_| format!("JSON has no number {text}"));
         Ok(match value {
@@ -260,13 +256,13 @@ impl CallDeclaration {
             }
             Value::Message(it) => self.object(it, omit, &|_| false)?.into(),
             Value::List(all) => {
-                all.iter().map(|it| self.json_without(it, omit)).collect::<Result<_, _>>()?
+                all.iter().map(|it| self.json(it, omit)).collect::<Result<_, _>>()?
             }
             Value::Map(all) => {
                 let mut all = Vec::from_iter(all);
                 all.sort_by_key(|(key, _)| *key);
                 let entry = |(key, value): (&MapKey, &Value)| {
-                    Ok((text(&self.json(&key.clone().into())?), self.json(value)?))
+                    Ok((text(&self.json(&key.clone().into(), &[])?), self.json(value, &[])?))
                 };
                 Json::Object(all.into_iter().map(entry).collect::<Result<_, String>>()?)
             }
@@ -353,7 +349,8 @@ mod tests {
             let kind =
                 DescriptorPool::global().get_message_by_name(&format!("google.protobuf.{name}"));
             let message = DynamicMessage::deserialize(kind.unwrap(), text.parse::<Json>().unwrap());
-            let json = CallDeclaration::default().json(&Value::Message(message.unwrap())).unwrap();
+            let json =
+                CallDeclaration::default().json(&Value::Message(message.unwrap()), &[]).unwrap();
             assert_eq!(json.to_string(), text);
         }
     }

@@ -122,7 +122,10 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
     if options.lists.is_some() && call.has_json_body() {
         return Err("`lists` applies to forms and queries; remove it, or add `form: true`".into());
     }
-    check_types(&call)?;
+    if let Some(field) = unspellable_field(&call) {
+        let name = field.name();
+        return Err(format!("providers spell enums and bytes differently; make `{name}` a string"));
+    }
     check_body(&call).map(|()| call)
 }
 
@@ -253,16 +256,11 @@ fn check_secrets(request: &MessageDescriptor, response: &MessageDescriptor) -> R
     Ok(())
 }
 
-fn check_types(OutsideCall { request, omit, .. }: &OutsideCall) -> Result<(), String> {
-    let lacks_spelling = |it: &FieldDescriptor| {
+/// Returns a field that the endpoint would receive, and whose type has no common spelling.
+fn unspellable_field(OutsideCall { request, omit, .. }: &OutsideCall) -> Option<FieldDescriptor> {
+    nested_fields(request).into_iter().find(|it| {
         let is_omitted =
             it.parent_message() == request && omit.iter().any(|name| name == it.name());
         matches!(it.kind(), Kind::Enum(_) | Kind::Bytes) && !is_omitted
-    };
-    nested_fields(request).into_iter().find(lacks_spelling).map_or(Ok(()), |field| {
-        Err(format!(
-            "providers spell enums and bytes differently; make `{}` a string",
-            field.name()
-        ))
     })
 }
