@@ -6,8 +6,10 @@
 mod prost_shims;
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::ops::{Index, RangeFull};
 
+use onebox_service::personal::{are_equal, hashed_part};
 use onebox_service::{Reader, Text, Tx};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -16,10 +18,24 @@ pub use self::prost_shims::{with_string, with_text};
 
 /// The text in a field that is marked `personal`. `.into()` converts any string to it.
 ///
-/// All code can pass the value on. [`OpenPersonal`] reads it. In `apply` and in the body of a workflow,
-/// `==` is true only for equal values of the same person.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
+/// All code can pass the value on. [`OpenPersonal`] reads it. In `apply` and in a workflow, `==` works
+/// only within one person, and fails the request for the values of two.
+#[derive(Clone, Default)]
 pub struct Personal(String);
+
+impl PartialEq for Personal {
+    fn eq(&self, other: &Personal) -> bool {
+        are_equal(self.0.as_bytes(), other.0.as_bytes())
+    }
+}
+
+impl Eq for Personal {}
+
+impl Hash for Personal {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        hashed_part(self.0.as_bytes()).hash(state);
+    }
+}
 
 /// Reads [`Personal`] values. `Tx` and `Reader` implement this trait, and `Rows` does not.
 pub trait OpenPersonal {

@@ -5,6 +5,7 @@
 
 mod async_functions;
 mod built_ins;
+mod comparisons;
 mod handle_check;
 mod identifiers;
 mod inputs;

@@ -1,5 +1,6 @@
 //! The service of `typescript/owners` in Rust, so that one test covers both languages.
 
+use std::collections::HashSet;
 use std::process::ExitCode;
 
 use onebox::PersonErased;
@@ -94,6 +95,14 @@ impl Workflow for Invoice {
             all.truncate(1);
             return Ok(Customers { all });
         }
+        if plan.starts_with("distinct names") {
+            if plan.ends_with("of one") {
+                all = vec![all[0].clone(); 2];
+            }
+            let mut names = HashSet::new();
+            all.retain(|customer| names.insert(customer.name.clone()));
+            return Ok(Customers { all });
+        }
         if plan == "another person" {
             mail(99, all[0].name.clone()).await?;
         }
@@ -135,6 +144,9 @@ impl Apply for Hired {
     fn apply(self, rows: &mut Rows<'_>) {
         let Hired { id, name, copies_row } = self;
         let copied = rows.customers().get(id).filter(|_| copies_row);
+        if copied.as_ref().zip(rows.employees().get(id)).is_some_and(|(a, b)| a.name == b.name) {
+            return;
+        }
         rows.put(&Employee { id, name: copied.map_or(name, |customer| customer.name) });
     }
 }

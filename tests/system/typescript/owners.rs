@@ -284,3 +284,28 @@ fn a_handle_that_escapes_the_types_throws() {
     let (_, printed) = transcript(project.command(&[]).args(["spec", "employee"]));
     assert!(printed.contains(r#""id":"1","name":"(personal)""#), "{printed}");
 }
+
+fn check_comparisons(test: &str, binary: &'static str) {
+    let (_office, server) = Office::start(test, binary);
+    act(&server, 2, "hire");
+    let namesake = Request::post("/actions", &json!({ "id": 2, "action": "copy" }));
+    assert_eq!(server.connect().request(&namesake).json()["code"], "INTERNAL");
+    server.await_line("can only pass a personal value on");
+
+    let distinct = |plan: &str| Request::post("/invoices", &json!({ "plan": plan }));
+    let one = server.connect().succeed(&distinct("distinct names of one"));
+    assert_eq!(one["response"]["all"].as_array().map(Vec::len), Some(1), "{one}");
+    assert_eq!(server.connect().request(&distinct("distinct names")).json()["code"], "INTERNAL");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_generic_helper_cannot_compare_the_values_of_two_persons() {
+    check_comparisons("owners-script-equal", SERVER);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn rust_cannot_compare_the_values_of_two_persons() {
+    check_comparisons("owners-rust-equal", RUST);
+}

@@ -76,7 +76,7 @@ fn event_text(model: &Model, event: &Event) -> String {
     format!(
         "impl onebox_private::Event for {name} {{\n\
          const ID: onebox_private::EventId = onebox_private::EventId({id});\n\
-         const NAME: &'static str = {public_name:?};\n{since}\
+         const NAME: &'static str = {public_name:?};\n{since}{handles}\
          fn new_ids(&self, each: &mut dyn ::core::ops::FnMut(u64)) {{\n{new_ids}}}\n\
          {keys}{codec}{needed}}}\n",
         codec = super::codecs::functions_text(model, "event", &event.message),
@@ -89,6 +89,14 @@ fn event_text(model: &Model, event: &Event) -> String {
         },
         id = event.id,
         public_name = event.message.public_name(),
+        handles = match super::personal::is_used(model) {
+            true => format!(
+                "const HANDLES_SINCE: ::core::option::Option<u32> = \
+                 ::core::option::Option::Some({});\n",
+                model.edition_since_version
+            ),
+            false => String::new(),
+        },
         since = match event.since_version {
             1 => String::new(),
             version => format!("const SINCE_VERSION: u32 = {version};\n"),

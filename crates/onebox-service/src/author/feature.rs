@@ -113,6 +113,9 @@ pub trait Event: Message + Default + 'static {
     const NAME: &'static str;
     /// The first version of `apply` with which the event can be recorded.
     const SINCE_VERSION: u32 = 1;
+    /// The first version of `apply` whose personal values are handles.
+    #[doc(hidden)]
+    const HANDLES_SINCE: Option<u32> = None;
     /// Calls `each` with every value of the fields marked `new_id`.
     fn new_ids(&self, each: &mut dyn FnMut(u64));
     /// Calls `each` with every value of the fields marked `key_of`.

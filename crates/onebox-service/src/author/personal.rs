@@ -6,9 +6,10 @@
 //! Reading order: `fields` finds the values with the help of `descriptors` and `encoding`, `sealer`
 //! seals them for one request, `rows` guards the tables, and `handles` the bodies of workflows.
 //! `owners` lists the values that a request has met, from which `legacy` guesses undeclared owners.
-//! `escapes` finds them in the text of an error.
+//! `escapes` finds them in the text of an error. `comparisons` guards `==` in Rust.
 //! `older` and `respelling` concern the values from before a mark or a keyring.
 
+pub(crate) mod comparisons;
 pub(crate) mod descriptors;
 pub(crate) mod encoding;
 pub(crate) mod envelope;

@@ -14,6 +14,7 @@ use std::panic::resume_unwind;
 
 use crate::author::added_index::AddedIndex;
 use crate::author::context::{Context, RecordedEvents};
+use crate::author::personal::comparisons::Replayed;
 use crate::author::personal::rows::{PersonalAccess, RowUser};
 use crate::author::table::{self, Key, OlderEntries, Row};
 use crate::storage::keyspace::{self, Bytes, Direction, EachRow, PLATFORM_TABLE};
@@ -608,6 +609,8 @@ impl<'a> Rows<'a> {
     pub fn apply<E: Apply>(&mut self, event: E) {
         event.new_ids(&mut |id| self.ids.created(id));
         self.note_needed_version(E::ID, event.needed_version());
+        let _replayed =
+            E::HANDLES_SINCE.map(|since| Replayed::begin(since == 1 || self.version() >= since));
         event.apply(self);
     }
 

@@ -21,6 +21,7 @@ pub use self::opener::{Opener, Stored, may_be_sealed};
 pub use self::row_sealing::{
     RowSealing, SEALING_REPEAT_MICROS, SealingLimits, SealingProgress, SealingStep,
 };
+pub use crate::author::personal::comparisons::{are_equal, hashed_part};
 pub use crate::author::personal::envelope::{
     blank as blank_envelope, enclose, identity, is_envelope, open_fingerprint, open_with_keys,
     sealed_field_numbers, tokens, without_header,

@@ -6,6 +6,7 @@
 use onebox::{Struct, StructValue, Timestamp};
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
 use onebox_schema::model::well_known::Form;
+use onebox_service::person::person_of;
 use prost::Message as _;
 
 use super::operation::{Entry, of_property};
@@ -40,7 +41,8 @@ impl Session {
             let item = |value| match self.item_to_script(&field.kind, value)? {
                 // A test of truth in a library then has the same result as without the mark.
                 stored if is_handle && !Value::bytes(value).is_empty() => {
-                    self.helper(Entry::ToHandle, [&stored])
+                    let owner = person_of(Value::bytes(value)).unwrap_or_default();
+                    self.helper(Entry::ToHandle, [&stored, &machine.string(&owner)?])
                 }
                 converted => Ok(converted),
             };

@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_schema::model::Edition;
 
-use super::{async_functions, outer_variables, runtime_lock, source_lines};
+use super::{async_functions, comparisons, outer_variables, runtime_lock, source_lines};
 use crate::schema::LoadedSchema;
 
 const ESBUILD_FLAGS: &[&str] = &[
@@ -46,6 +46,9 @@ pub(super) fn bundle(
     if stops_functions {
         script = outer_variables::watch_transactions(&script, &map);
         script = async_functions::connect(&script).ok_or(async_functions::UNKNOWN_HELPER)?;
+    }
+    if schema.has_handles() {
+        script = comparisons::guard(&script);
     }
     Ok((script, map))
 }

@@ -12,6 +12,7 @@ use super::flow::Flow;
 use super::replay::{Replay, stop};
 use super::step::{Either, Received, first};
 use super::wake::{Wake, WakeAction};
+use crate::author::personal::comparisons::Replayed;
 use crate::platform::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
 
 use crate::simulation_hooks::mutant::mutant;
@@ -136,6 +137,7 @@ pub(super) fn unpark(run: &mut Run, state: RunState) {
 /// Polls the future once after each input.
 fn feed(flow: &Flow<'_>, mut future: Pin<&mut dyn Future<Output = ()>>) {
     let context = &mut Context::from_waker(Waker::noop());
+    let _replayed = Replayed::begin(flow.replay.borrow().event.run.has_handles);
     loop {
         flow.replay.borrow().check_wait(flow.compensations.registered.get());
         let Some(input) = flow.replay.borrow_mut().next_input() else { return };

@@ -13,10 +13,15 @@ function misuseHandle() {
 
 class Handle {
   #stored;
+  #owner;
 
-  /** @param {Foreign} stored */
-  constructor(stored) {
+  /**
+   * @param {Foreign} stored
+   * @param {string} owner is empty for a value from before its mark.
+   */
+  constructor(stored, owner) {
     this.#stored = stored;
+    this.#owner = owner;
   }
 
   get [Symbol.toStringTag]() {
@@ -31,6 +36,17 @@ class Handle {
   /** @param {Foreign} value */
   static content(value) {
     return Handle.is(value) ? value.#stored : undefined;
+  }
+
+  /**
+   * Returns true if the clear value of a handle could equal another value that is not this handle.
+   * @param {Foreign} value
+   * @param {Foreign} other
+   */
+  static mayEqual(value, other) {
+    if (!Handle.is(value)) return false;
+    if (!Handle.is(other)) return typeof other === "string" && other !== "";
+    return value.#owner !== "" && other.#owner !== "" && value.#owner !== other.#owner;
   }
 }
 
@@ -74,6 +90,8 @@ function guardSearches() {
       };
     }
   }
+  const { is } = Object;
+  Object.is = (a, b) => is(a, b) || differ(a, b);
   const { groupBy } = Map;
   /** @type {Code} */
   const keyOf = (key) => (Handle.is(key) ? misuseHandle() : key);
@@ -85,11 +103,20 @@ function guardSearches() {
 /** Equal tokens share a handle, so `===` in unchecked code works within one person. */
 const handles = new Map();
 
-root.ToHandle = (stored) => {
+/** Returns false for two values that are not identical, unless that could be wrong. @type {Code} */
+const differ = (a, b) => (Handle.mayEqual(a, b) || Handle.mayEqual(b, a)) && misuseHandle();
+
+// `project/comparisons.rs` passes the comparisons of the script to these functions.
+/** @type {Code} */
+api.isSame = (a, b) => a === b || (handles.size > 0 && differ(a, b));
+/** @type {Code} */
+api.isAlike = (a, b) => a == b || (handles.size > 0 && differ(a, b));
+
+root.ToHandle = (stored, owner) => {
   // The guards slow down each `Map`, so a request without handles has none.
   if (handles.size === 0) guardSearches();
   const key = typeof stored === "string" ? stored : `[${stored.join()}`;
-  if (!handles.has(key)) handles.set(key, Object.freeze(new Handle(stored)));
+  if (!handles.has(key)) handles.set(key, Object.freeze(new Handle(stored, owner)));
   return handles.get(key);
 };
 root.FromHandle = Handle.content;

@@ -4,6 +4,8 @@ import { apply, feature, isFlowError, refuse, specs, workflow } from "#onebox";
 import { Act, Customers, Hired, Invoice, NameTaken, Noted, Released } from "#schema";
 import { Replied, SendMail, SignedUp, SignUp } from "#schema";
 
+const same = <T>(a: T, b: T) => a === b;
+
 feature(SignUp, (tx, request) => {
   const other = tx.customers.byName(request.name);
   if (other) refuse(NameTaken, { id: other.id, name: other.name });
@@ -39,6 +41,10 @@ workflow(Invoice, async (flow, { plan }) => {
     all: [...tx.customers.all()].toSorted((a, b) => (a.name < b.name ? -1 : 1)),
   }));
   if (plan === "first") return { all: all.slice(0, 1) };
+  if (plan.startsWith("distinct names")) {
+    const list = plan.endsWith("of one") ? [all[0], { ...all[0] }] : all;
+    return { all: list.filter((a, at) => list.findIndex((b) => same(a.name, b.name)) === at) };
+  }
   if (plan === "another person") await flow.call(SendMail, { customer: 99n, text: all[0].name });
   for (const { id, name } of all) {
     await flow.signal(Released);
@@ -57,6 +63,8 @@ workflow(Invoice, async (flow, { plan }) => {
 apply(SignedUp, (rows, customer) => rows.customers.put({ ...customer, note: "" }));
 apply(Noted, (rows, { id, name, note }) => rows.customers.update(id, { name, note }));
 apply(Hired, (rows, { id, name, copiesRow }) => {
+  const employee = rows.employees.get(id);
+  if (copiesRow && employee && same(employee.name, rows.customers.get(id)!.name)) return;
   rows.employees.put({ id, name: copiesRow ? rows.customers.get(id)!.name : name });
 });
 apply(Released, () => {});
