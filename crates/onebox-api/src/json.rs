@@ -288,6 +288,7 @@ scalars! {
     Timestamp: |text| Timestamp::read_time_or_date(text),
     Duration: |text| Duration::read(text).map_err(|_| "a duration in seconds like 90s"),
     Vec<u8>: |text| bytes(text),
+    crate::personal::PersonalBytes: |text| bytes(text).map(Into::into),
 }
 
 fn number<T: Numeric>(text: &str, wanted: &'static str) -> Result<T, &'static str> {

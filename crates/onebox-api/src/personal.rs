@@ -3,6 +3,7 @@
 //! Invariant: only a feature, a query or a transaction can read the text. `apply` and the body of a
 //! workflow run again after an erasure, and have a token in its place.
 
+mod bytes;
 mod prost_shims;
 
 use std::fmt;
@@ -13,6 +14,9 @@ use onebox_service::personal::{are_equal, hashed_part};
 use onebox_service::{Reader, Text, Tx};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+pub use self::bytes::PersonalBytes;
+#[doc(hidden)]
+pub use self::bytes::{StoredBytes, base64_of};
 #[doc(hidden)]
 pub use self::prost_shims::{with_string, with_text};
 
@@ -41,17 +45,27 @@ impl Hash for Personal {
 pub trait OpenPersonal {
     /// Returns the text, or `None` if the field is empty or its person is erased.
     fn open_personal(&self, value: &Personal) -> Option<String>;
+    /// Like [`OpenPersonal::open_personal`], for a field of the type `bytes`.
+    fn open_personal_bytes(&self, value: &PersonalBytes) -> Option<Vec<u8>>;
 }
 
 impl OpenPersonal for Tx<'_> {
     fn open_personal(&self, Personal(stored): &Personal) -> Option<String> {
         self.open_handle(stored).filter(|text| !text.is_empty())
     }
+
+    fn open_personal_bytes(&self, PersonalBytes(stored): &PersonalBytes) -> Option<Vec<u8>> {
+        self.open_handle_of_bytes(stored).filter(|bytes| !bytes.is_empty())
+    }
 }
 
 impl OpenPersonal for Reader<'_> {
     fn open_personal(&self, Personal(clear): &Personal) -> Option<String> {
         Some(clear.clone()).filter(|text| !text.is_empty())
+    }
+
+    fn open_personal_bytes(&self, PersonalBytes(clear): &PersonalBytes) -> Option<Vec<u8>> {
+        Some(clear.clone()).filter(|bytes| !bytes.is_empty())
     }
 }
 

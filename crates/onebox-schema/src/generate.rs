@@ -75,7 +75,7 @@ fn head(package: &str) -> String {
          clippy::nursery, rustdoc::all, deprecated, non_snake_case)]\n\
          pub mod schema {{\n\
          use ::onebox::private as onebox_private;\n\
-         use ::onebox::private::StoredText as _;\n\
+         use ::onebox::private::{{StoredBytes as _, StoredText as _}};\n\
          use ::onebox::private::{{pbjson, prost, serde}};\n"
     )
 }
@@ -92,7 +92,7 @@ fn package_text(model: &Model, package: &str, mut code: String) -> String {
     format!(
         "/// The messages of the imported package `{package}`.\npub mod {} {{\n\
          use super::{{onebox_private, pbjson, prost, serde}};\n\
-         use ::onebox::private::StoredText as _;\n{code}}}\n",
+         use ::onebox::private::{{StoredBytes as _, StoredText as _}};\n{code}}}\n",
         name.expect("each generated package has a name"),
     )
 }

@@ -68,7 +68,7 @@ pub struct Model {
     pub json_numbers: bool,
     /// In Rust, strings have the type `Text`.
     pub has_inline_text: bool,
-    /// In Rust, personal strings have the type `Personal`.
+    /// In Rust, personal fields have the types `Personal` and `PersonalBytes`.
     pub has_personal_type: bool,
     /// All messages of the package, including nested messages, without map entries. The used
     /// messages of shared packages follow, except in an imported schema.

@@ -6,7 +6,7 @@
 #[doc(hidden)]
 pub use legacy::*;
 pub use onebox_api::load::{Load, ServiceClient};
-pub use onebox_api::personal::{OpenPersonal, Personal};
+pub use onebox_api::personal::{OpenPersonal, Personal, PersonalBytes};
 pub use onebox_api::saved_journals::check_workflows;
 pub use onebox_api::scenario::{Check, Scenario, ServiceClients};
 #[cfg(feature = "functions")]

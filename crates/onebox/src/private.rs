@@ -19,7 +19,8 @@ pub use onebox_api::outside_call::{
     CallDeclaration, CallDescriptors, Lists, Times as CallTimes, descriptors_of, parse_call_error,
 };
 pub use onebox_api::personal::{
-    StoredText, with_string as prost_with_personal, with_text as prost_with_text_and_personal,
+    StoredBytes, StoredText, base64_of, with_string as prost_with_personal,
+    with_text as prost_with_text_and_personal,
 };
 pub use onebox_api::rules::{FieldRules, Pattern, Rules, Value, check_each, check_nested};
 pub use onebox_api::times::{Times, check_request_times, check_times_in};

@@ -22,6 +22,8 @@ impl Feature for SignUp {
         if let Some(other) = tx.open_personal(&name).and_then(|it| tx.customers().by_name(&it)) {
             return refuse(NameTaken { id: other.id, name: other.name });
         }
+        let photo = profile.as_ref().and_then(|it| tx.open_personal_bytes(&it.photo));
+        assert!(photo.is_none_or(|bytes| bytes == b"Qux"));
         let id = tx.new_id();
         tx.record(SignedUp { id, name, profile });
         Ok(tx.customers().get(id).unwrap_or_default())

@@ -90,7 +90,8 @@ fn check_erasures(test: &str, binary: &'static str) {
 
     let profile = json!({
         "phones": ["", "Qux-1"], "links": { "home": "Qux-2" }, "title": "Qux-3", "photo": "UXV4",
-        "mail": "Qux-4"
+        "mail": "Qux-4", "scans": { "pages": ["UXV4MQ=="], "cover": "UXV4Mg==", "format": "cG5n" },
+        "stamps": { "byCountry": { "at": "UXV4Mw==" } }
     });
     let sign_up = Request::post("/customers", &json!({ "name": "Zoe-Qux", "profile": profile }));
     let [first, twin] = ["first", "twin"].map(|key| sign_up.clone().keyed(key));

@@ -94,6 +94,7 @@ fn encoding(model: &Model, field: &FieldDescriptor) -> Option<&'static str> {
     match field.kind() {
         _ if !is_singular(field) && !field.is_list() => None,
         _ if super::personal::has_type(model, field) => None,
+        _ if super::personal::has_bytes_type(model, field) => None,
         Kind::String | Kind::Bytes => Some("Delimited"),
         Kind::Message(inner) => {
             let has_codec = is_time(&inner) || inner.package_name() == parent.package_name();

@@ -1,7 +1,8 @@
-//! Gives the personal strings of edition 2027 the Rust type `Personal`.
+//! Gives the personal fields of edition 2027 the Rust types `Personal` and `PersonalBytes`.
 //!
 //! prost selects a type only by the kind of a field. Its copy of the descriptors therefore has such a
-//! string as `bytes`, and the module `personal` of `onebox-api` supplies the type.
+//! string as `bytes`, and the module `personal` of `onebox-api` supplies the type. Personal bytes
+//! get a mark, at which their type is replaced in the text of the code.
 
 use std::collections::BTreeSet;
 
@@ -13,9 +14,25 @@ use crate::declaration::Declaration;
 use crate::model::{Model, declared, value_kind};
 use crate::{SchemaError, options};
 
+/// The attribute of a field whose `Vec<u8>` must become `PersonalBytes`.
+pub(super) const BYTES_MARK: &str = "#[personal_bytes]";
+
 /// Returns true if the schema has fields of the type `Personal`.
 pub(super) fn is_used(model: &Model) -> bool {
     model.has_personal_type && model.has_personal_fields()
+}
+
+/// Returns true if the values of a field have the type `PersonalBytes`.
+pub(super) fn has_bytes_type(model: &Model, field: &FieldDescriptor) -> bool {
+    model.has_personal_type && value_kind(field) == Kind::Bytes && options::field(field).personal
+}
+
+/// Replaces the type after each [`BYTES_MARK`]. `prost` is the path of that crate in the code.
+pub(super) fn with_bytes_type(code: &str, prost: &str) -> String {
+    let plain = format!("{prost}::alloc::vec::Vec<u8>");
+    let mut parts = code.split(BYTES_MARK);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |code, part| code + &part.replacen(&plain, "::onebox::PersonalBytes", 1))
 }
 
 /// Returns true if the values of a field have the type `Personal`.
@@ -52,14 +69,14 @@ pub(super) fn retype(messages: &mut [DescriptorProto], scope: &str, fields: &BTr
 /// Rejects the schemas whose generated code would mix `Personal` with another type.
 pub(super) fn check(model: &Model) -> Result<(), SchemaError> {
     for message in super::types::all_messages(model) {
-        let has_map = message.fields().any(|it| it.is_map() && has_type(model, &it));
-        let shares_path = |it: &FieldDescriptor| {
-            value_kind(it) == Kind::Bytes && (it.is_map() || it.name() == "value")
-        };
+        let has_shared_path = |it: &FieldDescriptor| it.is_map() || it.name() == "value";
+        let has_map = message.fields().any(|it| has_shared_path(&it) && has_type(model, &it));
+        let shares_path =
+            |it: &FieldDescriptor| value_kind(it) == Kind::Bytes && has_shared_path(it);
         if let Some(field) = message.fields().find(shares_path).filter(|_| has_map) {
             return Err(field.error(format!(
-                "Rust cannot have the bytes of `{}` beside a personal map; move the field into a \
-                 nested message",
+                "Rust cannot have the bytes of `{}` beside a personal map or `value`; move the \
+                 field into a nested message",
                 field.name()
             )));
         }
@@ -68,7 +85,8 @@ pub(super) fn check(model: &Model) -> Result<(), SchemaError> {
         let Ok(Some(declared)) = declared::read(model, method) else { continue };
         for field in declared.item.fields() {
             let stored = declared.table.row.get_field_by_name(field.name());
-            if stored.is_some_and(|it| has_type(model, &it) != has_type(model, &field)) {
+            let types = |it: &FieldDescriptor| (has_type(model, it), has_bytes_type(model, it));
+            if stored.is_some_and(|it| types(&it) != types(&field)) {
                 return Err(field.error(format!(
                     "field `{}` needs the same mark `personal` as in {}, from which it is copied",
                     field.name(),

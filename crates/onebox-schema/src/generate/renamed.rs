@@ -17,6 +17,8 @@ pub(super) struct Renamed<'m> {
     pub(super) literals: Literals,
     /// The full names in `files` of the fields with the type `Personal`, and prost's paths of them.
     pub(super) personal: BTreeMap<String, String>,
+    /// The paths of the fields with the type `PersonalBytes`, for their attributes.
+    pub(super) personal_bytes: Vec<String>,
 }
 
 impl Renamed<'_> {
@@ -26,6 +28,7 @@ impl Renamed<'_> {
             files: Vec::new(),
             literals: Literals::default(),
             personal: BTreeMap::new(),
+            personal_bytes: Vec::new(),
         };
         for file in model.service.parent_pool().files() {
             if let Some(package) = model.generator_name(file.package_name()) {
@@ -72,6 +75,12 @@ impl Renamed<'_> {
             if !field.is_map() && personal::has_type(self.model, &field) {
                 let path = personal::path_of_type(message, &full_name, proto.name());
                 self.personal.insert(format!("{full_name}.{}", proto.name()), path);
+            }
+            if personal::has_bytes_type(self.model, &field) {
+                let oneof = field.containing_oneof().filter(|it| !it.is_synthetic());
+                let oneof = oneof.map(|it| format!(".{}", self.name(it.full_name())));
+                let path = format!(".{full_name}{}.{}", oneof.unwrap_or_default(), proto.name());
+                self.personal_bytes.push(path);
             }
             if let Some(kind) = &mut proto.type_name {
                 *kind = format!(".{}", self.full_name(kind.trim_start_matches('.')));

@@ -334,7 +334,7 @@ pub(super) fn indexed_value(message: &str, field: &KeyField) -> String {
     if field.is_optional && field.kind == KeyKind::Text {
         format!("{member}.as_ref().map(|text| text.as_str())")
     } else if field.is_optional && field.kind == KeyKind::Bytes {
-        format!("{member}.as_deref()")
+        format!("{member}.as_ref().map(|bytes| bytes.as_slice())")
     } else if field.kind == KeyKind::Time {
         member
     } else {

@@ -28,7 +28,7 @@ pub(super) fn all_messages(model: &Model) -> impl Iterator<Item = &MessageDescri
 }
 
 fn generate(model: &Model) -> io::Result<BTreeMap<String, String>> {
-    let Renamed { mut files, literals, personal, .. } = Renamed::of(model);
+    let Renamed { mut files, literals, personal, personal_bytes, .. } = Renamed::of(model);
     let pool = model.service.parent_pool();
     // The generators look up the types of all fields, and generate nothing for external ones.
     let built_in = pool.files().filter(|file| file.package_name() == well_known::PACKAGE);
@@ -41,14 +41,24 @@ fn generate(model: &Model) -> io::Result<BTreeMap<String, String>> {
     }
     let requests =
         files.into_iter().map(|it| (Module::from_protobuf_package_name(it.package()), it));
-    let mut types = prost_config(model).bytes(personal.values()).generate(requests.collect())?;
+    let mut config = prost_config(model);
+    for path in &personal_bytes {
+        config.field_attribute(path, personal::BYTES_MARK);
+    }
+    let mut types = config.bytes(personal.values()).generate(requests.collect())?;
     let mut packages = BTreeMap::new();
     for file in pool.files() {
         let package = file.package_name();
         let Some(name) = model.generator_name(package) else { continue };
         packages.entry(package.to_owned()).or_insert_with(|| {
             let types = types.remove(&Module::from_protobuf_package_name(name)).unwrap_or_default();
-            let json = json::complete(model, package, &json.remove(name).unwrap_or_default())
+            let types = personal::with_bytes_type(&types, prost_path(model));
+            let mut json = json.remove(name).unwrap_or_default();
+            if !personal_bytes.is_empty() {
+                json =
+                    json.replace("pbjson::private::base64::encode", "::onebox::private::base64_of");
+            }
+            let json = json::complete(model, package, &json)
                 .replace(" ::pbjson::", " ::onebox::private::pbjson::")
                 .replace("<::pbjson::", "<::onebox::private::pbjson::");
             literals.replace(&types) + &literals.replace(&json)
@@ -62,15 +72,19 @@ fn prost_config(model: &Model) -> prost_build::Config {
     for (name, _) in BUILT_IN {
         config.extern_path(format!(".{name}"), model.rust_path(name));
     }
-    // The generated module depends only on the crate `onebox`.
-    let prost = match (model.has_inline_text, personal::is_used(model)) {
+    let without_debug = paths(model, |message| debug::lacks_derived(model, message));
+    config.prost_path(prost_path(model)).btree_map(["."]).skip_debug(without_debug);
+    config
+}
+
+/// The generated module depends only on the crate `onebox`.
+fn prost_path(model: &Model) -> &'static str {
+    match (model.has_inline_text, personal::is_used(model)) {
         (false, false) => "::onebox::private::prost",
         (true, false) => "::onebox::private::prost_with_text",
         (false, true) => "::onebox::private::prost_with_personal",
         (true, true) => "::onebox::private::prost_with_text_and_personal",
-    };
-    config.prost_path(prost).btree_map(["."]).skip_debug(paths(model, debug::lacks_derived));
-    config
+    }
 }
 
 /// Returns the JSON code by the name that its package has in `files`.
@@ -91,7 +105,7 @@ fn pbjson_texts(
 }
 
 /// Returns some messages in the path syntax of the generators.
-fn paths(model: &Model, is_meant: fn(&MessageDescriptor) -> bool) -> Vec<String> {
+fn paths(model: &Model, is_meant: impl Fn(&MessageDescriptor) -> bool) -> Vec<String> {
     let meant = all_messages(model).filter(|message| is_meant(message));
     meant.filter_map(|it| Some(format!(".{}", model.generator_name(it.full_name())?))).collect()
 }

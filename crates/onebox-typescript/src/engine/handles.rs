@@ -56,7 +56,7 @@ impl Session {
         let machine = self.machine();
         let clear = match stored.kind() {
             JsKind::Uint8Array => {
-                tx.open_personal_bytes(&stored.to_bytes()?).map(|it| machine.bytes(&it))
+                tx.open_handle_of_bytes(&stored.to_bytes()?).map(|it| machine.bytes(&it))
             }
             _ => tx.open_handle(&self.text(stored)?).map(|it| machine.string(&it)),
         };

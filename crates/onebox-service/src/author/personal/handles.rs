@@ -161,16 +161,17 @@ impl Sealer {
 }
 
 impl Tx<'_> {
-    /// Like [`Tx::open_personal_bytes`], for a text.
+    /// Like [`Tx::open_handle_of_bytes`], for a text.
     #[doc(hidden)]
     pub fn open_handle(&self, handle: &str) -> Option<String> {
-        let clear = self.open_personal_bytes(handle.as_bytes())?;
+        let clear = self.open_handle_of_bytes(handle.as_bytes())?;
         Some(String::from_utf8_lossy(&clear).into_owned())
     }
 
     /// Returns the bytes behind a personal field that the body of a workflow has received, or `None`
-    /// if its person is erased. Call it inside [`Flow::transact`](crate::workflow::Flow::transact).
-    pub fn open_personal_bytes(&self, handle: &[u8]) -> Option<Vec<u8>> {
+    /// if its person is erased.
+    #[doc(hidden)]
+    pub fn open_handle_of_bytes(&self, handle: &[u8]) -> Option<Vec<u8>> {
         let opened =
             self.with_sealer(|sealer, space| Ok(or_abort(sealer.open_handle(space, handle))));
         opened.unwrap_or_else(|| Some(handle.to_vec()))
