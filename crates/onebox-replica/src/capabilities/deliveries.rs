@@ -7,6 +7,7 @@
 pub mod calls;
 mod consumers;
 pub mod dispatcher;
+mod doubts;
 pub(crate) mod execution;
 pub(crate) mod inboxes;
 pub(super) mod monitors;

@@ -7,10 +7,12 @@
 //! seals them for one request, `rows` guards the tables, and `handles` the bodies of workflows.
 //! `owners` lists the values that a request has met, from which `legacy` guesses undeclared owners.
 //! `escapes` finds them in the text of an error. `comparisons` guards `==` in Rust.
+//! `doubts` finds the work that must wait after an erasure.
 //! `older` and `respelling` concern the values from before a mark or a keyring.
 
 pub(crate) mod comparisons;
 pub(crate) mod descriptors;
+pub(crate) mod doubts;
 pub(crate) mod encoding;
 pub(crate) mod envelope;
 mod escapes;

@@ -80,6 +80,10 @@ pub struct MessageSent<P: Payload = Vec<u8>> {
     /// An [`Origin`]. Only the row has it.
     #[prost(enumeration = "Origin", tag = "5")]
     pub origin: i32,
+    /// An operator has released the message, although an erasure has removed a value that may be a
+    /// living person's. Only the row has it. Needs format 6.
+    #[prost(bool, tag = "6")]
+    pub is_released: bool,
 }
 
 /// The cause of a message.
@@ -243,9 +247,9 @@ impl<P: Payload> MessageSent<P> {
     /// Converts the request and the reply.
     #[must_use]
     pub fn map<Q: Payload>(self, convert: impl Fn(P) -> Q) -> MessageSent<Q> {
-        let MessageSent { to, request, reply, sent_at, origin } = self;
+        let MessageSent { to, request, reply, sent_at, origin, is_released } = self;
         let reply = reply.map(|reply| reply.map(&convert));
-        MessageSent { to, request: request.map(convert), reply, sent_at, origin }
+        MessageSent { to, request: request.map(convert), reply, sent_at, origin, is_released }
     }
 }
 

@@ -15,13 +15,14 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-pub use self::calls::{CallErased, seal_reply};
+pub use self::calls::{CallErased, CallValues, seal_reply};
 pub use self::older::{Unprotected, hide_in_request};
 pub use self::opener::{Opener, Stored, may_be_sealed};
 pub use self::row_sealing::{
     RowSealing, SEALING_REPEAT_MICROS, SealingLimits, SealingProgress, SealingStep,
 };
 pub use crate::author::personal::comparisons::{are_equal, hashed_part};
+pub use crate::author::personal::doubts::lacks_guessed_value;
 pub use crate::author::personal::envelope::{
     blank as blank_envelope, enclose, identity, is_envelope, open_fingerprint, open_with_keys,
     sealed_field_numbers, tokens, without_header,

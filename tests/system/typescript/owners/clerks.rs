@@ -105,3 +105,52 @@ fn a_restored_run_sends_no_other_body_under_the_same_key() {
     await_condition("it is parked", || office.inspect(&server, &show).contains("after the backup"));
     assert_eq!(office.mailer.keys().len(), 1);
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_is_parked_if_its_waiting_mail_loses_its_clerk() {
+    let (office, server, run) = start_run("clerks-waiting", "503");
+    office.release(&server, &run, 2);
+    act(&server, 1, "dismiss");
+    let show = format!("workflows show {}", run.as_str().unwrap());
+    await_condition("it is parked", || office.inspect(&server, &show).contains("a living one"));
+    office.inspect(&server, &format!("workflows retry {}", run.as_str().unwrap()));
+    await_condition("it has the result", || {
+        office.inspect(&server, &show).contains("catch that error")
+    });
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_reply_is_parked_if_its_waiting_mail_loses_its_clerk() {
+    let edit = ("src/office.ts", "text: name, clerk:", "text: name, kind: '503', clerk:");
+    let (office, server) = start("clerks-reply", &[edit]);
+    act(&server, 2, "mail");
+    await_condition("the first attempt", || !office.mailer.keys().is_empty());
+    act(&server, 1, "dismiss");
+    let messages = || office.inspect(&server, "messages");
+    await_condition("it is parked", || messages().contains("a living one"));
+    assert_eq!(get(&server, "/customers/2")["note"], "");
+    office.inspect(&server, "messages retry office/.parked");
+    await_condition("it is recorded", || get(&server, "/customers/2")["note"] == "UNKNOWN");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_refusal_keeps_its_text_if_the_clerk_is_erased_before_it_arrives() {
+    let edits = [
+        ("src/office.ts", "text: name, clerk:", "text: name, kind: '402', clerk:"),
+        ("src/office.ts", "response, refusal }) => {", "response, reason: refusal }) => {"),
+        ("office.proto", "refusal = 3;\n}", "refusal = 3; string reason = 4; }"),
+        ("office.proto", r#"returns: "Letter""#, r#"returns: "Letter" refusals: [402]"#),
+    ];
+    let (office, server) = start("clerks-reason", &edits);
+    let held = office.mailer.hold_answers();
+    act(&server, 2, "mail");
+    await_condition("the mail arrives", || !office.mailer.keys().is_empty());
+    act(&server, 1, "dismiss");
+    drop(held);
+    let note = || get(&server, "/customers/2")["note"].take();
+    await_condition("the reply is recorded", || note() != "");
+    assert_eq!(note(), r#"{"clerk":{"name":"(personal)"},"text":"Re: (personal)"}"#);
+}

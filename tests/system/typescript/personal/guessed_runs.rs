@@ -184,3 +184,59 @@ fn a_value_that_a_request_erases_is_sealed_for_no_bystander() {
     await_condition("the reply is parked", || club.inspect("messages").contains("living one"));
     assert!(!club.inspect("events").contains("A. left") && mailer.keys().is_empty());
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_result_that_loses_the_value_of_a_guessed_person_waits_for_an_operator() {
+    let mailer = Mailer::start();
+    let call = "else if (kind === 'sale' && tx.members.get(2n))
+      tx.callEndpoint(SendMail, { text: 'Sale', kind }, { reply: [Replied, { id, kind }] });
+    else tx.callEndpoint";
+    let club = start_with_constant_mail("guessed-result", ("else tx.callEndpoint", call), &mailer);
+    let held = mailer.hold_answers();
+    club.act("sale");
+    await_condition("the mail arrives", || !mailer.keys().is_empty());
+    club.post("/actions", json!({ "id": 2, "action": "erase" }));
+    drop(held);
+    await_condition("the reply is parked", || club.inspect("messages").contains("living one"));
+    club.inspect("messages retry members/.parked");
+    assert_eq!(club.await_note("sale")["text"], "");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_message_that_loses_the_value_of_a_guessed_person_waits_for_an_operator() {
+    let send = "else if (kind === 'sale' && tx.members.get(2n))
+      tx.send(Greet, { name: 'Sale', kind }, { tenant: 'other' });
+    else tx.callEndpoint";
+    let edit = ("else tx.callEndpoint", send);
+    let club = start_with_constant_mail("guessed-message", edit, &Mailer::start());
+    club.act("sale");
+    club.post("/actions", json!({ "id": 2, "action": "erase" }));
+    club.post("/onebox/v1/tenants", json!({ "name": "other" }));
+    await_condition("it is parked", || club.inspect("messages").contains("living one"));
+    let events = || club.inspect("events --tenant other");
+    assert!(!events().contains("sale"));
+    club.inspect("messages retry members/other");
+    await_condition("it is delivered", || events().contains("sale"));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_is_parked_if_its_transaction_loses_the_value_of_a_guessed_person() {
+    let mailer = Mailer::start();
+    let body = "const both = flow.transact('both', Member, (tx) => ({
+        name: `${tx.members.get(1n)!.name} and ${tx.members.get(2n)!.name}` }));
+      await flow.signal(Noted);
+      await flow.call(SendMail, { text: both.name, kind: 'both' });
+      return {};
+      const { name } = flow";
+    let club = start_with_constant_mail("guessed-input", ("const { name } = flow", body), &mailer);
+    club.post("/welcomes", json!({}));
+    club.post("/actions", json!({ "id": 1, "action": "erase" }));
+    club.post("/actions", json!({ "id": 3, "action": "signal", "run": 4 }));
+    await_condition("it is parked", || club.inspect("workflows show 4").contains("living one"));
+    assert!(mailer.keys().is_empty());
+    club.inspect("workflows retry 4");
+    await_condition("the run ends", || club.send(&Request::get("/welcomes/4"))["done"] == true);
+}

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 
 use serde_json::{Value, json};
@@ -12,13 +12,15 @@ use crate::setup::client::text;
 pub(crate) struct Mailer {
     pub(crate) endpoints: String,
     mails: Mutex<Vec<Value>>,
+    turn: Mutex<()>,
 }
 
 impl Mailer {
     pub(crate) fn start() -> Arc<Mailer> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoints = format!("mail=http://{}", listener.local_addr().unwrap());
-        let mailer = Arc::new(Mailer { endpoints, mails: Mutex::default() });
+        let mailer =
+            Arc::new(Mailer { endpoints, mails: Mutex::default(), turn: Mutex::default() });
         let serving = Arc::clone(&mailer);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -45,6 +47,11 @@ impl Mailer {
         self.mails.lock().unwrap().iter().map(|it| text(&it["key"]).into()).collect()
     }
 
+    /// Delays all answers while the result lives.
+    pub(crate) fn hold_answers(&self) -> MutexGuard<'_, ()> {
+        self.turn.lock().unwrap()
+    }
+
     fn respond(&self, mut stream: BufReader<TcpStream>) -> Option<()> {
         let lines = (&mut stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty());
         let lines = Vec::from_iter(lines.map(|line| line.to_ascii_lowercase()));
@@ -54,9 +61,14 @@ impl Mailer {
         let mut mail: Value = serde_json::from_slice(&body).ok()?;
         mail["key"] = lines.iter().find_map(|line| line.strip_prefix("idempotency-key: ")).into();
         let status = mail["kind"].as_str().and_then(|it| it.parse().ok()).unwrap_or(200);
-        let body = json!({ "text": format!("Re: {}", mail["text"].as_str().unwrap_or_default()) })
-            .to_string();
+        let mut body = json!({});
+        if let Some(clerk) = mail.get("clerk") {
+            body["clerk"] = clerk.clone();
+        }
+        body["text"] = format!("Re: {}", mail["text"].as_str().unwrap_or_default()).into();
+        let body = body.to_string();
         self.mails.lock().unwrap().push(mail);
+        drop(self.hold_answers());
         let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length");
         write!(stream.get_mut(), "{head}: {}\r\n\r\n{body}", body.len()).ok()
     }

@@ -32,7 +32,7 @@ use prost::Message;
 use super::inboxes::OpenInbox;
 use super::parking::Parking;
 use super::replies::Replies;
-use super::{Scope, calls, consumers, outboxes, shortened, subscriptions};
+use super::{Scope, calls, consumers, doubts, outboxes, shortened, subscriptions};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse, refuse_for};
 use crate::limits::{SUBSCRIPTIONS_MAX, TURN_MICROS_MAX};
 use crate::log::entry::NewRecord;
@@ -308,13 +308,10 @@ fn execute_or_park(
 ) -> Result<Receipt, CommandError> {
     let result = if incoming.skip.is_none() && parking.precedes(row) {
         refuse(Code::FailedPrecondition, "an earlier step of the run is parked")
-    } else if incoming.skip.is_none() && incoming.origin == Origin::DoubtfulResult {
-        let message = format!(
-            "parked until `messages retry`: an erasure has withdrawn the call whose reply is {}, \
-             but that call names no person, and may be for a living one; repeat its work if it was",
-            incoming.name
-        );
-        refuse_for(Reason::DeliveryParked, message)
+    } else if incoming.skip.is_none()
+        && let Some(doubt) = doubts::of(&entry.writer.state, incoming.tenant, row)?
+    {
+        refuse_for(Reason::DeliveryParked, doubt)
     } else {
         execute_incoming(entry, incoming)
     };

@@ -11,7 +11,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, Refusal, format};
 
 use super::replies::Replies;
-use super::{Scope, shortened};
+use super::{Scope, doubts, shortened};
 use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::RETURNED_MESSAGES_MAX;
 
@@ -122,19 +122,14 @@ pub(crate) fn give_back(
     Ok(response(outbox))
 }
 
-/// Lets the dispatcher try a parked outbox again, and releases a doubtful result at its head.
+/// Lets the dispatcher try a parked outbox again, and releases a doubtful message at its head.
 pub(crate) fn retry(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
 ) -> Result<DeliveryResponse, CommandError> {
     match find(space, scope)? {
         outbox if outbox.is_parked() => {
-            let key = (scope.name, outbox.delivered + 1);
-            let first = MessageSent::get(space, scope.tenant, &key)?;
-            if let Some(mut reply) = first.filter(|it| it.origin() == Origin::DoubtfulResult) {
-                reply.set_origin(Origin::CallResult);
-                reply.put(space, scope.tenant, &key)?;
-            }
+            doubts::release(space, scope.tenant, (scope.name, outbox.delivered + 1))?;
             store(space, scope, outbox.without_error())
         }
         outbox => Ok(response(outbox)),

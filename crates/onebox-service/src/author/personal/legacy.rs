@@ -119,22 +119,6 @@ impl Sealer {
         Ok(if living.is_empty() { guessed } else { living })
     }
 
-    /// Returns true if an envelope lacks a value that has several guessed owners. Its true owner
-    /// may be alive.
-    pub(crate) fn lacks_guessed_value(
-        &mut self,
-        space: &dyn Keyspace,
-        stored: &[u8],
-    ) -> Result<bool, Fault> {
-        let values = Header::split(stored).into_iter().flat_map(|(header, _)| header.values);
-        for value in values.filter(|value| value.layers > 1) {
-            if value.open(self.keys(space)?, space)?.is_none() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     /// The rows of an upgraded service need not name their person. Returns the owner of such a value,
     /// if the request has read it for exactly one person.
     pub(super) fn owner_in_upgraded_row(&self, value: &[u8]) -> Option<String> {

@@ -37,7 +37,7 @@ impl Owners {
         fields.visit(name, clear, &mut |it| self.note(it.value, it.person.map(str::to_owned)));
     }
 
-    pub(super) fn has_values(&self) -> bool {
+    pub(crate) fn has_values(&self) -> bool {
         !self.values.is_empty()
     }
 

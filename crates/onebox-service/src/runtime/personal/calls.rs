@@ -8,8 +8,10 @@ use std::collections::BTreeSet;
 use prost::Message;
 
 use super::{OWNERS_MAX, PersonalFields, Sealer, identity, is_envelope, open_stored};
+use crate::author::personal::doubts::{lacks_guessed_value, with_lost_value};
 use crate::author::personal::encoding;
 use crate::author::personal::envelope::Header;
+use crate::author::personal::owners::Owners;
 use crate::author::personal::sealer::{CallResult, Purpose};
 use crate::person::Persons;
 use crate::platform::message::{MessageSent, RETURNED, Receipt, ReplyTemplate};
@@ -26,6 +28,28 @@ pub enum CallErased {
     BeforeCall,
     /// The endpoint may have received an attempt.
     WhileWaiting,
+}
+
+/// The personal values of an attempt. After an erasure, the stored call no longer has them.
+#[derive(Default)]
+pub struct CallValues(Owners);
+
+impl CallValues {
+    /// Takes an opened call.
+    #[must_use]
+    pub fn of(fields: Option<&PersonalFields>, call: &EndpointCalled) -> CallValues {
+        let mut values = Owners::default();
+        if let Some(fields) = fields {
+            values.note_message(fields, call.request.name(), &call.request.value);
+        }
+        CallValues(values)
+    }
+
+    /// Returns the text of a provider without these values.
+    #[must_use]
+    pub fn scrub(&self, text: &str) -> String {
+        if self.0.has_values() { self.0.scrub(text) } else { text.to_owned() }
+    }
 }
 
 /// Restores the request and the HTTP request of a stored call.
@@ -91,6 +115,14 @@ impl Sealer {
     ) -> Result<Option<MessageSent>, Fault> {
         let Some(template) = &mut sent.reply else { return Ok(None) };
         let fields = self.fields;
+        let is_doubtful = lacks_guessed_value(
+            space,
+            self.tenant,
+            Sealed::from_stored(&template.request.value[..]),
+        )?;
+        // The dispatcher has removed the values of an outside call from its error.
+        let keeps_reason = returns.is_some()
+            && self.has_living_owner(space, sent.request.name(), &sent.request.value)?;
         let returns = returns.unwrap_or(fields.response_name(sent.request.name()));
         let request = self.open(space, &sent.request.value)?;
         self.note(sent.request.name(), &request);
@@ -116,7 +148,10 @@ impl Sealer {
         self.prefer(header.into_iter().flat_map(|it| it.result_owners).collect());
         let mut receipt = Receipt {
             response: self.open(space, &receipt.response)?.into_owned(),
-            reason: self.scrub_foreign(&receipt.reason),
+            reason: match keeps_reason {
+                true => self.scrub(&receipt.reason),
+                false => self.scrub_foreign(&receipt.reason),
+            },
             ..receipt.clone()
         };
         if is_before_mark {
@@ -139,6 +174,9 @@ impl Sealer {
             }
             None => {}
         }
+        if is_doubtful {
+            request.value = with_lost_value(&request.value);
+        }
         Ok(Some(reply))
     }
 
@@ -152,8 +190,9 @@ impl Sealer {
         call: &EndpointCalled<Sealed>,
         receipt: &Receipt,
     ) -> Result<bool, Fault> {
+        let AnyRequest { value, .. } = &call.request;
         Ok(may_be_withdrawn(&receipt.refusal)
-            && self.lacks_guessed_value(space, call.request.value.as_stored())?)
+            && self.is_doubtful_call(space, call.request.name(), value.as_stored())?)
     }
 
     /// Like [`Sealer::scrub`], for the error of a destination. Such a text can quote erased values,

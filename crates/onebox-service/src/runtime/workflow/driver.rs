@@ -52,6 +52,9 @@ pub(super) fn advance<'t>(
 ) -> (Tx<'t>, Run) {
     let stored_next = event.run.next - event.entries.len() as u64;
     let flow = open(tx, event);
+    if let Some(number) = flow.replay.borrow().sealed.doubtful {
+        erased_calls::stop_at_doubt(number);
+    }
     if let Some(journal) = &flow.replay.borrow().sealed.clear {
         journal.check_certainty();
     }

@@ -1,4 +1,4 @@
-//! Parks a run that would fail only because one of its persons is erased.
+//! Parks a run that would fail, or lose the call of a living person, only because of an erasure.
 //!
 //! A call with the values of an erased person is not sent. A loop over customers without a `catch`
 //! would end there, skip the remaining customers, and undo the steps of the earlier ones.
@@ -12,6 +12,7 @@ use super::error::FlowError;
 use super::flow::Flow;
 use super::personal::owners_in;
 use super::replay::stop;
+use crate::author::personal::doubts::lacks_guessed_value;
 use crate::author::personal::envelope::Header;
 use crate::author::personal::legacy::named_in;
 use crate::author::personal::sealer::Sealer;
@@ -43,6 +44,40 @@ pub(super) fn check(flow: &Flow<'_>, error: &FlowError) {
             error.refusal
         )));
     }
+}
+
+/// Returns the first call that may be for a living person and whose result an erasure has changed,
+/// among the results that the function has not received yet.
+pub(super) fn doubtful_call(
+    sealer: &mut Sealer,
+    space: &dyn Keyspace,
+    run: &Run,
+    stored: &[Entry],
+) -> Result<Option<u64>, Fault> {
+    let tenant = sealer.tenant;
+    let lacks_value =
+        |it: &Entry| lacks_guessed_value(space, tenant, Sealed::from_stored(&it.data));
+    let new_inputs = stored.iter().filter(|it| it.is_input()).skip(run.consumed as usize);
+    for result in new_inputs.filter(|it| it.kind() == EntryKind::Result) {
+        let Some(call) = stored.iter().find(|it| it.number == result.step) else { continue };
+        let is_doubtful = match may_be_withdrawn(&result.refusal) {
+            true => sealer.is_doubtful_call(space, &call.name, &call.data)?,
+            false => lacks_value(result)? && lacks_value(call)?,
+        };
+        if is_doubtful {
+            return Ok(Some(result.step));
+        }
+    }
+    Ok(None)
+}
+
+/// Ends the execution at the result of [`doubtful_call`].
+pub(super) fn stop_at_doubt(number: u64) -> ! {
+    stop(Reason::CallKeysUncertain.refusal(format!(
+        "an erasure has withdrawn the call in entry {number} or emptied its result, but that call \
+         may concern another person, and a living one; complete its work, and then `retry` this \
+         run by its id, or `abandon` it"
+    )))
 }
 
 /// Returns the call of an erased person among these steps, unless the run is that person's own.

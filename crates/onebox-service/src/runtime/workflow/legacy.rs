@@ -23,7 +23,6 @@ use crate::author::personal::owners::Owners;
 use crate::author::personal::sealer::Sealer;
 use crate::person::erased_at;
 use crate::platform::journal::{Entry, EntryKind, Run};
-use crate::platform::outside_call::may_be_withdrawn;
 use crate::{Fault, Keyspace, Reason, Time, restore_time};
 
 /// The persons in the journal of a run.
@@ -43,8 +42,8 @@ pub(super) struct ClearJournal {
     start: (u64, Vec<u8>),
     /// An erasure may have changed the order of steps that the journal cannot compare.
     has_uncertain_order: bool,
-    /// A call whose new result an erasure has changed, although its person may be alive.
-    doubtful_call: Option<u64>,
+    /// An input whose value an erasure has removed, although its person may be alive.
+    doubtful_input: Option<u64>,
 }
 
 impl ClearJournal {
@@ -57,7 +56,7 @@ impl ClearJournal {
     ) -> Result<ClearJournal, Fault> {
         let mut journal = ClearJournal::default();
         if !sealer.guesses.is_order_accepted {
-            journal.doubtful_call = doubtful_call(sealer, space, run, entries)?;
+            journal.doubtful_input = doubtful_input(sealer, space, entries)?;
         }
         let mut received = Vec::new();
         let mut named = BTreeSet::new();
@@ -152,22 +151,22 @@ impl ClearJournal {
         })
     }
 
-    /// Ends the execution if an erasure may have changed the person of a transaction, or the call
+    /// Ends the execution if an erasure may have changed the person of a transaction, or the value
     /// of a living person.
     pub(super) fn check_certainty(&self) {
-        if let Some(number) = self.doubtful_call {
-            stop(Reason::CallKeysUncertain.refusal(format!(
-                "an erasure has withdrawn the call in entry {number} or emptied its result, but \
-                 that call names no person, and may be for a living one; complete its work, and \
-                 then `retry` this run by its id, or `abandon` it"
-            )));
-        }
         if self.has_uncertain_order {
             stop(Reason::CallKeysUncertain.refusal(
                 "one of the persons of this run is erased, and the function now sees empty values \
                  for that person; `retry` this run by its id if the order of its steps does not \
                  depend on personal values, or else `abandon` it",
             ));
+        }
+        if let Some(number) = self.doubtful_input {
+            stop(Reason::CallKeysUncertain.refusal(format!(
+                "an erasure has emptied a value in entry {number}, which names no person, and may \
+                 be that of a living one; `retry` this run by its id if it can continue without \
+                 that value, or else complete its work, and `abandon` it"
+            )));
         }
     }
 
@@ -237,22 +236,21 @@ impl ClearJournal {
     }
 }
 
-/// Returns the first call with several guessed owners whose result an erasure has changed, among
-/// the results that the function has not received yet.
-fn doubtful_call(
+/// Returns the first entry with a value of several guessed owners, one of whom was erased after the
+/// last step. A later step proves that an operator has accepted the loss.
+fn doubtful_input(
     sealer: &mut Sealer,
     space: &dyn Keyspace,
-    run: &Run,
     stored: &[Entry],
 ) -> Result<Option<u64>, Fault> {
-    let new_inputs = stored.iter().filter(|it| it.is_input()).skip(run.consumed as usize);
-    for result in new_inputs.filter(|it| it.kind() == EntryKind::Result) {
-        let Some(call) = stored.iter().find(|it| it.number == result.step) else { continue };
-        if sealer.lacks_guessed_value(space, &call.data)?
-            && (may_be_withdrawn(&result.refusal)
-                || sealer.lacks_guessed_value(space, &result.data)?)
-        {
-            return Ok(Some(result.step));
+    let last_step = stored.iter().rfind(|entry| !entry.is_input()).map(|step| Time(step.time));
+    for entry in stored.iter().filter(|entry| entry.kind() != EntryKind::Call) {
+        for person in sealer.erased_co_owners(space, &entry.data)? {
+            // After a restore, only the keyring can have an erasure.
+            let erased = erased_at(space, sealer.tenant, &person)?;
+            if erased.max(restore_time::of(space, sealer.tenant)?) >= last_step {
+                return Ok(Some(entry.number));
+            }
         }
     }
     Ok(None)

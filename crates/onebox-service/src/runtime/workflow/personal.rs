@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::draws::Purpose;
+use super::erased_calls::doubtful_call;
 use super::legacy::ClearJournal;
 use crate::author::personal::envelope::{Header, is_envelope, open_stored};
 use crate::author::personal::fields::PersonalFields;
@@ -28,6 +29,8 @@ pub(super) struct SealedCalls {
     headers: BTreeMap<u64, Header>,
     /// Present for a run of edition 2026, whose function sees clear values.
     pub(super) clear: Option<ClearJournal>,
+    /// The entry of a call that needs an operator before the function receives its result.
+    pub(super) doubtful: Option<u64>,
 }
 
 impl SealedCalls {
@@ -52,6 +55,9 @@ impl SealedCalls {
             sealer.hide_in_journal(space, &run.workflow, entries, Unnamed::Show)?;
             calls.fields = Some(sealer.fields);
             sealer.guesses.is_enabled = !run.has_handles;
+            if !sealer.guesses.is_order_accepted {
+                calls.doubtful = doubtful_call(sealer, space, run, entries)?;
+            }
             if !run.has_handles {
                 calls.clear = Some(ClearJournal::open(sealer, space, run, entries)?);
                 return Ok(());

@@ -10,10 +10,11 @@ use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::mutant::mutant;
 use onebox_service::personal::Opener;
-use onebox_service::{Address, Code, Fault};
+use onebox_service::{Address, Code, Fault, Reason};
 use prost::Message;
 
 use super::{Action, Backoff, CHECK_INTERVAL, Completion, Failure, Step, Task, TaskContext};
+use crate::capabilities::deliveries::doubts;
 use crate::capabilities::deliveries::outboxes::awaits_receipts;
 
 #[derive(Default)]
@@ -59,9 +60,16 @@ impl Task for OutboxTask {
         }
         // An operator may return the messages of a missing tenant at any time. None of them may be
         // on its way then, so an empty batch first checks whether the tenant exists now.
-        let messages =
-            if outbox.lacks_tenant() { Vec::new() } else { oldest_messages(context, &outbox)? };
         let to = Address::new(&outbox.to.service, outbox.to.receiver(&context.own.tenant));
+        let (messages, doubt) = match outbox.lacks_tenant() {
+            true => (Vec::new(), None),
+            false => oldest_messages(context, &outbox, to == context.own)?,
+        };
+        if let Some(error) = doubt.filter(|_| messages.is_empty()) {
+            let outbox = Outbox { error, reason_number: Reason::DeliveryParked as u32, ..outbox };
+            let action = ProgressAction::Delivered(Delivered { outbox, receipts: Vec::new() });
+            return Ok(context.execute(DeliveryCommand::progress(name, action)));
+        }
         self.phase = Phase::Sending(outbox.clone());
         let batch = MessageBatch { from: context.own.clone(), outbox, messages };
         let command = DeliveryCommand::new("", Operation::Receive(batch));
@@ -95,15 +103,24 @@ impl Task for OutboxTask {
     }
 }
 
+/// Ends before a message that must wait for an operator, and returns the reason. A tenant that sends
+/// to itself decides that in the log, where other messages can pass this one.
 fn oldest_messages(
     context: &TaskContext<'_>,
     outbox: &Outbox,
-) -> Result<Vec<BatchedMessage>, Fault> {
+    is_own: bool,
+) -> Result<(Vec<BatchedMessage>, Option<String>), Fault> {
     let (mut messages, mut bytes) = (Vec::new(), 0);
     let opener = Opener::with_fields(context.personal, context.state, context.tenant);
     for number in (outbox.delivered + 1..=outbox.sent).take(context.config.batch_max) {
         let message = MessageSent::get(context.state, context.tenant, &(context.name, number))?;
         let Some(message) = message.filter(|_| bytes < BATCH_BYTES) else { break };
+        if !is_own
+            && number > outbox.skipped
+            && let Some(doubt) = doubts::of(context.state, context.tenant, &message)?
+        {
+            return Ok((messages, Some(doubt)));
+        }
         bytes += message.encoded_len();
         let has_reply = message.reply.is_some();
         messages.push(BatchedMessage {
@@ -112,5 +129,5 @@ fn oldest_messages(
             sent_at: message.sent_at,
         });
     }
-    Ok(messages)
+    Ok((messages, None))
 }

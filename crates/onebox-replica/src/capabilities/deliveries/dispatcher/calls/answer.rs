@@ -13,7 +13,7 @@
 use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallResult, DueCall, EndpointCalled, refusal_of_status};
-use onebox_service::personal::CallErased;
+use onebox_service::personal::{CallErased, CallValues};
 use onebox_service::{Code, Sealed};
 
 use crate::capabilities::deliveries::dispatcher::{Completion, FailureKind, retry};
@@ -54,6 +54,8 @@ pub(super) struct Attempt {
     refusals: Vec<u32>,
     only_reads: bool,
     at_most_once: bool,
+    /// The provider may quote them.
+    pub(super) values: CallValues,
 }
 
 impl Attempt {
@@ -68,16 +70,20 @@ impl Attempt {
             refusals: call.http.refusals.clone(),
             only_reads: call.http.verb == "GET",
             at_most_once: call.http.at_most_once,
+            values: CallValues::default(),
         }
     }
 
     pub(super) fn complete(self, completion: Completion) -> CallResult {
         let Answer { status, body, retry_after, advice } = match completion {
             Completion::Answered(answer) => answer,
-            Completion::Failed(failure) if failure.kind == FailureKind::Unsent => {
-                return self.retry(&failure.error, failure.retry_after);
+            Completion::Failed(failure) => {
+                let error = self.values.scrub(&failure.error);
+                return match failure.kind == FailureKind::Unsent {
+                    true => self.retry(&error, failure.retry_after),
+                    false => self.repeat(&error, failure.retry_after),
+                };
             }
-            Completion::Failed(failure) => return self.repeat(&failure.error, failure.retry_after),
             other => unreachable!("a call has completed with {other:?}"),
         };
         let text = match body {
@@ -87,7 +93,7 @@ impl Attempt {
             Ok(response) if (200..300).contains(&status) => {
                 return self.end(Receipt { response, ..Receipt::default() });
             }
-            body => body.err().unwrap_or_default(),
+            body => self.values.scrub(&body.err().unwrap_or_default()),
         };
         let is_client_error = (400..500).contains(&status);
         let is_final = is_client_error && !matches!(status, 401 | 403 | 407..=409 | 425 | 429);

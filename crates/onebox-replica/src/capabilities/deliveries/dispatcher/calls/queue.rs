@@ -12,7 +12,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::keyspace::end_of_prefix;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::personal::{CallErased, Opener};
+use onebox_service::personal::{CallErased, CallValues, Opener};
 use onebox_service::{Fault, Keyspace, Sealed, TenantId};
 use prost::Message;
 
@@ -142,7 +142,7 @@ impl Queue {
         (row, call): (&DueCall, EndpointCalled<Sealed>),
         turn: u64,
     ) -> Result<Next, Fault> {
-        let attempt = Attempt::new(row, &call, poll.config.slow_retry_max);
+        let mut attempt = Attempt::new(row, &call, poll.config.slow_retry_max);
         if poll.log_time >= call.deadline {
             self.results.push(attempt.expire(&row.error));
             return Ok(Next::Store);
@@ -158,6 +158,7 @@ impl Queue {
                 return Ok(Next::Store);
             }
         };
+        attempt.values = CallValues::of(poll.personal, &call);
         self.attempts.insert(turn, attempt);
         self.last_turn = turn;
         Ok(Next::Send(Box::new(call)))
