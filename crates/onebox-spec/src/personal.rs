@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use onebox_service::dialogue::SpecStep;
+use onebox_service::journal::Entry;
 use onebox_service::personal::{Opener, PersonalFields, Sealer, Stored};
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::{
@@ -85,8 +86,13 @@ fn open(
     Ok(opener.open(kind, Sealed::from_stored(stored))?.into_owned())
 }
 
-/// Fails if a value of a personal field also stands in a field without the mark.
-pub(crate) fn check_marks(service: &dyn Service, spec: &Spec, got: &Then) -> Result<(), String> {
+/// Fails if a value of a personal field also stands in a field without the mark. `results` are
+/// those of transactions, as they are stored.
+pub(crate) fn check_marks(
+    service: &dyn Service,
+    spec: &Spec,
+    (got, results): (&Then, &[Entry]),
+) -> Result<(), String> {
     let Some(fields) = service.personal_fields() else { return Ok(()) };
     let schema = service.schema();
     let method = schema.info(spec.method);
@@ -107,9 +113,14 @@ pub(crate) fn check_marks(service: &dyn Service, spec: &Spec, got: &Then) -> Res
             events.iter().for_each(|event| add_event(fields, event, &mut messages));
         }
     }
-    fields.find_missing_mark(&messages).map_or(Ok(()), |field| {
+    let field = fields.find_missing_mark(&messages).map(|field| format!("the field {field}"));
+    let of_result = || {
+        let result = results.iter().find(|it| fields.has_clear_copy(&messages, &it.data))?;
+        Some(format!("a field in the result of the transaction `{}`", result.name))
+    };
+    field.or_else(of_result).map_or(Ok(()), |field| {
         Err(format!(
-            "the field {field} has the value of a personal field, and an erasure could miss it; \
+            "{field} has the value of a personal field, and an erasure could miss it; \
              mark it `[(onebox.field).personal = true]`, or use another value in this spec"
         ))
     })

@@ -149,9 +149,10 @@ impl Runner {
     /// # Errors
     /// Returns the reason of the failure.
     pub fn run(&mut self, spec: &Spec, modes: Modes) -> SpecResult {
-        let got = self.sandbox.run(spec).map_err(SpecFailure::invalid(Mode::Plain))?;
+        let (got, results) =
+            self.sandbox.run_with_results(spec).map_err(SpecFailure::invalid(Mode::Plain))?;
         self.compare(Mode::Plain, spec, &spec.then, got.clone())?;
-        personal::check_marks(&*self.service, spec, &got)
+        personal::check_marks(&*self.service, spec, (&got, &results))
             .map_err(|message| SpecFailure::new(Mode::Plain, message))?;
         match modes {
             Modes::PlainOnly => Ok(()),

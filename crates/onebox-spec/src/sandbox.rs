@@ -15,6 +15,7 @@ use onebox_replica::{ExecutionOutcome, Executor, FiredTimer, Limits, StopReason}
 use onebox_service::attempt::{Attempt, Command, Reply, RequestId, Sequence, SessionId};
 use onebox_service::dialogue::SpecStep;
 use onebox_service::execute::{self, Context};
+use onebox_service::journal::Entry;
 use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::row_numbers::ID_COUNTER;
 use onebox_service::spec::{Given, Spec, Then};
@@ -172,13 +173,22 @@ impl Sandbox {
     /// # Errors
     /// Returns an error if the spec cannot be run, for example because a given request is refused.
     pub fn run(&mut self, spec: &Spec) -> Result<Then, InvalidSpec> {
+        self.run_with_results(spec).map(|(got, _)| got)
+    }
+
+    /// Like [`Sandbox::run`]. Also returns the stored results of transactions.
+    pub(crate) fn run_with_results(
+        &mut self,
+        spec: &Spec,
+    ) -> Result<(Then, Vec<Entry>), InvalidSpec> {
         if let Some(refusal) = self.broken_rule(spec) {
-            return Ok(Then::Refused(refusal));
+            return Ok((Then::Refused(refusal), Vec::new()));
         }
-        let result =
+        let got =
             self.set_up(spec, EVENTS_UNCHANGED).and_then(|tenant| self.run_request(spec, &tenant));
+        let results = std::mem::take(&mut self.sequel.results);
         self.clear();
-        result
+        Ok((got?, results))
     }
 
     /// Returns the refusal of a request that breaks a rule of the schema. A node refuses such a

@@ -310,3 +310,21 @@ fn a_generic_helper_cannot_compare_the_values_of_two_persons() {
 fn rust_cannot_compare_the_values_of_two_persons() {
     check_comparisons("owners-rust-equal", RUST);
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_spec_finds_a_value_without_its_mark_in_the_result_of_a_transaction() {
+    let project = Project::of(FOLDER, "owners-result");
+    let spec = "specs(Invoice, (spec) => [spec('the first customer').given(SignedUp, { id: 1n, \
+        name: 'Ann' }).when({ plan: 'first' }).returns({ run: 2n, done: true, response: { all: [{ \
+        id: 1n, name: 'Ann' }] } }).completes(Invoice, { all: [{ id: 1n, name: 'Ann' }] })]); \
+        specs(Act,";
+    project.edit("src/office.ts", "specs(Act,", spec);
+    project.run("spec").unwrap();
+    let copy =
+        "flow.transact('plan', InvoiceRequest, (tx) => ({ plan: tx.customers.get(1n)?.name }));
+        const { all } =";
+    project.edit("src/office.ts", "const { all } =", copy);
+    project.edit("src/office.ts", "import { Replied,", "import { InvoiceRequest, Replied,");
+    check_error(project.run("spec"), "in the result of the transaction `plan` has the value");
+}

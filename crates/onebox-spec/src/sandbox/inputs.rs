@@ -9,13 +9,15 @@ use onebox_replica::ExecutionOutcome;
 use onebox_service::attempt::{Command, Reply};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::dialogue::{SpecStep, StepKind};
+use onebox_service::journal::{Entry, EntryKind, WorkflowAdvanced};
 use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::personal::{Opener, Stored, seal_reply};
 use onebox_service::spec::{Spec, Then};
 use onebox_service::timer::{AnyRequest, Timer, TimerFired};
 use onebox_service::{
-    Address, Caller, Code, Duration, EncodedEvent, Fault, MethodId, Sealed, TenantId, Timestamp,
+    Address, Caller, Code, Duration, EncodedEvent, Event, Fault, MethodId, Sealed, TenantId,
+    Timestamp,
 };
 use prost::Message;
 
@@ -27,6 +29,8 @@ use crate::dialogue;
 pub(crate) struct Sequel {
     pub(crate) requests: Vec<(Caller, MethodId, Vec<u8>)>,
     events: Vec<EncodedEvent>,
+    /// The results of transactions as they are stored, also those of the request under test.
+    pub(crate) results: Vec<Entry>,
 }
 
 /// The number of an input among all requests of its spec, and its name in errors.
@@ -44,6 +48,7 @@ impl Sandbox {
         self.sequel = Sequel::default();
         let Then::Returns { response, events } = first else { return Ok(first) };
         self.sequel.events = events;
+        self.add_results();
         self.wake_runs(tenant.id, 0)?;
         let mut inputs = (spec.given.len() + 1..).zip(dialogue::inputs(&spec.then));
         let performed = inputs.try_for_each(|(number, (position, step))| {
@@ -229,6 +234,14 @@ impl Sandbox {
         let events = self.recorded_events(tenant);
         self.sequel.events.extend(events);
         self.sequel.requests.push(request);
+        self.add_results();
+    }
+
+    fn add_results(&mut self) {
+        let recorded = self.executor.recorded().iter().filter(|it| it.0 == WorkflowAdvanced::ID);
+        let events = recorded.filter_map(|(_, bytes)| <WorkflowAdvanced>::decode(bytes).ok());
+        let entries = events.flat_map(|event| event.entries);
+        self.sequel.results.extend(entries.filter(|it| it.kind() == EntryKind::Transaction));
     }
 }
 

@@ -9,6 +9,7 @@ use prost_types::field_descriptor_proto::Type;
 
 use super::descriptors::{Declarations, Field, Mark};
 use super::encoding::{self, Edit, NESTING_MAX, Value, rewrite};
+use super::envelope::without_header;
 use super::owners::Owners;
 use crate::person::{self, FIRST_KIND};
 use crate::{Code, Edition, EventId, Failure, Refusal, Schema};
@@ -331,6 +332,29 @@ impl PersonalFields {
             });
             found.err()
         })
+    }
+
+    /// Like [`PersonalFields::find_missing_mark`], for a stored message of unknown type.
+    pub fn has_clear_copy(&self, messages: &[(String, Vec<u8>)], stored: &[u8]) -> bool {
+        let mut owners = Owners::default();
+        messages.iter().for_each(|(name, bytes)| owners.note_message(self, name, bytes));
+        let mut pending = vec![without_header(stored)];
+        while let Some(value) = pending.pop() {
+            if owners.is_copy(value) {
+                return true;
+            }
+            for (_, inner) in encoding::fields(value).filter(|_| encoding::is_message(value)) {
+                if let Value::Delimited(inner) = inner {
+                    pending.push(inner);
+                }
+            }
+        }
+        false
+    }
+
+    /// Returns the full names of the messages with a personal field.
+    pub(crate) fn messages(&self) -> impl Iterator<Item = &str> {
+        self.personal.iter().map(String::as_str)
     }
 
     /// Returns the ids in the fields `person` of a message, at any depth.
