@@ -218,6 +218,25 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
 }
 
 #[test]
+fn the_export_of_a_moment_before_a_mark_lacks_the_erased_person() {
+    let _turn = turn();
+    let site = Site::new("older-export", Source::default());
+    site.run("keyring setup").unwrap();
+    let server = site.serve();
+    for id in [1, 2] {
+        post(&server, "/save", member(id));
+    }
+    let before = site.0.0.url("before");
+    site.run(&format!("backup --to {before}")).unwrap();
+    site.push(MARKED, "").unwrap();
+    site.run("keyring activate").unwrap();
+    site.run("person erase 1 --yes").unwrap();
+    site.run(&format!("export --from {before} --out rows.sqlite")).unwrap();
+    let rows = String::from_utf8_lossy(&fs::read(site.0.path("rows.sqlite")).unwrap()).into_owned();
+    assert!(rows.contains("mail-of-2!") && !rows.contains("-of-1!"));
+}
+
+#[test]
 fn an_erasure_ends_the_rollback_of_a_mark() {
     let _turn = turn();
     let site = Site::new("older-rollback", Source::default());

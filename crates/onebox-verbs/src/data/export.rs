@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use onebox_node::Settings;
 use onebox_service::Service;
-use onebox_service::personal::Opener;
+use onebox_service::personal::{Opener, PersonalFields};
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
 use onebox_tools::archive::{RestoreOptions, Target};
@@ -90,7 +90,10 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         })
     };
     let written = copied.and_then(|ends| {
+        let marks = PersonalFields::of(service.schema());
         let service = &active_code(service, settings, data)?;
+        // A former moment can precede a mark, whose erased values must not show.
+        let service = (service, marks.filter(|it| it.adds_marks_to(service.schema())));
         #[cfg(feature = "parquet")]
         if is_parquet {
             let tenant = (!arguments.all_tenants).then_some(&tenant[..]);
@@ -117,17 +120,22 @@ fn active_code(
     read.map(|(_, active)| active).map_err(|error| error.to_string())
 }
 
+/// The code that has written the rows, and the marks of the project if it has further ones.
+type Code<'c> = (&'c Arc<dyn Service>, Option<&'static PersonalFields>);
+
 /// Writes the rows of the tenant to the database. Returns a summary. `ends` has the last entry of
 /// each partition, if the directory has further ones of its own.
 fn write(
-    service: &Arc<dyn Service>,
+    (service, later_marks): Code<'_>,
     settings: &Settings,
     tenant: &str,
     (data, out): (&Path, &Path),
     ends: &[LogIndex],
 ) -> Result<String, String> {
     let read = onebox_tools::read_offline(service, data, settings, tenant, |view, tenant| {
-        Ok((view.position().index, tenant_rows(&Opener::new(&**service, view, tenant)?, tenant)?))
+        let opened = Opener::new(&**service, view, tenant)?;
+        let rows = tenant_rows(&Opener::with_fields(later_marks, &opened, tenant), tenant)?;
+        Ok((view.position().index, rows))
     });
     let (partition, (entry, rows)) = read.map_err(|error| error.to_string())?;
     let entry = ends.get(partition as usize).unwrap_or(&entry);
@@ -138,7 +146,7 @@ fn write(
 /// Writes the rows of a tenant, or of all tenants, to Parquet files. Returns a summary.
 #[cfg(feature = "parquet")]
 fn write_parquet(
-    service: &Arc<dyn Service>,
+    (service, later_marks): Code<'_>,
     settings: &Settings,
     tenant: Option<&str>,
     (data, out): (&Path, &Path),
@@ -148,7 +156,8 @@ fn write_parquet(
     let (mut tenants, mut bar) = (0, ProgressBar::begin());
     let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
         tenants += 1;
-        let rows = Opener::new(&**service, space, id).map_err(|fault| fault.to_string())?;
+        let opened = Opener::new(&**service, space, id).map_err(|fault| fault.to_string())?;
+        let rows = Opener::with_fields(later_marks, &opened, id);
         files.add(&rows, (name, id), &mut |rows| {
             bar.show(|| {
                 crate::terminal::Step::without_total(format!("{} rows written", grouped(rows)))

@@ -240,3 +240,28 @@ fn a_run_is_parked_if_its_transaction_loses_the_value_of_a_guessed_person() {
     club.inspect("workflows retry 4");
     await_condition("the run ends", || club.send(&Request::get("/welcomes/4"))["done"] == true);
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_journal_hides_the_erased_member_in_a_result_from_before_the_marks() {
+    let project = Project::of(FOLDER, "guessed-older");
+    let marked = std::fs::read_to_string(project.path("members.proto")).unwrap();
+    let plain = ["personal = true", "person = true", "personal: true", "person: true"]
+        .iter()
+        .fold(marked.clone(), |text, mark| text.replace(mark, &mark.replace("true", "false")));
+    project.write("members.proto", &plain);
+    std::fs::remove_file(project.path("schema.lock")).unwrap();
+    project.run("build").unwrap();
+    let club = Club::start(project, SERVER, &Mailer::start().endpoints);
+    for (id, name) in [(1, "Ann"), (3, "Bob")] {
+        club.post("/members", json!({ "name": name }));
+        club.post("/welcomes", json!({ "id": id, "condition": "never" }));
+    }
+    let row = "[\"name\"] } };\n  uint64 id = 1";
+    let named = marked.replace(row, &format!("{row} [(onebox.field).person = true]"));
+    club.project.write("members.proto", &named);
+    club.run("push --unchecked --at NODE").unwrap();
+    club.post("/actions", json!({ "id": 1, "action": "erase" }));
+    assert!(!club.inspect("workflows show 2").contains("Ann"));
+    assert!(club.inspect("workflows show 4").contains("Bob"));
+}

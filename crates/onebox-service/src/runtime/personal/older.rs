@@ -84,10 +84,11 @@ impl Sealer {
         for (name, entry) in names.iter().zip(entries) {
             has_marks |= is_envelope(&entry.data);
             // The result of a transaction has no known type, and may precede the marks.
-            if has_erased_person
+            if unnamed == Unnamed::Hide
                 && !has_marks
                 && name.is_empty()
                 && encoding::fields(&entry.data).any(|it| matches!(it.1, Value::Delimited(_)))
+                && (has_erased_person || self.may_have_erased_value(space, &entry.data)?)
             {
                 entry.data.clear();
             }
@@ -96,6 +97,17 @@ impl Sealer {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if a message of unknown type has a value of an erased person under any type.
+    fn may_have_erased_value(&mut self, space: &dyn Keyspace, data: &[u8]) -> Result<bool, Fault> {
+        let fields = self.fields;
+        for name in fields.messages() {
+            if let Cow::Owned(_) = self.hide_older(space, name, data, Unnamed::Show)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Like [`Sealer::hide_older`], for an event of the platform.

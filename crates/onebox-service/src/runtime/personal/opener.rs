@@ -304,6 +304,10 @@ impl Keyspace for Opener<'_> {
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         self.open_scan(each, |each| self.space.scan_backward(from, to, each))
     }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.space.person_keys()
+    }
 }
 
 /// Notes the rows of erasures that an opening reads, and adds some. Each token causes such a read,
