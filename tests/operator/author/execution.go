@@ -33,8 +33,8 @@ type execution struct {
 	// tenant receives all requests. Each of its moves leads to the other of two partitions.
 	tenant string
 	moves  int
-	// hasPersons is false for the binaries of older releases, which lack its settings.
-	hasPersons bool
+	// hasKinds is false for the binaries of older releases, which lack the setting without_keyring.
+	hasKinds bool
 }
 
 func (o options) newExecution(name string) (*execution, error) {
@@ -74,7 +74,7 @@ func (o options) execute(p forms.Plan) (*execution, error) {
 		return nil, err
 	}
 	defer e.close()
-	e.hasPersons = slices.Contains(p.Forms, "persons")
+	e.hasKinds = slices.Contains(p.Forms, "person-kind")
 	forms.Execute(p, e, e.Report)
 	if finding := e.finding(); finding != nil {
 		e.narrate("\nFAILED %s: %s", finding.Check, finding.Text)

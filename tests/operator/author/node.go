@@ -45,7 +45,7 @@ func (e *execution) Crash() error {
 		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL + ",bank=" + e.bank.URL,
 		"ONEBOX_HEARTBEAT_MS=50",
 	}
-	if e.hasPersons {
+	if e.hasKinds {
 		// The plan decides whether and when the node gets a keyring.
 		e.node.Settings = append(e.node.Settings, "ONEBOX_WITHOUT_KEYRING=true")
 	}

@@ -25,11 +25,10 @@ const (
 )
 
 func init() {
-	register("", form{name: persons, needsEditions: true, draw: drawPersons, write: writePersons,
-		audit: auditPersons})
+	register("", form{name: persons, draw: drawPersons, write: writePersons, audit: auditPersons})
 	register(persons,
 		// Without this form, a project of edition 2027 has no marks.
-		form{name: personKind, isBasic: true, objection: "person_kind"},
+		form{name: personKind, isBasic: true, objection: "person_kind", needsEditions: true},
 		// The first version of a plan with this form has no marks.
 		form{name: addMarks, edit: markFields, percent: 40},
 		// Edition 2026 accepts these forms, and edition 2027 refuses them. They prevent an upgrade.

@@ -98,8 +98,10 @@ func (a *author) save(p *person, email string) {
 	name := a.drawValue()
 	a.give(p, email, name)
 	x := Exchange{Method: "SaveCustomer", Key: fmt.Sprint("save", a.random.Uint64()),
-		Request: Object{"id": p.id, "email": email, "name": name, "looksUp": a.oneIn(2)},
-		want:    Object{"id": p.id, "email": email, "name": name}}
+		Request: Object{"id": p.id, "email": email, "name": name,
+			// Release 0.3.0 treats an unchecked duplicate as a bug.
+			"looksUp": a.oneIn(2) || !a.has(editions)},
+		want: Object{"id": p.id, "email": email, "name": name}}
 	if other := a.customerWith(email); other != nil && other != p {
 		x.refusal = "ALREADY_EXISTS"
 	} else if p.isErased {

@@ -27,7 +27,8 @@ func Probes(mix *Mix) iter.Seq[Probe] {
 		func(f form) bool { return f.name == editions })
 	return func(yield func(Probe) bool) {
 		for _, f := range slices.Insert(others, 0, *find(editions)) {
-			if f.objection == "" || slices.ContainsFunc(lineage(f.name), isOmitted) {
+			if f.objection == "" || slices.ContainsFunc(lineage(f.name), isOmitted) ||
+				f.needsEditions && isOmitted(editions) {
 				continue
 			}
 			base := either(f.name == editions || isOmitted(editions), nil, []string{editions})
