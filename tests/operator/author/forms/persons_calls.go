@@ -175,11 +175,10 @@ func (a *author) judgeDebits(tables personTables, executed map[Debit]int) error 
 	for _, d := range a.debits {
 		got := tables.entry(d.person, d.subject)
 		request, err := d.judge(got)
-		mayBeMixedUp := a.program.Persons.SortsInBody && d.person.isErased && d.billing.hasTwoErased()
-		if err != nil && !mayBeMixedUp {
+		if err != nil {
 			faults = append(faults, err.Error())
 		}
-		if d.isOrphaned && d.IsDeclined() || mayBeMixedUp {
+		if d.isOrphaned && d.IsDeclined() {
 			// The entry does not show which request the bank has received.
 			request, got = nil, nil
 		}

@@ -111,11 +111,6 @@ func (b *billing) hasErasedMember() bool {
 	return slices.ContainsFunc(b.members(), (*person).isGone)
 }
 
-// hasTwoErased reports whether several calls of the run are for erased persons. b can be nil.
-func (b *billing) hasTwoErased() bool {
-	return b != nil && len(slices.DeleteFunc(b.members(), (*person).isLiving)) > 1
-}
-
 // mayFail reports whether the failure of an erased person's call can end the function.
 func (b *billing) mayFail() bool {
 	return !b.catches && slices.ContainsFunc(b.debits, func(d *debit) bool {
