@@ -125,11 +125,12 @@ impl<'s> Tokens<'s> {
     /// Inserts code at offsets in bytes.
     pub(super) fn script_with(&self, mut insertions: Vec<(usize, String)>) -> String {
         insertions.sort_by_key(|it| it.0);
-        let mut script = self.script.to_owned();
-        for (offset, code) in insertions.iter().rev() {
-            script.insert_str(*offset, code);
+        let (mut script, mut copied) = (String::new(), 0);
+        for (offset, code) in &insertions {
+            script.extend([&self.script[copied..*offset], code]);
+            copied = *offset;
         }
-        script
+        script + &self.script[copied..]
     }
 }
 
