@@ -75,6 +75,8 @@ pub(crate) enum Topic {
     Reminders,
     /// One request with calls for two persons.
     Sales,
+    /// One call with a constant, whose owners edition 2026 guesses among several persons.
+    Circulars,
     /// A run over several persons.
     Bills,
     /// A run whose person arrives with a signal.
@@ -111,6 +113,21 @@ fn an_erasure_changes_nothing_for_other_members() {
     for place in places {
         assert!(reached.contains(&format!("persons: erasures with {place}")), "{place}");
     }
+}
+
+#[test]
+fn the_operator_releases_the_replies_that_an_erasure_has_parked() {
+    let _turn = turn();
+    let first = number_from("ONEBOX_TEST_PERSON_SEED", 1);
+    let mut reached = BTreeSet::new();
+    for seed in first..first + number_from("ONEBOX_TEST_PERSON_SEEDS", 2) {
+        let with = Mix::from_iter([Persons]);
+        let options = Options { micros: 5_000_000, with, ..Options::of_seed(seed) };
+        let report = simulate(&options, edition_2026::workload::new, &[Topic::Circulars]);
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
+        reached.extend(report.paths.into_keys());
+    }
+    assert!(reached.contains("persons: retries of parked messages"));
 }
 
 #[test]

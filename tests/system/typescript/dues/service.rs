@@ -76,6 +76,13 @@ features! {
     }
 
     Sell(tx, SellRequest { parties, reference }) {
+        if let [_, _, _, ..] = parties[..] {
+            let members = parties.iter().map(|id| member_of(tx, *id));
+            let first = members.collect::<Outcome<Vec<_>>>()?.remove(0);
+            let mail = super::mail(Member { email: "all@example.com".into(), ..first });
+            tx.call_endpoint(&mail, &MailedRequest { reference, ..MailedRequest::default() });
+            return Ok(Done {});
+        }
         for id in parties {
             let mail = super::mail(member_of(tx, id)?);
             tx.call_endpoint(&mail, &MailedRequest { reference, ..MailedRequest::default() });

@@ -54,6 +54,7 @@ impl Workload for Club {
             Topic::Sales => {
                 Call::write::<Sell>(&SellRequest { parties: ids[..2].to_vec(), reference })
             }
+            Topic::Circulars => Call::write::<Sell>(&SellRequest { parties: ids, reference }),
             Topic::Bills => {
                 Call::write::<Bill>(&BillRequest { ids, skips_failures: random.one_in(2) })
             }

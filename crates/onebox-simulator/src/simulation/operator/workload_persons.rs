@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use onebox_service::delivery::{DeliveryCommand, ProgressAction};
+use onebox_service::delivery_rows::LastError;
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::person::display;
 use onebox_service::personal::active_fields;
@@ -42,6 +44,7 @@ impl Simulation {
                 }
             }
         }
+        self.release_doubtful_messages();
         let mut random = Random::stream(self.options.seed, "persons of the workload", self.now);
         let number = self.tenants.draw(&mut random);
         if self.phase == Phase::Faults
@@ -54,6 +57,24 @@ impl Simulation {
                 format!("operator erases {} in {}, with {place}", display(&person), tenant.name);
             self.note(Location::Cluster, note);
             self.erase_person(number, person);
+        }
+    }
+
+    /// Retries the messages that an erasure has parked, so that each call gets its reply.
+    fn release_doubtful_messages(&mut self) {
+        let mut commands = Vec::new();
+        for (number, tenant) in self.tenants.all.iter().enumerate() {
+            if tenant.is_serving() && !tenant.history.persons.owners.erased.is_empty() {
+                let parked = tenant.history.outboxes.iter().filter(|(_, it)| it.is_parked());
+                commands.extend(parked.map(|(to, _)| (number, to.to_string())));
+            }
+        }
+        for (tenant, to) in commands {
+            self.tally.reach("persons: retries of parked messages");
+            self.command_deliveries(
+                tenant,
+                &DeliveryCommand::progress(&to, ProgressAction::Retry(())),
+            );
         }
     }
 
