@@ -100,19 +100,14 @@ impl Workload for Club {
 
     fn check_end(&self, state: &Reader<'_>) -> Result<(), String> {
         let is_erased = |id: u64| state.members().get(id).is_some_and(|it| it.email.is_empty());
-        // A run of edition 2026 sees the same empty address for all erased members.
-        let mut erased_addresses = BTreeSet::new();
-        if Dues.schema().edition() == Edition::E2026 {
-            let erased = self.addresses.iter().filter(|(id, _)| is_erased(**id));
-            erased_addresses.extend(erased.map(|(_, address)| &address[..]).chain([""]));
-        }
+        let sends_empty_values = Dues.schema().edition() == Edition::E2026;
         let mut charges = BTreeSet::new();
         for note in state.notes().all() {
             let address = &self.addresses[&note.id];
             let is_living = !is_erased(note.id);
             let addressee = self.documents.get(&note.document);
             let is_own = addressee.is_some_and(|it| {
-                it == address || (!is_living && erased_addresses.contains(&it[..]))
+                it == address || (!is_living && sends_empty_values && it.is_empty())
             });
             if note.document != 0 && !is_own {
                 return Err(format!("{note:?} has the document for {addressee:?}"));

@@ -50,13 +50,11 @@ workload(() => {
 
     checkEnd(tables) {
       const erased = members.filter((id) => tables.members.get(id)!.email === "");
-      // A run of edition 2026 sees the same empty address for all erased members.
-      const erasedAddresses = new Set(["", ...erased.map((id) => addresses.get(id))]);
       for (const { id, kind, text, document } of tables.notes.all()) {
         const address = addresses.get(id)!;
         const isLiving = !erased.includes(id);
         const addressee = documents.get(document);
-        if (document && addressee !== address && (isLiving || !erasedAddresses.has(addressee))) {
+        if (document && addressee !== address && (isLiving || addressee !== "")) {
           throw new Error(`the ${kind} of ${id} is for ${addressee}`);
         }
         if (isLiving && !text.endsWith(address)) {
