@@ -142,11 +142,13 @@ fn an_inactive_format_does_not_fail_the_simulation_of_persons() {
 }
 
 #[test]
-fn a_follower_whose_keyring_has_a_later_erasure_disputes_no_request() {
+fn a_follower_disputes_no_right_result_and_confirms_no_wrong_one_after_an_erasure() {
     let _turn = turn();
-    let with = Mix::from_iter([Persons]);
-    let options = Options { micros: 10_000_000, with, ..Options::of_seed(25_376_009) };
-    assert_eq!(simulate(&options, edition_2027::workload::new, ALL).verdict, Verdict::Passed);
+    for seed in [25_376_009, 25_092_040] {
+        let with = Mix::from_iter([Persons]);
+        let options = Options { micros: 10_000_000, with, ..Options::of_seed(seed) };
+        assert_eq!(simulate(&options, edition_2027::workload::new, ALL).verdict, Verdict::Passed);
+    }
 }
 
 #[test]

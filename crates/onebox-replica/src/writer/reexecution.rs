@@ -184,10 +184,8 @@ fn find_difference(
         }
     };
     let logged = private.events().map(|event| (event.id, event.data.into_stored()));
-    Ok(match result {
+    let difference = match result {
         Err(Failure::Fault(fault)) => return Err(fault),
-        // The keyring of a lagging follower can have an erasure that follows this record.
-        _ if events.sealer.as_ref().is_some_and(|sealer| sealer.has_missed_values()) => None,
         // A wait for the index would stop this follower for seconds.
         Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(&refusal) => None,
         Err(Failure::Refused(_)) => Some("the feature refuses the request"),
@@ -201,7 +199,14 @@ fn find_difference(
             Some("the response differs")
         }
         Ok(_) => None,
-    })
+    };
+    // The keyring of a lagging follower can have an erasure that follows this record. The follower
+    // then neither confirms nor disputes the entry.
+    if difference.is_some() && events.sealer.is_some_and(|sealer| sealer.has_missed_values()) {
+        writer.reexecution.unreproduced = None;
+        return Ok(None);
+    }
+    Ok(difference)
 }
 
 /// Compiles the active module of a method. The follower waits for the compilation, because it would
