@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use onebox_service::Code;
 use onebox_service::journal::{Entry, EntryKind, Run, RunState, WorkflowAdvanced};
 use onebox_service::personal::Stored;
+use onebox_service::{Code, EventId};
 
 use super::DELIVERED;
 use super::owners::Owners;
@@ -64,6 +64,7 @@ impl PersonalRuns {
             let name = match entry.kind() {
                 EntryKind::Start => &run.workflow[..],
                 EntryKind::Call => &entry.name,
+                EntryKind::Signal => unsealer.event_name(EventId(entry.event)),
                 _ => "",
             };
             let values = unsealer.values(Stored::Body(name), &entry.data);

@@ -58,6 +58,11 @@ impl Unsealer {
         opened.expect("the checker has the keys").unwrap_or_else(|| stored.to_vec())
     }
 
+    /// Returns the full name of an event of the schema, or an empty name.
+    pub(crate) fn event_name(&self, id: onebox_service::EventId) -> &'static str {
+        self.fields.event_name(id).unwrap_or_default()
+    }
+
     /// Returns the persons that a message names.
     pub(crate) fn named(&self, name: &str, stored: &[u8]) -> BTreeSet<String> {
         self.fields.persons(name, stored)
