@@ -89,13 +89,9 @@ fn event_text(model: &Model, event: &Event) -> String {
         },
         id = event.id,
         public_name = event.message.public_name(),
-        handles = match super::personal::is_used(model) {
-            true => format!(
-                "const HANDLES_SINCE: ::core::option::Option<u32> = \
-                 ::core::option::Option::Some({});\n",
-                model.edition_since_version
-            ),
-            false => String::new(),
+        handles = match super::personal::guards_apply(model) {
+            true => "const HAS_HANDLES: bool = true;\n",
+            false => "",
         },
         since = match event.since_version {
             1 => String::new(),

@@ -11,6 +11,7 @@ use prost_types::DescriptorProto;
 use prost_types::field_descriptor_proto::Type;
 
 use crate::declaration::Declaration;
+use crate::model::owners::FIRST_KIND;
 use crate::model::{Model, declared, value_kind};
 use crate::{SchemaError, options};
 
@@ -20,6 +21,12 @@ pub(super) const BYTES_MARK: &str = "#[personal_bytes]";
 /// Returns true if the schema has fields of the type `Personal`.
 pub(super) fn is_used(model: &Model) -> bool {
     model.has_personal_type && model.has_personal_fields()
+}
+
+/// Returns true if `apply` fails when it compares the values of two persons. An upgrade keeps the
+/// version of `apply`, so a follower could fail on an event that a leader of edition 2026 has accepted.
+pub(super) fn guards_apply(model: &Model) -> bool {
+    is_used(model) && !model.person_kinds().contains(FIRST_KIND)
 }
 
 /// Returns true if the values of a field have the type `PersonalBytes`.

@@ -113,9 +113,9 @@ pub trait Event: Message + Default + 'static {
     const NAME: &'static str;
     /// The first version of `apply` with which the event can be recorded.
     const SINCE_VERSION: u32 = 1;
-    /// The first version of `apply` whose personal values are handles.
+    /// True if `apply` must not compare the personal values of two persons.
     #[doc(hidden)]
-    const HANDLES_SINCE: Option<u32> = None;
+    const HAS_HANDLES: bool = false;
     /// Calls `each` with every value of the fields marked `new_id`.
     fn new_ids(&self, each: &mut dyn FnMut(u64));
     /// Calls `each` with every value of the fields marked `key_of`.

@@ -609,8 +609,7 @@ impl<'a> Rows<'a> {
     pub fn apply<E: Apply>(&mut self, event: E) {
         event.new_ids(&mut |id| self.ids.created(id));
         self.note_needed_version(E::ID, event.needed_version());
-        let _replayed =
-            E::HANDLES_SINCE.map(|since| Replayed::begin(since == 1 || self.version() >= since));
+        let _replayed = E::HAS_HANDLES.then(|| Replayed::begin(true));
         event.apply(self);
     }
 
