@@ -22,8 +22,8 @@ pub use self::prost_shims::{with_string, with_text};
 
 /// The text in a field that is marked `personal`. `.into()` converts any string to it.
 ///
-/// All code can pass the value on. [`OpenPersonal`] reads it. In `apply` and in a workflow, `==` works
-/// only within one person, and fails the request for the values of two.
+/// All code can pass the value on. [`OpenPersonal`] reads it. In `apply` and in a workflow, `==`
+/// works only within one person, and fails the request for the values of two.
 #[derive(Clone, Default)]
 pub struct Personal(String);
 
@@ -82,7 +82,8 @@ impl StoredText for Personal {
 }
 
 impl Personal {
-    /// Returns true if the field has no value. Only features and queries see an erased value as empty.
+    /// Returns true if the field has no value. Only features and queries see an erased value as
+    /// empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

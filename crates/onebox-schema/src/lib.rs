@@ -179,12 +179,14 @@ fn compile_sources(
 fn next_lock(public: &Model, committed: Option<&str>) -> Result<(LockFile, String), SchemaErrors> {
     let current = Lock::from_model(public);
     let Some(committed) = committed else {
+        compatibility::personal::check_rows(None, public)?;
         let first = LockFile { built: current, release: None };
         let text = first.text();
         return Ok((first, text));
     };
     let old = LockFile::parse(committed, public)?;
     lock::edition::check(&old.built, public)?;
+    compatibility::personal::check_rows(Some(&old.built), public)?;
     let next = old.after_build(current);
     let errors = compatibility::check(old.protected(), old.protected(), &next.built, public);
     if !errors.is_empty() {

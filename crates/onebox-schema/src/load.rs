@@ -81,6 +81,7 @@ impl Checked {
                 table.name
             ))]));
         }
+        compatibility::personal::check_kept_persons(&running.model, &self.model)?;
         for old in running.locked.release.iter().chain([&stored]) {
             let errors = compatibility::check(old, &stored, &self.locked.built, &self.public);
             if !errors.is_empty() {

@@ -41,7 +41,7 @@ const SCRIPT: &str = "
       if (row) table(db).put({ ...row, aliases: row.aliases.filter((it) => it !== alias) });
     });";
 
-/// A version of the service. The table `notes` names no person.
+/// A version of the service. In edition 2026, the table `notes` names no person.
 #[derive(Clone, Copy, Default)]
 struct Source {
     is_marked: bool,
@@ -69,6 +69,7 @@ impl Source {
             }
             false => (self.options, "", String::new()),
         };
+        let of_note = if options.contains("2027") { person } else { "" };
         let methods = String::from_iter(["Save", "Drop", "Find"].map(|name| {
             format!(
                 "rpc {name}({name}Request) returns ({name}Response) {{
@@ -89,7 +90,7 @@ impl Source {
             message Member {{ option (onebox.table) = {{ {MEMBERS} {replaced} }}; {fields} }}
             message Mail {{ option (onebox.table) = {{ id: 3 name: 'mails' key: 'id' }}; {mail} }}
             message Note {{ option (onebox.table) = {{ id: 2 name: 'notes' key: 'number' }};
-              uint32 number = 1; string text = 2 {personal}; }}"
+              uint32 number = 1 {of_note}; string text = 2 {personal}; }}"
         );
         bundle(&proto, SCRIPT)
     }

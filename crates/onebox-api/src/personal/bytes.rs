@@ -15,7 +15,8 @@ use prost::encoding::{DecodeContext, WireType};
 pub struct PersonalBytes(pub(super) Vec<u8>);
 
 impl PersonalBytes {
-    /// Returns true if the field has no value. Only features and queries see an erased value as empty.
+    /// Returns true if the field has no value. Only features and queries see an erased value as
+    /// empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

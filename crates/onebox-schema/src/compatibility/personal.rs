@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::Comparison;
 use crate::declaration::Declaration;
 use crate::lock::{Lock, LockedField};
-use crate::model::Model;
-use crate::model::owners::FIRST_KIND;
+use crate::model::owners::{FIRST_KIND, missing_owner};
+use crate::model::{Edition, Model};
 use crate::{SchemaError, options};
 
 /// Nodes of the release serve beside a new Rust build, so the build must not seal their events
@@ -57,6 +57,29 @@ pub(crate) fn check_new_marks(
         }
     }
     Ok(())
+}
+
+/// Any project can have the kind of an upgraded one, whose rows need not name their person. Only a
+/// table that has had personal fields before may rely on that.
+pub(crate) fn check_rows(old: Option<&Lock>, model: &Model) -> Result<(), SchemaError> {
+    let had_marks = |id: &u32| {
+        let table = old.and_then(|old| Some((old, old.tables.get(id)?)));
+        table.is_some_and(|(old, table)| has_marks(old, &old.types_in([&table.row])))
+    };
+    let new =
+        model.tables.iter().filter(|it| model.edition >= Edition::E2027 && !had_marks(&it.id));
+    new.filter_map(|table| missing_owner(model, "row", &table.row)).next().map_or(Ok(()), Err)
+}
+
+/// Rejects the removal of the person from a row, which no lock shows for the kind of an upgrade.
+pub(crate) fn check_kept_persons(running: &Model, model: &Model) -> Result<(), SchemaError> {
+    let had_person = |id: u32| {
+        let mut same = running.tables.iter().filter(|it| it.id == id);
+        same.any(|it| missing_owner(running, "row", &it.row).is_none())
+    };
+    let kept =
+        model.tables.iter().filter(|it| model.edition >= Edition::E2027 && had_person(it.id));
+    kept.filter_map(|table| missing_owner(model, "row", &table.row)).next().map_or(Ok(()), Err)
 }
 
 /// Returns the version of a migration that both the release and the new build can run.

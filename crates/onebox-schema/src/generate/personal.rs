@@ -24,7 +24,8 @@ pub(super) fn is_used(model: &Model) -> bool {
 }
 
 /// Returns true if `apply` fails when it compares the values of two persons. An upgrade keeps the
-/// version of `apply`, so a follower could fail on an event that a leader of edition 2026 has accepted.
+/// version of `apply`, so a follower could fail on an event that a leader of edition 2026 has
+/// accepted.
 pub(super) fn guards_apply(model: &Model) -> bool {
     is_used(model) && !model.person_kinds().contains(FIRST_KIND)
 }

@@ -46,21 +46,28 @@ pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
         stored.extend(other_stored_messages(model));
         errors.extend(model.calls.iter().filter_map(|call| check_call(model, call)));
     }
-    for (role, message) in stored {
-        let Some(field) = without_person(&message, &mut BTreeSet::new()) else { continue };
-        let name = message.name();
-        let mark = suggested_mark(model);
-        let remedy = match role {
-            "refusal" => format!("remove the field, or add the id of its owner with `{mark}`"),
-            "call" => format!(
-                "add a field with the id and `{mark}`, and list it in `omit` of (onebox.call) if \
+    errors.extend(stored.iter().filter_map(|(role, message)| missing_owner(model, role, message)));
+}
+
+/// Returns the error for a stored message that has a personal field without a person.
+pub(crate) fn missing_owner(
+    model: &Model,
+    role: &str,
+    message: &MessageDescriptor,
+) -> Option<SchemaError> {
+    let field = without_person(message, &mut BTreeSet::new())?;
+    let name = message.name();
+    let mark = suggested_mark(model);
+    let remedy = match role {
+        "refusal" => format!("remove the field, or add the id of its owner with `{mark}`"),
+        "call" => format!(
+            "add a field with the id and `{mark}`, and list it in `omit` of (onebox.call) if \
                  the provider must not receive it"
-            ),
-            _ => format!("mark the field with the id `{mark}`"),
-        };
-        let problem = format!("is personal, but {role} {name} does not name its person; {remedy}");
-        errors.push(error(&field, &problem));
-    }
+        ),
+        _ => format!("mark the field with the id `{mark}`"),
+    };
+    let problem = format!("is personal, but {role} {name} does not name its person; {remedy}");
+    Some(error(&field, &problem))
 }
 
 fn problem_of_kind(model: &Model, field: &FieldDescriptor) -> Option<String> {
@@ -99,6 +106,7 @@ fn suggested_mark(model: &Model) -> String {
 ///
 /// The request of a caller is exempt, because a sign-up has no id yet. The rows of an upgraded service
 /// are exempt, because its versions of `apply` cannot change, and each sealed value has its owner.
+/// `compatibility::personal::check_rows` limits that to the tables that it has had.
 fn other_stored_messages(model: &Model) -> Vec<(&'static str, MessageDescriptor)> {
     let is_upgraded = model.person_kinds().iter().eq([FIRST_KIND]);
     let rows = model.tables.iter().map(|it| it.row.clone());

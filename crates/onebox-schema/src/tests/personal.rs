@@ -145,3 +145,25 @@ fn stored_values_keep_their_kind_of_person() {
     let first = declared("", &event(&CUSTOMER.replace("customer", "person")));
     compile_text(&first, Some(&upgraded)).unwrap();
 }
+
+#[test]
+fn only_a_table_from_before_an_upgrade_may_lack_its_person() {
+    let schema = |id: u32, mark: &str| {
+        let first = CUSTOMER.replace("customer", "person");
+        let messages = format!(
+            "message Q {{ uint64 id = 1 {first}; }} message A {{}} message M {{ option \
+             (onebox.table) = {{ id: {id} name: 'rows' key: 'id' }}; uint64 id = 1; string name = \
+             2 {mark}; }}"
+        );
+        declared("", &messages)
+    };
+    check(&schema(1, PERSONAL), None, "row M does not name its person");
+    let upgraded = |mark| {
+        let old = schema(1, mark).replace("edition = 2027", "edition = 2026");
+        let lock = compile_text(&old, None).unwrap().lock;
+        lock.replacen("newest_version", "edition 2027 since_version 1\nnewest_version", 1)
+    };
+    compile_text(&schema(1, PERSONAL), Some(&upgraded(PERSONAL))).unwrap();
+    check(&schema(1, PERSONAL), Some(&upgraded("")), "row M does not name its person");
+    check(&schema(2, PERSONAL), Some(&upgraded(PERSONAL)), "row M does not name its person");
+}

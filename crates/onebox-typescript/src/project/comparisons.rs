@@ -1,5 +1,5 @@
-//! Passes the comparisons of a script to `runtime/handles.js`. No type shows that a generic function
-//! or a library compares handles, and JavaScript has no hook for `===`.
+//! Passes the comparisons of a script to `runtime/handles.js`. No type shows that a generic
+//! function or a library compares handles, and JavaScript has no hook for `===`.
 //!
 //! `a !== b` becomes `!globalThis.onebox.isSame(a , /*!==*/ b)`.
 //!

@@ -103,8 +103,8 @@ impl Task for OutboxTask {
     }
 }
 
-/// Ends before a message that must wait for an operator, and returns the reason. A tenant that sends
-/// to itself decides that in the log, where other messages can pass this one.
+/// Ends before a message that must wait for an operator, and returns the reason. A tenant that
+/// sends to itself decides that in the log, where other messages can pass this one.
 fn oldest_messages(
     context: &TaskContext<'_>,
     outbox: &Outbox,
