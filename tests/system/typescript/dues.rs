@@ -142,8 +142,9 @@ fn an_inactive_format_does_not_fail_the_simulation_of_persons() {
 }
 
 #[test]
-fn a_follower_disputes_no_right_result_and_confirms_no_wrong_one_after_an_erasure() {
+fn the_confirmation_of_results_holds_with_erasures() {
     let _turn = turn();
+    // A follower has a later erasure, and a leader that decides wrongly meets an erased value.
     for seed in [25_376_009, 25_092_040] {
         let with = Mix::from_iter([Persons]);
         let options = Options { micros: 10_000_000, with, ..Options::of_seed(seed) };

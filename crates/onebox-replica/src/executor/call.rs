@@ -26,6 +26,7 @@ use crate::requests::import_marks::{KnownRow, Mark};
 use crate::tenants::directory;
 use crate::writer::outcome::{ExecutionOutcome, done, refuse, refuse_for, unconfirmed_reply};
 use crate::writer::records::platform_record;
+use crate::writer::reexecution::WRONG_RESPONSE_SUFFIX;
 use crate::writer::samples::Unlogged;
 use crate::writer::seeds::request_seed;
 
@@ -177,7 +178,7 @@ impl Executor {
             Ok(mut response) => {
                 // A service copies a message only to remove its secret fields.
                 let has_secrets = matches!(logged_request, Cow::Owned(_));
-                let mut logged_response = with_active(
+                let logged_response = with_active(
                     &*self.writer.service,
                     &self.writer.state,
                     method,
@@ -186,12 +187,9 @@ impl Executor {
                 let mut inputs = Vec::new();
                 if !has_secrets && matches!(logged_response, Cow::Borrowed(_)) {
                     inputs = self.writer.reexecution.inputs(tenant_name, &context, &recorded);
-                    if !inputs.is_empty() {
-                        self.writer.reexecution.buggify_response(&mut response);
-                    }
-                    logged_response = Cow::Borrowed(&response);
                 }
-                let (request, logged_response) = match recorded.sealer.take() {
+                let is_wrong = !inputs.is_empty() && self.writer.reexecution.decides_wrongly();
+                let (request, mut logged_response) = match recorded.sealer.take() {
                     None => {
                         (Sealed::impersonal(logged_request), Sealed::impersonal(logged_response))
                     }
@@ -214,6 +212,13 @@ impl Executor {
                         (request, response)
                     }
                 };
+                // Only a request with inputs is executed again.
+                if is_wrong && !inputs.is_empty() {
+                    let stored =
+                        [&logged_response.into_stored()[..], &WRONG_RESPONSE_SUFFIX].concat();
+                    logged_response = Sealed::from_stored(stored.into());
+                    response.extend(WRONG_RESPONSE_SUFFIX);
+                }
                 let record = NewRecord {
                     tenant,
                     method: method_name,

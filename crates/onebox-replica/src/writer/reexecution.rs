@@ -79,11 +79,9 @@ impl Reexecution {
         inputs.encode_to_vec()
     }
 
-    /// Sometimes changes the response of a leader, in simulations.
-    pub(crate) fn buggify_response(&self, response: &mut Vec<u8>) {
-        if self.build.is_some() && buggify(LEADER_DECIDES_WRONGLY, 256) {
-            response.extend(WRONG_RESPONSE_SUFFIX);
-        }
+    /// Sometimes returns true in simulations. The leader then appends [`WRONG_RESPONSE_SUFFIX`].
+    pub(crate) fn decides_wrongly(&self) -> bool {
+        self.build.is_some() && buggify(LEADER_DECIDES_WRONGLY, 256)
     }
 
     /// Enables the re-execution of the next applied entry.
