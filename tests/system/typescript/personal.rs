@@ -3,6 +3,7 @@
 
 mod call_keys;
 mod guessed_runs;
+mod later_mark;
 pub(super) mod mailer;
 
 use std::fs;

@@ -7,6 +7,7 @@
 
 mod findings;
 mod log;
+mod results;
 mod state;
 
 use std::fmt;

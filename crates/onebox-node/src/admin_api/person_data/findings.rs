@@ -4,19 +4,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_admin::{PersonDataPage, UnprotectedReason, UnprotectedValues};
-use onebox_service::personal::{Opener, Stored, Unprotected};
+use onebox_service::person::is_sealed;
+use onebox_service::personal::{Opener, PersonalFields, Stored, Unprotected};
 use onebox_service::{Fault, Sealed};
 
 /// The values of the person that a page lists.
 const EXAMPLES_MAX: usize = 3;
 /// The characters of each of these values.
 const EXAMPLE_CHARS_MAX: usize = 60;
+/// The kind of the result of a run's call.
+const RESULT: &str = "result";
 
 /// The findings of one page.
 #[derive(Default)]
 pub(super) struct Findings {
     /// The number of values for each kind of item, field and reason.
     unprotected: BTreeMap<(&'static str, String, Unprotected), u64>,
+    /// The number of results that no page could attribute, by the name of their message.
+    unsearched: BTreeMap<String, u64>,
     examples: BTreeSet<String>,
 }
 
@@ -49,13 +54,45 @@ impl Findings {
         sealed: Sealed<&[u8]>,
     ) -> Result<(), Fault> {
         opener.find_unprotected(person, stored, sealed, &mut |field, reason| {
-            let reason = match (reason, neighbours) {
-                (Unprotected::WithoutPerson, Neighbours::OtherPersons) => return,
-                (Unprotected::WithoutPerson, Neighbours::ThisPerson) => Unprotected::BeforeMark,
-                _ => reason,
-            };
-            *self.unprotected.entry((kind, field.to_owned(), reason)).or_default() += 1;
+            self.add((kind, neighbours), field, reason);
         })
+    }
+
+    /// Counts the clear values in the result of a call. [`Findings::count`] finds its tokens.
+    pub(super) fn count_clear(
+        &mut self,
+        (fields, person): (&PersonalFields, &str),
+        of_call: Neighbours,
+        name: &str,
+        result: &[u8],
+    ) {
+        fields.visit(name, result, &mut |it| {
+            let reason = match it.person {
+                _ if is_sealed(it.value) => return,
+                Some(named) if named != person => return,
+                Some(_) => Unprotected::BeforeMark,
+                None => Unprotected::WithoutPerson,
+            };
+            self.add((RESULT, of_call), it.field, reason);
+        });
+    }
+
+    pub(super) fn add_unsearched(&mut self, name: &str) {
+        *self.unsearched.entry(name.to_owned()).or_default() += 1;
+    }
+
+    fn add(
+        &mut self,
+        (kind, neighbours): (&'static str, Neighbours),
+        field: &str,
+        reason: Unprotected,
+    ) {
+        let reason = match (reason, neighbours) {
+            (Unprotected::WithoutPerson, Neighbours::OtherPersons) => return,
+            (Unprotected::WithoutPerson, Neighbours::ThisPerson) => Unprotected::BeforeMark,
+            _ => reason,
+        };
+        *self.unprotected.entry((kind, field.to_owned(), reason)).or_default() += 1;
     }
 
     /// Keeps the first values of a message that has only values of the person.
@@ -79,9 +116,15 @@ impl Findings {
             };
             UnprotectedValues { kind: kind.to_owned(), field, reason, count }
         });
+        let unsearched = self.unsearched.into_iter().map(|(field, count)| UnprotectedValues {
+            kind: RESULT.to_owned(),
+            field,
+            reason: UnprotectedReason::Unsearched,
+            count,
+        });
         PersonDataPage {
             examples: self.examples.into_iter().collect(),
-            unprotected: unprotected.collect(),
+            unprotected: unprotected.chain(unsearched).collect(),
             lists_unprotected: true,
             ..page
         }

@@ -8,13 +8,15 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use onebox_admin::{PersonDataItem, PersonDataPage};
 use onebox_replica::entry::RecordKind;
 use onebox_replica::refusal_message::RefusalMessage;
+use onebox_service::journal::WorkflowAdvanced;
 use onebox_service::personal::{Opener, Stored};
-use onebox_service::{Code, Fault, Outcome, Refusal, Schema, Sealed};
+use onebox_service::{Code, Event, Fault, Outcome, Refusal, Schema, Sealed};
 use onebox_store::LogIndex;
 use prost::Message;
 use serde_json::json;
 
 use super::findings::{Findings, Neighbours};
+use super::results::Results;
 use super::{Place, response};
 use crate::admin_api::backward_log::{BackwardLog, Logged};
 use crate::admin_api::data::{Page, event, timestamp};
@@ -28,6 +30,7 @@ struct Search {
     person: String,
     page: Page<PersonDataItem>,
     findings: Findings,
+    results: Results,
     /// The encoded size of the items.
     bytes: usize,
     /// The entry of the last record. A page ends only between two entries.
@@ -43,6 +46,7 @@ pub(super) async fn search(
 ) -> Outcome<PersonDataPage> {
     let began = Instant::now();
     let stays = api.stays(tenant).await?;
+    let results = Results::new(stay == usize::MAX);
     let stay = stay.min(stays.len() - 1);
     let Stay { ref handle, tenant, ref entries } = stays[stay];
     let mut log = BackwardLog::new(handle, *entries.start()..=last.min(*entries.end()));
@@ -52,6 +56,7 @@ pub(super) async fn search(
         person,
         page: Page::default(),
         findings: Findings::default(),
+        results,
         bytes: 0,
         entry: LogIndex(0),
     };
@@ -125,6 +130,11 @@ impl Search {
             let is_declared = opener.fields().is_some_and(|it| it.has_event(stored.id));
             let of_event = if is_declared { Neighbours::Nobody } else { neighbours };
             self.findings.count(reader, ("event", of_event), kind, stored.data)?;
+            if let Some(fields) = opener.fields().filter(|_| stored.id == WorkflowAdvanced::ID)
+                && let Ok(event) = WorkflowAdvanced::decode(stored.data.into_stored())
+            {
+                self.results.add((fields, &self.person), event, &mut self.findings);
+            }
             if let Some(own) = opener.open_for(&self.person, kind, stored.data)?
                 && let Some(event) = event(&self.formats, stored.id, &own)
             {

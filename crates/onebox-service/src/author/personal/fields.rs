@@ -223,8 +223,8 @@ impl PersonalFields {
         self.declared.responses.get(request).map_or("", String::as_str)
     }
 
-    /// Like [`PersonalFields::response_name`], also for an outside call.
-    pub(crate) fn result_name(&self, request: &str) -> &str {
+    /// Returns the name of the response to a request or an outside call, or an empty name.
+    pub fn result_name(&self, request: &str) -> &str {
         self.declared.call_responses.get(request).map_or(self.response_name(request), |it| it)
     }
 

@@ -30,6 +30,7 @@ pub(super) struct Survey {
     examples: Vec<String>,
     /// The number of values, by the end of their line in the receipt.
     unprotected: BTreeMap<String, u64>,
+    unsearched_results: u64,
     lacks_older: bool,
     /// The reason why the survey is incomplete.
     failure: Option<String>,
@@ -78,6 +79,10 @@ impl Survey {
             let reason = match found.reason {
                 UnprotectedReason::BeforeMark => "from before the mark, in clear text",
                 UnprotectedReason::BeforeKeyring => "from before the keyring, with a public key",
+                UnprotectedReason::Unsearched => {
+                    self.unsearched_results += found.count;
+                    continue;
+                }
                 UnprotectedReason::WithoutPerson => {
                     "in clear text and without a person, so possibly of this one"
                 }
@@ -132,7 +137,12 @@ impl Survey {
             for (place, count) in &self.unprotected {
                 text += &format!("  {} {place}\n", counted(*count, "value"));
             }
-            text += "  also the rows that these values became, in the log and in older backups\n";
+            text += "  also the rows and results that these values became, in the log and in older \
+                     backups\n";
+        }
+        if self.unsearched_results > 0 {
+            let results = counted(self.unsearched_results, "result");
+            text += &format!("NOT SEARCHED: {results} of calls, which a later mark leaves clear\n");
         }
         if self.lacks_older {
             text += "NOT SEARCHED: the events that `archive drop-originals` has compacted\n";
