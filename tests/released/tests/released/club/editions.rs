@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::{env, fs, thread};
 
-use super::{ANN, TENANTS, await_bills, typescript};
+use super::assert_mails_were_sent_once;
+use super::{ANN, TENANTS, assert_addresses, await_bills, check_lookups, finish_runs, typescript};
 use crate::activation::{Format, select_format};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually, free_address, output_of, this_build};
@@ -18,6 +19,8 @@ tests_of! { r226e0d70 R226E0D70:
     an_upgrade_keeps_the_old_defaults_and_the_encoding,
     #[ignore = "needs node, esbuild and tsc; run tests/all"]
     three_nodes_follow_an_upgrade_under_load,
+    #[ignore = "needs node, esbuild and tsc; run tests/all"]
+    sealed_values_and_erasures_survive_an_upgrade,
 }
 
 const PROTO: &str = "project/club.proto";
@@ -103,7 +106,7 @@ fn three_nodes_follow_an_upgrade_under_load(release: Release) {
     let provider = Provider::start();
     machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
     machine.set("ONEBOX_WITHOUT_KEYRING", "true");
-    copy_deployed_project(&mut machine);
+    copy_deployed_project(&mut machine, "rebuilt");
     let peers = [0; 3].map(|_| free_address().to_string());
     let mut nodes = start_nodes(&machine, &peers);
     eventually(|| machine.try_run(&format!("cluster init --at {}", peers[0])));
@@ -140,6 +143,34 @@ fn three_nodes_follow_an_upgrade_under_load(release: Release) {
     assert_eq!(keys.len(), mails.len(), "no call is repeated");
 }
 
+fn sealed_values_and_erasures_survive_an_upgrade(release: Release) {
+    let mut machine = typescript::unpack(release, "converting");
+    let provider = Provider::start();
+    machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
+    copy_deployed_project(&mut machine, "converted");
+    let node = machine.serve("serve");
+    machine.run("migrate switch --force");
+    machine.run("migrate finish --wipe-after 1s");
+    select_format(&machine, "data", Format::Activated);
+    machine.set("ONEBOX_SERVICE", "project");
+    machine.run("upgrade");
+    run_at(&machine, &node.client(), "push");
+    assert!(machine.read(LOCK).contains("\nedition 2027 "));
+    node.client().call("POST /onebox/v1/admin/resume", "{}");
+
+    let dora = "dora@club.example";
+    for client in TENANTS.map(|tenant| node.client().of(tenant)) {
+        assert_addresses(&client, [ANN, "", "", dora]);
+        finish_runs(&client);
+        check_lookups(&client);
+    }
+    let receipt = machine.run("person erase 1 --yes --tenant moved");
+    assert!(receipt.contains("still in files: no value"), "{receipt}");
+    assert_addresses(&node.client().of("moved"), ["", "", "", dora]);
+    assert_addresses(&node.client().of("acme"), [ANN, "", "", dora]);
+    assert_mails_were_sent_once(&machine, &provider);
+}
+
 fn finish_waiting_work(client: &Client, run: &str) {
     client.call(&format!("POST {run}:confirm"), "{}");
     client.await_value(run, "/response/id", "ch_1");
@@ -155,13 +186,13 @@ fn finish_waiting_work(client: &Client, run: &str) {
 }
 
 /// Copies the sources of the bundle that is active in the fixture.
-fn copy_deployed_project(machine: &mut Machine) {
+fn copy_deployed_project(machine: &mut Machine, migration: &str) {
     let tools = require("typescript", this_build().join("../node_modules/.bin"));
     machine.set("PATH", &format!("{}:{}", tools.display(), env::var("PATH").unwrap_or_default()));
     machine.copy_frozen("typescript", "project");
-    machine.copy_frozen("migrations/rebuilt/places.ts", "project/src");
+    machine.copy_frozen(&format!("migrations/{migration}/places.ts"), "project/src");
     let mut sed = Command::new("sed");
-    sed.arg("-f").arg(machine.release.frozen("migrations/rebuilt/schema.sed"));
+    sed.arg("-f").arg(machine.release.frozen(&format!("migrations/{migration}/schema.sed")));
     let schema = output_of(sed.arg(machine.path(PROTO))).expect("sed runs");
     write(machine, PROTO, &schema);
 }
