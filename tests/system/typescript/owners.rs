@@ -296,7 +296,9 @@ fn check_comparisons(test: &str, binary: &'static str) {
     let distinct = |plan: &str| Request::post("/invoices", &json!({ "plan": plan }));
     let one = server.connect().succeed(&distinct("distinct names of one"));
     assert_eq!(one["response"]["all"].as_array().map(Vec::len), Some(1), "{one}");
-    assert_eq!(server.connect().request(&distinct("distinct names")).json()["code"], "INTERNAL");
+    for plan in ["distinct names", "distinct names deeply", "distinct names by case"] {
+        assert_eq!(server.connect().request(&distinct(plan)).json()["code"], "INTERNAL", "{plan}");
+    }
 }
 
 #[test]

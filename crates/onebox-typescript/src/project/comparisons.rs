@@ -1,7 +1,8 @@
 //! Passes the comparisons of a script to `runtime/handles.js`. No type shows that a generic
 //! function or a library compares handles, and JavaScript has no hook for `===`.
 //!
-//! `a !== b` becomes `!globalThis.onebox.isSame(a , /*!==*/ b)`.
+//! `a !== b` becomes `!globalThis.onebox.isSame(a , /*!==*/ b)`, and the value of a `switch` passes
+//! through `keyOf`.
 //!
 //! Invariant: all code keeps its line, so the source map stays valid. A comparison stays as it is
 //! unless both of its operands are certain.
@@ -16,6 +17,12 @@ const WORDS_BEFORE_VALUES: [&str; 6] = ["return", "case", "throw", "yield", "els
 pub(super) fn guard(script: &str) -> String {
     let tokens = Tokens::of(script);
     let mut insertions = Vec::new();
+    for opening in tokens.all().filter(|at| is_switch(&tokens, *at)) {
+        insertions.extend([
+            (tokens.bytes(opening).start, "(globalThis.onebox.keyOf(".to_owned()),
+            (tokens.bytes(tokens.after(opening) - 1).end, "))".to_owned()),
+        ]);
+    }
     // In `a === b === c`, the call of the last operator must begin first.
     for at in tokens.all().rev().filter(|at| EQUALITIES.contains(&tokens.text(*at))) {
         let Some(first) = left_operand(&tokens, at) else { continue };
@@ -33,6 +40,14 @@ pub(super) fn guard(script: &str) -> String {
         ]);
     }
     tokens.script_with(insertions)
+}
+
+/// Returns true for the opening bracket in `switch (…)`. A method can also have this name.
+fn is_switch(tokens: &Tokens<'_>, opening: usize) -> bool {
+    let body = tokens.after(opening);
+    [tokens.before(opening), tokens.text(opening), tokens.text(body)] == ["switch", "(", "{"]
+        && matches!(tokens.text(body + 1), "case" | "default")
+        && tokens.text(opening + 1) != "typeof"
 }
 
 /// Returns true for an operand with which a comparison is right, whatever the other one is.
@@ -115,7 +130,7 @@ mod tests {
             "if (x) <a.b === \"===\"> || f();",
             "if (x) {\n}\n<a != b> && f(<(c, d) === new E()>);",
             "x.if = `a${<b === c>}${d}` + (<`${a}-${b}` === c>);",
-            "switch (x) { case <a === b>: yield* <<a === b> === c>; }",
+            "switch (typeof x) { case <a === b>: yield* <<a === b> === c>; }",
             "x ??= <a in b === of(c)> & 1;",
             "typeof a === b, a === void 0, null == a, a !== -1, a.length === 0, a === \"\";",
             "for (const a of b === c ? d : e) f(/a === b/, { a } === b);",
@@ -133,5 +148,15 @@ mod tests {
             );
         }
         assert_eq!(guard("a != b;"), "!globalThis.onebox.isAlike(a , /*!=*/ b);");
+    }
+
+    #[test]
+    fn the_value_of_a_switch_is_guarded() {
+        assert_eq!(
+            guard("switch (f(), a) { case b: }"),
+            "switch (globalThis.onebox.keyOf((f(), a))) { case b: }"
+        );
+        let methods = "class A { switch(a) { return this.switch(a); } }";
+        assert_eq!(guard(methods), methods);
     }
 }

@@ -22,6 +22,8 @@ class Handle {
   constructor(stored, owner) {
     this.#stored = stored;
     this.#owner = owner;
+    // To a deep comparison or a hash, all objects without a property are equal.
+    Object.defineProperty(this, "value", { enumerable: true, get: misuseHandle });
   }
 
   get [Symbol.toStringTag]() {
@@ -72,6 +74,9 @@ for (const name of Object.keys(logs)) {
   };
 }
 
+/** Returns a value that selects a group or a `case` by its identity. @type {Code} */
+const keyOf = (value) => (Handle.is(value) ? misuseHandle() : value);
+
 /** These functions compare by identity, and would silently miss an equal value. */
 function guardSearches() {
   /** @type {[Foreign, string[]][]} */
@@ -93,8 +98,6 @@ function guardSearches() {
   const { is } = Object;
   Object.is = (a, b) => is(a, b) || differ(a, b);
   const { groupBy } = Map;
-  /** @type {Code} */
-  const keyOf = (key) => (Handle.is(key) ? misuseHandle() : key);
   /** @type {Foreign} */ (Map).groupBy = /** @type {Code} */ (
     (items, select) => groupBy.call(Map, items, (item, at) => keyOf(select(item, at)))
   );
@@ -111,6 +114,7 @@ const differ = (a, b) => (Handle.mayEqual(a, b) || Handle.mayEqual(b, a)) && mis
 api.isSame = (a, b) => a === b || (handles.size > 0 && differ(a, b));
 /** @type {Code} */
 api.isAlike = (a, b) => a == b || (handles.size > 0 && differ(a, b));
+api.keyOf = keyOf;
 
 root.ToHandle = (stored, owner) => {
   // The guards slow down each `Map`, so a request without handles has none.

@@ -5,6 +5,18 @@ import { Act, Customers, Hired, Invoice, NameTaken, Noted, Released } from "#sch
 import { Replied, SendMail, SignedUp, SignUp } from "#schema";
 
 const same = <T>(a: T, b: T) => a === b;
+const isDeepEqual = <T>(a: T, b: T): boolean =>
+  typeof a === "object" && a !== null
+    ? Object.keys(a).every((key) => isDeepEqual(a[key as keyof T], b[key as keyof T]))
+    : a === b;
+const isCase = <T>(a: T, b: T) => {
+  switch (a) {
+    case b:
+      return true;
+    default:
+      return false;
+  }
+};
 
 feature(SignUp, (tx, request) => {
   const other = tx.customers.byName(request.name);
@@ -43,7 +55,8 @@ workflow(Invoice, async (flow, { plan }) => {
   if (plan === "first") return { all: all.slice(0, 1) };
   if (plan.startsWith("distinct names")) {
     const list = plan.endsWith("of one") ? [all[0], { ...all[0] }] : all;
-    return { all: list.filter((a, at) => list.findIndex((b) => same(a.name, b.name)) === at) };
+    const equals = plan.endsWith("deeply") ? isDeepEqual : plan.endsWith("by case") ? isCase : same;
+    return { all: list.filter((a, at) => list.findIndex((b) => equals(a.name, b.name)) === at) };
   }
   if (plan === "another person") await flow.call(SendMail, { customer: 99n, text: all[0].name });
   for (const { id, name } of all) {
