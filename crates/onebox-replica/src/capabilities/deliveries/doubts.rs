@@ -17,8 +17,8 @@ pub(super) fn of(
     if message.origin() == Origin::DoubtfulResult {
         return Ok(Some(format!(
             "parked until `messages retry`: an erasure has withdrawn the call whose reply is \
-             {name}, but that call may concern another person, and a living one; repeat its work \
-             if it does"
+             {name}, but that call may concern another person, and a living one; the provider \
+             may have executed it, so look it up there before you or the reply repeat it"
         )));
     }
     let is_doubtful = !message.is_released

@@ -38,9 +38,9 @@ pub(super) fn check(flow: &Flow<'_>, error: &FlowError) {
     let call = flow.tx.borrow().with_sealer(|it, space| Ok(harmful_call(it, space, run, &steps)?));
     if let Some(Entry { number, name, .. }) = call.flatten() {
         stop(Reason::CallOfErasedPerson.refusal(format!(
-            "the call `{name}` in entry {number} has failed with {}, and its person is erased; the \
-             run could end without its steps for other persons; catch that error in the workflow \
-             and `retry` the run, or `cancel` it",
+            "the call `{name}` in entry {number} has failed with {}, and concerns an erased person; \
+             the run could end without its steps for other persons; catch that error in the \
+             workflow and `retry` the run, or `cancel` it",
             error.refusal
         )));
     }
@@ -75,8 +75,9 @@ pub(super) fn doubtful_call(
 pub(super) fn stop_at_doubt(number: u64) -> ! {
     stop(Reason::CallKeysUncertain.refusal(format!(
         "an erasure has withdrawn the call in entry {number} or emptied its result, but that call \
-         may concern another person, and a living one; complete its work, and then `retry` this \
-         run by its id, or `abandon` it"
+         may concern another person, and a living one; the provider may have executed it, so look \
+         it up there; `retry` this run by its id unless its code would call again, or else \
+         complete its work, and `abandon` it"
     )))
 }
 
