@@ -29,18 +29,27 @@ pub struct Checked {
     pub lock: String,
 }
 
+/// Reads a schema without the rules that depend on its lock.
+pub(crate) fn read_model(
+    resolver: impl FileResolver + 'static,
+    name: &str,
+) -> Result<(Sources, Vec<RequestCopy>, Model), SchemaErrors> {
+    let mut sources = source::read(resolver, name)?;
+    let copies = own_requests::add(&mut sources)?;
+    let model = model::read(&sources).map_err(SchemaErrors::new)?;
+    model::workflows::check(&model).map_err(SchemaErrors::new)?;
+    model::webhooks::check(&model).map_err(SchemaErrors::new)?;
+    model::declared::check(&model).map_err(SchemaErrors::new)?;
+    Ok((sources, copies, model))
+}
+
 impl Checked {
     pub(crate) fn new(
         resolver: impl FileResolver + 'static,
         name: &str,
         lock: Option<&str>,
     ) -> Result<Checked, SchemaErrors> {
-        let mut sources = source::read(resolver, name)?;
-        let copies = own_requests::add(&mut sources)?;
-        let mut model = model::read(&sources).map_err(SchemaErrors::new)?;
-        model::workflows::check(&model).map_err(SchemaErrors::new)?;
-        model::webhooks::check(&model).map_err(SchemaErrors::new)?;
-        model::declared::check(&model).map_err(SchemaErrors::new)?;
+        let (sources, copies, mut model) = read_model(resolver, name)?;
         let (mut public, descriptors) =
             public_names::schema(&sources).map_err(SchemaErrors::new)?;
         model::contract_rules::check(&public).map_err(SchemaErrors::new)?;

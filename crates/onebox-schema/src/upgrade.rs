@@ -21,7 +21,7 @@ use self::proto_text::ProtoText;
 use crate::build::{LOCK_NAME, failed, read_lock};
 use crate::declaration::Declaration;
 use crate::legacy::{absent_times, first_format};
-use crate::load::{Checked, Texts};
+use crate::load::{Checked, Texts, read_model};
 use crate::lock::edition::{APPLY_LOCK, RUNTIME_LOCK};
 use crate::model::{Edition, Method, Model, Table, published_fields, services};
 use crate::{SchemaError, SchemaErrors, options, source};
@@ -62,7 +62,7 @@ pub fn reminder(descriptors: &[u8]) -> Option<SchemaError> {
 impl SchemaFiles {
     /// Returns the times in keys and indexes whose absence the upgrade gives another meaning.
     pub fn absent_times(&self) -> Result<Vec<SchemaError>, SchemaErrors> {
-        Ok(absent_times::warnings(&self.check(None, None)?.model.service))
+        Ok(absent_times::warnings(&self.model()?.service))
     }
 
     /// Moves the schema and its locks to the newest edition.
@@ -73,7 +73,7 @@ impl SchemaFiles {
                            locks and build the project once";
             SchemaError::of_file(lock_path.display(), message)
         })?;
-        let model = self.check(None, None)?.model;
+        let model = self.model()?;
         let is_old = model.edition < Edition::NEWEST;
         let lock = match is_old && !schema_lock::has_edition(&committed) {
             true => self.lock_with_edition(&committed)?,
@@ -103,7 +103,7 @@ impl SchemaFiles {
             }
             changes.extend(edits.iter().map(|edit| format!("{name}: {edit}")));
         }
-        let next = self.check(Some((&name, proto.text())), Some(&lock))?.lock;
+        let next = self.check(Some((&name, proto.text())), &lock)?.lock;
         self.check_runtime(&next)?;
         let next = schema_lock::with_fingerprints(&next, &self.fingerprints(&committed)?);
 
@@ -124,7 +124,7 @@ impl SchemaFiles {
     /// Adds the lines of the edition and of the runtime to a lock of edition 2026.
     fn lock_with_edition(&self, committed: &str) -> Result<String, SchemaErrors> {
         let completed = format!("{committed}\n{}", first_format::UPGRADE);
-        let Checked { model, mut locked, .. } = self.check(None, Some(&completed))?;
+        let Checked { model, mut locked, .. } = self.check(None, &completed)?;
         // Even an unreleased version can be deployed.
         let next = model.versions.1 + 1;
         let is_typescript = self.language == Language::TypeScript;
@@ -195,12 +195,23 @@ impl SchemaFiles {
         Ok(Vec::from_iter(known.lines().chain(added)).join("\n"))
     }
 
+    /// Reads the schema alone, because an interrupted upgrade leaves a lock of another edition.
+    fn model(&self) -> Result<Model, SchemaErrors> {
+        let (resolver, main) = self.resolver(None)?;
+        Ok(read_model(resolver, &main)?.2)
+    }
+
     /// Checks the schema. `edited` has the name and the new text of one of its files.
-    fn check(
+    fn check(&self, edited: Option<(&str, &str)>, lock: &str) -> Result<Checked, SchemaErrors> {
+        let (resolver, main) = self.resolver(edited)?;
+        Checked::new(resolver, &main, Some(lock))
+    }
+
+    /// Returns the files, and the name of the one with the service.
+    fn resolver(
         &self,
         edited: Option<(&str, &str)>,
-        lock: Option<&str>,
-    ) -> Result<Checked, SchemaErrors> {
+    ) -> Result<(ChainFileResolver, String), SchemaErrors> {
         let (folder, main) = source::split(&self.proto)?;
         let edited = edited.map(|(name, text)| (name.to_owned(), text.to_owned()));
         let mut resolver = ChainFileResolver::new();
@@ -208,7 +219,7 @@ impl SchemaFiles {
         for folder in std::iter::once(&folder).chain(&self.imports) {
             resolver.add(source::from_folders(folder.clone(), &[]));
         }
-        Checked::new(resolver, &main, lock)
+        Ok((resolver, main))
     }
 
     /// Returns the path of the schema, or of a file that it imports.
