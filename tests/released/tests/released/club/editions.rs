@@ -153,6 +153,11 @@ fn sealed_values_and_erasures_survive_an_upgrade(release: Release) {
     machine.run("migrate finish --wipe-after 1s");
     select_format(&machine, "data", Format::Activated);
     machine.set("ONEBOX_SERVICE", "project");
+    // The conversion can restore a row without its key, which the new edition rejects.
+    let errors = machine.try_run("upgrade").expect_err("a line needs a correction");
+    assert!(errors.contains("src/places.ts(8,"), "{errors}");
+    let places = machine.read("project/src/places.ts");
+    write(&machine, "project/src/places.ts", &places.replace("?.name", "?.name ?? ''"));
     machine.run("upgrade");
     run_at(&machine, &node.client(), "push");
     assert!(machine.read(LOCK).contains("\nedition 2027 "));
