@@ -113,7 +113,7 @@ impl<'p> Person<'p> {
         );
         text += "not covered: the id, and values from fields that are not marked as personal\n";
         if status.has_personal_fields {
-            text += "not searched: results of calls and transactions from before their mark\n";
+            text += "not searched: results of transactions from before their mark\n";
             text += &search();
         } else {
             text +=

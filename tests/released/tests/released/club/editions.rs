@@ -170,7 +170,9 @@ fn sealed_values_and_erasures_survive_an_upgrade(release: Release) {
         check_lookups(&client);
     }
     let receipt = machine.run("person erase 1 --yes --tenant moved");
-    assert!(receipt.contains("still in files: no value"), "{receipt}");
+    assert!(receipt.contains("key destroyed") && !receipt.contains("STILL IN"), "{receipt}");
+    // The move has separated a call from its result.
+    assert!(receipt.contains("NOT SEARCHED: 1 result"), "{receipt}");
     assert_addresses(&node.client().of("moved"), ["", "", "", dora]);
     assert_addresses(&node.client().of("acme"), [ANN, "", "", dora]);
     assert_mails_were_sent_once(&machine, &provider);
