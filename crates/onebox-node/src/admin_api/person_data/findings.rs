@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_admin::{PersonDataPage, UnprotectedReason, UnprotectedValues};
-use onebox_service::person::is_sealed;
-use onebox_service::personal::{Opener, PersonalFields, Stored, Unprotected};
+use onebox_service::personal::{Opener, Stored, Unprotected};
 use onebox_service::{Fault, Sealed};
 
 /// The values of the person that a page lists.
@@ -61,20 +60,16 @@ impl Findings {
     /// Counts the clear values in the result of a call. [`Findings::count`] finds its tokens.
     pub(super) fn count_clear(
         &mut self,
-        (fields, person): (&PersonalFields, &str),
+        (opener, person): (&Opener<'_>, &str),
         of_call: Neighbours,
         name: &str,
-        result: &[u8],
-    ) {
-        fields.visit(name, result, &mut |it| {
-            let reason = match it.person {
-                _ if is_sealed(it.value) => return,
-                Some(named) if named != person => return,
-                Some(_) => Unprotected::BeforeMark,
-                None => Unprotected::WithoutPerson,
-            };
-            self.add((RESULT, of_call), it.field, reason);
-        });
+        result: Sealed<&[u8]>,
+    ) -> Result<(), Fault> {
+        opener.find_unprotected(person, Stored::Body(name), result, &mut |field, reason| {
+            if reason != Unprotected::BeforeKeyring {
+                self.add((RESULT, of_call), field, reason);
+            }
+        })
     }
 
     pub(super) fn add_unsearched(&mut self, name: &str) {

@@ -10,7 +10,7 @@ use onebox_replica::entry::RecordKind;
 use onebox_replica::refusal_message::RefusalMessage;
 use onebox_service::journal::WorkflowAdvanced;
 use onebox_service::personal::{Opener, Stored};
-use onebox_service::{Code, Event, Fault, Outcome, Refusal, Schema, Sealed};
+use onebox_service::{Code, Event, Fault, FaultKind, Outcome, Refusal, Schema, Sealed};
 use onebox_store::LogIndex;
 use prost::Message;
 use serde_json::json;
@@ -106,7 +106,7 @@ impl Search {
     }
 
     fn add(&mut self, opener: &Opener<'_>, logged: &Logged<'_>) -> Result<(), Fault> {
-        let Logged { record, private, time, .. } = logged;
+        let Logged { entry, record, private, time, .. } = logged;
         let item = |kind: &str, name, data| PersonDataItem {
             kind: kind.into(),
             name,
@@ -130,10 +130,13 @@ impl Search {
             let is_declared = opener.fields().is_some_and(|it| it.has_event(stored.id));
             let of_event = if is_declared { Neighbours::Nobody } else { neighbours };
             self.findings.count(reader, ("event", of_event), kind, stored.data)?;
-            if let Some(fields) = opener.fields().filter(|_| stored.id == WorkflowAdvanced::ID)
-                && let Ok(event) = WorkflowAdvanced::decode(stored.data.into_stored())
-            {
-                self.results.add((fields, &self.person), event, &mut self.findings);
+            if stored.id == WorkflowAdvanced::ID {
+                let event =
+                    WorkflowAdvanced::decode(stored.data.into_stored()).map_err(|error| {
+                        let detail = format!("a step of a workflow is invalid: {error}");
+                        Fault::new(FaultKind::Corruption, "read", format!("entry {entry}"), detail)
+                    })?;
+                self.results.add(reader, event, &mut self.findings)?;
             }
             if let Some(own) = opener.open_for(&self.person, kind, stored.data)?
                 && let Some(event) = event(&self.formats, stored.id, &own)

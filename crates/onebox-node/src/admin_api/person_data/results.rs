@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use onebox_service::journal::{Entry, EntryKind, WorkflowAdvanced};
-use onebox_service::personal::{PersonalFields, may_be_sealed};
+use onebox_service::personal::{Opener, Stored, may_be_sealed};
+use onebox_service::{Fault, Sealed};
 
 use super::findings::{Findings, Neighbours};
 
@@ -26,10 +27,11 @@ impl Results {
     /// Reads the next older event.
     pub(super) fn add(
         &mut self,
-        (fields, person): (&PersonalFields, &str),
+        (opener, person): (&Opener<'_>, &str),
         event: WorkflowAdvanced,
         findings: &mut Findings,
-    ) {
+    ) -> Result<(), Fault> {
+        let Some(fields) = opener.fields() else { return Ok(()) };
         for entry in event.entries.into_iter().rev() {
             if entry.kind() == EntryKind::Result {
                 self.waiting.insert((event.run.id, entry.step), entry);
@@ -44,17 +46,30 @@ impl Results {
             match result {
                 Some(result) => {
                     let name = if result.refusal.is_empty() { response } else { &result.refusal };
-                    findings.count_clear((fields, person), owner, name, &result.data);
+                    let result = Sealed::from_stored(&result.data[..]);
+                    findings.count_clear((opener, person), owner, name, result)?;
                 }
                 None if self.is_newest_page || !fields.has(response) => {}
                 // A previous page may have had the result.
-                None if owner == Neighbours::ThisPerson
-                    || (owner == Neighbours::Nobody && !may_be_sealed(&entry.data)) =>
-                {
+                None if may_concern((opener, person), owner, &entry)? => {
                     findings.add_unsearched(response);
                 }
                 None => {}
             }
         }
+        Ok(())
     }
+}
+
+/// Returns false if a call names other persons, or has only their sealed values.
+fn may_concern(
+    (opener, person): (&Opener<'_>, &str),
+    named: Neighbours,
+    call: &Entry,
+) -> Result<bool, Fault> {
+    if named != Neighbours::Nobody || !may_be_sealed(&call.data) {
+        return Ok(named != Neighbours::OtherPersons);
+    }
+    let request = Sealed::from_stored(&call.data[..]);
+    Ok(opener.open_for(person, Stored::Body(&call.name), request)?.is_some())
 }
