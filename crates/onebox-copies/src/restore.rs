@@ -2,37 +2,29 @@
 //! disk of the last surviving replica.
 //!
 //! ```text
-//! rows as of entry 70     ──► RestoredPartition ──► checkpoint with the new node as only voter
-//! entries 1 to 70         ──►                   ──► history
-//! entries 71 to 75        ──►                   ──► log
+//! rows as of entry 70     ──► RestoredPartition ──► checkpoint
+//! entries 1 to 75         ──►                   ──► history, and a log that begins after entry 75
 //! ```
 //!
-//! The new partition has one voter, the new node. Membership changes after the rows would add the
-//! old members again, so they become entries without data. The new node then begins a timeline: see
-//! [`onebox_replica::capabilities::timelines`].
+//! Invariant: the entries stay as they are. The archive finds the parent of a timeline by their log
+//! hash. The new node is the only voter, because a replica ignores the membership changes before
+//! the restart of its log. Its first start applies the entries after the rows, and it then begins a
+//! timeline: see [`onebox_replica::capabilities::timelines`].
 //!
 //! The data is complete only after [`RestoredPartition::finish`]. The caller must not use the disk
 //! before.
 
 use std::sync::Arc;
 
-use onebox_replica::log::entry::KIND_DATA;
 use onebox_replica::protocol::membership::{Membership, PeerId};
 use onebox_replica::protocol::peer::{EntriesChunk, SnapshotChunk};
 use onebox_replica::transfer::rows_check::{check_continues, invalid};
 use onebox_replica::transfer::snapshot_transfer::{ImportJob, metadata_of};
 use onebox_service::Fault;
-use onebox_service::mutant::mutant;
 use onebox_store::history::{History, HistoryWriter, LogHash};
-use onebox_store::log::{
-    self, Batch, HardState, LogEntry, LogOptions, LogWriter, Reset, SegmentNumber,
-};
+use onebox_store::log::{self, HardState, LogEntry, LogOptions, Reset, SegmentNumber};
 use onebox_store::state::{SnapshotImport, install_snapshot};
 use onebox_store::{Disk, LogIndex, Term};
-
-/// Bytes that a log frame needs for an entry in addition to its data, and for its own header if the
-/// entry is the first one. Not less than the real number.
-pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 128;
 
 /// A partition that is being created on an empty disk.
 pub struct RestoredPartition {
@@ -55,8 +47,8 @@ struct NewEntries {
     /// The log hash as of that entry.
     rows_hash: LogHash,
     history: NewHistory,
-    /// The entries after the rows. `None` until the first one is added.
-    log: Option<NewLog>,
+    /// The last entry so far, or that of the rows if it is later.
+    last: Position,
 }
 
 /// The history of the new partition.
@@ -71,12 +63,6 @@ struct NewHistory {
 struct Position {
     index: LogIndex,
     term: Term,
-}
-
-/// The log of the new partition.
-struct NewLog {
-    writer: LogWriter,
-    last: Position,
 }
 
 impl RestoredPartition {
@@ -96,14 +82,14 @@ impl RestoredPartition {
         let import = import.take().filter(|_| !chunk.after_key.is_empty());
         check_continues(import.as_ref().map(|import| import.last_key()), &chunk)?;
         let (rows, rows_hash) = (position_of(&chunk), metadata_of(&chunk)?.log_hash);
-        let chunk = SnapshotChunk { membership: self.membership().into(), ..chunk };
+        let chunk = SnapshotChunk { membership: sole_voter(self.options).encode().into(), ..chunk };
         let import = ImportJob::new(import, chunk, self.options.node).run(&*self.disk)?;
         self.progress = match import {
             Some(import) => Progress::Rows(Some(import)),
             None => {
                 let history = History::open(Arc::clone(&self.disk))?;
                 let history = NewHistory { history, writer: None };
-                Progress::Entries(Box::new(NewEntries { rows, rows_hash, history, log: None }))
+                Progress::Entries(Box::new(NewEntries { rows, rows_hash, history, last: rows }))
             }
         };
         Ok(())
@@ -119,12 +105,8 @@ impl RestoredPartition {
         let (rows, rows_hash) =
             (Position { index: LogIndex(0), term: Term(0) }, LogHash::default());
         self.progress =
-            Progress::Entries(Box::new(NewEntries { rows, rows_hash, history, log: None }));
+            Progress::Entries(Box::new(NewEntries { rows, rows_hash, history, last: rows }));
         Ok(())
-    }
-
-    fn membership(&self) -> Vec<u8> {
-        Membership::of_voters([PeerId::of(self.options.node)]).encode()
     }
 
     /// Writes the next entries of a backup.
@@ -166,22 +148,22 @@ impl RestoredPartition {
     pub fn add_entries(&mut self, entries: Vec<LogEntry>) -> Result<(), Fault> {
         let (disk, options) = (Arc::clone(&self.disk), self.options);
         let new = self.entries()?;
-        let after_rows = entries.partition_point(|entry| entry.index <= new.rows.index);
-        let (old, recent) = entries.split_at(after_rows);
-        for entry in old {
+        for entry in &entries {
             if entry.index == new.rows.index && entry.term != new.rows.term {
                 return Err(invalid("the entries and the rows are from different logs"));
             }
+            if entry.index == new.rows.index.next() {
+                new.check_rows(&*disk)?;
+            }
+            if entry.index > new.rows.index {
+                if entry.term < new.last.term {
+                    return Err(invalid("an entry is missing"));
+                }
+                new.last = Position { index: entry.index, term: entry.term };
+            }
             new.history.push(&disk, options, entry)?;
         }
-        if recent.is_empty() {
-            return Ok(());
-        }
-        let log = match &mut new.log {
-            Some(log) => log,
-            None => new.log.insert(NewLog::begin(&disk, options, new.rows)?),
-        };
-        log.append(recent.to_vec(), options.frame_bytes_max())
+        Ok(())
     }
 
     fn entries(&mut self) -> Result<&mut NewEntries, Fault> {
@@ -196,27 +178,48 @@ impl RestoredPartition {
     /// # Errors
     /// Rows or entries are missing, or the disk's fault.
     pub fn finish(self) -> Result<LogIndex, Fault> {
-        let membership = self.membership();
-        let Progress::Entries(entries) = self.progress else {
+        let Progress::Entries(mut entries) = self.progress else {
             return Err(invalid("rows are missing"));
         };
-        let NewEntries { rows, rows_hash, history, log } = *entries;
-        if history.finish(&*self.disk)? != (rows.index, rows_hash) {
+        if entries.last == entries.rows {
+            entries.check_rows(&*self.disk)?;
+        }
+        entries.history.end_file(&*self.disk)?;
+        install_snapshot(&self.disk, self.options)?;
+        let Position { index, term } = entries.last;
+        restart_log(&self.disk, self.options, index, term)?;
+        Ok(index)
+    }
+}
+
+/// Begins an empty log after an entry, with its node as the only voter.
+pub(crate) fn restart_log(
+    disk: &Arc<dyn Disk>,
+    options: LogOptions,
+    last: LogIndex,
+    term: Term,
+) -> Result<(), Fault> {
+    let reset = Reset {
+        segment: SegmentNumber(1),
+        snapshot_index: last,
+        snapshot_term: term,
+        hard_state: HardState { term, ..HardState::default() },
+        membership: Some(sole_voter(options).encode()),
+    };
+    log::reset(disk, options, &reset)
+}
+
+pub(crate) fn sole_voter(options: LogOptions) -> Membership {
+    Membership::of_voters([PeerId::of(options.node)])
+}
+
+impl NewEntries {
+    /// Checks that the entries so far are those that the rows contain.
+    fn check_rows(&mut self, disk: &dyn Disk) -> Result<(), Fault> {
+        if self.history.end_file(disk)? != (self.rows.index, self.rows_hash) {
             return Err(invalid("the entries differ from those that the rows contain"));
         }
-        let mut log = match log {
-            Some(log) => log,
-            None => NewLog::begin(&self.disk, self.options, rows)?,
-        };
-        let Position { index, term } = log.last;
-        let hard_state = HardState { term, vote: 0, commit: index };
-        let (hard_state, membership) = (Some(hard_state), Some(membership));
-        let _appended =
-            log.writer.append(&Batch { hard_state, membership, entries: Vec::new() })?;
-        drop(log);
-        // The log begins after the rows, so that it stays as it is.
-        install_snapshot(&self.disk, self.options)?;
-        Ok(index)
+        Ok(())
     }
 }
 
@@ -246,7 +249,7 @@ impl NewHistory {
     }
 
     /// Completes the last file. Returns the last entry and the log hash.
-    fn finish(mut self, disk: &dyn Disk) -> Result<(LogIndex, LogHash), Fault> {
+    fn end_file(&mut self, disk: &dyn Disk) -> Result<(LogIndex, LogHash), Fault> {
         if let Some((writer, _)) = self.writer.take() {
             self.history.add(writer.finish(disk)?);
         }
@@ -254,51 +257,8 @@ impl NewHistory {
     }
 }
 
-impl NewLog {
-    /// Creates a log that begins after an entry.
-    fn begin(disk: &Arc<dyn Disk>, options: LogOptions, before: Position) -> Result<NewLog, Fault> {
-        let reset = Reset {
-            segment: SegmentNumber(1),
-            snapshot_index: before.index,
-            snapshot_term: before.term,
-            hard_state: HardState::default(),
-            membership: None,
-        };
-        log::reset(disk, options, &reset)?;
-        let opened = log::open(Arc::clone(disk), options, before.index, before.term, None)?;
-        Ok(NewLog { writer: opened.writer, last: before })
-    }
-
-    fn append(&mut self, entries: Vec<LogEntry>, frame_bytes_max: u64) -> Result<(), Fault> {
-        let (mut batch, mut bytes) = (Batch::default(), 0);
-        for entry in entries {
-            let position = Position { index: entry.index, term: entry.term };
-            if position.index != self.last.index.next() || position.term < self.last.term {
-                return Err(invalid("an entry is missing"));
-            }
-            self.last = position;
-            let entry_bytes = entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES;
-            if bytes + entry_bytes > frame_bytes_max && bytes > 0 {
-                let _appended = self.writer.append(&std::mem::take(&mut batch))?;
-                bytes = 0;
-            }
-            bytes += entry_bytes;
-            batch.entries.push(without_membership(entry));
-        }
-        self.writer.append(&batch).map(drop)
-    }
-}
-
 fn position_of(chunk: &SnapshotChunk) -> Position {
     Position { index: LogIndex(chunk.snapshot_index), term: Term(chunk.term) }
-}
-
-/// Replaces a membership change by an entry without data.
-fn without_membership(entry: LogEntry) -> LogEntry {
-    if entry.kind == KIND_DATA || mutant("old members in a restored log") {
-        return entry;
-    }
-    LogEntry { kind: KIND_DATA, data: Vec::new(), ..entry }
 }
 
 /// Verifies the entries of a partition: consecutive ones up to the rows, unchanged.

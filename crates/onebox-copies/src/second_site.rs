@@ -17,21 +17,23 @@ use onebox_replica::health::disk_space::DiskSpace;
 use onebox_replica::rebuild::archived_state::{ArchivedState, Moment, Progress, RebuildOptions};
 use onebox_replica::rebuild::follower;
 use onebox_replica::rebuild::staging::Staging;
-use onebox_replica::{Membership, PeerId, ReplicaConfig, TimelineId};
+use onebox_replica::{PeerId, ReplicaConfig, TimelineId};
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Service, Time};
 use onebox_store::history::{ArchivedRange, History, HistoryName, HistoryTrim, HistoryWriter};
-use onebox_store::log::{
-    self, Batch, HardState, HistoryCopy, LogEntry, LogOptions, Reset, SegmentNumber,
-};
+use onebox_store::log::{self, Batch, HistoryCopy, LogEntry, LogOptions};
 use onebox_store::state::{
     CHECKPOINT_FILE, DiskReserve, ScrubProgress, SnapshotSource, StatePosition, View,
 };
 use onebox_store::{Disk, LogIndex};
 
 use self::scrub::Scrub;
-use super::restore::ENTRY_OVERHEAD_BYTES;
+use super::restore::{restart_log, sole_voter};
 use super::survivor::Survivor;
+
+/// Bytes that a log frame needs for an entry in addition to its data, and for its own header if the
+/// entry is the first one. Not less than the real number.
+const ENTRY_OVERHEAD_BYTES: u64 = 128;
 
 /// The leaders of the followed cluster. Each call blocks, and returns the reason of a failure.
 pub trait Primary {
@@ -145,11 +147,11 @@ impl Follower {
             state.advance(Moment::Entry(LogIndex(first.0 - 1)), progress)?;
             state.flush()?;
         }
-        if last < Some(state.position().index) {
-            disk.sync_folder("")?;
-            restart_log(&disk, options, state.position())?;
-        }
         let StatePosition { index, term, .. } = state.position();
+        if last < Some(index) {
+            disk.sync_folder("")?;
+            restart_log(&disk, options, index, term)?;
+        }
         let mut log = log::open(Arc::clone(&disk), options, index, term, None)?;
         log.reader.continue_history(index, state.log_hash())?;
         Ok(Follower {
@@ -422,7 +424,7 @@ impl Follower {
         if History::open(Arc::clone(&self.disk)).is_err() {
             return Ok(false);
         }
-        restart_log(&self.disk, self.options, last)?;
+        restart_log(&self.disk, self.options, last.index, last.term)?;
         self.log = log::open(Arc::clone(&self.disk), self.options, last.index, last.term, None)?;
         self.log.reader.continue_history(last.index, self.state.log_hash())?;
         Ok(true)
@@ -565,27 +567,8 @@ pub fn convert_to_replica(disk: &Arc<dyn Disk>, options: LogOptions) -> Result<(
         return disk.sync_folder("");
     };
     // A replica ignores the membership changes before a restart of its log.
-    restart_log(disk, options, last)?;
+    restart_log(disk, options, last.index, last.term)?;
     staging.publish(CHECKPOINT_FILE, CHECKPOINT_FILE)
-}
-
-fn restart_log(
-    disk: &Arc<dyn Disk>,
-    options: LogOptions,
-    last: StatePosition,
-) -> Result<(), Fault> {
-    let reset = Reset {
-        segment: SegmentNumber(1),
-        snapshot_index: last.index,
-        snapshot_term: last.term,
-        hard_state: HardState { term: last.term, ..HardState::default() },
-        membership: Some(sole_voter(options).encode()),
-    };
-    log::reset(disk, options, &reset)
-}
-
-fn sole_voter(options: LogOptions) -> Membership {
-    Membership::of_voters([PeerId::of(options.node)])
 }
 
 fn open_archive(config: &ArchiveConfig) -> Result<Archive, Fault> {

@@ -113,7 +113,7 @@ impl Survivor {
         let is_fenced = rows.contains(&fence_key())?;
         let mut survivor =
             Survivor { committed, members, is_unclean, is_fenced, ..Survivor::of(rows, log) };
-        survivor.scan_log()?;
+        survivor.scan_log(opened.restarted_after)?;
         Ok(survivor)
     }
 
@@ -224,17 +224,19 @@ impl Survivor {
     }
 
     /// Applies the membership changes and fences after the checkpoint. Some may not be committed.
-    fn scan_log(&mut self) -> Result<(), Fault> {
+    /// The recorded members include the changes up to `restarted_after`.
+    fn scan_log(&mut self, restarted_after: LogIndex) -> Result<(), Fault> {
         let (mut next, end) = (self.checkpoint().next(), self.log.last().next());
         while next < end {
             for entry in self.log.read(next, end, COPY_BYTES as u64)? {
                 next = entry.index.next();
-                if entry.kind != KIND_DATA {
+                if entry.kind != KIND_DATA && entry.index > restarted_after {
                     self.members =
                         membership_after(&self.members, &entry.data).map_err(|detail| {
                             Fault::new(FaultKind::Corruption, "read", "log/", &detail)
                         })?;
-                } else if let Ok(data) = decrypt_entry(self.rows.keys(), &entry.data)
+                } else if entry.kind == KIND_DATA
+                    && let Ok(data) = decrypt_entry(self.rows.keys(), &entry.data)
                     && let Ok(entry) = Entry::decode(&data)
                 {
                     for record in entry.records().map_while(Result::ok) {

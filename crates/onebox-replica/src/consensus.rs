@@ -649,7 +649,7 @@ impl Consensus {
             EntryType::EntryNormal if entry.data.is_empty() => CommittedPayload::Empty,
             EntryType::EntryNormal => CommittedPayload::Data(entry.data),
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
-                if index > self.membership_since {
+                if index > self.membership_since || mutant("old members in a restored log") {
                     self.change_membership(index, &entry.data);
                 }
                 CommittedPayload::Membership(self.membership.clone())

@@ -4,17 +4,23 @@ use std::sync::Arc;
 
 use onebox_copies::in_place::{Recovery, Replicas};
 use onebox_copies::pipeline::{Candidates, Damage, Error};
+use onebox_copies::restore::RestoredPartition;
 use onebox_copies::survivor::Survivor;
 use onebox_replica::capabilities::recovery::{Inspection, RecoveryCommand};
-use onebox_replica::{AckPolicy, Durability, Input, Limits, PartitionCommand, PeerId};
+use onebox_replica::{
+    AckPolicy, Durability, Input, Limits, Membership, MembershipChange, PartitionCommand, PeerId,
+    Replica,
+};
 use onebox_service::Code;
 use onebox_service::attempt::Reply;
+use onebox_store::LogIndex;
 use onebox_store::log::LogOptions;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use prost::Message;
 
 use super::{Cluster, SEGMENT_BYTES, limits_of_a_short_log};
 use crate::harness::{assert_refused, set, was_repeated};
+use crate::service::Replay;
 
 /// A cluster whose survivors cannot reach the other nodes. These still run.
 struct Split {
@@ -141,4 +147,47 @@ fn a_damaged_survivor_loses_nothing_unless_the_operator_accepts_it() {
         found.for_each(|(at, _)| disk.flip_bit("checkpoint.redb", at as u64 + 6));
     };
     assert_eq!(choose(1, Damage::Refused, rows), Ok(("0".to_owned(), true)));
+}
+
+/// The archive finds the parent of a timeline by the log hash of its entries.
+#[test]
+fn a_recovery_keeps_the_membership_changes_after_the_checkpoint_without_their_effect() {
+    let (mut cluster, leader) = Cluster::new(limits_of_a_short_log(), AckPolicy::Committed);
+    let session = cluster.session(leader);
+    for sequence in 1..=60 {
+        cluster.harnesses[leader].send(set(session, sequence, "early", &[7; 4_000]));
+        cluster.tick(&mut |_, _| true);
+    }
+    let learner = MembershipChange::AddLearner(PeerId(99));
+    cluster.request(leader, |token| Input::ChangeMembership(token, learner));
+    let changed = cluster.harnesses[leader].replica.status().applied;
+    cluster.request(leader, |token| Input::Attempt(token, set(session, 61, "late", b"1")));
+
+    let mut node = cluster.harnesses.swap_remove(leader);
+    assert_eq!(node.replica.membership().learners, [99]);
+    let options = LogOptions { segment_bytes: SEGMENT_BYTES, node: node.member.node };
+    let image = node.disk.crash_image(0, CrashKind::KeepAll);
+    let survivor = Survivor::open(&(Arc::new(image) as _), options).unwrap();
+    assert!((LogIndex(1)..changed).contains(&survivor.checkpoint()));
+    let disk = MemoryDisk::new();
+    let restored = RestoredPartition::new(Arc::new(disk.clone()), options);
+    let last = survivor.copy_to(restored, &mut |_, _| {}).unwrap();
+    let entries = |replica: &mut Replica| {
+        let mut log = replica.entries();
+        let read = |index| log.read(LogIndex(index), LogIndex(index + 1), 0).unwrap();
+        Vec::from_iter((1..=last.0).flat_map(read))
+    };
+    let original = entries(&mut node.replica);
+
+    // A second recovery can precede the first start.
+    let alone = Membership::of_voters([PeerId::of(options.node)]);
+    let image = disk.crash_image(0, CrashKind::KeepAll);
+    assert_eq!(Survivor::open(&(Arc::new(image) as _), options).unwrap().members(), &alone);
+
+    node.disk = disk;
+    let mut node = node.reopened(limits_of_a_short_log(), Replay::Correct);
+    node.run_until_idle();
+    assert!(node.replica.status().applied > last && node.replica.status().accepts_writes);
+    assert_eq!(node.replica.membership(), &alone);
+    assert!(entries(&mut node.replica) == original);
 }
