@@ -21,15 +21,24 @@ use crate::model::{Event, Model, Retirable};
 use crate::{SchemaError, keep, options};
 
 pub(crate) mod personal;
+mod planned;
 mod public;
 mod rules;
+
+pub(crate) use self::planned::Rules;
 
 /// Returns the reasons why the schema `new` cannot replace `old`. `model` has the public names.
 ///
 /// `deployed` is the latest schema that is known to have served. In a push, it can be ahead of the
 /// release `old`, and the caller must then compare `new` with both.
-pub(crate) fn check(old: &Lock, deployed: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
-    let errors = check_stored(old, deployed, new, model);
+pub(crate) fn check(
+    old: &Lock,
+    deployed: &Lock,
+    new: &Lock,
+    model: &Model,
+    rules: Rules,
+) -> Vec<SchemaError> {
+    let errors = check_stored(old, deployed, new, model, rules);
     // Each of these errors would cause a second one about a name.
     if !errors.is_empty() || old.released.is_none() {
         return errors;
@@ -37,8 +46,15 @@ pub(crate) fn check(old: &Lock, deployed: &Lock, new: &Lock, model: &Model) -> V
     public::check(old, new, model)
 }
 
-fn check_stored(old: &Lock, deployed: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
-    let mut comparison = Comparison::new(old, new, model, "stored messages");
+fn check_stored(
+    old: &Lock,
+    deployed: &Lock,
+    new: &Lock,
+    model: &Model,
+    rules: Rules,
+) -> Vec<SchemaError> {
+    let mut comparison =
+        Comparison { rules, ..Comparison::new(old, new, model, "stored messages") };
     // Moved ids would cause misleading errors in the other checks.
     if let Err(error) = comparison.check_moved_ids() {
         return vec![error];
@@ -62,6 +78,9 @@ fn check_stored(old: &Lock, deployed: &Lock, new: &Lock, model: &Model) -> Vec<S
             None if old.released.is_none() && old_table.filled_in > Some(model.versions.0) => {
                 Ok(())
             }
+            None if rules == Rules::Planned && old_table.is_plain() => {
+                comparison.check_planned_removal(*id, old_table)
+            }
             None => Err(comparison.removed_table(*id, old_table)),
         };
         keep(checked, &mut errors);
@@ -71,6 +90,7 @@ fn check_stored(old: &Lock, deployed: &Lock, new: &Lock, model: &Model) -> Vec<S
             keep(comparison.check_index_versions(*id, table), &mut errors);
         }
         keep(comparison.check_migration(*id, table), &mut errors);
+        keep(comparison.check_first_values(*id, table), &mut errors);
     }
     for old_method in &old.methods {
         keep(comparison.check_method(old_method), &mut errors);
@@ -103,11 +123,12 @@ struct Comparison<'c> {
     subject: &'static str,
     /// Pairs of old and new message names that were compared already.
     seen: BTreeSet<(String, String)>,
+    rules: Rules,
 }
 
 impl<'c> Comparison<'c> {
     fn new(old: &'c Lock, new: &'c Lock, model: &'c Model, subject: &'static str) -> Self {
-        Comparison { old, new, model, subject, seen: BTreeSet::new() }
+        Comparison { old, new, model, subject, seen: BTreeSet::new(), rules: Rules::Versioned }
     }
 
     /// A node does not open data whose active version is outside of the range of its build.
@@ -459,7 +480,7 @@ impl<'c> Comparison<'c> {
             let exchanged = old != new && self.new_enum(old).is_some();
             return if exchanged { Ok(false) } else { self.check_enum(old, new).map(|()| true) };
         }
-        Ok(old == new)
+        Ok(old == new || (self.rules == Rules::Planned && planned::is_wider(old, new)))
     }
 
     fn check_enum(&mut self, old_name: &str, new_name: &str) -> Result<(), SchemaError> {
@@ -575,6 +596,7 @@ impl<'c> Comparison<'c> {
                      rows; restore the since_version",
                     was.since_version
                 ),
+                Some(None) if since == 1 && self.rules == Rules::Planned => continue,
                 Some(None) if since < next => format!(
                     "is new and would not contain the stored rows; set `since_version: {next}` in \
                      the index, and newest_version of the service to {next}"

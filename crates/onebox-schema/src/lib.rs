@@ -14,9 +14,10 @@ use std::path::{Path, PathBuf};
 
 use onebox_input::schema_lock;
 
+use crate::compatibility::Rules;
 use crate::legacy::first_format;
-use crate::load::Checked;
-use crate::lock::{Lock, LockFile};
+use crate::load::{Checked, Deployment};
+use crate::lock::{Lock, LockFile, storage};
 use crate::model::Model;
 
 mod build;
@@ -164,8 +165,8 @@ fn compile_sources(
     lock: Option<&str>,
 ) -> Result<Compiled, SchemaErrors> {
     let fingerprints = schema_lock::fingerprints(lock.unwrap_or_default());
-    let Checked { sources, copies, model, public, mut descriptors, locked, lock } =
-        Checked::new(resolver, name, lock)?;
+    let Checked { sources, copies, model, public, mut descriptors, locked, lock, .. } =
+        Checked::new(resolver, name, lock, Deployment::Build)?;
     if let Some(release) = &locked.release {
         compatibility::personal::check_new_marks(release, &locked.built, &public)?;
     }
@@ -175,20 +176,29 @@ fn compile_sources(
     Ok(Compiled { package: model.package.clone(), rust, lock, descriptors, files: sources.files })
 }
 
-/// Checks a schema against the committed lock. Returns the lock of the schema, and its text.
-fn next_lock(public: &Model, committed: Option<&str>) -> Result<(LockFile, String), SchemaErrors> {
-    let current = Lock::from_model(public);
+/// Checks a schema against the committed lock, which also selects the ids of its tables. Returns the
+/// lock of the schema, and its text.
+fn next_lock(
+    [model, public]: [&mut Model; 2],
+    committed: Option<&str>,
+    deployment: Deployment,
+) -> Result<(LockFile, String), SchemaErrors> {
     let Some(committed) = committed else {
         compatibility::personal::check_rows(None, public)?;
-        let first = LockFile { built: current, release: None };
+        let first = LockFile { built: Lock::from_model(public), release: None };
         let text = first.text();
         return Ok((first, text));
     };
     let old = LockFile::parse(committed, public)?;
     lock::edition::check(&old.built, public)?;
+    let rules = Rules::of(&old, public, deployment);
+    let ids = storage::select(&old, public, rules)?;
+    storage::assign(model, &ids);
+    storage::assign(public, &ids);
     compatibility::personal::check_rows(Some(&old.built), public)?;
-    let next = old.after_build(current);
-    let errors = compatibility::check(old.protected(), old.protected(), &next.built, public);
+    let mut next = old.after_build(Lock::from_model(public));
+    storage::keep_past(&old.built, &mut next.built, rules);
+    let errors = compatibility::check(old.protected(), old.protected(), &next.built, public, rules);
     if !errors.is_empty() {
         return Err(SchemaErrors {
             is_draft_change: old.release.is_none(),

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 
 use protox::file::{File, FileResolver};
 
+use crate::compatibility::Rules;
 use crate::declaration::Declaration;
 pub use crate::generate::sendable::sendable_methods;
 pub use crate::generate::tables::{Lookup, lookups};
+pub use crate::lock::TablePast;
 pub use crate::lock::edition::check_lock_files;
 use crate::lock::{Lock, LockFile};
 use crate::model::{self, Model, Origin, Table};
@@ -27,6 +29,14 @@ pub struct Checked {
     pub(crate) locked: LockFile,
     /// The contents of `schema.lock` for this schema, without the fingerprints of `apply`.
     pub lock: String,
+    rules: Rules,
+}
+
+/// The way in which a schema reaches the nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Deployment {
+    Build,
+    Push,
 }
 
 /// Reads a schema without the rules that depend on its lock.
@@ -36,7 +46,8 @@ pub(crate) fn read_model(
 ) -> Result<(Sources, Vec<RequestCopy>, Model), SchemaErrors> {
     let mut sources = source::read(resolver, name)?;
     let copies = own_requests::add(&mut sources)?;
-    let model = model::read(&sources).map_err(SchemaErrors::new)?;
+    let mut model = model::read(&sources).map_err(SchemaErrors::new)?;
+    model::backfills::read(&mut model)?;
     model::workflows::check(&model).map_err(SchemaErrors::new)?;
     model::webhooks::check(&model).map_err(SchemaErrors::new)?;
     model::declared::check(&model).map_err(SchemaErrors::new)?;
@@ -48,15 +59,17 @@ impl Checked {
         resolver: impl FileResolver + 'static,
         name: &str,
         lock: Option<&str>,
+        deployment: Deployment,
     ) -> Result<Checked, SchemaErrors> {
         let (sources, copies, mut model) = read_model(resolver, name)?;
         let (mut public, descriptors) =
             public_names::schema(&sources).map_err(SchemaErrors::new)?;
         model::contract_rules::check(&public).map_err(SchemaErrors::new)?;
-        let (locked, lock) = next_lock(&public, lock)?;
+        let (locked, lock) = next_lock([&mut model, &mut public], lock, deployment)?;
+        let rules = Rules::of(&locked, &public, deployment);
         model.edition_since_version = locked.built.edition_since_version.unwrap_or(u32::MAX);
         public.edition_since_version = model.edition_since_version;
-        Ok(Checked { sources, copies, model, public, descriptors, locked, lock })
+        Ok(Checked { sources, copies, model, public, descriptors, locked, lock, rules })
     }
 
     /// Checks the file `name` among these texts, which are its imports by name.
@@ -65,11 +78,20 @@ impl Checked {
         name: &str,
         lock: Option<&str>,
     ) -> Result<Checked, SchemaErrors> {
-        Checked::new(Texts(texts), name, lock)
+        Checked::new(Texts(texts), name, lock, Deployment::Push)
     }
 
     pub fn draft(&self) -> u32 {
         self.locked.built.draft
+    }
+
+    /// Returns true if a push works out the changes of the tables, without versions of `apply`.
+    pub fn is_planned(&self) -> bool {
+        self.rules == Rules::Planned
+    }
+
+    pub fn past_of(&self, table: u32) -> TablePast {
+        self.locked.built.tables[&table].past.clone()
     }
 
     /// Checks that this schema can replace one that has stored data, whether or not it was
@@ -91,8 +113,10 @@ impl Checked {
             ))]));
         }
         compatibility::personal::check_kept_persons(&running.model, &self.model)?;
+        let rules = if running.is_planned() { self.rules } else { Rules::Versioned };
         for old in running.locked.release.iter().chain([&stored]) {
-            let errors = compatibility::check(old, &stored, &self.locked.built, &self.public);
+            let errors =
+                compatibility::check(old, &stored, &self.locked.built, &self.public, rules);
             if !errors.is_empty() {
                 return Err(SchemaErrors::new(errors));
             }

@@ -21,6 +21,12 @@
 //! table 4 stock Stock
 //!   key location product
 //!   filled 3
+//! table 255 lines Line
+//!   key order product
+//!   declared 5
+//!   from_events 255
+//!   backfilled 4
+//!   renamed 3 amount
 //! removed_table 1
 //! message Reserved
 //!   1 reservation uint64 single new_id
@@ -53,9 +59,11 @@ use crate::options;
 
 pub(crate) mod edition;
 pub(crate) mod file;
+pub(crate) mod storage;
 mod text;
 
 pub(crate) use file::LockFile;
+pub use storage::TablePast;
 
 /// The stored data and the public names of a schema.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -78,7 +86,7 @@ pub(crate) struct Lock {
     /// The events with a `since_version` above 1.
     pub(crate) since_versions: BTreeMap<u32, u32>,
     pub(crate) tables: BTreeMap<u32, LockedTable>,
-    /// The ids of replaced tables that the schema no longer declares.
+    /// The ids of tables that the schema no longer has.
     pub(crate) removed_tables: BTreeSet<u32>,
     pub(crate) messages: BTreeMap<String, LockedMessage>,
     pub(crate) enums: BTreeMap<String, LockedEnum>,
@@ -110,6 +118,9 @@ pub(crate) struct LockedTable {
     /// The first version that does not use the table.
     pub(crate) replaced_in: Option<u32>,
     pub(crate) is_canvas: bool,
+    /// The id in the schema. See [`storage`].
+    pub(crate) declared_id: u32,
+    pub(crate) past: TablePast,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -277,6 +288,12 @@ impl Lock {
                 filled_in: model.filled_in(table),
                 replaced_in: table.replaced_in,
                 is_canvas: table.is_canvas,
+                declared_id: table.declared_id,
+                past: TablePast {
+                    replayed_as: table.is_from_events.then_some(table.id),
+                    backfilled: backfilled_fields(&table.row),
+                    former_names: BTreeSet::new(),
+                },
             };
             lock.tables.insert(table.id, locked);
             lock.add_message(&model.package, &table.row);
@@ -433,6 +450,11 @@ impl Lock {
             LockedEnum { values, aliases, reserved },
         );
     }
+}
+
+fn backfilled_fields(row: &MessageDescriptor) -> BTreeSet<u32> {
+    let fields = row.fields().filter(|field| options::field(field).backfill.is_some());
+    fields.map(|field| field.number()).collect()
 }
 
 fn field_api(field: &FieldDescriptor) -> FieldApi {

@@ -2,6 +2,8 @@
 //!
 //! Code generation relies on the checks made here and does not validate again.
 
+use std::collections::BTreeMap;
+
 use prost_reflect::{
     EnumDescriptor, FileDescriptor, Kind, MessageDescriptor, MethodDescriptor, ServiceDescriptor,
     Syntax,
@@ -12,6 +14,7 @@ use crate::options::{Code, FunctionOptions, LimitOptions, MethodOptions};
 use crate::source::Sources;
 use crate::{SchemaError, keep};
 
+pub(crate) mod backfills;
 pub mod calls;
 pub mod contract_rules;
 pub mod declared;
@@ -42,6 +45,7 @@ pub mod webhooks;
 pub mod well_known;
 pub mod workflows;
 
+pub use backfills::Backfill;
 pub(crate) use messages::{
     inner_message, is_optional, is_scalar, is_singular, is_time, value_kind,
 };
@@ -181,7 +185,10 @@ pub enum Piece {
 
 /// A table.
 pub struct Table {
+    /// The id in stored keys. The lock assigns another one whenever a push must copy the rows.
     pub id: u32,
+    /// The id in the schema.
+    pub declared_id: u32,
     pub name: String,
     pub public_name: String,
     pub row: MessageDescriptor,
@@ -191,6 +198,10 @@ pub struct Table {
     /// The first version of `apply` that does not use the table.
     pub replaced_in: Option<u32>,
     pub is_canvas: bool,
+    /// The push that adds the table applies all earlier events to it.
+    pub is_from_events: bool,
+    /// By the number of the field. Empty in a model with the public names.
+    pub backfills: BTreeMap<u32, Backfill>,
 }
 
 impl Table {

@@ -44,6 +44,7 @@ impl FieldOptions {
             since_version: 0,
             public_name: String::new(),
             key_of: Vec::new(),
+            backfill: None,
             ..self.clone()
         };
         rules != FieldOptions::default()

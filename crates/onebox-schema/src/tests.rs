@@ -25,6 +25,7 @@ mod key_fields;
 mod migrations;
 mod open_version;
 mod personal;
+mod planned;
 mod public_names;
 mod released;
 mod routes;

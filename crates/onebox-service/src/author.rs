@@ -10,6 +10,7 @@ pub mod compaction;
 pub(crate) mod context;
 pub(crate) mod edition;
 pub mod feature;
+pub(crate) mod fill;
 pub(crate) mod lifetime;
 pub(crate) mod logged_rows;
 pub(crate) mod personal;

@@ -3,6 +3,7 @@
 mod indexes;
 mod legacy;
 mod migration;
+mod push;
 mod versions;
 
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ use onebox_schema::model::functions;
 use onebox_schema::upgrade::{Language, reminder};
 use onebox_service::Service;
 
-use self::migration::{AsPushed, MigrationFlags, active_version};
+use self::migration::{AsPushed, active_version};
 use self::versions::Waivers;
 use crate::project::{self, Project, bundle_function, check_types};
 use crate::pushed::PushedService;
@@ -46,27 +47,8 @@ enum Verb {
     /// Moves the project to the newest edition; also for a project in Rust
     Upgrade(project::UpgradeFlags),
     /// Checks the project, and makes it the active version of a running cluster
-    Push {
-        /// Tries the code on these tenants only, separated by commas
-        #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = tenant_name)]
-        tenants: Vec<String>,
-        /// A label for `versions`, for example a commit
-        #[arg(long, default_value = "", hide_default_value = true)]
-        name: String,
-        /// Skips the types, the specs and the runs of workflows; the cluster still checks the
-        /// schema
-        #[arg(long)]
-        unchecked: bool,
-        /// Accepts other names for stored data, missing code, stored results that lack a field, and
-        /// timers that lose their key or method
-        #[arg(long)]
-        accept_loss: bool,
-        #[command(flatten)]
-        migration: MigrationFlags,
-        #[command(flatten)]
-        cluster: Cluster,
-    },
-    /// Undoes the last push, unless stored data depends on it
+    Push(push::Flags),
+    /// Undoes the last push, unless stored data depends on it; cancels an unfinished one
     Rollback {
         /// Undoes only this version, so that the command can be repeated
         #[arg(value_name = "VERSION")]
@@ -143,42 +125,20 @@ fn run(verb: Verb) -> Result<(), String> {
                 version.code.len()
             ))
         }
-        Verb::Check => check(&open()?),
+        Verb::Check => print_line(&check(&open()?)?),
         Verb::Upgrade(flags) => match project::upgrade(&project::location()?, &flags) {
-            Ok(Language::TypeScript) => check(&open()?),
+            Ok(Language::TypeScript) => print_line(&check(&open()?)?),
             Ok(Language::Rust) => Ok(()),
             Err(error) => Err(error.to_string()),
         },
-        Verb::Push { tenants, name, unchecked, accept_loss, migration, cluster } => {
-            let project = open()?;
-            if !unchecked {
-                check(&project)?;
-                // Before format 5, the push can reach a node that does not check the runs.
-                if project.version.program.has_workflows()
-                    && !versions::fetch(&cluster.connect()?)?.checks_runs
-                {
-                    cluster.check_runs(Arc::clone(&project.version) as _)?;
-                }
+        Verb::Push(flags) => push::run(&open()?, &flags).map_err(|error| error.to_string()),
+        Verb::Rollback { id, unchecked, cluster } => {
+            if push::cancel(&cluster, id.as_deref()).map_err(|error| error.to_string())? {
+                return Ok(());
             }
-            let adds_unique = indexes::adds_unique(&cluster, &project.version);
-            migration.before_push(&cluster, &project.version);
-            versions::push(
-                &cluster.connect()?,
-                &project.version.code,
-                &name,
-                &tenants,
-                Waivers { unchecked, accept_loss },
-            )?;
-            if adds_unique {
-                indexes::warn_of_duplicates(&cluster);
-            }
-            migration.after_push(&cluster, project.version)
+            let waivers = Waivers { unchecked, accept_loss: false };
+            versions::roll_back(&cluster.connect()?, id.as_deref(), waivers)
         }
-        Verb::Rollback { id, unchecked, cluster } => versions::roll_back(
-            &cluster.connect()?,
-            id.as_deref(),
-            Waivers { unchecked, accept_loss: false },
-        ),
         Verb::Versions { json: true, cluster } => {
             print_line(&serde_json::json!(versions::fetch(&cluster.connect()?)?).to_string())
         }
@@ -272,7 +232,8 @@ fn warn_of_ignored_rules(version: &Version) {
     }
 }
 
-fn check(Project { folder, version }: &Project) -> Result<(), String> {
+/// Returns a summary.
+fn check(Project { folder, version }: &Project) -> Result<String, String> {
     folder.as_deref().map_or(Ok(()), |it| crate::project::check_globals(it, &version.program))?;
     let mut findings = project::check_built_ins(&version.program);
     findings.extend(project::error_of_workflows(&version.program));
@@ -284,7 +245,7 @@ fn check(Project { folder, version }: &Project) -> Result<(), String> {
     if let Some(warning) = folder.as_ref().and_then(|_| reminder(version.schema().descriptors)) {
         eprintln!("warning: {warning}");
     }
-    print_line(&format!("{count} specs passed"))
+    Ok(format!("{count} specs passed"))
 }
 
 /// An empty list must not turn a trial into a push to all tenants.

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 use onebox::generic_server::{folder_of_index, media_type};
 use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
+use onebox_service::migration::fill::Fill;
 use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
 use onebox_service::pushed::{Published, Pushed, Script, ServiceChange};
@@ -20,8 +21,8 @@ use onebox_service::untyped::PlatformRows;
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::webhook::WebhookInfo;
 use onebox_service::{
-    BadRequest, Code, EventId, Fault, FaultKind, Keyspace, MethodId, Outcome, Reader, Refusal,
-    Rows, Schema, Service, Spec, TableScript, TenantId, Time, Tx,
+    BadRequest, Code, EventId, Failure, Fault, FaultKind, Keyspace, MethodId, Outcome, Reader,
+    Refusal, Rows, Schema, Service, Spec, TableScript, TenantId, Time, Tx,
 };
 
 use self::api::Api;
@@ -29,7 +30,7 @@ use crate::bundle::Bundle;
 use crate::engine::one_off;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
 use crate::schema::method::{Method, redact};
-use crate::schema::{LoadedSchema, change, meaning};
+use crate::schema::{LoadedSchema, change, fill, meaning};
 use crate::version::{Version, forward_to_method};
 
 /// A service that follows the pushes in its log.
@@ -190,6 +191,7 @@ impl Pushed for PushedService {
     fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
         let (old, new) = (self.load(old)?, self.load(new)?);
         let mut losses = meaning::renamed(old.loaded, new.loaded);
+        losses.extend(meaning::lost(old.loaded, new.loaded));
         let versions = *new.loaded.versions.start()..=*old.loaded.versions.end();
         let change = |version| {
             change::of_edition(old.loaded, new.loaded, version)
@@ -215,6 +217,28 @@ impl Pushed for PushedService {
 
     fn service_of(&self, code: &[u8]) -> Result<Arc<dyn Service>, String> {
         Ok(self.load(code)?)
+    }
+
+    fn stored_service(
+        &self,
+        space: &dyn Keyspace,
+        id: ModuleId,
+    ) -> Result<Arc<dyn Service>, Fault> {
+        Ok(self.stored(space, id)?)
+    }
+
+    fn fill(&self, space: &dyn Keyspace, code: &[u8]) -> Result<Option<Fill>, Failure> {
+        let refused =
+            |why: String| Failure::Refused(Refusal::platform(Code::FailedPrecondition, why));
+        let running = match Serving::read(space)? {
+            Some(serving) => self.stored(space, serving.module().0)?,
+            None => Arc::clone(&self.first),
+        };
+        let next = self.load(code).map_err(refused)?;
+        let fill = fill::between(running.loaded, next.loaded);
+        let fill =
+            fill.map_err(|why| refused(format!("cannot activate version {}: {why}", next.id)))?;
+        Ok(fill.map(|fill| Fill { module: next.id.0.to_vec(), ..fill }))
     }
 
     fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault> {

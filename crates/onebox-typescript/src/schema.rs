@@ -5,8 +5,10 @@
 
 pub(crate) mod change;
 pub(crate) mod declared;
+pub(crate) mod fill;
 pub(crate) mod meaning;
 pub(crate) mod method;
+pub(crate) mod plan;
 pub(crate) mod prepared;
 pub(crate) mod table;
 pub(crate) mod target;
@@ -40,6 +42,8 @@ pub(crate) struct LoadedSchema {
     /// See [`Model::edition_since_version`].
     pub(crate) edition_since_version: u32,
     pub(crate) versions: RangeInclusive<u32>,
+    /// See [`Checked::is_planned`].
+    pub(crate) is_planned: bool,
     pub(crate) needs_format_5: bool,
     pub(crate) needs_format_6: bool,
     pub(crate) has_json_numbers: bool,
@@ -89,7 +93,9 @@ impl LoadedSchema {
     }
 
     fn new(checked: Checked) -> LoadedSchema {
-        let (draft, Checked { mut model, public, descriptors, .. }) = (checked.draft(), checked);
+        let (draft, is_planned) = (checked.draft(), checked.is_planned());
+        let pasts = Vec::from_iter(checked.model.tables.iter().map(|it| checked.past_of(it.id)));
+        let Checked { mut model, public, descriptors, .. } = checked;
         let mut shapes = Shapes::default();
         for message in model.imports.iter().chain([&model]).flat_map(|it| &it.messages) {
             shapes.of(message);
@@ -107,7 +113,7 @@ impl LoadedSchema {
             since_version: event.since_version,
             is_compacted: options::event(&event.message).is_some_and(|it| it.compact),
         }));
-        let (table_infos, tables) = table::load(&model, &public, &mut shapes);
+        let (table_infos, tables) = table::load(&model, &public, pasts, &mut shapes);
         let event_infos = public
             .events
             .iter()
@@ -133,6 +139,7 @@ impl LoadedSchema {
             edition: model.edition,
             edition_since_version: model.edition_since_version,
             versions: model.versions.0..=model.versions.1,
+            is_planned,
             needs_format_5: needs_format_5(&model),
             needs_format_6: needs_format_6(&model),
             has_json_numbers: model.json_numbers,

@@ -17,6 +17,7 @@ pub use onebox_web::{folder_of_index, media_type};
 
 use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
+pub use super::operate::migrate::fill::{FillError, Fills};
 use super::operate::migrate::pushed;
 pub use super::operate::migrate::pushed::MigrationGoal;
 use super::operate::{indexes, repair};
@@ -58,6 +59,10 @@ impl Cluster {
     ) -> Result<Option<String>, String> {
         let context = context(service, None);
         pushed::reach(&context, &self.node.as_url(context.settings()?)?, goal)
+    }
+
+    pub fn fills(&self, service: Arc<dyn Service>) -> Result<Fills, FillError> {
+        Fills::connect(&context(service, None), &self.node)
     }
 
     /// Returns the cluster of a verb, if the verb has one and the user names it.
@@ -108,4 +113,9 @@ pub fn exit_code(result: Result<ExitCode, String>) -> ExitCode {
 /// Prints a line to standard output.
 pub fn print_line(line: &str) -> Result<(), String> {
     terminal::print(&format!("{line}\n"))
+}
+
+/// Asks the user at the terminal. Returns false if the question fails.
+pub fn is_confirmed(action: &str) -> bool {
+    terminal::is_confirmed("continue", action).unwrap_or(false)
 }

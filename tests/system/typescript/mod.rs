@@ -35,6 +35,7 @@ mod runtimes;
 mod shop;
 mod simulation;
 mod staging;
+mod table_changes;
 mod tallies;
 mod timers;
 mod version_changes;

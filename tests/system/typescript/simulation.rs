@@ -101,7 +101,7 @@ impl Workload for Pushes {
     }
 }
 
-fn simulate_pushes(versions: &'static [Vec<u8>], seed: u64) -> Report {
+pub(super) fn simulate_pushes(versions: &'static [Vec<u8>], seed: u64) -> Report {
     let service: Arc<dyn Service> =
         Arc::new(PushedService::new(Version::load(&versions[0]).unwrap()));
     let other = [Archive, Backups, Confirmation, Erasures, SecondSite][seed as usize % 5];
@@ -109,7 +109,7 @@ fn simulate_pushes(versions: &'static [Vec<u8>], seed: u64) -> Report {
     onebox_simulator::run(&options, &mut || Box::new(Pushes(Arc::clone(&service), versions)))
 }
 
-fn failure_of(report: Report, seed: u64) -> Option<String> {
+pub(super) fn failure_of(report: Report, seed: u64) -> Option<String> {
     match report.verdict {
         Verdict::Passed => None,
         verdict => Some(format!("seed {seed}: {verdict:?}")),

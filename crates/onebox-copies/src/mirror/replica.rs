@@ -17,10 +17,11 @@ use onebox_replica::tenants::directory;
 use onebox_replica::transfer::snapshot_transfer::ImportJob;
 use onebox_replica::{Executor, Limits, StopReason, TimelineId};
 use onebox_service::keyspace::{PLATFORM_TABLE, unpack_first};
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::mutant::mutant;
 use onebox_service::person::erased_by_key;
 use onebox_service::personal::Opener;
-use onebox_service::{Fault, FaultKind, Schema, Service, TenantId, Time, row_numbers};
+use onebox_service::{Fault, FaultKind, Service, TenantId, Time, row_numbers};
 use onebox_store::log::LogEntry;
 use onebox_store::state::{CHECKPOINT_FILE, SNAPSHOT_FILE, SnapshotImport, State, StateOptions};
 use onebox_store::{Disk, LogIndex, NodeId};
@@ -351,14 +352,20 @@ impl Following {
         follower::commit(&mut self.executor, entry, |executor, index, data| {
             let time = executor.apply_entry(index, data)?;
             let schema = executor.writer.active_schema().map_err(StopReason::Fault)?;
-            executor.state().sealed_keys().for_each(|key| self.changes.add(schema, key));
+            // The database has the tables of partition 0, which may have switched to them already.
+            let fill = PartitionProgress::read(executor.state()).map_err(StopReason::Fault)?.fill;
+            let is_table = |id| {
+                schema.tables.iter().any(|it| it.id == id)
+                    || fill.as_ref().is_some_and(|fill| fill.owns(id, 0))
+            };
+            executor.state().sealed_keys().for_each(|key| self.changes.add(&is_table, key));
             Ok((time, ()))
         })
     }
 }
 
 impl Changes {
-    fn add(&mut self, schema: &Schema, key: &[u8]) {
+    fn add(&mut self, is_table: &dyn Fn(u32) -> bool, key: &[u8]) {
         match split_key(key) {
             (
                 TenantId::PLATFORM,
@@ -368,7 +375,7 @@ impl Changes {
             ) => {
                 self.tenants.insert(rows::unpack(name));
             }
-            (_, table, 0, _) if schema.tables.iter().any(|info| info.id == table) => {
+            (_, table, 0, _) if is_table(table) => {
                 self.keys.insert(key.to_vec());
             }
             _ => {

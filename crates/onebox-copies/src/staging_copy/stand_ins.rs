@@ -13,6 +13,7 @@ use foundationdb_tuple::unpack;
 use onebox_replica::log::row_hashes::HashKey;
 use onebox_service::key_fields::{NULL, elements};
 use onebox_service::migration::SCRATCH_TABLES;
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::personal::{self, PersonalFields};
 use onebox_service::timer::AnyRequest;
 use onebox_service::{
@@ -43,6 +44,13 @@ impl StandIns {
         rows: &dyn Keyspace,
         secret: [u8; 32],
     ) -> Result<StandIns, Error> {
+        if PartitionProgress::read(rows)?.fill.is_some() {
+            return Err(Error::Other(
+                "a push is changing tables, and the marks of their rows are unknown; copy a later \
+                 moment"
+                    .to_owned(),
+            ));
+        }
         let mut schemas = vec![pushed::active_schema(service, rows)?];
         if let Some(pushed) = service.pushed() {
             schemas.push(pushed.service_of(pushed.first_module())?.schema());

@@ -166,6 +166,9 @@ impl AdminApi {
             serving: registries[0].serving_module().map(|it| it.id().to_string()),
             versions: Vec::from_iter(modules.map(describe)),
             nodes: Vec::from_iter(nodes),
+            filling: registries
+                .iter()
+                .find_map(|it| Some(ModuleId(it.filling[..].try_into().ok()?).to_string())),
         })
     }
 }

@@ -3,8 +3,10 @@
 
 use onebox_service::function::parts::{self, LARGE_BUNDLE};
 use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::{Code, Fault, Format, TenantId, format, version};
 
+use super::migrations::fills;
 use super::persons::required_keyring;
 use super::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
@@ -36,17 +38,24 @@ impl Command for FunctionCommand {
                 parts::read(&leader.entry().writer.state, self.module.id(), self.offset)?;
             (registry.fetched, registry.has_more) = (part.to_vec(), has_more);
         }
+        if self.verb() == Verb::List {
+            let migration = PartitionProgress::read(&leader.entry().writer.state)?;
+            registry.filling.extend(migration.running_fill().iter().flat_map(|it| &it.module));
+        }
         // This call only checks the command, so it does not need the log time.
         let after = registry.after(&self, leader.clock().wall).map_err(CommandError::Refused)?;
         let Some(after) = after else { return Ok(Response::done(&registry)) };
         let writer = leader.entry().writer;
         registry.admit(&self, &*writer.service, &writer.state)?.map_err(CommandError::Refused)?;
+        let is_activation = self.verb() == Verb::Activate;
+        let filled = fills::admit(&mut leader.entry(), [&registry, &after], is_activation)?;
         let newest = super::migrations::pushes::admit(&mut leader.entry(), &registry, &after)?;
-        if self.verb() == Verb::Activate && registry.serving_module().is_some() {
+        if is_activation && registry.serving_module().is_some() {
             admit_personal_fields(leader, &self)?;
         }
         let mut entry = leader.begin_entry()?;
         entry.log(TenantId::PLATFORM, &self)?;
+        filled.map_or(Ok(()), |row| fills::finish(&mut entry, row))?;
         if let (Verb::Activate, Some(newest)) = (self.verb(), newest)
             && newest > version::active(&entry.writer.state)?
         {

@@ -11,6 +11,7 @@
 pub(crate) mod commands;
 pub(crate) mod comparison;
 mod copied_steps;
+pub(crate) mod fills;
 pub(crate) mod monitor;
 pub(crate) mod pushes;
 pub(crate) mod recent_events;
@@ -49,6 +50,9 @@ pub struct MigrationCommand {
     /// For `Switch`: the operator has checked that the active functions work with the new tables.
     #[prost(bool, tag = "7")]
     pub accepts_functions: bool,
+    /// For `Start`, `Switch` and `Cancel` of a fill: the hash of its module.
+    #[prost(bytes = "vec", tag = "8")]
+    pub module: Vec<u8>,
 }
 
 /// The kinds of commands.

@@ -141,6 +141,13 @@ pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), F
 
 /// Checks that this build does not use the version of a migration to replace other tables.
 fn check_same_migration(service: &dyn Service, stored: &PartitionProgress) -> Result<(), Fault> {
+    if let Some(fill) = &stored.fill {
+        let words = format!(
+            "the push of version {} is changing tables; keep the generic server until it has ended",
+            fill.module()
+        );
+        return Err(Fault::new(FaultKind::Version, "open", "checkpoint.redb", words));
+    }
     let own = Migration::after(service.schema(), stored.version.saturating_sub(1));
     let own = own.filter(|own| own.version == stored.version);
     let mut replaced = own.into_iter().flat_map(Migration::old_tables);

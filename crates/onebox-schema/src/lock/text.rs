@@ -84,6 +84,11 @@ fn table_text(id: u32, table: &LockedTable) -> String {
         let _ = write!(text, "\n  index {} {kind} {}", position + 1, index.fields.join(" "));
     }
     text.extend(table.is_canvas.then_some("\n  canvas"));
+    text.extend((table.declared_id != id).then(|| format!("\n  declared {}", table.declared_id)));
+    text.extend(table.past.replayed_as.map(|id| format!("\n  from_events {id}")));
+    text.extend(table.past.backfilled.iter().map(|number| format!("\n  backfilled {number}")));
+    let former_names = table.past.former_names.iter();
+    text.extend(former_names.map(|(number, name)| format!("\n  renamed {number} {name}")));
     text.extend(table.filled_in.map(|version| format!("\n  filled {version}")));
     text.extend(table.replaced_in.map(|version| format!("\n  replaced {version}")));
     text
@@ -206,6 +211,7 @@ impl LockReader {
                 let table = LockedTable {
                     name: name.to_owned(),
                     row: row.to_owned(),
+                    declared_id: id,
                     ..LockedTable::default()
                 };
                 unless_duplicate(self.lock.tables.insert(id, table))
@@ -274,6 +280,14 @@ impl LockReader {
                 match words {
                     ["key", fields @ ..] => table.key = owned(fields),
                     ["canvas"] => table.is_canvas = true,
+                    ["declared", id] => table.declared_id = id.parse().ok()?,
+                    ["from_events", id] => table.past.replayed_as = Some(id.parse().ok()?),
+                    ["backfilled", number] => {
+                        table.past.backfilled.insert(number.parse().ok()?);
+                    }
+                    ["renamed", number, name] => {
+                        table.past.former_names.insert((number.parse().ok()?, (*name).to_owned()));
+                    }
                     ["filled", version] => table.filled_in = Some(version.parse().ok()?),
                     ["replaced", version] => table.replaced_in = Some(version.parse().ok()?),
                     ["index", _, "since", version, unique @ ("unique" | "many"), fields @ ..] => {

@@ -1,6 +1,8 @@
 //! Validates tables: ids and names must be unique, and keys and indexes can contain only fields
 //! with a defined order.
 
+use std::collections::BTreeMap;
+
 use prost_reflect::{Kind, MessageDescriptor};
 
 use super::messages::TIMESTAMP;
@@ -161,6 +163,7 @@ fn read_one(
     let public_name = public_names::or_name(options.public_name, &name);
     Ok(Table {
         id,
+        declared_id: id,
         name,
         public_name,
         row: row.clone(),
@@ -169,6 +172,8 @@ fn read_one(
         origin,
         replaced_in,
         is_canvas,
+        is_from_events: options.from_events,
+        backfills: BTreeMap::new(),
     })
 }
 

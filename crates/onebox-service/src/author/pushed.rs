@@ -11,11 +11,13 @@ use std::sync::Arc;
 
 use prost::Message;
 
+use crate::author::fill::Fill;
 use crate::interfaces::function_runtime::ModuleId;
 use crate::interfaces::webhook;
 use crate::values::caller::needs_caller;
 use crate::{
-    Caller, Code, Fault, Keyspace, MethodId, MethodInfo, Outcome, Refusal, Schema, Service, Time,
+    Caller, Code, Failure, Fault, Keyspace, MethodId, MethodInfo, Outcome, Refusal, Schema,
+    Service, Time,
 };
 
 /// Loads the modules of a pushed service. The errors of its methods describe an unusable module.
@@ -42,6 +44,13 @@ pub trait Pushed: Send + Sync {
 
     /// Returns a module as a service that runs its own code on any data.
     fn service_of(&self, code: &[u8]) -> Result<Arc<dyn Service>, String>;
+
+    /// Like [`Pushed::service_of`], for a module that a state has.
+    fn stored_service(&self, space: &dyn Keyspace, id: ModuleId)
+    -> Result<Arc<dyn Service>, Fault>;
+
+    /// Returns the work that must precede the activation of a module in a state, if there is any.
+    fn fill(&self, space: &dyn Keyspace, code: &[u8]) -> Result<Option<Fill>, Failure>;
 
     /// Returns the active module of a state.
     fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault>;
@@ -105,6 +114,9 @@ pub struct ServiceChange {
     /// Describes the first stored data that depends on the module.
     #[prost(string, tag = "7")]
     pub dependent_data: String,
+    /// True if a [`Fill`] must precede the activation.
+    #[prost(bool, tag = "8")]
+    pub needs_fill: bool,
 }
 
 /// Kinds of stored data that a module has added or changed.

@@ -29,6 +29,7 @@ use crate::storage::keyspace::{self, Bytes, Direction};
 use crate::{AddedIndex, IndexInfo, Lifetime, Read, Reason, Rows};
 
 mod absence;
+mod duplicates;
 mod index;
 pub mod inspection;
 pub(crate) mod legacy;
@@ -446,6 +447,9 @@ impl<F: Fn(u32) -> Index> Indexes<F> {
             }
         }
         let table = find(0).table;
+        if rows.access().keeps_duplicates {
+            return duplicates::replace_entries(rows, table, primary, &stale, &fresh);
+        }
         for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
             rows.delete_raw(table, entry.index, &entry.fields);
         }

@@ -89,6 +89,8 @@ pub(crate) struct Access {
     buffers: RefCell<Buffers>,
     /// `None` without personal fields, and for committed events.
     pub(crate) personal: Option<PersonalAccess>,
+    /// Unique indexes accept duplicates: see `table/duplicates.rs`.
+    pub(crate) keeps_duplicates: bool,
 
     /// The number of further keys that `noted_keys` accepts.
     notes_left: Cell<usize>,
@@ -119,6 +121,7 @@ impl Access {
                 value: Vec::with_capacity(ROW_BYTES_TYPICAL),
             }),
             personal: None,
+            keeps_duplicates: false,
             notes_left: Cell::new(0),
             noted_keys: RefCell::default(),
         }

@@ -18,6 +18,7 @@ use crate::platform::events;
 use crate::platform::timer::Timer;
 use crate::runtime::function;
 use crate::runtime::migration::SCRATCH_TABLES;
+use crate::runtime::migration::fill::Follower;
 use crate::runtime::migration::shape::Shape;
 use crate::runtime::personal::{self, ErasedValues, PersonalFields, Respelling};
 pub use crate::runtime::read_access::with_reader;
@@ -157,7 +158,11 @@ fn write<T>(
         return finish(keyspace, recorded, newest_event).map(|()| response);
     }
     let mut logging = Logging::new(keyspace, usize::MAX);
-    let (result, newest_event) = serve(&mut logging, recorded);
+    let mut follower = Follower::of(service, &logging, context.tenant)?;
+    let (result, newest_event) = match &mut follower {
+        Some(follower) => serve(&mut follower.watch(&mut logging), recorded),
+        None => serve(&mut logging, recorded),
+    };
     let response = result?;
     // A follower has no keys, so it can repeat only an `apply` that has met no outdated value.
     let is_repeatable = || !logs_rows && respelling.as_ref().is_none_or(|it| !it.is_used());
@@ -167,6 +172,10 @@ fn write<T>(
     // Too many rows of a standby version end that version, and not the request.
     logging.bytes_max = room_for_rows(&logging.rows, context, recorded)?;
     finish(&mut logging, recorded, newest_event)?;
+    if let Some(follower) = follower {
+        let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
+        follower.finish(service, &mut logging, events, respelling.as_deref())?;
+    }
     recorded.rows = (logging.is_full || !is_repeatable()).then_some(logging.rows);
     Ok(response)
 }

@@ -4,11 +4,14 @@
 //! replaced tables. The version is activated only when all tenants use the new tables. Until then
 //! each tenant has its own version, and can return to the old tables.
 //!
+//! A [`fill`] prepares the tables of a push with the same rows and steps, and needs no version.
+//!
 //! This file finds the migration of a schema. [`progress`] has the rows, [`step`] the
 //! background work, and `shape.rs` selects the tables of a request.
 
 mod code;
 mod conversion;
+pub mod fill;
 mod obstacle;
 pub mod progress;
 pub mod pushes;

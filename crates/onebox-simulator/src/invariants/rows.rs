@@ -4,6 +4,7 @@
 //! simulation checks some tenants of some states during a run, and all tenants at its end.
 
 mod capabilities_accept_rows;
+mod fills_follow_rows;
 pub(crate) mod holdings;
 mod index_entries_have_rows;
 mod living_values_stay;
@@ -11,7 +12,7 @@ mod pushed_code_has_stored_tables;
 mod repairs_apply_once;
 mod workload_accepts_rows;
 
-use onebox_service::{Budget, Schema, TenantId};
+use onebox_service::{Budget, Schema, Service, TenantId};
 use onebox_store::keys::Keys;
 use onebox_store::state::View;
 
@@ -30,6 +31,7 @@ const INVARIANTS: &[Invariant] = &[
     pushed_code_has_stored_tables::check,
     repairs_apply_once::check,
     living_values_stay::check,
+    fills_follow_rows::check,
 ];
 
 /// The rows of one tenant in a published state, and the conditions of the run at that moment.
@@ -42,6 +44,7 @@ pub(crate) struct TenantRows<'r> {
     pub(crate) schema: &'r Schema,
     /// All keys, including those that the machines have destroyed.
     pub(crate) keys: &'r Keys,
+    pub(crate) service: &'r dyn Service,
     pub(crate) is_pushed: bool,
     pub(crate) repairs_have_events: bool,
     pub(crate) query_budget: Budget,

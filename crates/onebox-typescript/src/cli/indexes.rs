@@ -4,16 +4,15 @@ use onebox::generic_server::Cluster;
 use onebox_service::Service;
 use onebox_service::table::inspection::added_unique;
 
-use super::migration::active_version;
 use crate::version::Version;
 
 /// Returns true if a push adds a unique index, or may repeat such a push after an interruption.
-pub(super) fn adds_unique(cluster: &Cluster, next: &Version) -> bool {
+pub(super) fn adds_unique(active: Option<&Version>, next: &Version) -> bool {
     let added = added_unique(next.schema());
     let Some(since) = added.iter().map(|(_, index)| index.since_version).max() else {
         return false;
     };
-    active_version(cluster).is_none_or(|active| {
+    active.is_none_or(|active| {
         let newest = *active.versions().end();
         since > newest || (since == newest && active.id == next.id)
     })

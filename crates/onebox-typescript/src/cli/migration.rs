@@ -19,7 +19,7 @@ pub(super) struct MigrationFlags {
     migrate: bool,
     /// Migrates the data of `onebox dev`
     #[arg(long, hide = true)]
-    dev: bool,
+    pub(super) dev: bool,
 }
 
 impl MigrationFlags {

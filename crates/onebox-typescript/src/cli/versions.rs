@@ -14,6 +14,7 @@ use onebox_admin::{
 };
 
 use super::legacy::explain_refused_bundle;
+use super::push::PushError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The wait for all ready nodes.
@@ -26,13 +27,8 @@ pub(super) struct Waivers {
     pub(super) accept_loss: bool,
 }
 
-pub(super) fn push(
-    admin: &Admin,
-    code: &[u8],
-    name: &str,
-    tenants: &[String],
-    waivers: Waivers,
-) -> Result<(), String> {
+/// Stores a bundle, and returns the list after all nodes have loaded it.
+pub(super) fn store(admin: &Admin, code: &[u8], name: &str) -> Result<VersionList, PushError> {
     let (name, code) = (name.to_owned(), STANDARD.encode(code));
     let store = VersionChange { action: Action::Store, name, code, ..Default::default() };
     let version = admin
@@ -40,9 +36,17 @@ pub(super) fn push(
         .map_err(explain_refused_bundle)?
         .version
         .unwrap_or_default();
-    let loaded = await_nodes(admin, Some(&version))?;
+    Ok(await_nodes(admin, Some(&version))?)
+}
+
+pub(super) fn activate(
+    admin: &Admin,
+    (version, loaded): (&str, &VersionList),
+    tenants: &[String],
+    waivers: Waivers,
+) -> Result<(), String> {
     let activation =
-        VersionChange { tenants: tenants.to_vec(), ..change(Action::Activate, &version, &loaded) };
+        VersionChange { tenants: tenants.to_vec(), ..change(Action::Activate, version, loaded) };
     let tenants = tenants.join(",");
     switch(admin, activation, waivers)?;
     await_nodes(admin, None)?;
@@ -101,6 +105,7 @@ pub(super) fn list(admin: &Admin) -> Result<(), String> {
                 "active in {count} of {} partitions; repeat the last command",
                 list.partitions
             ),
+            () if Some(&version.id) == list.filling.as_ref() => "filling",
             () if version.activated_at.is_none() => "inactive",
             () if Some(&version.id) == list.serving.as_ref() => "active",
             () if tenants.is_empty() => "replaced",

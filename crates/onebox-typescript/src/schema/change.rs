@@ -6,6 +6,7 @@ use onebox_service::pushed::{NewData, ServiceChange};
 use onebox_service::{Event, PersonErased};
 
 use super::LoadedSchema;
+use super::fill::{self, Fate};
 use crate::bundle::SchemaSource;
 use crate::message::shape::{Field, Kind, Shape};
 
@@ -22,7 +23,8 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
              {OTHER_SCHEMA}"
         ));
     }
-    if (&old.main, &old.files) == (&new.main, &new.files) {
+    let ids = |schema: &LoadedSchema| Vec::from_iter(schema.info.tables.iter().map(|it| it.id));
+    if (&old.main, &old.files, ids(was)) == (&new.main, &new.files, ids(now)) {
         return Ok(change);
     }
     let checked = new.check().and_then(|new| new.check_replaces(&old.check()?));
@@ -36,6 +38,13 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         let tables = new.check().map_err(|errors| errors.to_string())?.model.tables;
         let ids = tables.iter().filter(|it| it.indexes_a_time()).map(|it| it.id);
         change.new_data.tables.extend(ids);
+    }
+    let fill = fill::between(was, now).map_err(|why| {
+        format!("the schema cannot replace the running one: {why} {OTHER_SCHEMA}")
+    })?;
+    if fill.is_some() {
+        let dependent_data = "the tables that its push has changed".to_owned();
+        return Ok(ServiceChange { needs_fill: true, dependent_data, ..change });
     }
     for table in &now.tables {
         let Some(old) = was.info.tables.iter().find(|it| it.id == table.info.id) else { continue };
@@ -99,6 +108,18 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
     new
 }
 
+/// Returns true if a stored event or row has a field that only `now` marks as personal.
+pub(crate) fn has_new_mark(was: &LoadedSchema, now: &LoadedSchema) -> bool {
+    let events = was.info.events.iter().zip(&was.events).filter_map(|(info, old)| {
+        Some([&*old.shape, &*now.events[now.event_position(info.id)?].shape])
+    });
+    let rows = fill::fates(was, now).into_iter().filter_map(|fate| match fate {
+        Fate::Kept(tables) => Some(tables.map(|it| &*it.layout.row)),
+        Fate::Replayed(..) | Fate::New(_) | Fate::Dropped(_) => None,
+    });
+    events.chain(rows).any(|[old, new]| has_field(old, new, gains_mark, &mut Vec::new()))
+}
+
 /// Returns true if a field of `new`, at any depth, passes a test with its counterpart in `old`.
 fn has_field<'s>(
     old: &'s Shape,
@@ -125,13 +146,18 @@ fn gains_mark(old: Option<&Field>, new: &Field) -> bool {
     old.is_some_and(|old| new.is_personal && !old.is_personal)
 }
 
-/// Returns true for a new field, a new mark `personal` or a new value of an enum.
+pub(crate) fn is_widened(old: Option<&Field>, new: &Field) -> bool {
+    let kinds = (old.map(|it| &it.kind), &new.kind);
+    matches!(kinds, (Some(Kind::Integer(old)), Kind::Integer(new)) if old.bits < new.bits)
+}
+
+/// Returns true for a new field, a wider type, a new mark `personal` or a new value of an enum.
 fn is_extended(old: Option<&Field>, new: &Field) -> bool {
     match (old.map(|it| &it.kind), &new.kind) {
         (None, _) => true,
         (Some(Kind::Enum(old)), Kind::Enum(new)) => {
             new.iter().any(|value| old.iter().all(|it| it.number != value.number))
         }
-        (Some(_), _) => gains_mark(old, new),
+        (Some(_), _) => gains_mark(old, new) || is_widened(old, new),
     }
 }

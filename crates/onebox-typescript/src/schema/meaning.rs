@@ -6,6 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::LoadedSchema;
+use super::change::is_widened;
+use super::fill::{Fate, fates};
+use super::table::Table;
 use crate::message::shape::{Field, Kind, Shape};
 
 /// Describes each stored declaration that has another public name.
@@ -20,11 +23,19 @@ pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
         let new = now.info.method(info.name).map(|id| &now.methods[usize::from(id.0)]);
         named.extend(new.map(|new| [&*old.request, &*new.request]));
     }
+    unnamed.extend(results_of_calls(was, now).map(|(_, results)| results));
+    // The new name in a row concerns nobody else, if the lock has seen the rename.
+    let outside = fields([&named[..], &unnamed, &seen_by_clients(was, now)].concat());
+    let is_deliberate = |message: &str, old: &Field| {
+        let former = (old.number, old.public_name.clone());
+        let is_row = |it: &&Table| it.layout.row.public_full_name == message;
+        now.tables.iter().find(is_row).is_some_and(|it| it.past.former_names.contains(&former))
+            && outside.iter().all(|(other, ..)| *other != message)
+    };
     for old in &was.tables {
-        let new = now.tables.iter().find(|it| it.info.id == old.info.id);
+        let new = now.tables.iter().find(|it| it.declared_id == old.declared_id);
         unnamed.extend(new.map(|new| [&*old.layout.row, &*new.layout.row]));
     }
-    unnamed.extend(results_of_calls(was, now).map(|(_, results)| results));
 
     let mut found = BTreeSet::new();
     for [old, new] in named.iter().map(|pair| pair.map(|it| &it.public_full_name)) {
@@ -39,7 +50,9 @@ pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
                     format!("in field {number} of {message}, {old_name} is now {new_name}")
                 }));
             };
-        compare(&old.public_name, &new.public_name);
+        if !is_deliberate(message, old) {
+            compare(&old.public_name, &new.public_name);
+        }
         if let (Kind::Enum(old), Kind::Enum(new)) = (&old.kind, &new.kind) {
             for lost in
                 old.iter().filter(|old| new.iter().all(|it| it.public_name != old.public_name))
@@ -52,6 +65,68 @@ pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
     }
     let advice = "keep the old name with `public_name`; after a merge, give the new declaration a free number";
     found.into_iter().map(|change| format!("{change}; {advice}")).collect()
+}
+
+/// Describes the lost rows and values of tables, and the numbers that clients would receive as text.
+pub(crate) fn lost(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
+    let mut lost = Vec::new();
+    for fate in fates(was, now) {
+        match fate {
+            Fate::Dropped(old) => {
+                lost.push(format!("the rows of table {} are deleted", old.info.name))
+            }
+            Fate::Kept([old, new]) => lost.extend(other_table(old, new)),
+            Fate::Replayed(Some(old), new) => {
+                lost.extend(other_table(old, new));
+                let fields = old.layout.row.fields.iter();
+                lost
+                    .extend(fields.filter(|it| old.past.backfilled.contains(&it.number)).map(|it| {
+                    format!(
+                        "the replay replaces the backfilled values of {}.{} by those that apply \
+                         writes for the old events",
+                        old.info.name, it.public_name
+                    )
+                }));
+            }
+            Fate::Replayed(None, _) | Fate::New(_) => {}
+        }
+    }
+    for (message, old, new) in fields(seen_by_clients(was, now)) {
+        if is_widened(old, new) && !now.has_json_numbers {
+            lost.push(format!(
+                "clients receive {message}.{} as a string in JSON, because it has 64 bits; update \
+                 them first",
+                new.public_name
+            ));
+        }
+    }
+    lost
+}
+
+fn other_table(old: &Table, new: &Table) -> Option<String> {
+    let [was, now] = [old, new].map(|it| it.info.name);
+    (was != now && !new.past.former_names.contains(&(0, was.to_owned()))).then(|| {
+        format!(
+            "table {now} takes the place of table {was}, which this project has never renamed; merge \
+             the deployed commit, and give the new table a free id"
+        )
+    })
+}
+
+/// Returns the old and the new form of each response, event and request of an outside call.
+fn seen_by_clients<'s>(was: &'s LoadedSchema, now: &'s LoadedSchema) -> Vec<[&'s Shape; 2]> {
+    let responses = was.info.methods.iter().zip(&was.methods).filter_map(|(info, old)| {
+        Some([&*old.response, &*now.methods[usize::from(now.info.method(info.name)?.0)].response])
+    });
+    let events = was.info.events.iter().zip(&was.events).filter_map(|(info, old)| {
+        Some([&*old.shape, &*now.events[now.event_position(info.id)?].shape])
+    });
+    let calls = was.targets.values().filter(|it| it.endpoint.is_some()).filter_map(|old| {
+        let name = &old.request.public_full_name;
+        let new = now.targets.values().find(|it| it.request.public_full_name == *name)?;
+        Some([&*old.request, &*new.request])
+    });
+    responses.chain(events).chain(calls).collect()
 }
 
 /// Returns the requests of the outside calls whose results have a new field without presence, and

@@ -1,7 +1,9 @@
 //! A table of a loaded schema: its keys, and the lookups that a script has for it.
 
-use onebox_schema::load::lookups;
-use onebox_schema::model::{self, KeyField, KeyKind, Model};
+use std::collections::BTreeMap;
+
+use onebox_schema::load::{TablePast, lookups};
+use onebox_schema::model::{self, Backfill, KeyField, KeyKind, Model};
 use onebox_service::migration::{Conversion, Origin, Source};
 use onebox_service::table::{Absence, AbsentKey, lacks_field};
 use onebox_service::untyped::{self, RowKeys};
@@ -24,7 +26,12 @@ pub(crate) struct Table {
     /// The ids of the tables that are converted from this one.
     pub(crate) successors: Vec<u32>,
     /// The times of the primary key, with their field numbers.
-    key_times: Vec<(u32, AbsentKey)>,
+    pub(crate) key_times: Vec<(u32, AbsentKey)>,
+    /// The id in the schema, which stays when the rows get another one.
+    pub(crate) declared_id: u32,
+    /// By the number of the field.
+    pub(crate) backfills: BTreeMap<u32, Backfill>,
+    pub(crate) past: TablePast,
 }
 
 #[derive(Clone)]
@@ -55,6 +62,7 @@ pub(crate) enum Access {
 pub(super) fn load(
     model: &Model,
     public: &Model,
+    pasts: Vec<TablePast>,
     shapes: &mut Shapes,
 ) -> (&'static [TableInfo], Vec<Table>) {
     let layouts = Vec::from_iter(model.tables.iter().map(|table| {
@@ -68,7 +76,8 @@ pub(super) fn load(
         public.tables.iter().zip(&layouts).map(|it| info(public, it, since_version)),
     )
     .leak();
-    let tables = model.tables.iter().zip(infos).zip(layouts).map(|((table, info), layout)| Table {
+    let parts = model.tables.iter().zip(infos).zip(layouts).zip(pasts);
+    let tables = parts.map(|(((table, info), layout), past)| Table {
         info,
         name: camel_case(&table.name),
         layout,
@@ -77,6 +86,9 @@ pub(super) fn load(
         row_name: table.row.full_name().to_owned(),
         successors: model.converted_from(table).map(|it| it.id).collect(),
         key_times: key_times(table, info, since_version),
+        declared_id: table.declared_id,
+        backfills: table.backfills.clone(),
+        past,
     });
     (infos, tables.collect())
 }
@@ -209,6 +221,11 @@ impl Layout {
 }
 
 impl Table {
+    /// Returns the numbers of the fields in the primary key (index 0) or in an index.
+    pub(crate) fn numbers_of(&self, index: usize) -> Vec<u32> {
+        self.layout.keys[index].iter().map(|at| self.layout.row.fields[*at].number).collect()
+    }
+
     pub(crate) fn decode(&self, row: &[u8]) -> Message {
         let row = self.layout.row.decode(row);
         row.unwrap_or_else(|error| panic!("cannot decode a row of table {}: {error}", self.name))

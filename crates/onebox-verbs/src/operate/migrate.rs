@@ -1,6 +1,7 @@
 //! `migrate`: replaces tables while the service runs. Each subcommand sets a goal in all partitions,
 //! and waits for it. The work continues if the command ends, except for the replay of a rebuild.
 
+pub(crate) mod fill;
 pub(crate) mod pushed;
 mod report;
 

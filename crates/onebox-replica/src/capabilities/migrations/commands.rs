@@ -4,6 +4,7 @@
 //! migration is activated only in a state in which all tenants have complete new tables.
 
 use onebox_service::attempt::Reply;
+use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
 use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, TenantProgress};
 use onebox_service::migration::step::{Action, Replay};
@@ -13,7 +14,9 @@ use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, vers
 use prost::Message;
 
 use super::steps::{is_migration_held, last_event, take_migration_step, take_step_with_positions};
-use super::{ListedTenant, Listing, MigrationCommand, Replayed, TenantReplay, Verb, copied_steps};
+use super::{
+    ListedTenant, Listing, MigrationCommand, Replayed, TenantReplay, Verb, copied_steps, fills,
+};
 use crate::capabilities::moves;
 use crate::capabilities::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response, Room, RunsOn,
@@ -78,9 +81,9 @@ fn check_support(leader: &mut impl LeaderContext, version: u32) -> Result<(), St
 fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
     let state = &entry.writer.state;
     let mut ids = directory::ids(state)?.after(TenantId(first.saturating_sub(1)));
-    let mut tenants = Vec::new();
+    let (partition, mut tenants) = (PartitionProgress::read(state)?, Vec::new());
     for tenant in ids.by_ref().take(MIGRATION_LISTED_MAX as usize) {
-        let progress = TenantProgress::read(state, tenant)?.unwrap_or_default();
+        let progress = partition.of_tenant(state, tenant)?.unwrap_or_default();
         // The command waits for a tenant in transit, but must not send its events.
         let takes_events = is_present(state, tenant)?;
         tenants.push(ListedTenant {
@@ -98,7 +101,7 @@ fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
     }
     Ok(Listing {
         active_version: version::active(state)?,
-        partition: PartitionProgress::read(state)?,
+        partition,
         compared: entry.memory.migrations.comparison.result().clone(),
         tenants,
         next: ids.next().map_or(0, |next| next.0),
@@ -136,8 +139,22 @@ fn execute(
     if command.version > version::active(&leader.begin_entry()?.writer.state)? {
         check_support(leader, command.version).or_else(refused)?;
     }
+    let row = PartitionProgress::read(&leader.entry().writer.state)?;
+    match (command.module[..].try_into(), row.running_fill(), command.verb()) {
+        (Ok(module), ..) => {
+            let executed = fills::execute(&mut leader.entry(), &command, ModuleId(module));
+            return executed.map(|()| Replayed::default());
+        }
+        (_, Some(fill), Verb::Replay) => {
+            return replay(&mut leader.entry(), fill.replays, command.replays);
+        }
+        (_, Some(fill), _) => return refused(fills::busy(fill.module())),
+        (_, None, _) if row.fill.is_some() => {
+            return refused("the rows of the last push are being deleted; retry later");
+        }
+        (_, None, _) => {}
+    }
     let writer = leader.entry().writer;
-    let row = PartitionProgress::read(&writer.state)?;
     let pending = Migration::pending(writer.active_schema()?, &writer.state)?;
     if writer.service.pushed().is_some()
         && command.version > pending.map_or(version::active(&writer.state)?, |it| it.version)
@@ -196,7 +213,9 @@ fn execute(
             take_migration_step(entry, tenant, Action::Choose(verb == Verb::Switch))?;
             return Ok(Replayed::default());
         }
-        (Verb::Replay, _, Some(migration)) => return replay(entry, migration, command.replays),
+        (Verb::Replay, _, Some(migration)) => {
+            return replay(entry, migration.kind == Kind::Rebuild, command.replays);
+        }
         (Verb::Finish, _, Some(migration)) => {
             support.or_else(refused)?;
             finish(entry, migration)?;
@@ -237,12 +256,7 @@ fn begin(
     if version::active(state)? + 1 < version {
         return refused(format!("run `cluster activate` first, for version {}", version - 1));
     }
-    if added_index::next_fill(entry.writer.active_schema()?, state)?.is_some() {
-        return refused("an index is being filled; retry later");
-    }
-    if moves::has_unfinished_move(state, |_| true)? {
-        return refused("a tenant is moving; wait for the move, or cancel it");
-    }
+    check_is_stable(entry)?;
     Ok(PartitionProgress {
         stage: Stage::Running as i32,
         version,
@@ -251,6 +265,18 @@ fn begin(
         old_tables: migration.old_tables().map(|table| table.id).collect(),
         ..PartitionProgress::default()
     })
+}
+
+/// Refuses to begin beside other work on the tables.
+pub(super) fn check_is_stable(entry: &EntryContext<'_>) -> Result<(), CommandError> {
+    let state = &entry.writer.state;
+    if added_index::next_fill(entry.writer.active_schema()?, state)?.is_some() {
+        return refused("an index is being filled; retry later");
+    }
+    if moves::has_unfinished_move(state, |_| true)? {
+        return refused("a tenant is moving; wait for the move, or cancel it");
+    }
+    Ok(())
 }
 
 fn finish(entry: &mut EntryContext<'_>, migration: Migration) -> Result<(), CommandError> {
@@ -268,7 +294,7 @@ fn finish(entry: &mut EntryContext<'_>, migration: Migration) -> Result<(), Comm
 
 fn replay(
     entry: &mut EntryContext<'_>,
-    migration: Migration,
+    is_rebuild: bool,
     replays: Vec<TenantReplay>,
 ) -> Result<Replayed, CommandError> {
     let events: usize = replays.iter().map(|it| it.replay.events.len()).sum();
@@ -282,16 +308,16 @@ fn replay(
         return refused("the command lacks the positions of its events; upgrade onebox");
     }
     let open_bytes_max = entry.writer.open_bytes() + REPLAY_BYTES_MAX;
-    let mut applied = 0;
+    let (partition, mut applied) = (PartitionProgress::read(&entry.writer.state)?, 0);
     for mut part in replays {
         let Some(tenant) = existing(entry, part.tenant)? else { continue };
-        let row = TenantProgress::read(&entry.writer.state, tenant)?.unwrap_or_default();
+        let row = partition.of_tenant(&entry.writer.state, tenant)?.unwrap_or_default();
         if is_copied {
             part.resume_at(row.events);
         }
         let TenantReplay { replay, positions, .. } = part;
         let is_next = row.events == replay.from || mutant("earlier events applied twice");
-        if migration.kind != Kind::Rebuild || !row.awaits_events() || !is_next {
+        if !is_rebuild || !row.awaits_events() || !is_next {
             continue;
         }
         let count = replay.events.len();

@@ -104,7 +104,8 @@ impl Schedule {
         let pending = Migration::pending(entry.writer.active_schema()?, &entry.writer.state)?;
         let kind = pending.map(|migration| migration.kind);
         let is_rebuilding = stage == Stage::Running && kind == Some(Kind::Rebuild);
-        entry.memory.migrations.recent_events.set_active(is_rebuilding);
+        let replays = partition.running_fill().is_some_and(|fill| fill.replays);
+        entry.memory.migrations.recent_events.set_active(is_rebuilding || replays);
         entry.memory.migrations.comparison.set_active(is_rebuilding);
         entry.memory.migrations.unique_values.set_migration(pending.filter(|_| is_rebuilding));
         if stage == Stage::Idle {
@@ -206,7 +207,7 @@ fn next_action(
     tenant: TenantId,
     quantum: Quantum,
 ) -> Result<Option<Action>, Fault> {
-    let row = TenantProgress::read(&entry.writer.state, tenant)?;
+    let row = current.partition.of_tenant(&entry.writer.state, tenant)?;
     let work = step::next_work(current.kind, &current.partition, row.as_ref());
     let duplicate = entry.memory.migrations.unique_values.problem(tenant, row.as_ref());
     if (work.is_none() && duplicate.is_none()) || !is_present(&entry.writer.state, tenant)? {

@@ -61,6 +61,11 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     if memory.timelines.is_fenced(&writer.state)? {
         return Ok(());
     }
+    // A fill follows only requests, and would keep the clear values in its rows and entries.
+    if PartitionProgress::read(&writer.state)?.running_fill().is_some() {
+        memory.row_sealing = Pass { step_at: ticks + 1, ..Pass::default() };
+        return Ok(());
+    }
     let now = writer.state.applied().time;
     let Some(tenant) = next_tenant(&mut leader.entry(), &sealing, now, ticks)? else {
         return Ok(());

@@ -66,6 +66,11 @@ impl Respelling {
         Ok(Some(Respelling { fields, seals_clear_values, erased, is_used: Cell::new(false) }))
     }
 
+    /// Returns the same rules for the messages of another module with the same marks.
+    pub(crate) fn with_fields(&self, fields: &'static PersonalFields) -> Respelling {
+        Respelling { fields, ..self.clone() }
+    }
+
     /// Returns true if a result has depended on the keys, so that no follower could repeat it.
     pub(crate) fn is_used(&self) -> bool {
         self.is_used.get()

@@ -42,6 +42,10 @@ pub struct Registry {
     /// The unfinished bundle.
     #[prost(message, optional, tag = "5")]
     pub upload: Option<Upload>,
+    /// The hash of the module whose tables are being filled. Only the response to [`Verb::List`] has
+    /// it.
+    #[prost(bytes = "vec", tag = "6")]
+    pub filling: Vec<u8>,
 }
 
 /// The description of a stored module.

@@ -1,11 +1,13 @@
 //! The code of a service that a migration runs: compiled functions, or a script.
 
-use super::Migration;
+use super::fill::Fill;
+use super::{Kind, Migration};
 use crate::author::lifetime::{CompiledConversion, NewRows, Origin};
 use crate::author::personal::rows::PersonalAccess;
 use crate::author::table::Entry;
-use crate::runtime::personal::{self, PersonalFields};
+use crate::runtime::personal::{self, PersonalFields, Respelling};
 use crate::runtime::untyped;
+use crate::storage::version;
 use crate::{EventId, Fault, Keyspace, Rows, Service, TableInfo, TableScript, TenantId};
 
 /// A migration with the code that serves one tenant.
@@ -15,6 +17,8 @@ pub(super) struct MigrationCode<'s> {
     script: Option<Box<dyn TableScript>>,
     pub(super) personal: Option<&'static PersonalFields>,
     tenant: TenantId,
+    /// A fill replays events only into scratch tables, and then copies some of them.
+    pub(super) is_of_fill: bool,
 }
 
 impl<'s> MigrationCode<'s> {
@@ -26,7 +30,37 @@ impl<'s> MigrationCode<'s> {
     ) -> Result<MigrationCode<'s>, Fault> {
         let script = service.table_script(space, tenant)?;
         let personal = personal::active_fields(service, space)?;
-        Ok(MigrationCode { migration, service, script, personal, tenant })
+        Ok(MigrationCode { migration, service, script, personal, tenant, is_of_fill: false })
+    }
+
+    /// Returns the code of the module that a fill prepares, as the standby version of a rebuild.
+    pub(super) fn of_fill(
+        service: &'s dyn Service,
+        fill: &Fill,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<MigrationCode<'s>, Fault> {
+        let pushed = service.pushed().expect("no other build opens the data of a fill");
+        let next = pushed.stored_service(space, fill.module())?;
+        let (version, schema) = (version::active(space)?, next.schema());
+        Ok(MigrationCode {
+            migration: Migration { version, kind: Kind::Rebuild, schema },
+            service,
+            script: next.table_script(space, tenant)?,
+            personal: next.personal_fields(),
+            tenant,
+            is_of_fill: true,
+        })
+    }
+
+    /// Returns true if the standby version uses a scratch copy of a table.
+    pub(super) fn is_shared(&self, id: u32) -> bool {
+        self.is_of_fill || self.migration.is_shared(id)
+    }
+
+    /// Returns the rules of a request or a step, for the messages of this code.
+    pub(super) fn respelling(&self, serving: Option<&Respelling>) -> Option<Respelling> {
+        Some(serving?.with_fields(self.personal?))
     }
 
     /// Returns the check of personal values for one call of the code.

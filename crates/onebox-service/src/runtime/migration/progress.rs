@@ -6,6 +6,7 @@
 use prost::{Enumeration, Message};
 
 use super::Obstacle;
+use super::fill::Fill;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{PARTITION_MIGRATION, TENANT_MIGRATION};
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
@@ -33,7 +34,8 @@ pub struct PartitionProgress {
     /// The version that uses the new tables.
     #[prost(uint32, tag = "2")]
     pub version: u32,
-    /// True if tenants without an own choice should use the new tables.
+    /// True if tenants without an own choice should use the new tables. In a fill, true once
+    /// partitions may activate its module.
     #[prost(bool, tag = "3")]
     pub wants_new: bool,
     /// Grows with each choice for all tenants, which ends the earlier choices for single tenants.
@@ -48,6 +50,9 @@ pub struct PartitionProgress {
     /// The ids of the replaced tables. A later build may wipe them without declaring them.
     #[prost(uint32, repeated, tag = "7")]
     pub old_tables: Vec<u32>,
+    /// Present if a push has begun the migration. Needs format 6.
+    #[prost(message, optional, tag = "8")]
+    pub fill: Option<Fill>,
 }
 
 /// The phases of a tenant.
@@ -68,6 +73,8 @@ pub enum Phase {
     Restoring = 5,
     /// The old tables serve, and the new rows are being deleted.
     Discarding = 6,
+    /// The old tables serve, and a fill works through their rows.
+    Filling = 7,
 }
 
 /// The events that a rebuild has applied.
@@ -90,7 +97,7 @@ pub struct TenantProgress {
     /// A [`Phase`].
     #[prost(enumeration = "Phase", tag = "1")]
     pub phase: i32,
-    /// The key of the next row to compare or to convert.
+    /// The key of the next row to compare, to convert or to fill.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) position: Vec<u8>,
     /// The applied events, until the phase `Comparing`.
@@ -137,6 +144,26 @@ impl PartitionProgress {
         }
     }
 
+    /// Returns the fill, unless it is cancelled or finished.
+    pub fn running_fill(&self) -> Option<&Fill> {
+        self.fill.as_ref().filter(|_| self.stage() == Stage::Running)
+    }
+
+    /// Like [`TenantProgress::read`]. A tenant that is younger than a fill is ready from the start.
+    ///
+    /// # Errors
+    /// Returns a fault if the row cannot be read.
+    pub fn of_tenant(
+        &self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Option<TenantProgress>, Fault> {
+        let is_younger = self.running_fill().is_some_and(|fill| tenant.0 > fill.last_tenant);
+        let (phase, version) = (Phase::Ready as i32, self.version);
+        let ready = || TenantProgress { phase, version, ..TenantProgress::default() };
+        Ok(TenantProgress::read(space, tenant)?.or_else(|| is_younger.then(ready)))
+    }
+
     /// Returns true if a tenant should use the new tables.
     pub fn wants_new(&self, tenant: &TenantProgress) -> bool {
         let choice = if tenant.epoch == self.epoch { tenant.wants_new } else { self.wants_new };
@@ -165,7 +192,9 @@ impl TenantProgress {
     pub fn uses_new_tables(&self) -> bool {
         match self.phase() {
             Phase::Converting | Phase::Switched | Phase::Restoring => true,
-            Phase::Old | Phase::Comparing | Phase::Ready | Phase::Discarding => false,
+            Phase::Old | Phase::Comparing | Phase::Ready | Phase::Discarding | Phase::Filling => {
+                false
+            }
         }
     }
 

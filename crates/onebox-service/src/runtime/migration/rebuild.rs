@@ -30,20 +30,20 @@ use crate::{
 pub const SCRATCH_TABLES: u32 = 1 << 31;
 
 /// A keyspace in which scratch tables replace the tables that both versions use.
-pub(super) struct Scratch<S> {
+pub(super) struct Scratch<S, F> {
     space: S,
-    migration: Migration,
+    is_shared: F,
 }
 
-impl<S> Scratch<S> {
-    pub(super) fn new(space: S, migration: Migration) -> Scratch<S> {
-        Scratch { space, migration }
+impl<S, F: Fn(u32) -> bool> Scratch<S, F> {
+    pub(super) fn new(space: S, is_shared: F) -> Scratch<S, F> {
+        Scratch { space, is_shared }
     }
 
     /// Returns the stored key, or `None` for a row of the platform.
     fn stored<'k>(&self, key: &'k [u8]) -> Option<Cow<'k, [u8]>> {
         let table = keyspace::split(key).filter(|key| key.table != PLATFORM_TABLE)?.table;
-        Some(match self.migration.is_shared(table) && !mutant("rebuild writes serving tables") {
+        Some(match (self.is_shared)(table) && !mutant("rebuild writes serving tables") {
             true => Cow::Owned(in_other_copy(key)),
             false => Cow::Borrowed(key),
         })
@@ -56,7 +56,7 @@ fn in_other_copy(key: &[u8]) -> Vec<u8> {
     keyspace::join(key.tenant, key.table ^ SCRATCH_TABLES, key.index, key.fields)
 }
 
-impl<S: Deref<Target: Keyspace>> Keyspace for Scratch<S> {
+impl<S: Deref<Target: Keyspace>, F: Fn(u32) -> bool> Keyspace for Scratch<S, F> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.space.get(self.stored(key).as_deref().unwrap_or(key))
     }
@@ -91,7 +91,7 @@ impl<S: Deref<Target: Keyspace>> Keyspace for Scratch<S> {
     }
 }
 
-impl<S: DerefMut<Target: KeyspaceMut>> KeyspaceMut for Scratch<S> {
+impl<S: DerefMut<Target: KeyspaceMut>, F: Fn(u32) -> bool> KeyspaceMut for Scratch<S, F> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         self.stored(key).map_or(Ok(()), |key| self.space.put(&key, value))
     }
@@ -111,12 +111,13 @@ pub(super) fn apply<'e>(
     respelling: Option<Rc<Respelling>>,
 ) -> Result<(), (EventId, Failure)> {
     let migration = code.migration;
-    let mut space = Scratch::new(space, migration);
+    let mut space = Scratch::new(space, |id| code.is_shared(id));
     let is_own = |id| migration.schema.events.iter().any(|event| event.id == id);
     for (time, id, bytes) in events.filter(|(_, id, _)| is_own(*id)) {
         let mut access = Access::new(&unlimited(tenant, time), Some(version));
         let guard = code.guard().map(|it| PersonalAccess { respelling: respelling.clone(), ..it });
         access.personal = guard.inspect(|guard| guard.accept_event(id, bytes));
+        access.keeps_duplicates = code.is_of_fill;
         let mut ids = Ids::default();
         let rows = &mut Rows::new(&mut space, &access, &mut ids);
         guarded(|| code.apply(id, bytes, rows).map_err(Failure::Bug))
@@ -152,7 +153,8 @@ pub(super) fn compare(
             continue;
         }
         let mut serving = Page::read(space, from, &to, quantum)?;
-        let mut scratch = Page::read(&Scratch::new(space, migration), from, &to, quantum)?;
+        let copies = Scratch::new(space, |id| migration.is_shared(id));
+        let mut scratch = Page::read(&copies, from, &to, quantum)?;
         if let Some(fields) = fields.filter(|it| it.has(table.row)) {
             // The sizes of the rows differ, so the pages can end at different keys.
             let end = serving.next.iter().chain(&scratch.next).min().cloned();

@@ -73,7 +73,8 @@ impl<'s> Shape<'s> {
             | Phase::Converting
             | Phase::Switched
             | Phase::Restoring
-            | Phase::Discarding => return None,
+            | Phase::Discarding
+            | Phase::Filling => return None,
         };
         Some(version)
     }
@@ -86,7 +87,9 @@ impl<'s> Shape<'s> {
         read: impl FnOnce(&dyn Keyspace) -> T,
     ) -> T {
         match self.code.migration.kind {
-            Kind::Rebuild if self.is_standby => read(&Scratch::new(space, self.code.migration)),
+            Kind::Rebuild if self.is_standby => {
+                read(&Scratch::new(space, |id| self.code.is_shared(id)))
+            }
             Kind::Rebuild => read(space),
             Kind::Conversion => {
                 read(&Converting::new(space, &self.code, self.tenant, &self.progress, budget))
@@ -104,7 +107,9 @@ impl<'s> Shape<'s> {
         let Shape { ref code, tenant, ref progress, .. } = *self;
         let migration = code.migration;
         match migration.kind {
-            Kind::Rebuild if self.is_standby => write(&mut Scratch::new(space, migration)),
+            Kind::Rebuild if self.is_standby => {
+                write(&mut Scratch::new(space, |id| code.is_shared(id)))
+            }
             Kind::Rebuild => write(space),
             Kind::Conversion => write(&mut Converting::new(space, code, tenant, progress, budget)),
         }

@@ -12,6 +12,7 @@ use prost::{Message, Oneof};
 
 use super::code::MigrationCode;
 use super::conversion::Converting;
+use super::fill::{self, Fill};
 use super::progress::{EventPosition, PartitionProgress, Phase, Stage, TenantProgress};
 use super::rebuild::{self, Comparison, SCRATCH_TABLES};
 use super::{Kind, Migration, Obstacle};
@@ -110,6 +111,8 @@ pub enum Work {
     Compare,
     /// Converts old rows.
     Convert,
+    /// Fills new tables, fields and indexes from the rows.
+    Fill,
     /// Restores outdated old rows.
     Restore,
     /// Deletes new rows.
@@ -129,6 +132,9 @@ pub fn next_work(
         Stage::Idle => return None,
         Stage::Finished => return row.map(|_| Work::Wipe),
         Stage::Cancelling if row.is_none() => return None,
+        Stage::Running | Stage::Cancelling if partition.fill.is_some() => {
+            return next_work_of_fill(partition.running_fill(), &row.cloned().unwrap_or_default());
+        }
         Stage::Cancelling => (kind?, true),
         Stage::Running => (kind?, false),
     };
@@ -147,7 +153,20 @@ pub fn next_work(
         (Phase::Switched, false) if kind == Kind::Rebuild => Some(Work::Enter(Phase::Ready)),
         (Phase::Converting | Phase::Switched, false) => Some(Work::Enter(Phase::Restoring)),
         (Phase::Restoring, false) => unless_failed(Work::Restore),
-        (Phase::Old | Phase::Ready, false) | (Phase::Switched, true) => None,
+        (Phase::Old | Phase::Ready, false) | (Phase::Switched, true) | (Phase::Filling, _) => None,
+    }
+}
+
+/// `running` is `None` if the fill is being cancelled.
+fn next_work_of_fill(running: Option<&Fill>, tenant: &TenantProgress) -> Option<Work> {
+    match (tenant.phase(), running) {
+        (Phase::Discarding, _) => Some(Work::Discard),
+        (_, None) => Some(Work::Enter(Phase::Discarding)),
+        _ if tenant.problem.is_some() => None,
+        (Phase::Old, Some(fill)) if !fill.replays => Some(Work::Enter(Phase::Filling)),
+        (Phase::Old, Some(_)) => Some(Work::AwaitEvents),
+        (Phase::Filling, Some(_)) => Some(Work::Fill),
+        (_, Some(_)) => None,
     }
 }
 
@@ -200,7 +219,7 @@ fn execute_with(
     }
     guarded(|| {
         let mut step = TenantStep::begin(service, space, tenant).map_err(Failure::Fault)?;
-        step.respelling = respelling.map(Rc::new);
+        step.respelling = respelling;
         let phase = step.progress.phase();
         let rows = step.execute(action)?;
         // The migration may have written outdated values behind the position of the sealing.
@@ -245,7 +264,7 @@ struct TenantStep<'s> {
     progress: TenantProgress,
     /// The tenant has no rows of the migration anymore.
     has_ended: bool,
-    respelling: Option<Rc<Respelling>>,
+    respelling: Option<Respelling>,
 }
 
 impl<'s> TenantStep<'s> {
@@ -284,7 +303,7 @@ impl<'s> TenantStep<'s> {
     fn execute(&mut self, action: &Action) -> Result<usize, Failure> {
         match action {
             Action::Partition(_) | Action::Copy(_) => unreachable!("the step needs no progress"),
-            Action::Advance(quantum) => return self.advance(*quantum).map_err(Failure::Fault),
+            Action::Advance(quantum) => return self.advance(*quantum),
             Action::Replay(replay) => return self.replay(replay),
             Action::Fail(problem) => self.progress.problem = Some(Obstacle::step_failed(problem)),
             Action::Choose(wants_new) => {
@@ -300,26 +319,31 @@ impl<'s> TenantStep<'s> {
     }
 
     fn replay(&mut self, replay: &Replay) -> Result<usize, Failure> {
-        let migration = self.migration();
         let code = self.code()?;
-        let sealed = self.sealed_events(&code, &replay.events)?;
+        let (migration, respelling) = (code.migration, code.respelling(self.respelling.as_ref()));
+        let sealed = self.sealed_events(&code, respelling.as_ref(), &replay.events)?;
         let events = replay.events.iter().zip(&sealed);
         let events = events.map(|(it, data)| (Time(it.time), EventId(it.id), &data[..]));
         let standby = (self.tenant, migration.version);
-        match rebuild::apply(&code, self.space, standby, events, self.respelling.clone()) {
+        match rebuild::apply(&code, self.space, standby, events, respelling.map(Rc::new)) {
             Ok(()) => {}
             Err((id, Failure::Bug(message) | Failure::Refused(Refusal { message, .. }))) => {
                 let name = migration.schema.event_name(id);
                 let (version, after) = (migration.version, replay.from.last_event);
+                let code = match self.partition.fill {
+                    Some(_) => "the new apply".to_owned(),
+                    None => format!("version {version} of apply"),
+                };
                 return Err(Failure::Bug(format!(
-                    "version {version} of apply fails on {name} after event {after}: {message}"
+                    "{code} fails on {name} after event {after}: {message}"
                 )));
             }
             Err((_, failure)) => return Err(failure),
         }
         self.progress.events = replay.to;
         if replay.is_last {
-            self.progress.enter(Phase::Comparing);
+            let is_fill = self.partition.fill.is_some();
+            self.progress.enter(if is_fill { Phase::Filling } else { Phase::Comparing });
         }
         Ok(replay.events.len())
     }
@@ -327,9 +351,10 @@ impl<'s> TenantStep<'s> {
     fn sealed_events<'e>(
         &self,
         code: &MigrationCode<'_>,
+        respelling: Option<&Respelling>,
         events: &'e [PastEvent],
     ) -> Result<Vec<Cow<'e, [u8]>>, Fault> {
-        let Some((fields, respelling)) = code.personal.zip(self.respelling.as_ref()) else {
+        let Some((fields, respelling)) = code.personal.zip(respelling) else {
             return Ok(events.iter().map(|it| Cow::Borrowed(&it.data[..])).collect());
         };
         let space: &dyn Keyspace = &*self.space;
@@ -341,24 +366,29 @@ impl<'s> TenantStep<'s> {
         events.iter().map(seal).collect()
     }
 
-    fn advance(&mut self, quantum: Quantum) -> Result<usize, Fault> {
+    fn advance(&mut self, quantum: Quantum) -> Result<usize, Failure> {
         let kind = self.migration.map(|migration| migration.kind);
-        match next_work(kind, &self.partition, Some(&self.progress)) {
-            None | Some(Work::AwaitEvents) => Ok(0),
+        Ok(match next_work(kind, &self.partition, Some(&self.progress)) {
+            None | Some(Work::AwaitEvents) => 0,
             Some(Work::Enter(phase)) => {
                 self.progress.enter(phase);
-                Ok(0)
+                0
             }
-            Some(Work::Compare) => self.compare(quantum),
-            Some(Work::Convert) => self.convert(quantum),
-            Some(Work::Restore) => self.restore(quantum),
-            Some(Work::Discard) => self.discard(quantum),
+            Some(Work::Compare) => self.compare(quantum)?,
+            Some(Work::Convert) => self.convert(quantum)?,
+            Some(Work::Fill) => {
+                let (fill, code) = (self.partition.running_fill(), self.code()?);
+                let work = (fill.expect("only a fill has this work"), &code, self.tenant);
+                fill::fill_next(work, self.space, &mut self.progress, quantum)?
+            }
+            Some(Work::Restore) => self.restore(quantum)?,
+            Some(Work::Discard) => self.discard(quantum)?,
             Some(Work::Wipe) => {
                 let rows = self.delete(self.partition.old_tables.clone(), quantum)?;
                 self.has_ended = rows == 0;
-                Ok(rows)
+                rows
             }
-        }
+        })
     }
 
     fn compare(&mut self, quantum: Quantum) -> Result<usize, Fault> {
@@ -383,7 +413,10 @@ impl<'s> TenantStep<'s> {
     }
 
     fn code(&self) -> Result<MigrationCode<'s>, Fault> {
-        MigrationCode::of(self.service, self.migration(), &*self.space, self.tenant)
+        match &self.partition.fill {
+            Some(fill) => MigrationCode::of_fill(self.service, fill, &*self.space, self.tenant),
+            None => MigrationCode::of(self.service, self.migration(), &*self.space, self.tenant),
+        }
     }
 
     fn converting<'c>(
@@ -416,7 +449,14 @@ impl<'s> TenantStep<'s> {
     }
 
     fn discard(&mut self, quantum: Quantum) -> Result<usize, Fault> {
-        let rows = self.delete(self.migration().new_tables().map(|it| it.id).collect(), quantum)?;
+        let rows = match &self.partition.fill {
+            Some(it) => {
+                fill::discard_next((it, self.tenant), self.space, &mut self.progress, quantum)?
+            }
+            None => {
+                self.delete(self.migration().new_tables().map(|it| it.id).collect(), quantum)?
+            }
+        };
         if rows == 0 {
             let TenantProgress { wants_new, epoch, .. } = self.progress;
             self.progress = TenantProgress { wants_new, epoch, ..TenantProgress::default() };

@@ -37,7 +37,7 @@ pub fn searchable_indexes(
     let Some(migration) = Migration::pending(schema, space)? else { return Ok(indexes) };
     match TenantProgress::read(space, tenant)?.unwrap_or_default().phase() {
         Phase::Comparing | Phase::Ready | Phase::Switched => {}
-        Phase::Old | Phase::Converting | Phase::Restoring | Phase::Discarding => {
+        Phase::Old | Phase::Converting | Phase::Restoring | Phase::Discarding | Phase::Filling => {
             indexes.retain(|index| !migration.fills(*index));
         }
     }

@@ -24,6 +24,10 @@ pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
         if awaits_wipe(table) || (table >= SCRATCH_TABLES && migration.stage() != Stage::Idle) {
             return ControlFlow::Continue(());
         }
+        let fill = migration.fill.as_ref().filter(|_| migration.stage() != Stage::Finished);
+        if fill.is_some_and(|fill| fill.owns(table, index)) {
+            return ControlFlow::Continue(());
+        }
         let known = schema.tables.iter().find(|it| it.id == table);
         if table == PLATFORM_TABLE || known.is_some_and(|it| index as usize <= it.indexes.len()) {
             return ControlFlow::Continue(());

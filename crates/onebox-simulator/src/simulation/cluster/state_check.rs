@@ -45,6 +45,7 @@ impl Simulation {
                 tenant,
                 schema,
                 keys: &checker.keys,
+                service: &*self.service,
                 is_pushed: self.service.pushed().is_some(),
                 repairs_have_events: repairs::have_events(&self.options, self.service.schema()),
                 query_budget: self.plan.limits.query_budget,

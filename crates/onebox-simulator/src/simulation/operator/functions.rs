@@ -2,6 +2,7 @@
 //! back random ones. Some commands arrive late, or twice.
 
 use onebox_replica::PartitionCommand;
+use onebox_replica::capabilities::migrations::{self, MigrationCommand};
 use onebox_service::attempt::Reply;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{FunctionCommand, Module, Registry, Verb};
@@ -53,6 +54,12 @@ impl Simulation {
             return;
         }
         for command in self.next_function_commands(&registry) {
+            if command.module.service.as_ref().is_some_and(|change| change.needs_fill) {
+                let (module, start) = (command.module.hash.clone(), migrations::Verb::Start.into());
+                let rows_per_second = self.random.choose(&[50, 500, 20_000]);
+                let start = MigrationCommand { module, rows_per_second, ..start };
+                self.at(self.now, Event::Migrate(leader, Box::new(start)));
+            }
             // Schedules the command, because the replica is still in the turn of this reply.
             self.at(self.now, Event::Function(leader, Box::new(command.clone())));
             if self.random.one_in(4) {
@@ -66,6 +73,8 @@ impl Simulation {
         let (schema, modules) = (self.service.schema(), self.tenants.all[0].workload.modules());
         if let Some(loader) = self.service.pushed() {
             let code = (!self.random.one_in(3)).then(|| self.random.choose(&modules));
+            let filling = modules.iter().find(|code| ModuleId::of(code).0[..] == registry.filling);
+            let code = filling.copied().filter(|_| !self.random.one_in(4)).or(code);
             let parts = self.random.between(1, 3) as usize;
             return push_commands(loader, registry, &modules, code, parts);
         }

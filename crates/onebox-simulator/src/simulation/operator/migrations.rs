@@ -7,6 +7,7 @@ use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Verb};
 use onebox_replica::entry::KIND_DATA;
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
+use onebox_service::migration::fill::Fill;
 use onebox_service::migration::progress::{PartitionProgress, Phase as TenantPhase, Stage};
 use onebox_service::migration::{Kind, Migration};
 use prost::Message;
@@ -51,7 +52,6 @@ impl Simulation {
     pub(crate) fn migration_reported(&mut self, leader: ReplicaId, reply: &Reply) {
         let Reply::Done { response, .. } = reply else { return };
         let listing = Listing::decode(&response[..]).expect("the response is valid");
-        let migration = self.migration().expect("the service has a migration");
         let mut count = |what| *self.migration_counts.entry(what).or_default() += 1;
         count(format!("partition {:?}", listing.partition.stage()));
         let tenants = || listing.tenants.iter().filter_map(|it| it.progress.as_ref());
@@ -61,16 +61,24 @@ impl Simulation {
                 .filter(|it| it.no_way_back.is_some())
                 .for_each(|_| count("no way back".into()));
         }
-        if let Some(problem) = tenants().find_map(|tenant| tenant.problem.as_ref()) {
-            return self.violated(INVARIANT, problem.describe(self.service.schema()));
-        }
         let mut commands = Vec::new();
         self.listed.resize(self.partitions.len(), Vec::new());
         self.listed[leader.partition].clone_from(&listing.tenants);
-        if listing.partition.stage() == Stage::Running && migration.kind == Kind::Rebuild {
-            commands = self.replay_commands(leader.partition);
+        if let Some(fill) = listing.partition.running_fill() {
+            if fill.replays {
+                commands = self.replay_commands(leader.partition);
+            }
+            commands.extend(self.next_fill_command(&listing, fill));
+        } else if let Some(problem) = tenants().find_map(|tenant| tenant.problem.as_ref())
+            && listing.partition.fill.is_none()
+        {
+            return self.violated(INVARIANT, problem.describe(self.service.schema()));
+        } else if let Some(migration) = self.migration() {
+            if listing.partition.stage() == Stage::Running && migration.kind == Kind::Rebuild {
+                commands = self.replay_commands(leader.partition);
+            }
+            commands.extend(self.next_migration_command(&listing, migration));
         }
-        commands.extend(self.next_migration_command(&listing, migration));
         // The turn that has sent the reply is still being performed.
         for command in commands {
             self.at(self.now, Event::Migrate(leader, Box::new(command)));
@@ -90,6 +98,22 @@ impl Simulation {
             }
         }
         self.admin_command(leader, PartitionCommand::Migrate(command));
+    }
+
+    /// The operator of functions activates the module. It acts only during the faults.
+    fn next_fill_command(&mut self, listing: &Listing, fill: &Fill) -> Option<MigrationCommand> {
+        let mut tenants = listing.tenants.iter().filter_map(|tenant| tenant.progress.as_ref());
+        let has_failed = tenants.any(|it| it.problem.is_some());
+        if has_failed {
+            *self.migration_counts.entry("failed fill".into()).or_default() += 1;
+        }
+        let verb = match self.random.below(32) {
+            _ if has_failed || self.phase != Phase::Faults => Verb::Cancel,
+            0 => Verb::Cancel,
+            1..16 => Verb::Switch,
+            _ => return None,
+        };
+        Some(MigrationCommand { module: fill.module.clone(), ..verb.into() })
     }
 
     fn next_migration_command(

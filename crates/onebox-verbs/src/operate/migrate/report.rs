@@ -35,6 +35,7 @@ fn describe(phase: Phase) -> &'static str {
         Phase::Switched => "new tables",
         Phase::Restoring => "new tables, restoring old rows",
         Phase::Discarding => "old tables, deleting new rows",
+        Phase::Filling => "old tables, filling",
     }
 }
 
@@ -60,7 +61,8 @@ fn work(listings: &[Listing]) -> Option<Step> {
     if converted > 0 {
         // The number of old rows is unknown, so the share counts tenants.
         let phases = Vec::from_iter(migrating_tenants(listings).map(|(_, _, it)| it.phase()));
-        let is_working = |it: &&Phase| matches!(it, Phase::Converting | Phase::Restoring);
+        let is_working =
+            |it: &&Phase| matches!(it, Phase::Converting | Phase::Restoring | Phase::Filling);
         let (all, working) = (phases.len() as u64, phases.iter().filter(is_working).count() as u64);
         return Some(Step::of(
             all - working,
@@ -111,6 +113,7 @@ pub(super) fn to_json(schema: &'static Schema, listings: &[Listing]) -> Value {
                 Phase::Switched => "switched",
                 Phase::Restoring => "restoring",
                 Phase::Discarding => "discarding",
+                Phase::Filling => "filling",
             },
             "convertedRows": progress.converted,
             "replayedEvents": progress.events.last_event + progress.events.compacted,
@@ -139,6 +142,9 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
                 format!("the migration runs at up to {rate} rows per second")
             }
             Stage::Cancelling => "the migration is being cancelled".to_owned(),
+            Stage::Finished if partition.fill.is_some() => {
+                "unused rows are being deleted".to_owned()
+            }
             Stage::Finished => format!(
                 "the old rows are sealed, and wiped from {}",
                 Timestamp::from(Time(partition.wipe_at))

@@ -1,0 +1,164 @@
+//! Starts, cancels and ends the [fill](onebox_service::migration::fill) that precedes a push.
+//!
+//! Invariant: a module that needs a fill is activated only with that fill complete, in the entry that
+//! ends it. Until then, the schema of the running module stays.
+
+use onebox_service::function::ModuleId;
+use onebox_service::function::registry::{self, Module, Registry};
+use onebox_service::migration::fill::Fill;
+use onebox_service::migration::progress::{PartitionProgress, Phase, Stage};
+use onebox_service::migration::step::Action;
+use onebox_service::mutant::mutant;
+use onebox_service::{Code, Failure, Fault, Format, Keyspace, TenantId, version};
+
+use super::commands::check_is_stable;
+use super::pushes::has_events;
+use super::steps::take_migration_step;
+use super::{MigrationCommand, Verb};
+use crate::capabilities::seam::{CommandError, EntryContext, refuse};
+use crate::is_removed;
+use crate::limits::MIGRATION_ROWS_PER_SECOND_DEFAULT;
+use crate::tenants::directory;
+
+/// Executes `Start`, `Switch` or `Cancel` for a module. `Switch` promises that the activation finds
+/// the fill complete.
+pub(super) fn execute(
+    entry: &mut EntryContext<'_>,
+    command: &MigrationCommand,
+    module: ModuleId,
+) -> Result<(), CommandError> {
+    let verb = command.verb();
+    let row = PartitionProgress::read(&entry.writer.state)?;
+    let is_running = row.running_fill().is_some_and(|fill| fill.module() == module);
+    let new = match (verb, is_running) {
+        (Verb::Start, true) | (Verb::Cancel, false) => return Ok(()),
+        (Verb::Cancel, true) => {
+            PartitionProgress { stage: Stage::Cancelling as i32, wants_new: false, ..row }
+        }
+        (Verb::Switch, true) => {
+            check_ready(&entry.writer.state, &row)?;
+            PartitionProgress { wants_new: true, ..row }
+        }
+        (Verb::Start | Verb::Switch, false) => match needed_fill(entry, module)? {
+            None => return Ok(()),
+            Some(fill) if verb == Verb::Start => begin(entry, &row, fill, command.rows_per_second)?,
+            Some(_) => return refused("another command has cancelled the fill; push again"),
+        },
+        (Verb::List | Verb::Back | Verb::Finish | Verb::Replay, _) => {
+            return refuse(Code::InvalidArgument, "a fill has no such command");
+        }
+    };
+    take_migration_step(entry, TenantId::PLATFORM, Action::Partition(new))?;
+    Ok(())
+}
+
+/// Checks a change of the registry. Returns the row that ends the fill with that change.
+pub(crate) fn admit(
+    entry: &mut EntryContext<'_>,
+    [before, after]: [&Registry; 2],
+    is_activation: bool,
+) -> Result<Option<PartitionProgress>, CommandError> {
+    let row = PartitionProgress::read(&entry.writer.state)?;
+    let [old, new] = [before, after].map(|it| it.serving_module().map(Module::id));
+    let next = new.filter(|_| old != new);
+    if let Some(fill) = row.running_fill() {
+        let module = fill.module();
+        if next == Some(module) && (row.wants_new || mutant("push before its fill")) {
+            let (stage, old_tables) = (Stage::Finished as i32, fill.dropped.clone());
+            return Ok(Some(PartitionProgress { stage, old_tables, wants_new: false, ..row }));
+        }
+        let is_kept = next.is_none() && after.modules.iter().any(|it| it.id() == module);
+        return if is_kept { Ok(None) } else { refused(busy(module)) };
+    }
+    let (Some(pushed), Some(next)) = (entry.writer.service.pushed(), next) else { return Ok(None) };
+    // The rows may still have fields and entries whose numbers another schema would use.
+    if row.fill.is_some() && row.stage() == Stage::Cancelling {
+        let code = registry::code(&entry.writer.state, next)?;
+        let schema = pushed.service_of(&code).or_else(refused)?.schema();
+        if !std::ptr::eq(schema, entry.writer.active_schema()?) {
+            return refused("the rows of a cancelled push are being deleted; retry later");
+        }
+    }
+    if is_activation && needed_fill(entry, next)?.is_some() && has_events(entry)? {
+        return refused(format!(
+            "version {next} changes tables that are not filled yet; run `onebox push` with the \
+             command of this release"
+        ));
+    }
+    Ok(None)
+}
+
+/// Logs the result of [`admit`], after the activation.
+pub(crate) fn finish(entry: &mut EntryContext<'_>, row: PartitionProgress) -> Result<(), Fault> {
+    entry.memory.migrations.schedule.restart();
+    take_migration_step(entry, TenantId::PLATFORM, Action::Partition(row)).map(drop)
+}
+
+/// Returns the advice for a command that must wait for the fill of a module.
+pub(super) fn busy(module: ModuleId) -> String {
+    format!(
+        "the tables of version {module} are being filled; repeat its push, or cancel it with \
+         `onebox rollback`"
+    )
+}
+
+fn needed_fill(entry: &EntryContext<'_>, module: ModuleId) -> Result<Option<Fill>, CommandError> {
+    let state = &entry.writer.state;
+    let Some(pushed) = entry.writer.service.pushed() else {
+        return refused("the leader runs a Rust build, which takes no pushes");
+    };
+    let code = registry::code(state, module)?;
+    if code.is_empty() {
+        return refuse(Code::NotFound, format!("version {module} is not stored; push it again"));
+    }
+    match pushed.fill(state, &code) {
+        Ok(fill) => Ok(fill),
+        Err(Failure::Fault(fault)) => Err(fault.into()),
+        Err(Failure::Refused(refusal)) => Err(CommandError::Refused(refusal)),
+        Err(Failure::Bug(why)) => refused(why),
+    }
+}
+
+fn begin(
+    entry: &EntryContext<'_>,
+    row: &PartitionProgress,
+    fill: Fill,
+    rate: u32,
+) -> Result<PartitionProgress, CommandError> {
+    let state = &entry.writer.state;
+    entry.writer.active_format()?.require(Format::V6, "a change of tables").or_else(refused)?;
+    match (row.stage(), &row.fill) {
+        (Stage::Idle, _) => check_is_stable(entry)?,
+        (Stage::Running, Some(other)) => return refused(busy(other.module())),
+        (_, Some(_)) => return refused("the rows of the last push are being deleted; retry later"),
+        (_, None) => {
+            return refused("a migration has not ended; `migrate finish --wipe-after 1s` ends it");
+        }
+    }
+    let last_tenant = directory::last_tenant(state)?.0;
+    let key_bytes_max = entry.writer.limits.budget.key_bytes_max;
+    Ok(PartitionProgress {
+        stage: Stage::Running as i32,
+        version: version::active(state)?,
+        rows_per_second: if rate > 0 { rate } else { MIGRATION_ROWS_PER_SECOND_DEFAULT },
+        fill: Some(Fill { last_tenant, key_bytes_max, ..fill }),
+        ..PartitionProgress::default()
+    })
+}
+
+fn check_ready(space: &dyn Keyspace, row: &PartitionProgress) -> Result<(), CommandError> {
+    for tenant in directory::ids(space)?.after(TenantId::PLATFORM) {
+        let progress = row.of_tenant(space, tenant)?;
+        let is_ready =
+            progress.is_some_and(|it| it.phase() == Phase::Ready && it.problem.is_none());
+        if !is_ready && !is_removed(space, tenant)? {
+            let name = directory::tenant_name(space, tenant)?;
+            return refused(format!("the tables of tenant {name:?} are not filled"));
+        }
+    }
+    Ok(())
+}
+
+fn refused<T>(message: impl Into<String>) -> Result<T, CommandError> {
+    refuse(Code::FailedPrecondition, message)
+}

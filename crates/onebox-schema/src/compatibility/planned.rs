@@ -1,0 +1,93 @@
+//! The changes of tables that a push works out by itself, from the running schema and the new one.
+
+use super::Comparison;
+use crate::declaration::Declaration;
+use crate::load::Deployment;
+use crate::lock::{LockFile, LockedTable};
+use crate::model::{Edition, Model};
+use crate::{SchemaError, options};
+
+/// The way in which the tables of a schema change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rules {
+    /// The schema declares each change with a version of `apply`.
+    Versioned,
+    /// The schema describes only the present tables.
+    Planned,
+}
+
+impl Rules {
+    pub(crate) fn of(lock: &LockFile, model: &Model, deployment: Deployment) -> Rules {
+        let is_pushed = deployment == Deployment::Push;
+        match is_pushed && model.edition >= Edition::E2027 && lock.release.is_none() {
+            true => Rules::Planned,
+            false => Rules::Versioned,
+        }
+    }
+}
+
+/// Returns true if the new type has all values of the old one, in the same encoding.
+pub(super) fn is_wider(old: &str, new: &str) -> bool {
+    matches!((old, new), ("uint32", "uint64" | "int64") | ("int32", "int64") | ("sint32", "sint64"))
+}
+
+impl Comparison<'_> {
+    /// Checks a table that the push copies to another id, fills again, or drops.
+    pub(super) fn check_planned_removal(
+        &mut self,
+        id: u32,
+        old: &LockedTable,
+    ) -> Result<(), SchemaError> {
+        let (was, now) = (self.old, self.new);
+        if !now.removed_tables.contains(&id) {
+            return Err(self.model.service.parent_file().error(format!(
+                "table `{}` has changed since this project has branched off, or is new; merge the \
+                 deployed commit",
+                old.name
+            )));
+        }
+        let added = || now.tables.iter().filter(|(id, _)| !was.tables.contains_key(id));
+        if let Some((_, copy)) = added().find(|(_, it)| it.declared_id == old.declared_id) {
+            return self.check_message(&old.row, &copy.row);
+        }
+        let is_same = |it: &LockedTable| it.row == old.row || it.name == old.name;
+        match added().find(|(_, it)| is_same(it) && !it.is_from_events()) {
+            None => Ok(()),
+            Some((_, table)) => Err(self.message(&table.row).option_error(
+                options::TABLE,
+                format!(
+                    "table `{}` changed its id from {} to {}, and would be empty; restore the id, \
+                     or add `from_events: true` to fill the table again",
+                    old.name, old.declared_id, table.declared_id
+                ),
+            )),
+        }
+    }
+
+    /// Rejects a new `from_events` or `backfill` that no push would carry out.
+    pub(super) fn check_first_values(&self, id: u32, new: &LockedTable) -> Result<(), SchemaError> {
+        let is_first_build = self.old.methods.is_empty() && self.old.tables.is_empty();
+        if self.rules == Rules::Planned || is_first_build {
+            return Ok(());
+        }
+        let reason = "only a push of an unreleased TypeScript project carries it out";
+        let (old, row) = (self.old.tables.get(&id), self.message(&new.row));
+        if new.is_from_events() && !old.is_some_and(|old| old.is_from_events()) {
+            let message = format!(
+                "table `{}` has the new option `from_events`, but {reason}; use \
+                 `rebuilt_in_version` (see docs/reference/migrations.md#rebuild-a-table)",
+                new.name
+            );
+            return Err(row.option_error(options::TABLE, message));
+        }
+        let Some(was) = old.and_then(|old| self.old.messages.get(&old.row)) else { return Ok(()) };
+        let mut added = row.fields().filter(|it| !was.fields.contains_key(&it.number()));
+        added.find(|it| options::field(it).backfill.is_some()).map_or(Ok(()), |field| {
+            Err(field.error(format!(
+                "the new field `{}` has the option `backfill`, but {reason}; convert the table \
+                 (see docs/reference/migrations.md#convert-a-table)",
+                field.name()
+            )))
+        })
+    }
+}

@@ -1,0 +1,129 @@
+//! Selects the id under which each table is stored.
+//!
+//! A push copies a table whose key has changed, while the old one serves. The copy needs an id of its
+//! own. The lock assigns that id, so that the schema keeps the declared one, and equal files still
+//! give equal bundles.
+//!
+//! Invariant: no lock assigns an id that one of its predecessors has used.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Lock, LockFile, LockedTable};
+use crate::compatibility::Rules;
+use crate::declaration::Declaration;
+use crate::model::Model;
+use crate::{SchemaError, options};
+
+/// Keys are shortest with ids up to this one. Authors begin with 1.
+const SHORT_ID_MAX: u32 = 255;
+
+/// The facts about a table that today's schema does not show.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TablePast {
+    /// The id that the table had when it got `from_events`. Another one demands a replay.
+    pub replayed_as: Option<u32>,
+    /// The numbers of the fields whose stored values can come from a `backfill`.
+    pub backfilled: BTreeSet<u32>,
+    /// The numbers and the earlier public names of renamed fields. The table has the number 0.
+    pub former_names: BTreeSet<(u32, String)>,
+}
+
+/// Returns the id for each declared one. The tables of `model` must still have their declared ids.
+pub(crate) fn select(
+    old: &LockFile,
+    model: &Model,
+    rules: Rules,
+) -> Result<BTreeMap<u32, u32>, SchemaError> {
+    let (was, now) = (&old.built, Lock::from_model(model));
+    let known = || was.tables.iter().chain(&old.protected().tables);
+    let mut used = BTreeSet::from_iter(known().map(|(id, _)| *id));
+    used.extend(now.tables.keys().chain(&was.removed_tables));
+    let mut unused =
+        (1..=SHORT_ID_MAX).rev().chain(SHORT_ID_MAX + 1..).filter(|id| !used.contains(id));
+    let mut next_id = || unused.next().expect("a lock has few tables");
+    let (is_planned, mut ids) = (rules == Rules::Planned, BTreeMap::new());
+    for table in &model.tables {
+        let new = (&now, &now.tables[&table.id]);
+        let id = match known().find(|(_, old)| old.declared_id == table.id) {
+            Some((_, old)) if is_planned && needs_other_id((was, old), new) => next_id(),
+            // A cluster that still has the removed table copies its rows.
+            None if is_planned && new.1.is_plain() && was.removed_tables.contains(&table.id) => {
+                next_id()
+            }
+            Some((id, _)) => *id,
+            None if known().any(|(id, _)| *id == table.id) => {
+                let message = format!(
+                    "table `{}` has the id {}, under which schema.lock stores another table; choose \
+                     another id",
+                    table.name, table.id
+                );
+                return Err(table.row.option_error(options::TABLE, message));
+            }
+            None => table.id,
+        };
+        ids.insert(table.id, id);
+    }
+    Ok(ids)
+}
+
+/// Gives each table the id from [`select`].
+pub(crate) fn assign(model: &mut Model, ids: &BTreeMap<u32, u32>) {
+    model.tables.iter_mut().for_each(|table| table.id = ids[&table.declared_id]);
+    model.tables.sort_by_key(|table| table.id);
+}
+
+/// Returns true if the stored rows and entries cannot serve the new table.
+fn needs_other_id((was, old): (&Lock, &LockedTable), (now, new): (&Lock, &LockedTable)) -> bool {
+    let (old_keys, new_keys) = (old.keys(was), new.keys(now));
+    old.is_plain()
+        && new.is_plain()
+        && (!new_keys.starts_with(&old_keys) || (new.is_from_events() && !old.is_from_events()))
+}
+
+/// Continues the past of each table. With the former names, the cluster can tell a rename from the
+/// declaration of another branch.
+pub(crate) fn keep_past(was: &Lock, now: &mut Lock, rules: Rules) {
+    for table in now.tables.values_mut() {
+        let Some(old) = was.tables.values().find(|it| it.declared_id == table.declared_id) else {
+            continue;
+        };
+        let past = &mut table.past;
+        past.replayed_as = past.replayed_as.map(|id| old.past.replayed_as.unwrap_or(id));
+        past.backfilled.extend(&old.past.backfilled);
+        past.former_names.clone_from(&old.past.former_names);
+        let rows = was.messages.get(&old.row).zip(now.messages.get(&table.row));
+        let Some((old_row, row)) = rows.filter(|_| rules == Rules::Planned) else { continue };
+        past.former_names.extend((old.name != table.name).then(|| (0, old.name.clone())));
+        for (number, field) in &old_row.fields {
+            if row.fields.get(number).is_some_and(|it| it.name != field.name) {
+                past.former_names.insert((*number, field.name.clone()));
+            }
+        }
+    }
+}
+
+/// The uniqueness, the `since_version`, and the number and the label of each field.
+type KeyForm<'l> = (bool, u32, Vec<Option<(u32, &'l str)>>);
+
+impl LockedTable {
+    /// Returns true unless the table is a canvas, or belongs to a migration between versions.
+    pub(crate) fn is_plain(&self) -> bool {
+        !self.is_canvas && self.filled_in.is_none() && self.replaced_in.is_none()
+    }
+
+    pub(crate) fn is_from_events(&self) -> bool {
+        self.past.replayed_as.is_some()
+    }
+
+    /// Describes the primary key, and then each index.
+    fn keys<'l>(&self, lock: &'l Lock) -> Vec<KeyForm<'l>> {
+        let field = |name: &String| {
+            let mut fields = lock.messages.get(&self.row)?.fields.iter();
+            fields.find(|(_, it)| it.name == *name).map(|(number, it)| (*number, &it.label[..]))
+        };
+        let fields = |names: &[String]| Vec::from_iter(names.iter().map(field));
+        let indexes =
+            self.indexes.iter().map(|it| (it.unique, it.since_version, fields(&it.fields)));
+        [(true, 1, fields(&self.key))].into_iter().chain(indexes).collect()
+    }
+}

@@ -1,0 +1,127 @@
+//! The changes of tables in an unreleased TypeScript project, and the ids that its lock assigns.
+
+use super::compile_text;
+use crate::SchemaErrors;
+use crate::load::Checked;
+
+const SERVICE: &str = "service Shop { option (onebox.service) = { edition: 2027 }; rpc Ask(A) returns \
+                       (A); } message A {}";
+
+fn item(options: &str, fields: &str) -> String {
+    format!(
+        r#"{SERVICE} message Item {{ option (onebox.table) = {{ name: "items" {options} }};
+        uint32 a = 1; uint32 b = 2; {fields} }}"#
+    )
+}
+
+fn pushed(text: &str, before: Option<&Checked>) -> Result<Checked, SchemaErrors> {
+    let text =
+        format!("syntax = \"proto3\"; package shop.v1; import \"onebox/options.proto\"; {text}");
+    Checked::of_texts(
+        [("shop.proto".into(), text)].into(),
+        "shop.proto",
+        before.map(|it| &it.lock[..]),
+    )
+}
+
+#[track_caller]
+fn check_error<T>(result: Result<T, SchemaErrors>, expected: &str) {
+    let error = result.err().expect("the schema is refused").to_string();
+    assert!(error.contains(expected), "{error}");
+}
+
+#[test]
+fn a_table_gets_another_id_only_if_its_stored_keys_do_not_fit() {
+    let first = pushed(&item(r#"id: 1 key: ["a"] index: { fields: ["b"] }"#, ""), None).unwrap();
+    for (options, id) in [
+        (r#"id: 1 key: ["a"] index: { fields: ["b"] name: "other" }"#, 1),
+        (r#"id: 1 key: ["a"] index: { fields: ["b"] } index: { fields: ["b", "a"] }"#, 1),
+        (r#"id: 1 key: ["a"] index: { fields: ["b"] unique: true }"#, 255),
+        (r#"id: 1 key: ["a"] index: { fields: ["b"] } from_events: true"#, 255),
+        (r#"id: 1 key: ["a"]"#, 255),
+        (r#"id: 1 key: ["a", "b"] index: { fields: ["b"] }"#, 255),
+    ] {
+        let next = pushed(&item(options, ""), Some(&first)).unwrap();
+        assert_eq!([&next.model, &next.public].map(|it| it.tables[0].id), [id; 2], "{options}");
+        next.check_replaces(&first).unwrap();
+        assert_eq!(pushed(&item(options, ""), Some(&next)).unwrap().lock, next.lock);
+    }
+}
+
+#[test]
+fn no_id_is_assigned_twice_and_a_rust_build_keeps_the_assigned_one() {
+    let [one, other] = [r#"id: 1 key: ["a"]"#, r#"id: 1 key: ["b"]"#].map(|it| item(it, ""));
+    let first = pushed(&one, None).unwrap();
+    let second = pushed(&other, Some(&first)).unwrap();
+    let third = pushed(&one, Some(&second)).unwrap();
+    assert_eq!(third.model.tables[0].id, 254);
+    third.check_replaces(&first).unwrap();
+    check_error(first.check_replaces(&second), "merge the deployed commit");
+    assert_eq!(compile_text(&one, Some(&third.lock)).unwrap().lock, third.lock);
+    check_error(compile_text(&other, Some(&third.lock)), "the key of table `items` changed");
+    let tag = r#"message Tag { option (onebox.table) = { id: 254 name: "tags" key: ["a"] }; bool a = 1; }"#;
+    check_error(pushed(&(one + tag), Some(&third)), "stores another table");
+}
+
+#[test]
+fn only_a_change_that_keeps_all_values_is_accepted() {
+    let typed = |kind: &str| item(r#"id: 1 key: ["a"]"#, &format!("{kind} c = 3;"));
+    for (old, new, is_accepted) in [
+        ("uint32", "uint64", true),
+        ("uint32", "int64", true),
+        ("sint32", "sint64", true),
+        ("int32", "uint64", false),
+        ("uint64", "uint32", false),
+        ("fixed32", "fixed64", false),
+    ] {
+        let first = pushed(&typed(old), None).unwrap();
+        assert_eq!(pushed(&typed(new), Some(&first)).is_ok(), is_accepted, "{old} to {new}");
+    }
+    let first = pushed(&typed("uint32"), None).unwrap();
+    check_error(pushed(&item(r#"id: 1 key: ["b"]"#, "string c = 3;"), Some(&first)), "misread");
+    check_error(pushed(&typed("uint32").replace("id: 1", "id: 2"), Some(&first)), "would be empty");
+}
+
+#[test]
+fn first_values_are_refused_where_they_would_have_no_effect() {
+    let with = |field: &str| item(r#"id: 1 key: ["a"]"#, field);
+    let first = pushed(&with(""), None).unwrap();
+    let filled = with(r#"uint32 c = 3 [(onebox.field).backfill = "7"];"#);
+    assert_eq!(
+        pushed(&filled, Some(&first)).unwrap().model.tables[0].backfills[&3].encoded,
+        [24, 7]
+    );
+    check_error(compile_text(&filled, Some(&first.lock)), "only a push");
+    let replayed = item(r#"id: 1 key: ["a"] from_events: true"#, "");
+    check_error(compile_text(&replayed, Some(&first.lock)), "only a push");
+    check_error(pushed(&filled.replace("\"7\"", "\"-7\""), None), "no value of the type uint32");
+    check_error(pushed(&filled.replace("uint32 c", "repeated uint32 c"), None), "needs a single");
+    check_error(pushed(&filled.replace("edition: 2027", ""), None), "needs edition 2027");
+    let request = r#"message A { bool a = 1 [(onebox.field).backfill = "true"]; }"#;
+    check_error(pushed(&with("").replace("message A {}", request), None), "is no table");
+}
+
+#[test]
+fn the_lock_remembers_renames_backfills_and_the_demand_for_a_replay() {
+    let field = r#"uint32 c = 3 [(onebox.field).backfill = "7"];"#;
+    let replayed = item(r#"id: 1 key: ["a"] from_events: true"#, field);
+    let first = pushed(&replayed, None).unwrap();
+    let renamed =
+        item(r#"id: 1 key: ["b"] from_events: true"#, "uint32 d = 3;").replace("items", "things");
+    let second = pushed(&renamed, Some(&first)).unwrap();
+    let past = pushed(&renamed, Some(&second)).unwrap().past_of(255);
+    assert_eq!((past.replayed_as, past.backfilled), (Some(1), [3].into()));
+    assert_eq!(past.former_names, [(0, "items".to_owned()), (3, "c".to_owned())].into());
+
+    let without = pushed(&replayed.replace("from_events: true", ""), Some(&first)).unwrap();
+    assert_eq!(pushed(&replayed, Some(&without)).unwrap().past_of(255).replayed_as, Some(255));
+}
+
+#[test]
+fn a_table_that_returns_before_its_drop_is_pushed_is_copied() {
+    let text = item(r#"id: 1 key: ["a"]"#, "");
+    let first = pushed(&text, None).unwrap();
+    let returned = pushed(&text, Some(&pushed(SERVICE, Some(&first)).unwrap())).unwrap();
+    assert_eq!((returned.model.tables[0].id, returned.model.tables[0].declared_id), (255, 1));
+    returned.check_replaces(&first).unwrap();
+}

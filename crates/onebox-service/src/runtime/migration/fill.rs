@@ -1,0 +1,19 @@
+//! A *fill* writes the tables and indexes that the next module of a pushed service needs, while the
+//! running module serves.
+//!
+//! ```text
+//! Start ──► replay events ──► pass over the rows ──► Ready ──► Switch ──► activation ──► wipe
+//!                             each write is followed ─────────────────────►
+//! ```
+//!
+//! Invariant: the running module reads nothing that a fill writes, so a cancelled fill changes no
+//! answer. Each row before a tenant's position has its filled rows and entries.
+
+mod derived;
+mod follower;
+mod steps;
+
+pub(crate) use self::follower::Follower;
+pub use self::steps::check_complete;
+pub(super) use self::steps::{discard_next, fill_next};
+pub use crate::author::fill::{Fill, FilledTable};

@@ -1,0 +1,119 @@
+//! Computes and stores the rows and index entries that the next module has for one stored row.
+
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+
+use super::{Fill, FilledTable};
+use crate::author::table::{Index, lacks_field, legacy};
+use crate::runtime::migration::code::MigrationCode;
+use crate::storage::keyspace::{self, describe_fields};
+use crate::{Failure, KeyspaceMut, TenantId};
+
+/// A fill, with the code of its module for one tenant.
+pub(super) struct Deriver<'f> {
+    pub(super) fill: &'f Fill,
+    pub(super) code: &'f MigrationCode<'f>,
+    pub(super) tenant: TenantId,
+}
+
+/// The form that a stored row has in the next module.
+pub(super) struct Derived {
+    pub(super) row: Vec<u8>,
+    /// The keys that the fill owns, with their values.
+    pub(super) owned: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+impl Deriver<'_> {
+    pub(super) fn derive(&self, table: &FilledTable, stored: &[u8]) -> Derived {
+        let row = with_fields(stored, table.fields.iter().map(|(number, it)| (*number, &it[..])));
+        let (primary, entries) = self.code.entries(table.target, &row);
+        let key = |index, fields: &[u8]| keyspace::join(self.tenant, table.target, index, fields);
+        let mut owned = Vec::from_iter(table.is_copy().then(|| (key(0, &primary), row.clone())));
+        for entry in entries.into_iter().filter(|entry| entry.index >= table.first_index) {
+            let index = Index::of(self.code.table(table.target), entry.index);
+            let (entry, _) = legacy::forms(index, entry, &primary, self.code.migration.version);
+            owned.push((key(entry.index, &entry.fields), primary.clone()));
+        }
+        Derived { row, owned }
+    }
+
+    /// Writes everything that follows from the row with this key. None of it may exist yet.
+    pub(super) fn add(
+        &self,
+        space: &mut dyn KeyspaceMut,
+        table: &FilledTable,
+        (key, stored): (&[u8], &[u8]),
+    ) -> Result<(), Failure> {
+        let Derived { row, owned } = self.derive(table, stored);
+        let info = self.code.table(table.target);
+        let fail = |problem: String| {
+            let own = describe_fields(keyspace::split(key).expect("it is a key").fields);
+            Err(Failure::Bug(format!("the row {own} of table {} {problem}", info.name)))
+        };
+        if table.key_times.iter().any(|number| lacks_field(&row, *number)) {
+            return fail("lacks a time of the new key".to_owned());
+        }
+        if !table.is_copy() && row != stored {
+            space.put(key, &row)?;
+        }
+        for (key, value) in owned {
+            let parts = keyspace::split(&key).expect("it is a key");
+            let index = parts.index.checked_sub(1).map(|at| info.indexes[at as usize].name);
+            if key.len() > self.fill.key_bytes_max as usize {
+                let (max, index) = (self.fill.key_bytes_max, index.unwrap_or("the key"));
+                return fail(format!("would have more than {max} bytes in {index}"));
+            }
+            match (space.get(&key)?, index) {
+                (None, _) => space.put(&key, &value)?,
+                (Some(_), None) => {
+                    let new = describe_fields(parts.fields);
+                    return fail(format!("gets the key {new}, like another row"));
+                }
+                (Some(other), Some(index)) => {
+                    let other = describe_fields(&other);
+                    return fail(format!(
+                        "has the same values as the row {other} in the unique index {index}"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Replaces fields of a valid encoded row. `fields` is ascending, and has their whole encoding.
+pub(super) fn with_fields<'f>(
+    mut row: &[u8],
+    fields: impl Iterator<Item = (u32, &'f [u8])> + Clone,
+) -> Vec<u8> {
+    let (mut out, mut pending) = (Vec::with_capacity(row.len()), fields.clone().peekable());
+    while !row.is_empty() {
+        let before = row;
+        let (number, wire_type) = decode_key(&mut row).expect("the row is valid");
+        skip_field(wire_type, number, &mut row, DecodeContext::default())
+            .expect("the row is valid");
+        while let Some((_, encoded)) = pending.next_if(|(it, _)| *it < number) {
+            out.extend_from_slice(encoded);
+        }
+        if fields.clone().all(|(it, _)| it != number) {
+            out.extend_from_slice(&before[..before.len() - row.len()]);
+        }
+    }
+    pending.for_each(|(_, encoded)| out.extend_from_slice(encoded));
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::with_fields;
+
+    #[test]
+    fn fields_are_replaced_in_the_order_of_their_numbers() {
+        let row = [0x08, 1, 0x18, 3, 0x28, 5];
+        let fields: [(u32, &[u8]); 3] = [(2, &[0x10, 2]), (3, &[0x18, 9]), (6, &[0x30, 6])];
+        let filled = with_fields(&row, fields.into_iter());
+        assert_eq!(filled, [0x08, 1, 0x10, 2, 0x18, 9, 0x28, 5, 0x30, 6]);
+        assert_eq!(with_fields(&filled, fields.into_iter()), filled);
+        let removed = with_fields(&filled, fields.into_iter().map(|(it, _)| (it, &[][..])));
+        assert_eq!(removed, [0x08, 1, 0x28, 5]);
+    }
+}

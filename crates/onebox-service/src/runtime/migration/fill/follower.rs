@@ -1,0 +1,192 @@
+//! Repeats the writes of a request in the tables and indexes of a fill.
+//!
+//! Invariant: a failure stops the fill of the tenant, and the request succeeds. Once partitions may
+//! activate the module, the request fails instead, so that no partition is left behind.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::derived::Deriver;
+use super::{Fill, FilledTable};
+use crate::runtime::migration::code::MigrationCode;
+use crate::runtime::migration::progress::{PartitionProgress, Phase, TenantProgress};
+use crate::runtime::migration::{Obstacle, rebuild};
+use crate::runtime::personal::Respelling;
+use crate::simulation_hooks::mutant::mutant;
+use crate::storage::keyspace::{self, EachRow};
+use crate::storage::token_map::TokenSource;
+use crate::values::failure::guarded;
+use crate::{
+    Bytes, Code, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal, Service,
+    TenantId, Time,
+};
+
+/// The characters of a failure that a row keeps.
+const PROBLEM_CHARS_MAX: usize = 500;
+
+/// The fill of one tenant during one request.
+pub(crate) struct Follower {
+    fill: Fill,
+    tenant: TenantId,
+    progress: TenantProgress,
+    /// Partitions may activate the module at any moment.
+    is_switching: bool,
+    /// The written rows that the fill has passed, with their values before the request.
+    written: BTreeMap<Vec<u8>, Option<Bytes>>,
+}
+
+/// Passes all writes on, and notes them for a [`Follower`].
+pub(crate) struct Watched<'w> {
+    below: &'w mut dyn KeyspaceMut,
+    follower: &'w mut Follower,
+}
+
+impl Follower {
+    /// Returns `None` unless a fill must follow the writes of a tenant.
+    pub(crate) fn of(
+        service: &dyn Service,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Option<Follower>, Fault> {
+        if service.pushed().is_none() {
+            return Ok(None);
+        }
+        let partition = PartitionProgress::read(space)?;
+        let Some(fill) = partition.running_fill() else { return Ok(None) };
+        let follows = |it: &TenantProgress| {
+            matches!(it.phase(), Phase::Filling | Phase::Ready) && it.problem.is_none()
+        };
+        Ok(partition.of_tenant(space, tenant)?.filter(follows).map(|progress| Follower {
+            fill: fill.clone(),
+            tenant,
+            progress,
+            is_switching: partition.wants_new,
+            written: BTreeMap::new(),
+        }))
+    }
+
+    pub(crate) fn watch<'w>(&'w mut self, below: &'w mut dyn KeyspaceMut) -> Watched<'w> {
+        Watched { below, follower: self }
+    }
+
+    /// Returns the table of a row that the fill has passed.
+    fn table_of(&self, key: &[u8]) -> Option<&FilledTable> {
+        let is_passed = self.progress.phase() == Phase::Ready || *key < *self.progress.position;
+        let key = keyspace::split(key).filter(|key| is_passed && key.index == 0)?;
+        self.fill.tables.iter().find(|table| table.source == key.table)
+    }
+
+    /// Completes a request that has succeeded.
+    pub(crate) fn finish<'e>(
+        mut self,
+        service: &dyn Service,
+        space: &mut dyn KeyspaceMut,
+        events: impl ExactSizeIterator<Item = (Time, EventId, &'e [u8])>,
+        respelling: Option<&Respelling>,
+    ) -> Result<(), Failure> {
+        if events.len() == 0 && self.written.is_empty() {
+            return Ok(());
+        }
+        let code = MigrationCode::of_fill(service, &self.fill, &*space, self.tenant)?;
+        let followed = guarded(|| {
+            if self.fill.replays {
+                let standby = (self.tenant, code.migration.version);
+                let respelling = code.respelling(respelling).map(Rc::new);
+                let applied =
+                    rebuild::apply(&code, &mut self.watch(space), standby, events, respelling);
+                applied.map_err(|(id, failure)| match failure {
+                    Failure::Bug(why) | Failure::Refused(Refusal { message: why, .. }) => {
+                        let name = code.migration.schema.event_name(id);
+                        Failure::Bug(format!("the new apply fails on {name}: {why}"))
+                    }
+                    fault @ Failure::Fault(_) => fault,
+                })?;
+            }
+            self.follow_rows(&code, space)
+        });
+        match followed {
+            Ok(()) if TenantProgress::read(&*space, self.tenant)?.is_some() => return Ok(()),
+            // The wipe and a cancellation visit only the tenants that have this row.
+            Ok(()) => {}
+            Err(fault @ Failure::Fault(_)) => return Err(fault),
+            Err(Failure::Bug(_) | Failure::Refused(_)) if self.is_switching => {
+                let message = "the version of the service is changing, and the next one rejects \
+                               the rows of this request; the request had no effect";
+                return Err(Failure::Refused(Refusal::platform(Code::Unavailable, message)));
+            }
+            Err(Failure::Bug(why) | Failure::Refused(Refusal { message: why, .. })) => {
+                let why = String::from_iter(why.chars().take(PROBLEM_CHARS_MAX));
+                self.progress.problem = Some(Obstacle::step_failed(&why));
+            }
+        }
+        Ok(self.progress.write(space, self.tenant)?)
+    }
+
+    /// Deletes first, because two rows can exchange the values of a unique index.
+    fn follow_rows(
+        &self,
+        code: &MigrationCode<'_>,
+        space: &mut dyn KeyspaceMut,
+    ) -> Result<(), Failure> {
+        let deriver = Deriver { fill: &self.fill, code, tenant: self.tenant };
+        let table = |key| self.table_of(key).expect("only such rows are noted");
+        for (key, before) in &self.written {
+            let Some(row) = before else { continue };
+            for (owned, _) in deriver.derive(table(key), row).owned {
+                space.delete(&owned)?;
+            }
+        }
+        for (key, before) in &self.written {
+            if before.is_none() && mutant("fill misses an inserted row") {
+                continue;
+            }
+            if let Some(row) = space.get(key)? {
+                deriver.add(space, table(key), (key, &row))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Watched<'_> {
+    fn note(&mut self, key: &[u8]) -> Result<(), Fault> {
+        if self.follower.table_of(key).is_some() && !self.follower.written.contains_key(key) {
+            self.follower.written.insert(key.to_vec(), self.below.get(key)?);
+        }
+        Ok(())
+    }
+}
+
+impl Keyspace for Watched<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.below.get(key)
+    }
+
+    fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
+        self.below.token_source(head)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.below.scan(from, to, each)
+    }
+
+    fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.below.scan_backward(from, to, each)
+    }
+
+    fn person_keys(&self) -> Option<&PersonKeys> {
+        self.below.person_keys()
+    }
+}
+
+impl KeyspaceMut for Watched<'_> {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+        self.note(key)?;
+        self.below.put(key, value)
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
+        self.note(key)?;
+        self.below.delete(key)
+    }
+}

@@ -1,0 +1,276 @@
+//! The verb `push`: prints the plan, fills the tables that the project needs, and activates it.
+//!
+//! Invariant: after a failure, either the old version serves as before, or the message says that the
+//! command must be repeated.
+
+use std::fmt;
+use std::io::IsTerminal;
+use std::sync::Arc;
+
+use onebox::generic_server::{Admin, Cluster, FillError, Fills, is_confirmed, print_line};
+use onebox_service::pushed::Pushed;
+use serde_json::json;
+
+use super::migration::{MigrationFlags, active_version};
+use super::versions::{self, Waivers};
+use super::{check, indexes, tenant_name};
+use crate::project::Project;
+use crate::pushed::PushedService;
+use crate::schema::fill::{Fate, fates};
+use crate::schema::plan::{self, Change};
+use crate::version::Version;
+
+#[derive(clap::Args)]
+#[command(about = None, long_about = None)]
+pub(super) struct Flags {
+    /// Tries the code on these tenants only, separated by commas
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = tenant_name)]
+    tenants: Vec<String>,
+    /// A label for `versions`, for example a commit
+    #[arg(long, default_value = "", hide_default_value = true)]
+    name: String,
+    /// Skips the types, the specs and the runs of workflows; the cluster still checks the
+    /// schema
+    #[arg(long)]
+    unchecked: bool,
+    /// Accepts dropped tables, other names for stored data, missing code, stored results that lack a
+    /// field, and timers that lose their key or method
+    #[arg(long)]
+    accept_loss: bool,
+    /// Only prints the changes of the tables, and fails if the schema would be refused
+    #[arg(long)]
+    dry_run: bool,
+    /// Prints the result of --dry-run as JSON
+    #[arg(long, requires = "dry_run")]
+    json: bool,
+    /// Changes tables without a question at a terminal
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    migration: MigrationFlags,
+    #[command(flatten)]
+    cluster: Cluster,
+}
+
+/// The reason why a push has not ended.
+pub(super) enum PushError {
+    /// The text has the advice.
+    Failed(String),
+    Losses(Vec<String>),
+    Declined,
+    /// The fill was cancelled after this failure.
+    Cancelled(String),
+    /// The fill continues, or some partitions have switched.
+    Unfinished(String),
+}
+
+impl From<String> for PushError {
+    fn from(text: String) -> PushError {
+        PushError::Failed(text)
+    }
+}
+
+impl From<FillError> for PushError {
+    fn from(error: FillError) -> PushError {
+        PushError::Failed(error.to_string())
+    }
+}
+
+impl fmt::Display for PushError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PushError::Failed(text) => f.write_str(text),
+            PushError::Losses(losses) => write!(
+                f,
+                "the push would lose stored data, or break clients or running code:\n  {}\nTo accept this, add \
+                 --accept-loss.",
+                losses.join("\n  ")
+            ),
+            PushError::Declined => f.write_str("nothing was pushed"),
+            PushError::Cancelled(why) => {
+                write!(f, "{why}\nThe push is cancelled, and the old version serves as before.")
+            }
+            PushError::Unfinished(why) => {
+                write!(f, "{why}\nThe push is unfinished. Repeat the command.")
+            }
+        }
+    }
+}
+
+/// The difference between the active version and the project.
+#[derive(Default)]
+struct Plan {
+    changes: Vec<Change>,
+    losses: Vec<String>,
+    needs_fill: bool,
+}
+
+pub(super) fn run(project: &Project, flags: &Flags) -> Result<(), PushError> {
+    let Flags { cluster, migration, .. } = flags;
+    let next = &project.version;
+    if !flags.unchecked {
+        let summary = check(project)?;
+        if !flags.json {
+            print_line(&summary)?;
+        }
+        // Before format 5, the push can reach a node that does not check the runs.
+        if next.program.has_workflows() && !versions::fetch(&cluster.connect()?)?.checks_runs {
+            cluster.check_runs(Arc::clone(next) as _)?;
+        }
+    }
+    let admin = cluster.connect()?;
+    if flags.dry_run {
+        let plan = Plan::between(&Version::load(&versions::pull(&admin)?)?, next)?;
+        print_line(&if flags.json { plan.to_json() } else { plan.to_text() })?;
+        return plan.check_losses(flags);
+    }
+    let active = active_version(cluster);
+    let planned = active.as_ref().filter(|it| it.loaded.is_planned && it.id != next.id);
+    let plan = planned.map(|active| Plan::between(active, next)).transpose()?.unwrap_or_default();
+    if !plan.changes.is_empty() {
+        eprintln!("{}", plan.to_text());
+    }
+    if migration.dev && cancel(cluster, None)? {
+        cluster.fills(Arc::clone(next) as _)?.await_deletions()?;
+    }
+    migration.before_push(cluster, next);
+    if plan.needs_fill {
+        plan.check_losses(flags)?;
+        check_code(project, (active.as_deref(), flags))?;
+        confirm(flags)?;
+        fill_and_activate(&admin, next, flags)?;
+    } else {
+        let loaded = versions::store(&admin, &next.code, &flags.name)?;
+        let version = (&next.id.to_string()[..], &loaded);
+        versions::activate(&admin, version, &flags.tenants, flags.waivers())?;
+    }
+    if indexes::adds_unique(active.as_deref(), next) {
+        indexes::warn_of_duplicates(cluster);
+    }
+    Ok(migration.after_push(cluster, Arc::clone(next))?)
+}
+
+/// Refuses the first half of an edit, because a replay and a drop happen only once.
+fn check_code(
+    project: &Project,
+    (active, flags): (Option<&Version>, &Flags),
+) -> Result<(), PushError> {
+    let next = &project.version;
+    for fate in active.iter().flat_map(|active| fates(active.loaded, next.loaded)) {
+        match fate {
+            Fate::Replayed(_, table) if !next.program.script.contains(&table.name) => {
+                return Err(PushError::Failed(format!(
+                    "table {} has `from_events`, but no code uses it; write its rows in `apply` first",
+                    table.info.name
+                )));
+            }
+            // `onebox dev` checks the types only after its push.
+            Fate::Dropped(_) if flags.migration.dev => drop(check(project)?),
+            Fate::Kept(_) | Fate::Replayed(..) | Fate::New(_) | Fate::Dropped(_) => {}
+        }
+    }
+    Ok(())
+}
+
+fn confirm(flags: &Flags) -> Result<(), PushError> {
+    if !flags.tenants.is_empty() {
+        let text = "--tenants tries only changed code; push the change of the schema to all first";
+        return Err(PushError::Failed(text.to_owned()));
+    }
+    let asks = !flags.yes && !flags.migration.dev && std::io::stdin().is_terminal();
+    if asks && !is_confirmed("change these tables") { Err(PushError::Declined) } else { Ok(()) }
+}
+
+fn fill_and_activate(admin: &Admin, next: &Arc<Version>, flags: &Flags) -> Result<(), PushError> {
+    versions::store(admin, &next.code, &flags.name)?;
+    let (mut fills, id) = (flags.cluster.fills(Arc::clone(next) as _)?, next.id.to_string());
+    // The fill has excluded other pushes, but the cluster may have gained partitions meanwhile.
+    let activate = |list| versions::activate(admin, (&id, &list), &[], flags.waivers());
+    let why = match fills.complete(next.id) {
+        Ok(()) => match versions::fetch(admin).and_then(activate) {
+            Ok(()) => return Ok(()),
+            Err(why) => why,
+        },
+        Err(FillError::Interrupted(why)) => return Err(PushError::Unfinished(why)),
+        Err(error @ (FillError::Refused(_) | FillError::Tenant { .. })) => error.to_string(),
+    };
+    Err(match undo(admin, &mut fills, next) {
+        Ok(true) => PushError::Cancelled(why),
+        Ok(false) | Err(_) => PushError::Unfinished(why),
+    })
+}
+
+/// Cancels the fill of a version. Returns false if a partition has activated the version.
+fn undo(admin: &Admin, fills: &mut Fills, next: &Version) -> Result<bool, PushError> {
+    let is_active = || {
+        let versions = versions::fetch(admin)?.versions;
+        let own = versions.iter().find(|it| it.id == next.id.to_string());
+        Ok::<_, PushError>(own.is_some_and(|it| it.latest_in_partitions > 0))
+    };
+    if is_active()? {
+        return Ok(false);
+    }
+    fills.cancel(|module| module == next.id)?;
+    fills.await_deletions()?;
+    // An activation without a response may have arrived since the first look.
+    Ok(!is_active()?)
+}
+
+/// Cancels the fill of an unfinished push, unless `named` is another version. Returns false if there
+/// is none.
+pub(super) fn cancel(cluster: &Cluster, named: Option<&str>) -> Result<bool, PushError> {
+    let admin = cluster.connect()?;
+    let list = versions::fetch(&admin)?;
+    let Some(id) = list.filling.filter(|id| named.is_none_or(|named| named == id)) else {
+        return Ok(false);
+    };
+    if list.versions.iter().any(|it| it.id == id && it.latest_in_partitions > 0) {
+        let text = format!("some partitions have activated version {id}; repeat its push");
+        return Err(PushError::Failed(text));
+    }
+    let active = Version::load(&versions::pull(&admin)?)?;
+    cluster.fills(active)?.cancel(|module| module.to_string() == id)?;
+    print_line(&format!("cancelled the push of version {id}"))?;
+    Ok(true)
+}
+
+impl Flags {
+    fn waivers(&self) -> Waivers {
+        Waivers { unchecked: self.unchecked, accept_loss: self.accept_loss }
+    }
+}
+
+impl Plan {
+    /// Makes the same comparisons as the cluster.
+    fn between(active: &Arc<Version>, next: &Version) -> Result<Plan, PushError> {
+        let loader = PushedService::new(Arc::clone(active));
+        Ok(Plan {
+            needs_fill: loader.change(&active.code, &next.code)?.needs_fill,
+            losses: loader.losses(&active.code, &next.code)?,
+            changes: plan::changes(active.loaded, next.loaded),
+        })
+    }
+
+    fn check_losses(&self, flags: &Flags) -> Result<(), PushError> {
+        match self.losses.is_empty() || flags.accept_loss {
+            true => Ok(()),
+            false => Err(PushError::Losses(self.losses.clone())),
+        }
+    }
+
+    fn to_text(&self) -> String {
+        let Some(width) = self.changes.iter().map(|it| it.subject.len()).max() else {
+            return "the push works out no change of a table".to_owned();
+        };
+        let lines = self.changes.iter().map(|it| format!("  {:width$}   {}", it.subject, it.text));
+        Vec::from_iter(lines).join("\n")
+    }
+
+    fn to_json(&self) -> String {
+        let changes =
+            self.changes.iter().map(|it| json!({ "subject": it.subject, "change": it.text }));
+        let changes = Vec::from_iter(changes);
+        json!({ "changes": changes, "losses": self.losses, "fillsTables": self.needs_fill })
+            .to_string()
+    }
+}
