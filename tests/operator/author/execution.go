@@ -20,6 +20,8 @@ import (
 
 // execution implements forms.Platform with one node.
 type execution struct {
+	// releases runs `schema release` after each deployment.
+	releases bool
 	*cluster.Cluster
 	*bank
 	provider *outside.Provider

@@ -42,12 +42,16 @@ func (e *execution) writeProject(files forms.Files) (string, error) {
 
 func (e *execution) release(folder string) error {
 	e.deployed = append(e.deployed, folder)
+	if !e.releases {
+		return nil
+	}
 	place := inProject(folder)
 	place.Binary = filepath.Join(filepath.Dir(e.Binary), "onebox")
 	return e.RunAt(place, "schema release").Err
 }
 
-func (e *execution) Deploy(files forms.Files) error {
+func (e *execution) Deploy(files forms.Files, releases bool) error {
+	e.releases = releases
 	folder, err := e.writeProject(files)
 	if err != nil {
 		return err

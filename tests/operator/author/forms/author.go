@@ -35,6 +35,8 @@ type data struct {
 	// notes has the count of each text, by part.
 	notes   map[string]map[string]int
 	effects map[string]int
+	// deletions has the count of these events, by the number of the table.
+	deletions map[int]int
 	personData
 }
 
@@ -63,7 +65,7 @@ const firstNumbersMax = 19
 func newAuthor(p Plan) *author {
 	a := &author{plan: p, version: 1, lastNumber: firstNumbersMax, data: data{
 		now: Origin, rows: map[string]map[string]row{}, notes: map[string]map[string]int{},
-		effects: map[string]int{},
+		effects: map[string]int{}, deletions: map[int]int{},
 	}}
 	a.program = &program{Version: 1, Is2027: a.has(editions) && !a.has("edition-2026")}
 	for _, f := range a.forms() {
@@ -86,7 +88,7 @@ func Execute(p Plan, platform Platform, r *report.Report) {
 			panic(cause)
 		}
 	}()
-	a.require(platform.Deploy(a.files(a.program)))
+	a.require(platform.Deploy(a.files(a.program), !a.has(unreleased)))
 	for _, f := range a.forms() {
 		if f.prepare != nil {
 			f.prepare(a)

@@ -16,6 +16,8 @@ type form struct {
 	isBasic bool
 	// percent replaces the usual share of these plans.
 	percent int
+	// excludes has forms beside which a drawn plan lacks this one.
+	excludes []string
 	// needsEditions omits the form for binaries without editions.
 	needsEditions bool
 

@@ -16,7 +16,7 @@ type recorder struct {
 	refusesAll, acceptsAll bool
 }
 
-func (r *recorder) Deploy(Files) error                  { return nil }
+func (r *recorder) Deploy(Files, bool) error            { return nil }
 func (r *recorder) Rollback() (string, error)           { return "refused", nil }
 func (r *recorder) Restart(time.Time) error             { return nil }
 func (r *recorder) ExpectEffects(map[string]int) error  { return nil }

@@ -57,6 +57,12 @@ func Draw(seed uint64, mix Mix) Plan {
 			p.Forms = append(p.Forms, f.name)
 		}
 	}
+	drawn := p.pruned().Forms
+	p.Forms = slices.DeleteFunc(slices.Clone(drawn), func(name string) bool {
+		return slices.ContainsFunc(drawn, func(other string) bool {
+			return slices.Contains(find(name).excludes, other)
+		})
+	})
 	p = p.pruned()
 	var edits, requests []string
 	for _, name := range p.Forms {

@@ -22,8 +22,8 @@ type Files map[string]string
 
 // Platform runs one service. Each error is a finding.
 type Platform interface {
-	// Deploy starts the first version at the time Origin.
-	Deploy(Files) error
+	// Deploy starts the first version at the time Origin. It selects whether each version is released.
+	Deploy(files Files, releases bool) error
 	// Push, Upgrade and Rollback return an empty refusal if they take effect.
 	Push(edit string, files Files) (refusal string, err error)
 	// Upgrade runs `onebox upgrade` on the files, and pushes its result.

@@ -68,6 +68,8 @@ type table struct {
 	RecordsRequest, PutsEvent, PutsPart bool
 	// NamesFields gives the declared reads the options fields and hidden.
 	NamesFields bool
+	// CountID is the id of a table that counts the deletions from the events, or 0.
+	CountID int
 }
 
 // row has the values by the numbers of their fields.
@@ -114,10 +116,16 @@ func (r row) matches(other row, fields []*field) bool {
 	})
 }
 
-func (t *table) name() string       { return fmt.Sprint("Item", t.Number) }
-func (t *table) accessor() string   { return fmt.Sprint("items", t.Number) }
-func (t *table) key() []*field      { return t.fieldsOf(t.Indexes[0]) }
-func (t *table) keyOf(r row) string { return toJSON(each(t.key(), r.value)) }
+func (t *table) name() string     { return fmt.Sprint("Item", t.Number) }
+func (t *table) accessor() string { return fmt.Sprint("items", t.Number) }
+func (t *table) key() []*field    { return t.fieldsOf(t.Indexes[0]) }
+
+// keyOf does not depend on the order of the key, which an edit can change.
+func (t *table) keyOf(r row) string {
+	key := t.key()
+	slices.SortFunc(key, func(left, right *field) int { return right.Number - left.Number })
+	return toJSON(each(key, r.value))
+}
 
 func (t *table) fieldsOf(x *index) []*field {
 	return each(x.Fields, func(position int) *field { return t.Fields[position] })
@@ -167,7 +175,7 @@ func drawTables(a *author) {
 }
 
 func (a *author) drawTable(number int) *table {
-	key := either(a.sometimes("compound-key"), []int{1, 0}, []int{0})
+	key := either(a.sometimes("compound-key") || a.has("reverse-key"), []int{1, 0}, []int{0})
 	t := &table{Number: number, Indexes: []*index{{Fields: key, IsUnique: true}},
 		RecordsRequest: a.sometimes("record-request"), PutsEvent: a.sometimes("put-event")}
 	for position := range 4 + a.random.IntN(3) {
@@ -178,7 +186,7 @@ func (a *author) drawTable(number int) *table {
 		a.drawEditionForms(t)
 	}
 	for number := range 2 {
-		if x := a.drawIndex(t, number+1); x != nil && a.has("index") {
+		if x := a.drawIndex(t, number+1); x != nil && (a.has("index") || a.has("remove-index")) {
 			t.Indexes = append(t.Indexes, x)
 		}
 	}

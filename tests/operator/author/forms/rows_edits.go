@@ -111,18 +111,26 @@ func addTable(a *author, next *program) bool {
 	return true
 }
 
-// addIndex makes the index unique only if the stored rows have no duplicates.
-func addIndex(a *author, next *program) bool {
-	t := pick(a, next.Tables)
+// drawAddedIndex can return nil. The index is unique only if the stored rows have no duplicates.
+func (a *author) drawAddedIndex(t *table) *index {
 	x := a.drawIndex(t, a.newNumber())
 	if x == nil {
-		return false
+		return nil
 	}
 	for _, r := range a.rows[t.name()] {
 		if slices.Contains(each(t.fieldsOf(x), r.value), nil) && !a.has("absent-in-index") {
-			return false
+			return nil
 		}
 		x.IsUnique = x.IsUnique && !a.collides(t, x, r)
+	}
+	return x
+}
+
+func addIndex(a *author, next *program) bool {
+	t := pick(a, next.Tables)
+	x := a.drawAddedIndex(t)
+	if x == nil {
+		return false
 	}
 	x.Since = a.raiseVersion(next)
 	t.Indexes = append(t.Indexes, x)

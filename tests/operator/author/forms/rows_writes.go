@@ -162,14 +162,15 @@ func writeDelete(t *table, s *source) {
   return { text: String(tx.%[2]s.all().toArray().length) };
 });
 
-apply(%[1]sDeleted, (rows, event) => rows.%[2]s.delete(%[3]s));`,
-		t.name(), t.accessor(), list(present("event", t.key(), inRow)))
+apply(%[1]sDeleted, (rows, event) => { %[4]srows.%[2]s.delete(%[3]s); });`,
+		t.name(), t.accessor(), list(present("event", t.key(), inRow)), t.counting())
 }
 
 func deleteRow(a *author) {
 	t := pick(a, a.program.Tables)
 	r := a.drawRow(t)
 	delete(a.rows[t.name()], t.keyOf(r))
+	a.deletions[t.Number]++
 	a.call(Exchange{Method: "Delete" + t.name(), Request: r.object(t.key(), inRow),
 		want: Object{"text": fmt.Sprint(len(a.rows[t.name()]))}})
 }

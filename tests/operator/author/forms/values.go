@@ -71,6 +71,8 @@ func (t fieldType) compare(x, y any) int {
 type naming struct {
 	Code, Public string
 	IsRetired    bool
+	// Backfill is the text of that option.
+	Backfill string
 }
 
 func named(name string) naming { return naming{Code: name, Public: name} }
@@ -82,7 +84,7 @@ func (n naming) declare(proto string, number, sinceVersion int) []string {
 	if !n.exists() {
 		return either(n.IsRetired, []string{fmt.Sprint("reserved ", number)}, nil)
 	}
-	options := when(n.Code != n.Public, ` public_name: "`+n.Public+`"`) + since(sinceVersion)
+	options := when(n.Code != n.Public, ` public_name: "`+n.Public+`"`) + since(sinceVersion) + n.Backfill
 	return []string{fmt.Sprintf("%s %s = %d%s", proto, n.Code, number,
 		when(options != "", " [(onebox.field) = {"+options+" }]"))}
 }
