@@ -168,7 +168,9 @@ async fn the_heads_of_public_requests_have_a_separate_limit() {
     let attacker = Attacker::connect(&gateway).await;
     let mut unfinished = Vec::new();
     for _ in 0..300 {
-        let request = watch_health().header("padding", "x".repeat(15_000));
+        // HPACK sends this value only once. Longer ones take so long that the first requests expire.
+        let request = watch_health().header("padding", "x".repeat(3_000));
+        let request = (0..180).fold(request, |request, _| request.header("p", ""));
         unfinished.push(attacker.start(request, b"", false).await);
     }
     let last = unfinished.pop().expect("there are requests").await;
