@@ -83,6 +83,8 @@ enum SchemaAction {
     Accept,
     /// Marks the schema as released: its data and its clients must keep working
     Release,
+    /// Undoes `release` in TypeScript, so that a push changes tables without versions of apply
+    Reopen,
 }
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "a command for people")]
@@ -100,6 +102,9 @@ fn main() -> ExitCode {
         Verb::Schema { action: None, .. } => Err(server::run(std::env::args_os().skip(1))),
         Verb::Schema { action: Some(SchemaAction::Accept), .. } => schema::accept(Path::new(".")),
         Verb::Schema { action: Some(SchemaAction::Release), .. } => schema::release(Path::new(".")),
+        Verb::Schema { action: Some(SchemaAction::Reopen), .. } => {
+            schema::reopen(Path::new(".")).map_err(|error| error.to_string())
+        }
         Verb::Completions(arguments) => match completions::run(Verb::command(), &arguments) {
             Ok(code) => return code,
             Err(message) => Err(message),

@@ -5,8 +5,11 @@
 //!
 //! The commands edit lines of the lock. `onebox-schema` defines its format.
 
+use std::error::Error;
 use std::fs;
 use std::path::Path;
+
+use onebox_input::schema_lock::{has_edition, with_fingerprints};
 
 /// The first format of the lock, which every build reads.
 const VERSION: &str = "version 1";
@@ -43,7 +46,7 @@ pub(crate) fn accept(folder: &Path) -> Result<String, String> {
 pub(crate) fn release(folder: &Path) -> Result<String, String> {
     let mut text = read(folder)?;
     let check = if crate::server::is_typescript(folder) { "onebox check" } else { "cargo test" };
-    let has_edition = onebox_input::schema_lock::has_edition(&text);
+    let has_edition = has_edition(&text);
     let locks = if has_edition { "schema.lock" } else { "schema.lock and apply.lock" };
     let next_steps = format!("Run `{check}`, then commit {locks}.");
     if text.lines().any(|line| line == VERSION) && !text.contains(UPGRADE) {
@@ -63,10 +66,33 @@ pub(crate) fn release(folder: &Path) -> Result<String, String> {
         false => format!("{line}\n"),
     });
     write(folder, &lines.collect::<String>())?;
+    let end = match has_edition && crate::server::is_typescript(folder) {
+        true => {
+            " Changes of tables now need versions of apply; `onebox schema reopen` undoes that."
+        }
+        false => "",
+    };
     Ok(format!(
         "The schema of the last build is released with version {version} of apply. From now on, the build and the tests \
-         reject changes that existing data or clients would not survive. {next_steps}"
+         reject changes that existing data or clients would not survive. {next_steps}{end}"
     ))
+}
+
+/// Leaves the protection of the data to the cluster. Returns what happened.
+pub(crate) fn reopen(folder: &Path) -> Result<String, Box<dyn Error>> {
+    let text = read(folder)?;
+    if !crate::server::is_typescript(folder) {
+        return Err("only the release protects the data of a Rust service, so it must stay".into());
+    } else if !has_edition(&text) {
+        return Err("changes without versions need edition 2027; run `onebox upgrade`".into());
+    } else if value_of(&text, "released").is_none() {
+        return Ok("The schema is not released.".to_owned());
+    }
+    let kept = text.split_inclusive('\n').filter(|line| !line.starts_with("released "));
+    write(folder, &with_fingerprints(&String::from_iter(kept), ""))?;
+    Ok("The build no longer compares the schema and apply with a release. The cluster still checks each \
+        push. Run `onebox push` before you change a table, then commit schema.lock."
+        .to_owned())
 }
 
 fn predates_drafts(text: &str) -> bool {
@@ -108,6 +134,22 @@ mod tests {
         let rest = "edition 2027 since_version 2\nnewest_version 2\napply Done 1 0a 0b\n";
         let lock = |version: u32| format!("version 2\ndraft 1\nreleased {version}\n{rest}");
         assert_eq!(run(release, &lock(1)), (true, lock(2)));
+    }
+
+    #[test]
+    fn only_a_typescript_project_of_the_new_edition_reopens() {
+        let (head, edition) = ("version 2\ndraft 3\n", "edition 2027 since_version 2\n");
+        let rest = "newest_version 2\nreleased with newest_version 1\napply Done 1 0a 0b\n";
+        let folder = tempfile::tempdir().unwrap();
+        let reopens = |edition: &str| {
+            write(folder.path(), &format!("{head}released 1\n{edition}{rest}")).unwrap();
+            reopen(folder.path()).is_ok()
+        };
+        fs::write(folder.path().join("package.json"), "{}").unwrap();
+        assert!(!reopens("") && reopens(edition));
+        assert_eq!(read(folder.path()).unwrap(), format!("{head}{edition}newest_version 2\n"));
+        fs::write(folder.path().join("Cargo.toml"), "").unwrap();
+        assert!(!reopens(edition));
     }
 
     #[test]

@@ -291,6 +291,7 @@ impl Lock {
                 declared_id: table.declared_id,
                 past: TablePast {
                     replayed_as: table.is_from_events.then_some(table.id),
+                    converted_as: table.from_rows.is_some().then_some(table.id),
                     backfilled: backfilled_fields(&table.row),
                     former_names: BTreeSet::new(),
                 },

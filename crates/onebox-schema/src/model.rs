@@ -200,6 +200,8 @@ pub struct Table {
     pub is_canvas: bool,
     /// The push that adds the table applies all earlier events to it.
     pub is_from_events: bool,
+    /// The name of the table whose rows that push converts.
+    pub from_rows: Option<String>,
     /// By the number of the field. Empty in a model with the public names.
     pub backfills: BTreeMap<u32, Backfill>,
 }

@@ -1,8 +1,10 @@
 //! The admin client of [migrations](onebox_replica::capabilities::migrations): sends commands to
 //! the leaders, and reads the logs for the [`Feeder`] of a rebuild.
 
+mod lanes;
+
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use onebox_copies::second_site::Primary;
 use onebox_copies::{Added, CompactedEvents, CompactedStream, Feeder};
@@ -10,11 +12,9 @@ use onebox_node::access::client_ids::timeline_of;
 use onebox_node::admin::client::{AdminClient, block_on};
 use onebox_node::admin::{Address, Operator};
 use onebox_node::directory::identity;
-use onebox_node::peers::wire::{ReplyMessage, RequestBody};
 use onebox_node::{Keyring, Settings, archive_store};
 use onebox_replica::TimelineId;
 use onebox_replica::archive::Archive;
-use onebox_replica::capabilities::migrations::Replayed;
 pub use onebox_replica::capabilities::migrations::{ListedTenant, Listing, MigrationCommand, Verb};
 use onebox_replica::entry::KIND_DATA;
 use onebox_replica::limits::REPLAY_EVENTS_MAX;
@@ -23,18 +23,15 @@ use onebox_store::LogIndex;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
 use onebox_store::objects::ObjectStore;
-use prost::Message;
 
+use self::lanes::Lanes;
 use crate::leaders::Leaders;
-
-/// The longest wait for a leader that executes a request.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client of all partitions. It follows changes of the leaders.
 pub struct MigrationClient {
     schema: &'static Schema,
     settings: Settings,
-    leaders: Leaders,
+    lanes: Lanes,
     at: Address,
     partitions: u32,
     timeline: TimelineId,
@@ -70,12 +67,13 @@ impl MigrationClient {
         let status = Operator::new(schema, settings, at.clone()).status(0)?;
         let timeline = identity::parse_cluster_name(&status.cluster).map(timeline_of);
         let timeline = timeline.ok_or_else(|| format!("the node at {at} has no cluster"))?;
-        let leaders = Leaders::new(schema, "migration", settings, timeline, vec![at.clone()])?;
+        let connect = || Leaders::new(schema, "migration", settings, timeline, vec![at.clone()]);
+        let lanes = Lanes::new(status.partitions, connect)?;
         let (settings, partitions) = (settings.clone(), status.partitions);
         Ok(MigrationClient {
             schema,
             settings,
-            leaders,
+            lanes,
             at: at.clone(),
             partitions,
             timeline,
@@ -89,21 +87,7 @@ impl MigrationClient {
     /// # Errors
     /// A partition has no leader.
     pub fn list(&mut self) -> Result<Vec<Listing>, String> {
-        (0..self.partitions).map(|partition| self.list_partition(partition)).collect()
-    }
-
-    fn list_partition(&mut self, partition: u32) -> Result<Listing, String> {
-        let (mut tenants, mut tenant) = (Vec::new(), 0);
-        loop {
-            let response =
-                self.send(partition, MigrationCommand { tenant, ..Verb::List.into() })?;
-            let mut page = Listing::decode(&response[..]).map_err(|error| error.to_string())?;
-            tenants.append(&mut page.tenants);
-            tenant = page.next;
-            if tenant == 0 {
-                return Ok(Listing { tenants, ..page });
-            }
-        }
+        self.lanes.for_each_partition(|lane, partition| lane.list(partition))
     }
 
     /// Sends a command to all partitions.
@@ -124,36 +108,7 @@ impl MigrationClient {
     /// # Errors
     /// The partition has no leader, or has refused the command.
     pub fn send(&mut self, partition: u32, command: MigrationCommand) -> Result<Vec<u8>, String> {
-        let body = RequestBody::Migrate(command);
-        let result =
-            self.retry(partition, |leaders| match leaders.ask(partition, body.clone())? {
-                ReplyMessage::Done(done) => Ok(Ok(done.response.to_vec())),
-                ReplyMessage::Refused(refusal) => Ok(Err(refusal.message)),
-                other => Err(format!("the node has replied {other:?}")),
-            });
-        result?.map_err(|refusal| format!("partition {partition}: {refusal}"))
-    }
-
-    fn retry<T>(
-        &mut self,
-        partition: u32,
-        mut request: impl FnMut(&mut Leaders) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let until = Instant::now() + LEADER_TIMEOUT;
-        loop {
-            match request(&mut self.leaders) {
-                Err(_) if Instant::now() < until => self.leaders.pause(),
-                Err(error) => {
-                    return Err(format!(
-                        "partition {partition}: {error}; check `cluster status`, and repeat the \
-                         command"
-                    ));
-                }
-                Ok(value) => return Ok(value),
-            }
-            // This searches for a new leader. The next attempt reports a lasting failure.
-            let _ = self.leaders.committed(partition);
-        }
+        self.lanes.first().send(partition, command)
     }
 
     /// Lets [`replay`](Self::replay) begin with the compacted streams in an archive.
@@ -179,7 +134,7 @@ impl MigrationClient {
         };
         let mut ends = Vec::new();
         for partition in 0..self.partitions {
-            ends.push(self.retry(partition, |leaders| leaders.committed(partition))?);
+            ends.push(self.lanes.first().retry(partition, |leaders| leaders.committed(partition))?);
         }
         let Replay { feeder, sources, is_at_end } = &mut replay;
         *is_at_end = false;
@@ -188,9 +143,9 @@ impl MigrationClient {
             for (partition, (source, end)) in (0..).zip(sources.iter_mut().zip(&ends)) {
                 if source.compacted.is_some() || source.next <= *end {
                     results.push(self.read(feeder, partition, source)?);
-                    self.send_replays(feeder, listings)?;
                 }
             }
+            self.send_replays(feeder, listings)?;
             *is_at_end = results.is_empty();
             if let Some(Added::Blocked(name)) = results.first()
                 && !results.contains(&Added::All)
@@ -257,7 +212,8 @@ impl MigrationClient {
             return added;
         }
         let first = source.next;
-        let entries = self.retry(partition, |leaders| leaders.entries(partition, first))?;
+        let entries =
+            self.lanes.first().retry(partition, |leaders| leaders.entries(partition, first))?;
         if entries.is_empty() {
             return Err(format!(
                 "the leader of partition {partition} lacks entry {first}; `cluster status` shows \
@@ -279,18 +235,14 @@ impl MigrationClient {
 
     /// Sends the complete commands, no faster than the rate of their partitions.
     fn send_replays(&mut self, feeder: &mut Feeder, listings: &[Listing]) -> Result<(), String> {
+        let mut commands = vec![Vec::new(); self.partitions as usize];
         while let Some((partition, command)) = feeder.next_command() {
-            let events: usize = command.replays.iter().map(|it| it.replay.events.len()).sum();
-            let rate = listings[partition as usize].partition.rows_per_second.max(1);
-            let end = Instant::now() + Duration::from_secs(events as u64) / rate;
-            loop {
-                let response = self.send(partition, command.clone())?;
-                if !Replayed::decode(&response[..]).map_err(|it| it.to_string())?.is_partial {
-                    break;
-                }
-            }
-            std::thread::sleep(end.saturating_duration_since(Instant::now()));
+            commands[partition as usize].push(command);
         }
-        Ok(())
+        let sent = self.lanes.for_each_partition(|lane, partition| {
+            let rate = listings[partition as usize].partition.rows_per_second;
+            commands[partition as usize].iter().try_for_each(|it| lane.replay(partition, it, rate))
+        });
+        sent.map(drop)
     }
 }

@@ -3,7 +3,10 @@
 mod indexes;
 mod legacy;
 mod migration;
+mod plan;
 mod push;
+mod rollback;
+mod survey;
 mod versions;
 
 use std::path::{Path, PathBuf};
@@ -16,9 +19,9 @@ use onebox::generic_server::{self, Cluster, check_project, print_line};
 use onebox_schema::model::functions;
 use onebox_schema::upgrade::{Language, reminder};
 use onebox_service::Service;
+use onebox_service::function::services::share_of;
 
 use self::migration::{AsPushed, active_version};
-use self::versions::Waivers;
 use crate::project::{self, Project, bundle_function, check_types};
 use crate::pushed::PushedService;
 use crate::version::Version;
@@ -49,16 +52,7 @@ enum Verb {
     /// Checks the project, and makes it the active version of a running cluster
     Push(push::Flags),
     /// Undoes the last push, unless stored data depends on it; cancels an unfinished one
-    Rollback {
-        /// Undoes only this version, so that the command can be repeated
-        #[arg(value_name = "VERSION")]
-        id: Option<String>,
-        /// Skips the check of timers and of the runs of workflows, which may then be parked
-        #[arg(long)]
-        unchecked: bool,
-        #[command(flatten)]
-        cluster: Cluster,
-    },
+    Rollback(rollback::Flags),
     /// Lists the pushed versions
     Versions {
         /// Prints JSON
@@ -132,13 +126,7 @@ fn run(verb: Verb) -> Result<(), String> {
             Err(error) => Err(error.to_string()),
         },
         Verb::Push(flags) => push::run(&open()?, &flags).map_err(|error| error.to_string()),
-        Verb::Rollback { id, unchecked, cluster } => {
-            if push::cancel(&cluster, id.as_deref()).map_err(|error| error.to_string())? {
-                return Ok(());
-            }
-            let waivers = Waivers { unchecked, accept_loss: false };
-            versions::roll_back(&cluster.connect()?, id.as_deref(), waivers)
-        }
+        Verb::Rollback(flags) => rollback::run(&flags).map_err(|error| error.to_string()),
         Verb::Versions { json: true, cluster } => {
             print_line(&serde_json::json!(versions::fetch(&cluster.connect()?)?).to_string())
         }
@@ -250,7 +238,12 @@ fn check(Project { folder, version }: &Project) -> Result<String, String> {
 
 /// An empty list must not turn a trial into a push to all tenants.
 fn tenant_name(text: &str) -> Result<String, String> {
-    onebox_service::identifiers::check_tenant_name(text.trim()).map(|()| text.trim().to_owned())
+    let text = text.trim();
+    match share_of(text) {
+        Some(percent) => Ok(format!("{percent}%")),
+        None if text.ends_with('%') => Err("a share is a whole number from 1% to 99%".to_owned()),
+        None => onebox_service::identifiers::check_tenant_name(text).map(|()| text.to_owned()),
+    }
 }
 
 fn write(file: &Path, code: &[u8]) -> Result<(), String> {

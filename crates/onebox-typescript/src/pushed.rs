@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 use onebox::generic_server::{folder_of_index, media_type};
 use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
-use onebox_service::migration::fill::Fill;
+use onebox_service::migration::fill::{Fill, RowConverter};
 use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
 use onebox_service::pushed::{Published, Pushed, Script, ServiceChange};
@@ -28,9 +28,10 @@ use onebox_service::{
 use self::api::Api;
 use crate::bundle::Bundle;
 use crate::engine::one_off;
+use crate::engine::rules::Rules;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
 use crate::schema::method::{Method, redact};
-use crate::schema::{LoadedSchema, change, fill, meaning};
+use crate::schema::{LoadedSchema, change, fill, meaning, way_back};
 use crate::version::{Version, forward_to_method};
 
 /// A service that follows the pushes in its log.
@@ -92,6 +93,13 @@ impl PushedService {
             Fault::new(FaultKind::Version, "load", format!("version {id} of the service"), why)
         };
         self.find(id).map_or_else(|| self.load(&registry::code(space, id)?).map_err(unusable), Ok)
+    }
+
+    fn serving(&self, space: &dyn Keyspace) -> Result<Arc<Version>, Fault> {
+        match Serving::read(space)? {
+            Some(serving) => self.stored(space, serving.module().0),
+            None => Ok(Arc::clone(&self.first)),
+        }
     }
 
     fn version_of(&self, rows: &impl PlatformRows) -> Arc<Version> {
@@ -230,15 +238,33 @@ impl Pushed for PushedService {
     fn fill(&self, space: &dyn Keyspace, code: &[u8]) -> Result<Option<Fill>, Failure> {
         let refused =
             |why: String| Failure::Refused(Refusal::platform(Code::FailedPrecondition, why));
-        let running = match Serving::read(space)? {
-            Some(serving) => self.stored(space, serving.module().0)?,
-            None => Arc::clone(&self.first),
-        };
+        let running = self.serving(space)?;
         let next = self.load(code).map_err(refused)?;
         let fill = fill::between(running.loaded, next.loaded);
         let fill =
             fill.map_err(|why| refused(format!("cannot activate version {}: {why}", next.id)))?;
         Ok(fill.map(|fill| Fill { module: next.id.0.to_vec(), ..fill }))
+    }
+
+    fn fill_back(&self, space: &dyn Keyspace, base: ModuleId) -> Result<Fill, Failure> {
+        let fill = way_back::fill(self.stored(space, base)?.loaded, self.serving(space)?.loaded);
+        let fill = fill
+            .map_err(|table| Failure::Bug(format!("the former rows of table {table} are lost")))?;
+        Ok(Fill { module: base.0.to_vec(), ..fill })
+    }
+
+    fn converter(&self, space: &dyn Keyspace, id: ModuleId) -> Result<RowConverter, Fault> {
+        let (running, rules) =
+            (self.serving(space)?.loaded, Rules(Arc::clone(&self.stored(space, id)?.program)));
+        Ok(Box::new(move |table, row| rules.convert_row(running, table, row)))
+    }
+
+    fn confirm(&self, space: &dyn Keyspace, time: Time) -> Result<(), Fault> {
+        let (serving, mut state) = (self.serving(space)?, self.state_mut());
+        if time > state.latest.0 {
+            state.latest.1 = serving.loaded;
+        }
+        Ok(())
     }
 
     fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault> {

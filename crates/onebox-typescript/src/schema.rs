@@ -12,6 +12,7 @@ pub(crate) mod plan;
 pub(crate) mod prepared;
 pub(crate) mod table;
 pub(crate) mod target;
+pub(crate) mod way_back;
 mod webhook;
 
 use std::collections::BTreeMap;

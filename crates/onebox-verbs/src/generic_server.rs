@@ -17,11 +17,12 @@ pub use onebox_web::{folder_of_index, media_type};
 
 use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
-pub use super::operate::migrate::fill::{FillError, Fills};
+pub use super::operate::migrate::fill::{FillError, FillPurpose, Fills};
 use super::operate::migrate::pushed;
 pub use super::operate::migrate::pushed::MigrationGoal;
 use super::operate::{indexes, repair};
 use super::target::{Target, client_at, for_clients};
+pub use super::terminal::grouped;
 use super::{process, terminal, verbs};
 
 /// The flags that select a running cluster.
@@ -72,6 +73,10 @@ impl Cluster {
 }
 
 impl Admin {
+    pub fn for_tenant(self, tenant: &str) -> Admin {
+        Admin(self.0.for_tenant(tenant))
+    }
+
     pub fn call<O: Operation>(
         &self,
         operation: O,

@@ -54,7 +54,7 @@ pub(crate) fn is_confirmed(verb: &str, action: &str) -> Result<bool, String> {
 }
 
 /// Formats a number with commas as thousands separators.
-pub(crate) fn grouped(number: u64) -> String {
+pub fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut out = String::new();
     for (position, digit) in digits.chars().enumerate() {

@@ -23,7 +23,7 @@ var exemptions = map[string]string{
 		workflows show`,
 	"works on a project, and reaches no cluster": `build, check, client npm, client pip,
 		client python, client typescript, completions, explore, function init, new, schema,
-		schema accept, schema release, simulate, spec, verbs`,
+		schema accept, schema release, schema reopen, simulate, spec, verbs`,
 	"edits a project, and runs in the random author": `upgrade`,
 	"starts a cluster or a load of its own":          `cluster local, demo, dev, stress`,
 	"needs a Kafka broker and the cargo feature kafka": `consumer create, consumer delete,

@@ -1,5 +1,7 @@
 //! Changes of tables that take one edit and one push.
 
+mod conversions;
+mod rollbacks;
 mod simulated;
 
 use std::collections::BTreeMap;
@@ -50,10 +52,10 @@ fn sql(query: &str) -> Request {
 /// The file, the old text and the new text of each edit, and the expected line of the plan.
 type Step = (&'static [(&'static str, &'static str, &'static str)], &'static str);
 
-const STEPS: [Step; 8] = [
+const STEPS: [Step; 9] = [
     (
         &[(PROTO, "stars = 4;", LANGUAGE), (CODE, "stars: 5", "stars: 5, language: 'en'")],
-        r#"notes.language   new, "en" in all rows"#,
+        r#"notes.language   new, "en" in N rows"#,
     ),
     (
         &[
@@ -68,14 +70,14 @@ const STEPS: [Step; 8] = [
             (PROTO, r#"["likes"] }"#, r#"["likes"] } index: { fields: ["title"] unique: true }"#),
             (CODE, "tx.notes.get(id)", "tx.notes.byTitle(tx.notes.get(id)?.title ?? '')"),
         ],
-        "notes   new unique index (title); reads all rows",
+        "notes   new unique index (title); reads N rows",
     ),
     (
         &[
             (PROTO, NOTES, r#"name: "notes" key: ["shelf", "id"]"#),
             (CODE, "get(id)", "get(id % 7, id)"),
         ],
-        "notes   new key (shelf, id); copies all rows",
+        "notes   new key (shelf, id); copies N rows",
     ),
     (
         &[
@@ -86,22 +88,37 @@ const STEPS: [Step; 8] = [
                 "rows.counts.put({ id, writes: (rows.counts.get(id)?.writes ?? 0) + 2 }); rows.tags",
             ),
         ],
-        "counts   new; filled from all events",
+        "counts   new; filled from N events",
     ),
     (
         &[(PROTO, "id: 3 name", "id: 4 name"), (CODE, "+ 2 })", "+ 1 })")],
-        "counts   filled again from all events",
+        "counts   filled again from N events",
     ),
     (
         &[
             (PROTO, r#"option (onebox.table) = { id: 2 name: "tags" key: ["id"] };"#, ""),
             (CODE, "rows.tags.put({ id });", ""),
         ],
-        "tags   dropped; its rows are deleted",
+        "tags   dropped; deletes N rows",
     ),
     (
         &[(PROTO, r#"index: { fields: ["likes"] }"#, "")],
-        "notes   drops the index (likes); copies all rows",
+        "notes   drops the index (likes); copies N rows",
+    ),
+    (
+        &[
+            (PROTO, r#"["shelf", "id"]"#, r#"["shelf", "id"] from_rows: "notes""#),
+            (PROTO, "likes = 4;", "likes = 4; uint32 letters = 6;"),
+            (CODE, "{ apply,", "{ apply, convert,"),
+            (CODE, "{ Write,", "{ Note, Write,"),
+            (CODE, "likes: 5n", "likes: 5n, letters: title.length"),
+            (
+                CODE,
+                "apply(",
+                "convert(Note, (old) => ({ ...old, letters: old.title.length })); apply(",
+            ),
+        ],
+        "notes   converts N rows of notes",
     ),
 ];
 
@@ -165,19 +182,28 @@ fn each_change_takes_one_push_under_load() {
                 nodes.start_node(1, nodes.generic_server());
             }
             let output = pushing.join().unwrap();
-            let printed = String::from_utf8_lossy(&output.stderr);
+            let printed = String::from_utf8_lossy(&output.stderr).replace("at least ", "");
+            let is_amount = |word: &str| word.chars().all(|it| it.is_ascii_digit() || it == ',');
+            let words =
+                printed.split(' ').map(|it| if !it.is_empty() && is_amount(it) { "N" } else { it });
+            let printed = Vec::from_iter(words).join(" ");
             assert!(output.status.success() && printed.contains(line), "{line}: {printed}");
             eprintln!("{line}: {:.1} s", began.elapsed().as_secs_f64());
+            if [2, 3, 4].contains(&number) {
+                project.run_at(nodes.server(0), "rollback").unwrap();
+                project.run_at(nodes.server(0), "push --unchecked").unwrap();
+            }
         }
         drop(done);
         clients.map(|client| client.join().unwrap())
     });
 
-    let columns = "SELECT notes.id, title, writes, shelf, CAST(likes AS INTEGER), language FROM notes \
+    let columns = "SELECT notes.id, title, writes, shelf, CAST(likes AS INTEGER), language, letters FROM notes \
                    JOIN counts USING (TENANT id)";
     for (tenant, model) in TENANTS.iter().zip(&models) {
-        let expected =
-            model.iter().map(|(id, (title, writes))| json!([id, title, writes, id % 7, 5, "en"]));
+        let expected = model
+            .iter()
+            .map(|(id, (title, writes))| json!([id, title, writes, id % 7, 5, "en", title.len()]));
         let expected = Vec::from_iter(expected);
         for (page, rows) in expected.chunks(500).enumerate().take(2) {
             let query = format!(
@@ -203,7 +229,7 @@ fn read_mirror(project: &Project, query: &str, tenant: &str) -> rusqlite::Result
     let mut query = database.prepare(query)?;
     let rows = query.query_map([tenant], |row| {
         let (number, text) = (|at| row.get::<_, i64>(at), |at| row.get::<_, String>(at));
-        Ok(json!([number(0)?, text(1)?, number(2)?, number(3)?, number(4)?, text(5)?]))
+        Ok(json!([number(0)?, text(1)?, number(2)?, number(3)?, number(4)?, text(5)?, number(6)?]))
     })?;
     rows.collect()
 }
@@ -225,10 +251,13 @@ fn a_refused_change_leaves_no_trace() {
     // The field of the cancelled push must not appear in another field with its number.
     let unique = format!(r#"{NOTES} index: {{ fields: ["title"] unique: true }}"#);
     project.edit(PROTO, "stars = 4;", LANGUAGE);
+    project.edit(CODE, "stars: 5", "stars: 5, language: 'en'");
     project.edit(PROTO, NOTES, &unique);
     let duplicate =
         "the row (170) of table notes has the same values as the row (3) in the unique index";
     check_error(push(""), duplicate);
+    let plan = project.run_at(&server, "push --dry-run").unwrap_err();
+    assert!(plan.contains(r#"notes (title): 2 rows of tenant "default" have "first3""#), "{plan}");
     check_out();
     project.edit(PROTO, NOTES, r#"name: "notes" key: ["shelf"]"#);
     check_error(push(""), "the row (7) of table notes gets the key (0), like another row");
@@ -244,7 +273,6 @@ fn a_refused_change_leaves_no_trace() {
     push("").unwrap();
     let taken = server.connect().send(&write(171, 0, "unique")).unwrap();
     assert_eq!(taken.status, 409, "{taken}");
-    check_error(project.run_at(&server, "rollback"), "the tables that its push has changed");
     project.edit(PROTO, "message Note {", COUNTS);
     check_error(push(""), "table counts has `from_events`, but no code uses it");
     let count =
@@ -280,7 +308,11 @@ fn a_refused_change_leaves_no_trace() {
     let plan: Value = push("--dry-run --json --accept-loss").unwrap().parse().unwrap();
     assert_eq!(
         plan["changes"],
-        json!([{ "subject": "tags", "change": "dropped; its rows are deleted" }])
+        json!([{ "subject": "tags", "change": "dropped; deletes 200 rows" }])
+    );
+    assert_eq!(
+        plan["rollback"],
+        "cannot be undone, because of the loss of the former rows of table tags"
     );
     assert_eq!(send(sql("SELECT count(*) FROM tags"))["rows"], json!([[200]]));
 
@@ -357,4 +389,21 @@ fn an_index_that_follows_a_mark_has_no_clear_value() {
     assert_eq!(count(), "1");
     small(write(1, 0, "changed"));
     assert_eq!(count(), "0");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_reopened_project_changes_its_tables_without_versions() {
+    let (_turn, project) = (turn(), notes("reopened"));
+    project.run("build").unwrap();
+    let lock = || fs::read_to_string(project.path("schema.lock")).unwrap();
+    project.write("schema.lock", &lock().replace("edition 2027", "released 1\nedition 2027"));
+    let server = project.serve(&[], &[]);
+    server.connect().succeed(&write(1, 0, "first"));
+    project.write("schema.lock", &lock().replace("released 1\n", ""));
+    project.run_at(&server, "push --unchecked").unwrap();
+    project.edit(PROTO, "stars = 4;", LANGUAGE);
+    project.run_at(&server, "push --unchecked").unwrap();
+    let rows = server.connect().succeed(&sql("SELECT language FROM notes"));
+    assert_eq!(rows["rows"], json!([["en"]]));
 }

@@ -12,6 +12,7 @@ use onebox_admin::{
 use onebox_gateway::check_tenant_name;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{Module, Registry};
+use onebox_service::function::services::share_of;
 use onebox_service::{Format, Outcome, Time, Timestamp};
 use prost::Message;
 use serde_json::json;
@@ -80,6 +81,7 @@ impl AdminApi {
         if switch.is_rollback {
             registries.iter().try_for_each(|it| it.check_rollback(switch.module))?;
         }
+        check_fills(registries, switch)?;
         let bytes = STANDARD.decode(cursor.strip_prefix("start").unwrap_or(cursor)).ok();
         let progress = bytes.and_then(|it| Progress::decode(&it[..]).ok());
         let progress =
@@ -121,7 +123,7 @@ impl AdminApi {
     }
 
     async fn trial_tenants(&self, names: &[String]) -> Outcome<Vec<String>> {
-        for name in names {
+        for name in names.iter().filter(|it| share_of(it).is_none()) {
             check_tenant_name(name).map_err(invalid)?;
             find_tenant(&self.partitions, name).await?;
         }
@@ -146,6 +148,7 @@ impl AdminApi {
                     .map(|it| &it.1.dependent_data)
                     .find(|it| !it.is_empty())
                     .cloned(),
+                has_changed_rows: copies().any(|it| it.1.needs_fill_back()).then_some(true),
                 latest_in_partitions: registries.iter().filter(|it| is_top(it, module.id())).count()
                     as u32,
             }
@@ -171,6 +174,30 @@ impl AdminApi {
                 .find_map(|it| Some(ModuleId(it.filling[..].try_into().ok()?).to_string())),
         })
     }
+}
+
+/// A fill that has begun in some partitions would let only the others switch to another version.
+fn check_fills(registries: &[Registry], switch: &Switch) -> Outcome<()> {
+    let next = |registry: &Registry| match switch.is_rollback {
+        false => switch.tenants.is_empty().then(|| switch.module.0.to_vec()),
+        true => {
+            let undone = registry.stack().find(|it| it.0.id() == switch.module)?.1;
+            undone.tenants.is_empty().then(|| undone.base.clone())
+        }
+    };
+    let is_blocked = |it: &&Registry| {
+        let serving = it.serving_module().map(|module| &module.hash);
+        !it.filling.is_empty()
+            && next(it).is_some_and(|next| next != it.filling && Some(&next) != serving)
+    };
+    registries.iter().find(is_blocked).map_or(Ok(()), |registry| {
+        let module = ModuleId(registry.filling[..].try_into().unwrap_or_default());
+        Err(rejected(format!(
+            "the tables of version {module} are being filled; repeat the push or the rollback that has \
+             begun this; `onebox rollback` cancels a push, and a push of the running version cancels a \
+             rollback"
+        )))
+    })
 }
 
 fn named(wanted: &str, registries: &[Registry]) -> Outcome<ModuleId> {

@@ -15,6 +15,7 @@ use onebox_replica::capabilities::workflows::{
 };
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
+use onebox_service::function::services::is_in_trial;
 use onebox_service::journal::EntryKind;
 use onebox_service::{Code, Format, Outcome, Refusal, Service, workflow};
 use prost::Message;
@@ -289,7 +290,7 @@ impl Comparison {
 
     fn check_run(&self, Journal { tenant, run, entries }: &Journal) -> Result<(), String> {
         let Switch { tenants, may_park_runs, .. } = &self.switch;
-        if !tenants.is_empty() && !tenants.contains(tenant) {
+        if !tenants.is_empty() && !is_in_trial(tenants, tenant) {
             return Ok(());
         }
         let has_result = |step| {

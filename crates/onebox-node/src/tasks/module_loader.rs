@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{self, FunctionCommand, Module, Registry};
+use onebox_service::function::services::Serving;
+use onebox_service::pushed::Pushed;
 use onebox_service::{Code, Fault, Outcome, Refusal, Time};
 
 use crate::machine::beat;
@@ -45,6 +48,7 @@ async fn follow(partitions: &Arc<Partitions>, revision: &mut u64) -> Outcome<()>
     };
     *revision = registry.revision;
     let Some(serving) = registry.serving_module() else { return push_first(partitions).await };
+    forget_rollbacks(partitions, serving.id()).await?;
     let known = lock(&partitions.module_states).clone();
     let mut states = BTreeMap::new();
     // Older modules are loaded when a rollback needs them.
@@ -63,6 +67,29 @@ async fn follow(partitions: &Arc<Partitions>, revision: &mut u64) -> Outcome<()>
     }
     *lock(&partitions.module_states) = states;
     Ok(())
+}
+
+/// A start applies the activation of a module again, even if a rollback follows in the log.
+async fn forget_rollbacks(partitions: &Arc<Partitions>, serving: ModuleId) -> Outcome<()> {
+    let is_settled = |loader: &dyn Pushed| {
+        let published = loader.published();
+        published.id == Some(serving)
+            && std::ptr::eq(published.service.schema(), loader.latest_schema())
+    };
+    if partitions.service().pushed().is_none_or(is_settled) {
+        return Ok(());
+    }
+    let views = Vec::from_iter(partitions.all().filter_map(|it| it.published_view()));
+    for view in &views {
+        if Serving::read(view).map_err(unreadable)?.is_none_or(|it| it.module().0 != serving) {
+            return Ok(());
+        }
+    }
+    let Some(oldest) = views.into_iter().min_by_key(|it| it.position().time) else { return Ok(()) };
+    with_loader(partitions, move |loader| {
+        loader.confirm(&oldest, oldest.position().time).map_err(|fault| fault.to_string())
+    })
+    .await
 }
 
 /// Publishes the module that serves in another partition, unless the node has published one.

@@ -53,6 +53,11 @@ impl Command for FunctionCommand {
         if is_activation && registry.serving_module().is_some() {
             admit_personal_fields(leader, &self)?;
         }
+        if let (Some(_), false, Some(change), Some((_, undone))) =
+            (&filled, is_activation, &mut self.module.service, registry.stack().last())
+        {
+            change.abandoned_fields.clone_from(&undone.event_fields);
+        }
         let mut entry = leader.begin_entry()?;
         entry.log(TenantId::PLATFORM, &self)?;
         filled.map_or(Ok(()), |row| fills::finish(&mut entry, row))?;

@@ -53,6 +53,9 @@ pub struct MigrationCommand {
     /// For `Start`, `Switch` and `Cancel` of a fill: the hash of its module.
     #[prost(bytes = "vec", tag = "8")]
     pub module: Vec<u8>,
+    /// With `module`: the fill prepares a rollback to that module.
+    #[prost(bool, tag = "9")]
+    pub is_rollback: bool,
 }
 
 /// The kinds of commands.

@@ -104,6 +104,8 @@ pub(crate) enum Response {
     AfterCommit(Reply),
     /// Is sent at once, unless the command wrote rows.
     Immediate(Reply),
+    /// Is sent at once. The caller must check later whether the command has taken effect.
+    Unconfirmed(Reply),
 }
 
 impl Response {

@@ -61,9 +61,9 @@ impl Admission for (Turn<'_>, Token) {
             Response::AfterCommit(reply) if replica.is_leader() => {
                 replica.hold(HeldResponse::Reply(token, reply))
             }
-            Response::AfterCommit(reply) | Response::Immediate(reply) => {
-                replica.reply(token, reply)
-            }
+            Response::AfterCommit(reply)
+            | Response::Immediate(reply)
+            | Response::Unconfirmed(reply) => replica.reply(token, reply),
         }
     }
 }

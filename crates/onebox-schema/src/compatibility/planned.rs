@@ -48,23 +48,24 @@ impl Comparison<'_> {
         }
         let added = || now.tables.iter().filter(|(id, _)| !was.tables.contains_key(id));
         if let Some((_, copy)) = added().find(|(_, it)| it.declared_id == old.declared_id) {
-            return self.check_message(&old.row, &copy.row);
+            let is_converted = ![None, old.past.converted_as].contains(&copy.past.converted_as);
+            return if is_converted { Ok(()) } else { self.check_message(&old.row, &copy.row) };
         }
         let is_same = |it: &LockedTable| it.row == old.row || it.name == old.name;
-        match added().find(|(_, it)| is_same(it) && !it.is_from_events()) {
+        match added().find(|(_, it)| is_same(it) && it.gained_source(None).is_none()) {
             None => Ok(()),
             Some((_, table)) => Err(self.message(&table.row).option_error(
                 options::TABLE,
                 format!(
                     "table `{}` changed its id from {} to {}, and would be empty; restore the id, \
-                     or add `from_events: true` to fill the table again",
+                     or add `from_events` or `from_rows` to fill the table again",
                     old.name, old.declared_id, table.declared_id
                 ),
             )),
         }
     }
 
-    /// Rejects a new `from_events` or `backfill` that no push would carry out.
+    /// Rejects a new `from_events`, `from_rows` or `backfill` that no push would carry out.
     pub(super) fn check_first_values(&self, id: u32, new: &LockedTable) -> Result<(), SchemaError> {
         let is_first_build = self.old.methods.is_empty() && self.old.tables.is_empty();
         if self.rules == Rules::Planned || is_first_build {
@@ -72,10 +73,10 @@ impl Comparison<'_> {
         }
         let reason = "only a push of an unreleased TypeScript project carries it out";
         let (old, row) = (self.old.tables.get(&id), self.message(&new.row));
-        if new.is_from_events() && !old.is_some_and(|old| old.is_from_events()) {
+        if let Some(option) = new.gained_source(old) {
             let message = format!(
-                "table `{}` has the new option `from_events`, but {reason}; use \
-                 `rebuilt_in_version` (see docs/reference/migrations.md#rebuild-a-table)",
+                "table `{}` has the new option `{option}`, but {reason}; use a migration (see \
+                 docs/build/changes.md#migrations)",
                 new.name
             );
             return Err(row.option_error(options::TABLE, message));

@@ -20,8 +20,11 @@ const SHORT_ID_MAX: u32 = 255;
 /// The facts about a table that today's schema does not show.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TablePast {
-    /// The id that the table had when it got `from_events`. Another one demands a replay.
+    /// The id that the table had when it got `from_events`. It stays without that option, so that no
+    /// cluster repeats or skips the replay.
     pub replayed_as: Option<u32>,
+    /// The same for `from_rows`.
+    pub converted_as: Option<u32>,
     /// The numbers of the fields whose stored values can come from a `backfill`.
     pub backfilled: BTreeSet<u32>,
     /// The numbers and the earlier public names of renamed fields. The table has the number 0.
@@ -77,7 +80,7 @@ fn needs_other_id((was, old): (&Lock, &LockedTable), (now, new): (&Lock, &Locked
     let (old_keys, new_keys) = (old.keys(was), new.keys(now));
     old.is_plain()
         && new.is_plain()
-        && (!new_keys.starts_with(&old_keys) || (new.is_from_events() && !old.is_from_events()))
+        && (!new_keys.starts_with(&old_keys) || new.gained_source(Some(old)).is_some())
 }
 
 /// Continues the past of each table. With the former names, the cluster can tell a rename from the
@@ -88,7 +91,8 @@ pub(crate) fn keep_past(was: &Lock, now: &mut Lock, rules: Rules) {
             continue;
         };
         let past = &mut table.past;
-        past.replayed_as = past.replayed_as.map(|id| old.past.replayed_as.unwrap_or(id));
+        past.replayed_as = old.past.replayed_as.or(past.replayed_as);
+        past.converted_as = old.past.converted_as.or(past.converted_as);
         past.backfilled.extend(&old.past.backfilled);
         past.former_names.clone_from(&old.past.former_names);
         let rows = was.messages.get(&old.row).zip(now.messages.get(&table.row));
@@ -111,8 +115,13 @@ impl LockedTable {
         !self.is_canvas && self.filled_in.is_none() && self.replaced_in.is_none()
     }
 
-    pub(crate) fn is_from_events(&self) -> bool {
-        self.past.replayed_as.is_some()
+    /// Returns the option that names the source of the rows, unless `old` has ever had it.
+    pub(crate) fn gained_source(&self, old: Option<&LockedTable>) -> Option<&'static str> {
+        let gains = |mark: fn(&TablePast) -> Option<u32>| {
+            mark(&self.past).is_some() && old.is_none_or(|old| mark(&old.past).is_none())
+        };
+        let from_rows = gains(|past| past.converted_as).then_some("from_rows");
+        from_rows.or(gains(|past| past.replayed_as).then_some("from_events"))
     }
 
     /// Describes the primary key, and then each index.

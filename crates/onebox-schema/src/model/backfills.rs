@@ -1,5 +1,5 @@
-//! Validates the options `backfill` and `from_events`, which give the first values to a new field
-//! and to a new table.
+//! Validates the options `backfill`, `from_events` and `from_rows`, which give the first values to a
+//! new field and to a new table.
 
 use prost::Message;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};
@@ -19,15 +19,22 @@ pub struct Backfill {
 
 /// Adds the values to their tables.
 pub(crate) fn read(model: &mut Model) -> Result<(), SchemaError> {
-    for table in model.tables.iter().filter(|table| table.is_from_events) {
-        let problem = if model.edition < Edition::E2027 {
+    for table in &model.tables {
+        let option = match (table.is_from_events, &table.from_rows) {
+            (false, None) => continue,
+            (true, None) => "from_events",
+            (_, Some(_)) => "from_rows",
+        };
+        let problem = if table.is_from_events && table.from_rows.is_some() {
+            "contradicts `from_events`; remove one of the options"
+        } else if model.edition < Edition::E2027 {
             "needs edition 2027; run `onebox upgrade`"
         } else if table.origin != Origin::Empty {
             "contradicts `rebuilt_in_version` and `converted_from`; remove one of the options"
         } else {
             continue;
         };
-        let message = format!("`from_events` of table `{}` {problem}", table.name);
+        let message = format!("`{option}` of table `{}` {problem}", table.name);
         return Err(table.row.option_error(options::TABLE, message));
     }
     for field in model.messages.iter().flat_map(|message| Vec::from_iter(message.fields())) {

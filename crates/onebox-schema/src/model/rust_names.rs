@@ -215,7 +215,7 @@ fn is_among(words: &str, name: &str) -> bool {
 }
 
 fn accessor_key(table: &Table) -> String {
-    format!("table {}", table.id)
+    format!("table {}", table.declared_id)
 }
 
 fn split(full_name: &str) -> (&str, &str) {

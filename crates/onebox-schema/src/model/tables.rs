@@ -173,6 +173,7 @@ fn read_one(
         replaced_in,
         is_canvas,
         is_from_events: options.from_events,
+        from_rows: Some(options.from_rows.clone()).filter(|name| !name.is_empty()),
         backfills: BTreeMap::new(),
     })
 }

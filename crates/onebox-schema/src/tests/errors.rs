@@ -104,7 +104,8 @@ fn syntax_and_unknown_types() {
             shop.proto:2: invalid value of type 'onebox.TableOptions' for option
             '(onebox.table)'; allowed fields: `id` (uint32), `name` (string), `key` (string),
             `index` (IndexOptions), `replaced_in_version` (uint32), `rebuilt_in_version`
-            (uint32), `converted_from` (string), `canvas` (bool), `public_name` (string)
+            (uint32), `converted_from` (string), `canvas` (bool), `public_name` (string),
+            `from_events` (bool), `from_rows` (string)
         "#]],
     );
     check(

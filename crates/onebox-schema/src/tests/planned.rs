@@ -114,7 +114,7 @@ fn the_lock_remembers_renames_backfills_and_the_demand_for_a_replay() {
     assert_eq!(past.former_names, [(0, "items".to_owned()), (3, "c".to_owned())].into());
 
     let without = pushed(&replayed.replace("from_events: true", ""), Some(&first)).unwrap();
-    assert_eq!(pushed(&replayed, Some(&without)).unwrap().past_of(255).replayed_as, Some(255));
+    assert_eq!(pushed(&replayed, Some(&without)).unwrap().past_of(1).replayed_as, Some(1));
 }
 
 #[test]

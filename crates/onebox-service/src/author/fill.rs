@@ -28,6 +28,12 @@ pub struct Fill {
     /// The limit on the length of a key, at the start.
     #[prost(uint32, tag = "6")]
     pub key_bytes_max: u32,
+    /// True if the module serves again through the deactivation of its successor.
+    #[prost(bool, tag = "7")]
+    pub is_rollback: bool,
+    /// The indexes and the fields that a rollback deletes afterwards, in the tables that stay.
+    #[prost(message, repeated, tag = "8")]
+    pub leftovers: Vec<FilledTable>,
 }
 
 /// The changes of one table.
@@ -42,13 +48,19 @@ pub struct FilledTable {
     /// The number of the target's first new index. A copy begins with 0, the primary key.
     #[prost(uint32, tag = "3")]
     pub first_index: u32,
-    /// The new fields with their encoding, by number.
+    /// The new fields with their encoding, by number. An empty encoding removes a field.
     #[prost(btree_map = "uint32, bytes", tag = "4")]
     pub fields: BTreeMap<u32, Vec<u8>>,
     /// The numbers of the times in the key of a copy, which no row may lack.
     #[prost(uint32, repeated, tag = "5")]
     pub key_times: Vec<u32>,
+    /// True if a function of the next module computes the rows of a copy.
+    #[prost(bool, tag = "6")]
+    pub is_converted: bool,
 }
+
+/// Returns the rows that follow from a stored one. Fails like other code of a service, by unwinding.
+pub type RowConverter = Box<dyn Fn(&FilledTable, &[u8]) -> Vec<Vec<u8>>>;
 
 impl Fill {
     /// Returns the module that needs the fill.
@@ -58,11 +70,21 @@ impl Fill {
 
     /// Returns true if the keys of an index, or the rows for index 0, exist only for the next module.
     pub fn owns(&self, table: u32, index: u32) -> bool {
-        self.tables.iter().any(|it| it.target == table && it.first_index <= index)
+        self.tables.iter().any(|it| it.has(table, index))
+    }
+
+    /// Returns the tables that follow from the rows of one.
+    pub fn tables_from(&self, source: u32) -> impl Iterator<Item = &FilledTable> {
+        self.tables.iter().filter(move |table| table.source == source)
     }
 }
 
 impl FilledTable {
+    /// Returns true for the target's indexes from the first changed one on.
+    pub fn has(&self, table: u32, index: u32) -> bool {
+        self.target == table && self.first_index <= index
+    }
+
     /// Returns true if the table gets another id.
     pub fn is_copy(&self) -> bool {
         self.source != self.target

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use crate::author::fill::Fill;
+use crate::author::fill::{Fill, RowConverter};
 use crate::interfaces::function_runtime::ModuleId;
 use crate::interfaces::webhook;
 use crate::values::caller::needs_caller;
@@ -51,6 +51,15 @@ pub trait Pushed: Send + Sync {
 
     /// Returns the work that must precede the activation of a module in a state, if there is any.
     fn fill(&self, space: &dyn Keyspace, code: &[u8]) -> Result<Option<Fill>, Failure>;
+
+    /// Like [`Pushed::fill`], for a rollback of the active module to its base.
+    fn fill_back(&self, space: &dyn Keyspace, base: ModuleId) -> Result<Fill, Failure>;
+
+    /// Returns the functions with which a stored module converts the rows of the active one.
+    fn converter(&self, space: &dyn Keyspace, id: ModuleId) -> Result<RowConverter, Fault>;
+
+    /// Forgets the activations before a log time, at which all partitions have the module of a state.
+    fn confirm(&self, space: &dyn Keyspace, time: Time) -> Result<(), Fault>;
 
     /// Returns the active module of a state.
     fn active(&self, space: &dyn Keyspace) -> Result<Arc<dyn Service>, Fault>;
@@ -108,7 +117,7 @@ pub struct ServiceChange {
     /// True if the two schemas differ.
     #[prost(bool, tag = "5")]
     pub changes_schema: bool,
-    /// The names of the tenants that the module serves. Empty for all.
+    /// The names of the tenants that the module serves, or shares like `10%`. Empty for all.
     #[prost(string, repeated, tag = "6")]
     pub tenants: Vec<String>,
     /// Describes the first stored data that depends on the module.
@@ -117,6 +126,42 @@ pub struct ServiceChange {
     /// True if a [`Fill`] must precede the activation.
     #[prost(bool, tag = "8")]
     pub needs_fill: bool,
+    /// The events and tables with added fields, whose values a rollback can leave behind.
+    #[prost(message, optional, tag = "9")]
+    pub extended: Option<NewData>,
+    /// True once such an event or row is stored.
+    #[prost(bool, tag = "10")]
+    pub has_added_values: bool,
+    /// The fields that the module adds to the events of its base.
+    #[prost(message, repeated, tag = "11")]
+    pub event_fields: Vec<EventField>,
+    /// The `event_fields` that rollbacks have left in the log. The top module has all of them.
+    #[prost(message, repeated, tag = "12")]
+    pub abandoned_fields: Vec<EventField>,
+    /// The ids of the tables that the fill copies or drops.
+    #[prost(uint32, repeated, tag = "13")]
+    pub replaced_tables: Vec<u32>,
+}
+
+impl ServiceChange {
+    /// Returns true if a [`Fill`] must precede the deactivation.
+    pub fn needs_fill_back(&self) -> bool {
+        self.needs_fill || self.has_added_values
+    }
+}
+
+/// A field of an event.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct EventField {
+    /// The id of the event.
+    #[prost(uint32, tag = "1")]
+    pub event: u32,
+    /// The number of the field.
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
+    /// The type and the public name, like `string language`.
+    #[prost(string, tag = "3")]
+    pub declaration: String,
 }
 
 /// Kinds of stored data that a module has added or changed.

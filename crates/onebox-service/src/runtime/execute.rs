@@ -172,11 +172,15 @@ fn write<T>(
     // Too many rows of a standby version end that version, and not the request.
     logging.bytes_max = room_for_rows(&logging.rows, context, recorded)?;
     finish(&mut logging, recorded, newest_event)?;
+    let is_rolling_back = follower.as_ref().is_some_and(Follower::is_rolling_back);
     if let Some(follower) = follower {
         let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
         follower.finish(service, &mut logging, events, respelling.as_deref())?;
     }
     recorded.rows = (logging.is_full || !is_repeatable()).then_some(logging.rows);
+    if is_rolling_back && function::services::prevents_rollback(keyspace, recorded)? {
+        return Err(Follower::refusal());
+    }
     Ok(response)
 }
 

@@ -7,30 +7,29 @@ use std::fmt;
 use std::io::IsTerminal;
 use std::sync::Arc;
 
-use onebox::generic_server::{Admin, Cluster, FillError, Fills, is_confirmed, print_line};
-use onebox_service::pushed::Pushed;
-use serde_json::json;
+use onebox::generic_server::{
+    Admin, Cluster, FillError, FillPurpose, Fills, is_confirmed, print_line,
+};
 
 use super::migration::{MigrationFlags, active_version};
+use super::plan::Plan;
 use super::versions::{self, Waivers};
-use super::{check, indexes, tenant_name};
+use super::{check, indexes, rollback, tenant_name};
 use crate::project::Project;
-use crate::pushed::PushedService;
 use crate::schema::fill::{Fate, fates};
-use crate::schema::plan::{self, Change};
 use crate::version::Version;
 
 #[derive(clap::Args)]
 #[command(about = None, long_about = None)]
 pub(super) struct Flags {
-    /// Tries the code on these tenants only, separated by commas
+    /// Tries the code on these tenants only, separated by commas, or on a share like 10%
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = tenant_name)]
     tenants: Vec<String>,
     /// A label for `versions`, for example a commit
     #[arg(long, default_value = "", hide_default_value = true)]
     name: String,
     /// Skips the types, the specs and the runs of workflows; the cluster still checks the
-    /// schema
+    /// schema and the rows
     #[arg(long)]
     unchecked: bool,
     /// Accepts dropped tables, other names for stored data, missing code, stored results that lack a
@@ -57,6 +56,7 @@ pub(super) enum PushError {
     /// The text has the advice.
     Failed(String),
     Losses(Vec<String>),
+    Duplicates(Vec<String>),
     Declined,
     /// The fill was cancelled after this failure.
     Cancelled(String),
@@ -86,6 +86,12 @@ impl fmt::Display for PushError {
                  --accept-loss.",
                 losses.join("\n  ")
             ),
+            PushError::Duplicates(values) => write!(
+                f,
+                "stored rows have equal values in a unique key:\n  {}\nChange them with a feature or a \
+                 repair, and push again.",
+                values.join("\n  ")
+            ),
             PushError::Declined => f.write_str("nothing was pushed"),
             PushError::Cancelled(why) => {
                 write!(f, "{why}\nThe push is cancelled, and the old version serves as before.")
@@ -95,14 +101,6 @@ impl fmt::Display for PushError {
             }
         }
     }
-}
-
-/// The difference between the active version and the project.
-#[derive(Default)]
-struct Plan {
-    changes: Vec<Change>,
-    losses: Vec<String>,
-    needs_fill: bool,
 }
 
 pub(super) fn run(project: &Project, flags: &Flags) -> Result<(), PushError> {
@@ -120,22 +118,27 @@ pub(super) fn run(project: &Project, flags: &Flags) -> Result<(), PushError> {
     }
     let admin = cluster.connect()?;
     if flags.dry_run {
-        let plan = Plan::between(&Version::load(&versions::pull(&admin)?)?, next)?;
+        let active = Version::load(&versions::pull(&admin)?)?;
+        let plan = Plan::between(cluster, &active, next)?;
         print_line(&if flags.json { plan.to_json() } else { plan.to_text() })?;
-        return plan.check_losses(flags);
+        return flags.accept(plan).and_then(|()| check_code(project, (Some(&active), flags)));
     }
     let active = active_version(cluster);
     let planned = active.as_ref().filter(|it| it.loaded.is_planned && it.id != next.id);
-    let plan = planned.map(|active| Plan::between(active, next)).transpose()?.unwrap_or_default();
+    let plan =
+        planned.map(|active| Plan::between(cluster, active, next)).transpose()?.unwrap_or_default();
     if !plan.changes.is_empty() {
         eprintln!("{}", plan.to_text());
     }
     if migration.dev && cancel(cluster, None)? {
         cluster.fills(Arc::clone(next) as _)?.await_deletions()?;
     }
+    if active.as_ref().is_some_and(|it| it.id == next.id) {
+        rollback::abandon(cluster, next)?;
+    }
     migration.before_push(cluster, next);
     if plan.needs_fill {
-        plan.check_losses(flags)?;
+        flags.accept(plan)?;
         check_code(project, (active.as_deref(), flags))?;
         confirm(flags)?;
         fill_and_activate(&admin, next, flags)?;
@@ -164,6 +167,15 @@ fn check_code(
                     table.info.name
                 )));
             }
+            Fate::Converted { new, .. } => {
+                let function = format!("convert({})", new.layout.row.name);
+                if next.program.missing_code()?.contains(&function) {
+                    let table = new.info.name;
+                    return Err(PushError::Failed(format!(
+                        "table {table} has `from_rows`, but the code lacks {function}"
+                    )));
+                }
+            }
             // `onebox dev` checks the types only after its push.
             Fate::Dropped(_) if flags.migration.dev => drop(check(project)?),
             Fate::Kept(_) | Fate::Replayed(..) | Fate::New(_) | Fate::Dropped(_) => {}
@@ -173,10 +185,6 @@ fn check_code(
 }
 
 fn confirm(flags: &Flags) -> Result<(), PushError> {
-    if !flags.tenants.is_empty() {
-        let text = "--tenants tries only changed code; push the change of the schema to all first";
-        return Err(PushError::Failed(text.to_owned()));
-    }
     let asks = !flags.yes && !flags.migration.dev && std::io::stdin().is_terminal();
     if asks && !is_confirmed("change these tables") { Err(PushError::Declined) } else { Ok(()) }
 }
@@ -186,7 +194,7 @@ fn fill_and_activate(admin: &Admin, next: &Arc<Version>, flags: &Flags) -> Resul
     let (mut fills, id) = (flags.cluster.fills(Arc::clone(next) as _)?, next.id.to_string());
     // The fill has excluded other pushes, but the cluster may have gained partitions meanwhile.
     let activate = |list| versions::activate(admin, (&id, &list), &[], flags.waivers());
-    let why = match fills.complete(next.id) {
+    let why = match fills.complete(next.id, FillPurpose::Push) {
         Ok(()) => match versions::fetch(admin).and_then(activate) {
             Ok(()) => return Ok(()),
             Err(why) => why,
@@ -224,6 +232,10 @@ pub(super) fn cancel(cluster: &Cluster, named: Option<&str>) -> Result<bool, Pus
     let Some(id) = list.filling.filter(|id| named.is_none_or(|named| named == id)) else {
         return Ok(false);
     };
+    // Partition 0 activates a version last, so this is the fill of a rollback.
+    if list.versions.iter().any(|it| it.id == id && it.activated_at.is_some()) {
+        return Ok(false);
+    }
     if list.versions.iter().any(|it| it.id == id && it.latest_in_partitions > 0) {
         let text = format!("some partitions have activated version {id}; repeat its push");
         return Err(PushError::Failed(text));
@@ -238,39 +250,18 @@ impl Flags {
     fn waivers(&self) -> Waivers {
         Waivers { unchecked: self.unchecked, accept_loss: self.accept_loss }
     }
-}
 
-impl Plan {
-    /// Makes the same comparisons as the cluster.
-    fn between(active: &Arc<Version>, next: &Version) -> Result<Plan, PushError> {
-        let loader = PushedService::new(Arc::clone(active));
-        Ok(Plan {
-            needs_fill: loader.change(&active.code, &next.code)?.needs_fill,
-            losses: loader.losses(&active.code, &next.code)?,
-            changes: plan::changes(active.loaded, next.loaded),
-        })
-    }
-
-    fn check_losses(&self, flags: &Flags) -> Result<(), PushError> {
-        match self.losses.is_empty() || flags.accept_loss {
-            true => Ok(()),
-            false => Err(PushError::Losses(self.losses.clone())),
+    fn accept(&self, plan: Plan) -> Result<(), PushError> {
+        if plan.changes_schema && !self.tenants.is_empty() {
+            let text =
+                "--tenants tries only changed code; push the change of the schema to all first";
+            Err(PushError::Failed(text.to_owned()))
+        } else if !plan.duplicates.is_empty() && (self.dry_run || !self.unchecked) {
+            Err(PushError::Duplicates(plan.duplicates))
+        } else if !plan.losses.is_empty() && !self.accept_loss {
+            Err(PushError::Losses(plan.losses))
+        } else {
+            Ok(())
         }
-    }
-
-    fn to_text(&self) -> String {
-        let Some(width) = self.changes.iter().map(|it| it.subject.len()).max() else {
-            return "the push works out no change of a table".to_owned();
-        };
-        let lines = self.changes.iter().map(|it| format!("  {:width$}   {}", it.subject, it.text));
-        Vec::from_iter(lines).join("\n")
-    }
-
-    fn to_json(&self) -> String {
-        let changes =
-            self.changes.iter().map(|it| json!({ "subject": it.subject, "change": it.text }));
-        let changes = Vec::from_iter(changes);
-        json!({ "changes": changes, "losses": self.losses, "fillsTables": self.needs_fill })
-            .to_string()
     }
 }

@@ -48,7 +48,7 @@ pub(super) fn activate(
     let activation =
         VersionChange { tenants: tenants.to_vec(), ..change(Action::Activate, version, loaded) };
     let tenants = tenants.join(",");
-    switch(admin, activation, waivers)?;
+    switch(admin, activation, waivers).map_err(|error| error.to_string())?;
     await_nodes(admin, None)?;
     print_line(&match &tenants[..] {
         "" => format!("version {version} is active"),
@@ -61,16 +61,12 @@ pub(super) fn activate(
 
 pub(super) fn roll_back(
     admin: &Admin,
-    named: Option<&str>,
+    (version, seen): (&str, &VersionList),
     waivers: Waivers,
-) -> Result<(), String> {
-    let list = fetch(admin)?;
-    // After an interrupted push or rollback, the partitions differ.
-    let latest = list.versions.iter().rfind(|version| version.latest_in_partitions != 0);
-    let version = named.or(latest.map(|it| &it.id[..])).ok_or("no version was pushed")?;
-    switch(admin, change(Action::Rollback, version, &list), waivers)?;
+) -> Result<(), PushError> {
+    switch(admin, change(Action::Rollback, version, seen), waivers)?;
     let serving = await_nodes(admin, None)?.serving.unwrap_or_default();
-    print_line(&format!("rolled back {version}; version {serving} is active"))
+    Ok(print_line(&format!("rolled back {version}; version {serving} is active"))?)
 }
 
 fn change(action: Action, version: &str, seen: &VersionList) -> VersionChange {
@@ -79,7 +75,7 @@ fn change(action: Action, version: &str, seen: &VersionList) -> VersionChange {
 }
 
 /// Repeats a command until the cluster has checked all runs, and has changed the version.
-fn switch(admin: &Admin, command: VersionChange, waivers: Waivers) -> Result<(), String> {
+fn switch(admin: &Admin, command: VersionChange, waivers: Waivers) -> Result<(), PushError> {
     let Waivers { unchecked, accept_loss } = waivers;
     let mut command = VersionChange { unchecked, accept_loss, cursor: "start".into(), ..command };
     loop {
@@ -125,8 +121,12 @@ pub(super) fn list(admin: &Admin) -> Result<(), String> {
 
 pub(super) fn pull(admin: &Admin) -> Result<Vec<u8>, String> {
     let version = fetch(admin)?.serving.ok_or("no version was pushed")?;
+    bundle(admin, version).map_err(|error| error.to_string())
+}
+
+pub(super) fn bundle(admin: &Admin, version: String) -> Result<Vec<u8>, PushError> {
     let found = admin.call(GetBundle, &VersionId { version })?;
-    STANDARD.decode(found.code).map_err(|error| format!("the response is invalid: {error}"))
+    Ok(STANDARD.decode(found.code).map_err(|error| format!("the response is invalid: {error}"))?)
 }
 
 /// Waits until each ready node has loaded a version, or else has published the serving one.

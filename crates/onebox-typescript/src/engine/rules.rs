@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
+use onebox_service::migration::fill::FilledTable;
 use onebox_service::{
     Code, Compactor, ConvertedRows, EventId, Refusal, Rows, TableScript, untyped,
 };
@@ -28,7 +29,7 @@ pub(super) fn described(schema: &LoadedSchema) -> Vec<serde_json::Value> {
     let conversions = schema
         .tables
         .iter()
-        .filter(|it| !it.successors.is_empty())
+        .filter(|it| !it.successors.is_empty() || it.from_rows.is_some())
         .map(|table| json!([table.row_name, table.layout.row.name, "convert"]));
     let events = schema.events.iter().filter(|it| it.is_compacted);
     conversions.chain(events.map(|it| json!([it.name, it.shape.name, "compact"]))).collect()
@@ -40,6 +41,27 @@ impl Rules {
         let session =
             session.unwrap_or_else(|why| untyped::abort(Refusal::platform(Code::Unavailable, why)));
         work(&session).unwrap_or_else(|stopped| session.unwind(stopped))
+    }
+
+    /// Returns the rows of the table `target` for a row that the `running` schema has stored.
+    pub(crate) fn convert_row(
+        &self,
+        running: &'static LoadedSchema,
+        table: &FilledTable,
+        row: &[u8],
+    ) -> Vec<Vec<u8>> {
+        let (source, target) = (running.table(table.source), self.0.schema.table(table.target));
+        self.run(|session| {
+            session.shows_handles.set(session.schema.has_handles());
+            session.other_schema.set(Some(running));
+            let old = session.decode(&source.layout.row, row);
+            session.other_schema.set(None);
+            let arguments = [&session.machine().string(&target.row_name)?, &old?];
+            let rows = session.enter(Entry::ConvertRow, arguments, &mut Scope::Conversion)?;
+            let encode =
+                |row| Ok(target.layout.row.encode(&session.whole_row(target, &row?, || u32::MAX)?));
+            rows.items()?.map(encode).collect()
+        })
     }
 
     fn position(&self, event: EventId) -> usize {

@@ -45,6 +45,8 @@ pub(crate) struct Session {
     pub(super) is_legacy_run: Cell<bool>,
     /// True while the messages for the script have handles in their personal fields.
     pub(super) shows_handles: Cell<bool>,
+    /// Present while the messages for the script have the shapes of another version.
+    pub(super) other_schema: Cell<Option<&'static LoadedSchema>>,
 }
 
 impl Session {
@@ -62,6 +64,7 @@ impl Session {
             flow: RefCell::default(),
             is_legacy_run: Cell::default(),
             shows_handles: Cell::default(),
+            other_schema: Cell::default(),
         })
     }
 

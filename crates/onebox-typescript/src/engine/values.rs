@@ -33,8 +33,12 @@ impl Session {
 
     pub(super) fn to_script(&self, shape: &Shape, message: &[Value]) -> Result<Js<'_>, Stopped> {
         let machine = self.machine();
-        let object = machine.object()?;
+        let (object, other_schema) = (machine.object()?, self.other_schema.get());
         for (position, field) in shape.fields.iter().enumerate() {
+            // A schema without personal fields has no place for the value.
+            if other_schema.is_some() && field.is_personal && !self.shows_handles.get() {
+                continue;
+            }
             let value = at(message, position);
             let is_handle =
                 field.is_personal && field.label != Label::Map && self.shows_handles.get();
@@ -48,7 +52,7 @@ impl Session {
             };
             let converted = match field.label {
                 Label::Optional | Label::Oneof(_) if matches!(value, Value::Absent) => {
-                    if !field.is_inherited {
+                    if !field.is_inherited && other_schema.is_none() {
                         self.absent_fields.insert(field);
                         continue;
                     }
@@ -63,7 +67,12 @@ impl Session {
             if shape.form == Form::OnlyField {
                 return Ok(converted);
             }
-            object.set(of_property(field.property), converted)?;
+            match other_schema.map(|schema| &schema.shapes.properties[field.property]) {
+                None => object.set(of_property(field.property), converted)?,
+                Some(name) => drop(
+                    self.helper(Entry::SetField, [&object, &machine.string(name)?, &converted])?,
+                ),
+            }
         }
         Ok(object)
     }

@@ -285,6 +285,11 @@ impl Shape {
         self.fields.iter().position(|it| it.name == field).expect("the schema has the field")
     }
 
+    /// Returns the fields whose numbers another shape lacks.
+    pub(crate) fn fields_beyond<'s>(&'s self, other: &'s Shape) -> impl Iterator<Item = &'s Field> {
+        self.fields.iter().filter(|own| other.fields.iter().all(|it| it.number != own.number))
+    }
+
     /// Returns the position of another field of the same oneof that is set.
     pub(crate) fn rival(&self, message: &[Value], position: usize) -> Option<usize> {
         let label @ Label::Oneof(_) = self.fields[position].label else { return None };
@@ -299,6 +304,36 @@ impl Field {
         match &self.kind {
             Kind::Time(shape) | Kind::Duration(shape) | Kind::Message(shape) => Some(shape),
             _ => None,
+        }
+    }
+
+    /// Returns the label and the type, as in a schema.
+    pub(crate) fn type_name(&self) -> String {
+        let kind = match &self.kind {
+            Kind::Integer(Integer { bits, is_signed, encoding }) => {
+                let stem = match (encoding, is_signed) {
+                    (Encoding::Varint, true) => "int",
+                    (Encoding::Varint, false) => "uint",
+                    (Encoding::Zigzag, _) => "sint",
+                    (Encoding::Fixed, true) => "sfixed",
+                    (Encoding::Fixed, false) => "fixed",
+                };
+                &format!("{stem}{bits}")
+            }
+            Kind::Bool => "bool",
+            Kind::Enum(_) => "enum",
+            Kind::Float => "float",
+            Kind::Double => "double",
+            Kind::Text => "string",
+            Kind::Bytes => "bytes",
+            Kind::Struct => "google.protobuf.Struct",
+            Kind::Json => "google.protobuf.Value",
+            Kind::Time(it) | Kind::Duration(it) | Kind::Message(it) => &it.public_full_name,
+        };
+        match self.label {
+            Label::Plain | Label::Oneof(_) => kind.to_owned(),
+            Label::Optional => format!("optional {kind}"),
+            Label::List | Label::PackedList | Label::Map => format!("repeated {kind}"),
         }
     }
 

@@ -15,6 +15,7 @@ export type Method<Request, Response> = Constant<"method", Request, Response>;
 export type Endpoint<Request, Response> = Constant<"endpoint", Request, Response>;
 export type Hook<Given, Result> = Constant<"hook", Given, Result>;
 export type Converted<Row, NewRows> = Constant<"converted", Row, NewRows>;
+export type FromRows<Row> = Constant<"from rows", Row>;
 export type Callable<Request, Response> = Constant<"method" | "endpoint", Request, Response>;
 
 /** Nanoseconds since 1970, in UTC. */
@@ -465,6 +466,11 @@ interface Api {
   ): void;
   /** Writes the rows of an event. The result must depend only on the event and on rows. */
   apply<T>(type: Event<T>, run: (rows: Rows, event: NoInfer<Sealed<T>>) => void): void;
+  /** Computes the rows of a table with `from_rows`. `old` has the fields of the running version. */
+  convert<T, Old = any>(
+    row: FromRows<T>,
+    run: (old: Old) => NoInfer<WholeRow<T> | WholeRow<T>[]>,
+  ): void;
   /** Converts the rows of a table to those of the tables that are `converted_from` it. */
   convert<T, N>(row: Converted<T, N>, conversion: NoInfer<Conversion<T, N>>): void;
   /** The rule of an event with the option `compact`. An event that it adds to no group is dropped. */

@@ -203,6 +203,9 @@ impl Names {
             None if let Some(hook) = owner.hooks.iter().find(|it| it.input == *message) => {
                 format!("Hook<{name}, {}>", self.of(hook.output.full_name()))
             }
+            None if owner.tables.iter().any(|it| it.row == *message && it.from_rows.is_some()) => {
+                format!("FromRows<{name}>")
+            }
             None => format!("Message<{name}>"),
         };
         let tables = owner.tables.iter().filter(|table| table.row == *message);

@@ -91,9 +91,9 @@ fn next_steps(language: Language, upgraded: &Upgraded) -> Vec<&'static str> {
         ],
         Language::TypeScript => vec![
             "Pin this release of onebox in package.json, and pass `onebox check`.",
-            "Run `onebox schema release` and `onebox check`, and commit all changes.",
             "Upgrade all nodes, and activate format 6: `onebox cluster format activate`.",
-            "Run `onebox push`.",
+            "Run `onebox push`, and commit all changes.",
+            "To change tables without versions, run `onebox schema reopen`, and push again.",
         ],
     };
     if upgraded.since_version > 1 && upgraded.has_migration {

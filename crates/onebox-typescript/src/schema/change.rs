@@ -1,12 +1,14 @@
 //! Compares the schema of a push with the running one.
 
 use onebox_input::error_tags::OTHER_SCHEMA;
+use onebox_schema::model::Edition;
 use onebox_service::migration::{Migration, Origin};
-use onebox_service::pushed::{NewData, ServiceChange};
+use onebox_service::pushed::{EventField, NewData, ServiceChange};
 use onebox_service::{Event, PersonErased};
 
 use super::LoadedSchema;
 use super::fill::{self, Fate};
+use super::way_back::{self, Fit};
 use crate::bundle::SchemaSource;
 use crate::message::shape::{Field, Kind, Shape};
 
@@ -33,6 +35,12 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         format!("the schema cannot replace the running one:\n{errors}\n{advice} {OTHER_SCHEMA}")
     })?;
     (change.changes_schema, change.new_data) = (true, new_data(was, now));
+    if way_back::is_possible(was, now) {
+        separate_extensions(was, now, &mut change);
+    }
+    if was.edition >= Edition::E2027 {
+        change.event_fields = event_fields(was, now);
+    }
     if was.edition != now.edition {
         // The earlier edition expects other entries in the indexes of these tables.
         let tables = new.check().map_err(|errors| errors.to_string())?.model.tables;
@@ -42,9 +50,17 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     let fill = fill::between(was, now).map_err(|why| {
         format!("the schema cannot replace the running one: {why} {OTHER_SCHEMA}")
     })?;
-    if fill.is_some() {
-        let dependent_data = "the tables that its push has changed".to_owned();
-        return Ok(ServiceChange { needs_fill: true, dependent_data, ..change });
+    if let Some(fill) = fill {
+        let lost = way_back::fill(was, now).err();
+        let dependent_data = String::from_iter(
+            lost.map(|table| format!("the loss of the former rows of table {table}")),
+        );
+        return Ok(ServiceChange {
+            needs_fill: true,
+            dependent_data,
+            replaced_tables: fill.dropped,
+            ..change
+        });
     }
     for table in &now.tables {
         let Some(old) = was.info.tables.iter().find(|it| it.id == table.info.id) else { continue };
@@ -108,20 +124,64 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
     new
 }
 
+/// Lets only those events and rows prevent a rollback that the previous version cannot use.
+fn separate_extensions(was: &LoadedSchema, now: &LoadedSchema, change: &mut ServiceChange) {
+    let (NewData { events, tables, .. }, mut extended) = (&mut change.new_data, NewData::default());
+    for (id, old, new) in common_events(was, now) {
+        if way_back::fit_of_event(old, new) == Fit::Extended {
+            events.retain(|it| *it != id);
+            extended.events.push(id);
+        }
+    }
+    tables.clear();
+    for fate in fill::fates(was, now) {
+        let (fit, table) = match fate {
+            Fate::Kept([old, new]) => (way_back::fit_of_rows(old, new), new),
+            Fate::Converted { new, .. } | Fate::New(new) => (Fit::None, new),
+            Fate::Replayed(..) | Fate::Dropped(_) => continue,
+        };
+        match fit {
+            Fit::Exact => {}
+            Fit::Extended => extended.tables.push(table.info.id),
+            Fit::None => tables.push(table.info.id),
+        }
+    }
+    change.extended = Some(extended).filter(|it| *it != NewData::default());
+}
+
+fn event_fields(was: &LoadedSchema, now: &LoadedSchema) -> Vec<EventField> {
+    let mut fields = Vec::new();
+    for (event, old, new) in common_events(was, now) {
+        fields.extend(new.fields_beyond(old).map(|field| {
+            let declaration = format!("{} {}", field.type_name(), field.public_name);
+            EventField { event, number: field.number, declaration }
+        }));
+    }
+    fields
+}
+
+/// Returns the id, the old shape and the new shape of each event in both schemas.
+fn common_events<'s>(
+    was: &'s LoadedSchema,
+    now: &'s LoadedSchema,
+) -> impl Iterator<Item = (u32, &'s Shape, &'s Shape)> {
+    was.info.events.iter().zip(&was.events).filter_map(|(info, old)| {
+        Some((info.id.0, &*old.shape, &*now.events[now.event_position(info.id)?].shape))
+    })
+}
+
 /// Returns true if a stored event or row has a field that only `now` marks as personal.
 pub(crate) fn has_new_mark(was: &LoadedSchema, now: &LoadedSchema) -> bool {
-    let events = was.info.events.iter().zip(&was.events).filter_map(|(info, old)| {
-        Some([&*old.shape, &*now.events[now.event_position(info.id)?].shape])
-    });
+    let events = common_events(was, now).map(|(_, old, new)| [old, new]);
     let rows = fill::fates(was, now).into_iter().filter_map(|fate| match fate {
         Fate::Kept(tables) => Some(tables.map(|it| &*it.layout.row)),
-        Fate::Replayed(..) | Fate::New(_) | Fate::Dropped(_) => None,
+        Fate::Replayed(..) | Fate::Converted { .. } | Fate::New(_) | Fate::Dropped(_) => None,
     });
     events.chain(rows).any(|[old, new]| has_field(old, new, gains_mark, &mut Vec::new()))
 }
 
 /// Returns true if a field of `new`, at any depth, passes a test with its counterpart in `old`.
-fn has_field<'s>(
+pub(super) fn has_field<'s>(
     old: &'s Shape,
     new: &'s Shape,
     test: fn(Option<&Field>, &Field) -> bool,
@@ -152,7 +212,7 @@ pub(crate) fn is_widened(old: Option<&Field>, new: &Field) -> bool {
 }
 
 /// Returns true for a new field, a wider type, a new mark `personal` or a new value of an enum.
-fn is_extended(old: Option<&Field>, new: &Field) -> bool {
+pub(super) fn is_extended(old: Option<&Field>, new: &Field) -> bool {
     match (old.map(|it| &it.kind), &new.kind) {
         (None, _) => true,
         (Some(Kind::Enum(old)), Kind::Enum(new)) => {

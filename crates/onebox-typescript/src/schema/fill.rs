@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use onebox_schema::load::TablePast;
 use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::migration::fill::{Fill, FilledTable};
 use onebox_service::migration::pushes::has_migrated_tables;
@@ -9,6 +10,7 @@ use onebox_service::migration::pushes::has_migrated_tables;
 use super::LoadedSchema;
 use super::change::has_new_mark;
 use super::table::Table;
+use crate::message::shape::{Field, camel_case};
 
 /// The relation of a table to those of the other schema.
 #[derive(Clone, Copy)]
@@ -17,6 +19,13 @@ pub(crate) enum Fate<'s> {
     Kept([&'s Table; 2]),
     /// All events are applied to the table. The old table, if there is one, is dropped.
     Replayed(Option<&'s Table>, &'s Table),
+    /// A function computes the rows from those of `source`, which is `None` if no running table has
+    /// its name. The old table, if there is one, is dropped.
+    Converted {
+        source: Option<&'s Table>,
+        old: Option<&'s Table>,
+        new: &'s Table,
+    },
     /// The table begins empty.
     New(&'s Table),
     Dropped(&'s Table),
@@ -31,6 +40,10 @@ pub(crate) enum Unsupported {
     ReplayedUniqueness { table: &'static str, index: &'static str },
     LateBackfill { table: &'static str, field: String },
     LostLock { table: &'static str },
+    NoSource { table: &'static str, source: String },
+    Repeated { table: &'static str, option: &'static str },
+    Skipped { subject: String, option: &'static str },
+    PastConversion { table: &'static str, field: String },
 }
 
 impl fmt::Display for Unsupported {
@@ -62,8 +75,30 @@ impl fmt::Display for Unsupported {
             ),
             Unsupported::LostLock { table } => write!(
                 f,
-                "table {table} has gained `from_events`, and schema.lock has not noticed it; take \
-                 schema.lock from the deployed commit"
+                "table {table} has gained `from_events` or `from_rows`, and schema.lock has not noticed \
+                 it; take schema.lock from the deployed commit"
+            ),
+            Unsupported::NoSource { table, source } => write!(
+                f,
+                "table {table} is computed from the rows of {source:?}, but the running version has no \
+                 such table; correct `from_rows`, or push the version that adds it first"
+            ),
+            Unsupported::Repeated { table, option } => write!(
+                f,
+                "`{option}` of table {table} has acted already; remove the option, or give the table an \
+                 unused `id` to fill it again"
+            ),
+            Unsupported::Skipped { subject, option } => write!(
+                f,
+                "{subject} has had the option `{option}`, which this cluster has never received; push \
+                 the version with that option first; if you have abandoned it, take schema.lock from \
+                 the deployed commit"
+            ),
+            Unsupported::PastConversion { table, field } => write!(
+                f,
+                "the conversion of table {table} has run already, so it would not compute the new field \
+                 {field}; to convert the rows as they are now, give the table an unused `id`; otherwise \
+                 remove `from_rows` and its function"
             ),
         }
     }
@@ -80,15 +115,18 @@ pub(crate) fn fates<'s>(was: &'s LoadedSchema, now: &'s LoadedSchema) -> Vec<Fat
     };
     let same =
         Vec::from_iter(now.tables.iter().map(|new| take(&|it| it.declared_id == new.declared_id)));
-    let mut fates = Vec::from_iter(now.tables.iter().zip(same).map(|(new, same)| match same {
-        Some(old) if [None, old.past.replayed_as].contains(&new.past.replayed_as) => {
-            Fate::Kept([old, new])
+    let mut fates = Vec::from_iter(now.tables.iter().zip(same).map(|(new, same)| {
+        let gains = |mark: fn(&TablePast) -> Option<u32>| {
+            mark(&new.past).is_some() && same.is_none_or(|old| mark(&old.past).is_none())
+        };
+        let mut replaced = || same.or_else(|| take(&|it| it.info.name == new.info.name));
+        if new.is_from_events && gains(|past| past.replayed_as) {
+            Fate::Replayed(replaced(), new)
+        } else if new.from_rows.is_some() && gains(|past| past.converted_as) {
+            Fate::Converted { source: source_of(new, [was, now]), old: replaced(), new }
+        } else {
+            same.map_or(Fate::New(new), |old| Fate::Kept([old, new]))
         }
-        Some(old) => Fate::Replayed(Some(old), new),
-        None if new.past.replayed_as.is_some() => {
-            Fate::Replayed(take(&|it| it.info.name == new.info.name), new)
-        }
-        None => Fate::New(new),
     }));
     // A migration between versions deletes the rows of its own tables.
     let is_plain = |it: &&Table| {
@@ -98,24 +136,49 @@ pub(crate) fn fates<'s>(was: &'s LoadedSchema, now: &'s LoadedSchema) -> Vec<Fat
     fates
 }
 
+/// Finds the running table by its own name, or else by the name that the same push gives it.
+fn source_of<'s>(table: &Table, [was, now]: [&'s LoadedSchema; 2]) -> Option<&'s Table> {
+    let name = table.from_rows.as_deref()?;
+    let named = |schema: &'s LoadedSchema| {
+        schema.tables.iter().find(|it| it.info.name == name || it.name == camel_case(name))
+    };
+    named(was).or_else(|| {
+        let renamed = named(now)?;
+        was.tables.iter().find(|it| it.declared_id == renamed.declared_id)
+    })
+}
+
 /// Returns the work between two compatible schemas, without its module.
 pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<Fill>, Unsupported> {
     let mut fill = Fill::default();
     for fate in fates(was, now) {
         match fate {
+            Fate::Kept([old, new]) => check_past(Some(old), new)?,
+            Fate::New(new) => check_past(None, new)?,
+            // The rows are computed again, whatever has happened to them before.
+            Fate::Replayed(..) | Fate::Converted { .. } | Fate::Dropped(_) => {}
+        }
+        match fate {
             Fate::Kept([old, new]) => {
                 fill.tables.extend(filled_table(old, new)?);
                 fill.dropped.extend((old.info.id != new.info.id).then_some(old.info.id));
             }
-            Fate::Replayed(Some(old), new) if old.info.id == new.info.id => {
+            Fate::Replayed(Some(old), new) | Fate::Converted { old: Some(old), new, .. }
+                if old.info.id == new.info.id =>
+            {
                 return Err(Unsupported::LostLock { table: new.info.name });
             }
             Fate::Replayed(old, new) => {
-                if let Some((_, index)) = personal_unique_indexes(new).pop() {
-                    return Err(Unsupported::ReplayedUniqueness { table: new.info.name, index });
-                }
-                fill.replays = true;
-                fill.tables.push(copy(SCRATCH_TABLES | new.info.id, new));
+                add_replay(&mut fill, new)?;
+                fill.dropped.extend(old.map(|it| it.info.id));
+            }
+            Fate::Converted { source: None, new, .. } => {
+                let source = new.from_rows.clone().unwrap_or_default();
+                return Err(Unsupported::NoSource { table: new.info.name, source });
+            }
+            Fate::Converted { source: Some(source), old, new } => {
+                check_uniqueness(old.filter(|it| it.info.id == source.info.id), new)?;
+                fill.tables.push(FilledTable { is_converted: true, ..copy(source.info.id, new) });
                 fill.dropped.extend(old.map(|it| it.info.id));
             }
             Fate::New(_) => {}
@@ -137,7 +200,44 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
     }
 }
 
-fn copy(source: u32, new: &Table) -> FilledTable {
+/// Checks that each option that gives a table its first values acts exactly once.
+fn check_past(old: Option<&Table>, new: &Table) -> Result<(), Unsupported> {
+    let options = |it: &Table| {
+        [
+            ("from_events", it.is_from_events, it.past.replayed_as),
+            ("from_rows", it.from_rows.is_some(), it.past.converted_as),
+        ]
+    };
+    let (table, before) = (new.info.name, old.map_or([("", false, None); 2], options));
+    for ((option, is_declared, mark), (_, was_declared, old_mark)) in
+        options(new).into_iter().zip(before)
+    {
+        if mark.is_some() && old_mark.is_none() {
+            return Err(Unsupported::Skipped { subject: format!("table {table}"), option });
+        } else if is_declared && !(was_declared && mark == old_mark) {
+            return Err(Unsupported::Repeated { table, option });
+        }
+    }
+    let is_skipped = |it: &&Field| {
+        new.past.backfilled.contains(&it.number) && !new.backfills.contains_key(&it.number)
+    };
+    old.and_then(|old| new.fields_beyond(old).find(is_skipped)).map_or(Ok(()), |field| {
+        let subject = format!("the field {} of table {table}", field.public_name);
+        Err(Unsupported::Skipped { subject, option: "backfill" })
+    })
+}
+
+/// Adds the replay of all events for a table.
+pub(super) fn add_replay(fill: &mut Fill, table: &Table) -> Result<(), Unsupported> {
+    if let Some((_, index)) = personal_unique_indexes(table).pop() {
+        return Err(Unsupported::ReplayedUniqueness { table: table.info.name, index });
+    }
+    fill.replays = true;
+    fill.tables.push(copy(SCRATCH_TABLES | table.info.id, table));
+    Ok(())
+}
+
+pub(super) fn copy(source: u32, new: &Table) -> FilledTable {
     let key_times = new.key_times.iter().map(|(number, _)| *number).collect();
     FilledTable { source, target: new.info.id, key_times, ..FilledTable::default() }
 }
@@ -153,6 +253,11 @@ fn filled_table(old: &Table, new: &Table) -> Result<Option<FilledTable>, Unsuppo
         },
         false => copy(source, new),
     };
+    let mut added = new.fields_beyond(old).filter(|it| !new.backfills.contains_key(&it.number));
+    if let Some(field) = added.next().filter(|_| new.from_rows.is_some()) {
+        let field = field.public_name.clone();
+        return Err(Unsupported::PastConversion { table: new.info.name, field });
+    }
     for (number, backfill) in &new.backfills {
         let stored = old.layout.row.fields.iter().find(|it| it.number == *number);
         let was_declared = old.backfills.get(number).is_some_and(|it| it.text == backfill.text);
@@ -172,11 +277,16 @@ fn filled_table(old: &Table, new: &Table) -> Result<Option<FilledTable>, Unsuppo
     if !table.is_copy() && !has_new_index && table.fields.is_empty() {
         return Ok(None);
     }
-    let known = personal_unique_indexes(old);
+    check_uniqueness(Some(old), new).map(|()| Some(table))
+}
+
+/// Refuses a unique index on a personal field, unless the source of the rows has it, too.
+pub(super) fn check_uniqueness(source: Option<&Table>, new: &Table) -> Result<(), Unsupported> {
+    let known = source.map(personal_unique_indexes).unwrap_or_default();
     let mut unique = personal_unique_indexes(new).into_iter();
     match unique.find(|(fields, _)| known.iter().all(|it| it.0 != *fields)) {
         Some((_, index)) => Err(Unsupported::PersonalUniqueness { table: new.info.name, index }),
-        None => Ok(Some(table)),
+        None => Ok(()),
     }
 }
 

@@ -78,6 +78,13 @@ pub(crate) fn lost(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
             Fate::Kept([old, new]) => lost.extend(other_table(old, new)),
             Fate::Replayed(Some(old), new) => {
                 lost.extend(other_table(old, new));
+                lost.extend(old.past.converted_as.map(|_| {
+                    format!(
+                        "the replay replaces the converted rows of table {} by those that apply writes \
+                         for the old events",
+                        old.info.name
+                    )
+                }));
                 let fields = old.layout.row.fields.iter();
                 lost
                     .extend(fields.filter(|it| old.past.backfilled.contains(&it.number)).map(|it| {
@@ -88,7 +95,15 @@ pub(crate) fn lost(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
                     )
                 }));
             }
-            Fate::Replayed(None, _) | Fate::New(_) => {}
+            Fate::Converted { source, old: Some(old), new } => {
+                lost.extend(other_table(old, new));
+                let is_source = source.is_some_and(|it| it.info.id == old.info.id);
+                lost.extend(
+                    (!is_source)
+                        .then(|| format!("the rows of table {} are replaced", old.info.name)),
+                );
+            }
+            Fate::Replayed(None, _) | Fate::Converted { old: None, .. } | Fate::New(_) => {}
         }
     }
     for (message, old, new) in fields(seen_by_clients(was, now)) {

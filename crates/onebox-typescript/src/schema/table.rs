@@ -10,7 +10,7 @@ use onebox_service::untyped::{self, RowKeys};
 use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
 
 use super::leak;
-use crate::message::shape::{ShapeRef, Shapes, camel_case};
+use crate::message::shape::{Field, ShapeRef, Shapes, camel_case};
 use crate::message::{Message, Value};
 
 pub(crate) struct Table {
@@ -32,6 +32,9 @@ pub(crate) struct Table {
     /// By the number of the field.
     pub(crate) backfills: BTreeMap<u32, Backfill>,
     pub(crate) past: TablePast,
+    pub(crate) is_from_events: bool,
+    /// See [`model::Table::from_rows`].
+    pub(crate) from_rows: Option<String>,
 }
 
 #[derive(Clone)]
@@ -89,6 +92,8 @@ pub(super) fn load(
         declared_id: table.declared_id,
         backfills: table.backfills.clone(),
         past,
+        is_from_events: table.is_from_events,
+        from_rows: table.from_rows.clone(),
     });
     (infos, tables.collect())
 }
@@ -224,6 +229,11 @@ impl Table {
     /// Returns the numbers of the fields in the primary key (index 0) or in an index.
     pub(crate) fn numbers_of(&self, index: usize) -> Vec<u32> {
         self.layout.keys[index].iter().map(|at| self.layout.row.fields[*at].number).collect()
+    }
+
+    /// Returns the fields whose numbers the rows of another table lack.
+    pub(crate) fn fields_beyond<'t>(&'t self, other: &'t Table) -> impl Iterator<Item = &'t Field> {
+        self.layout.row.fields_beyond(&other.layout.row)
     }
 
     pub(crate) fn decode(&self, row: &[u8]) -> Message {

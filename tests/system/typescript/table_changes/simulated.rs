@@ -21,6 +21,7 @@ const SCRIPT: &str = r#"
       check(row.language === "en", "the field differs");
       check(tx.items.byCode(row.code)?.n === n, "the unique index differs");
     }
+    if (tx.codes) check(tx.codes.get(n)?.code === row?.code, "the converted row differs");
     if (tx.counts) check((tx.counts.get(n)?.count ?? 0) === total.count, "the count differs");
     tx.record("a.v1.Changed", { n, m: Number(tx.random() % 5n) });
   });
@@ -33,13 +34,15 @@ const SCRIPT: &str = r#"
     if (m > 0) rows.items.put(version > 1 ? { ...row, language: "en" } : row);
     rows.counts?.put({ n, count: (rows.counts.get(n)?.count ?? 0) + 1 });
     rows.unused?.put({ n });
-  });"#;
+    if (m > 0) rows.codes?.put(row); else rows.codes?.delete(n);
+  });
+  if (version > 3) onebox.convert("a.v1.Code", ({ n, code }) => ({ n, code }));"#;
 
-/// Version 2 adds a field and a unique index. Version 3 has another key, a table from the events, and
-/// drops a table.
-static VERSIONS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
+/// Version 2 adds a field and a unique index. Version 3 has another key, and a table from the events.
+/// Version 4 converts a table, and drops one.
+static VERSIONS: LazyLock<[Vec<u8>; 4]> = LazyLock::new(|| {
     let mut lock = None;
-    [1, 2, 3].map(|version| {
+    [1, 2, 3, 4].map(|version| {
         let since = |first, text| if version >= first { text } else { "" };
         let proto = format!(
             r#"syntax = "proto3"; package a.v1; import "onebox/options.proto";
@@ -54,14 +57,20 @@ static VERSIONS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
               option (onebox.table) = {{ id: 2 name: "items" key: [{} "n"] {} }};
               uint32 n = 1; uint32 m = 2; uint32 code = 4; {}
             }}
+            {}
             message {} uint32 n = 1; }}"#,
             since(3, r#""m","#),
             since(2, r#"index: [{ fields: ["code"] unique: true }]"#),
             since(2, r#"string language = 3 [(onebox.field).backfill = "en"];"#),
+            since(
+                3,
+                r#"message Count { option (onebox.table) = { id: 4 name: "counts" key: ["n"] from_events: true };
+                uint32 n = 1; uint32 count = 2; }"#
+            ),
             match version {
-                3 => {
-                    r#"Count { option (onebox.table) = { id: 4 name: "counts" key: ["n"] from_events: true };
-                    uint32 count = 2;"#
+                4 => {
+                    r#"Code { option (onebox.table) = { id: 5 name: "codes" key: ["n"] from_rows: "items" };
+                    uint32 code = 2;"#
                 }
                 _ => r#"Unused { option (onebox.table) = { id: 3 name: "unused" key: ["n"] };"#,
             },
@@ -86,6 +95,7 @@ fn fills_follow_all_writes_until_their_push() {
     }
     let has = |what: &str| seen.iter().any(|it| it == what);
     assert!(has("tenant Ready") && has("partition Finished") && !has("failed fill"), "{seen:?}");
+    assert!(has("rollback Finished"), "{seen:?}");
     enable_mutant("fill misses an inserted row");
     let mut found = (0..50).filter_map(|seed| failure_of(simulate_pushes(&*VERSIONS, seed), seed));
     assert!(found.any(|it| it.contains("fills follow the rows")));
@@ -97,4 +107,12 @@ fn no_version_serves_before_its_fill() {
     enable_mutant("push before its fill");
     let found = (0..50).find_map(|seed| failure_of(simulate_pushes(&*VERSIONS, seed), seed));
     assert!(found.as_ref().is_some_and(|it| it.contains("differs")), "{found:?}");
+}
+
+#[test]
+fn a_rollback_leaves_no_index() {
+    let _turn = turn();
+    enable_mutant("rollback leaves an index");
+    let found = (0..50).find_map(|seed| failure_of(simulate_pushes(&VERSIONS[..2], seed), seed));
+    assert!(found.as_ref().is_some_and(|it| it.contains("has the stored tables")), "{found:?}");
 }

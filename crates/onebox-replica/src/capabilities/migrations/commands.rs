@@ -55,7 +55,12 @@ impl Command for MigrationCommand {
                     "a step of the migration runs too long",
                 )));
             }
-            Verb::Replay => {}
+            // The next events need not wait for a round trip to the followers. The positions of the
+            // tenants show the loss of an entry.
+            Verb::Replay => {
+                let response = execute(leader, self)?.encode_to_vec();
+                return Ok(Response::Unconfirmed(Reply::Done { response, repeated: false }));
+            }
             Verb::Start | Verb::Switch | Verb::Back | Verb::Cancel | Verb::Finish => {
                 leader.entry().memory.migrations.schedule.restart();
             }
@@ -148,7 +153,7 @@ fn execute(
         (_, Some(fill), Verb::Replay) => {
             return replay(&mut leader.entry(), fill.replays, command.replays);
         }
-        (_, Some(fill), _) => return refused(fills::busy(fill.module())),
+        (_, Some(fill), _) => return refused(fills::busy(fill)),
         (_, None, _) if row.fill.is_some() => {
             return refused("the rows of the last push are being deleted; retry later");
         }

@@ -1,4 +1,5 @@
-//! Starts, cancels and ends the [fill](onebox_service::migration::fill) that precedes a push.
+//! Starts, cancels and ends the [fill](onebox_service::migration::fill) that precedes a push or a
+//! rollback.
 //!
 //! Invariant: a module that needs a fill is activated only with that fill complete, in the entry that
 //! ends it. Until then, the schema of the running module stays.
@@ -9,7 +10,7 @@ use onebox_service::migration::fill::Fill;
 use onebox_service::migration::progress::{PartitionProgress, Phase, Stage};
 use onebox_service::migration::step::Action;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Failure, Fault, Format, Keyspace, TenantId, version};
+use onebox_service::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, version};
 
 use super::commands::check_is_stable;
 use super::pushes::has_events;
@@ -29,7 +30,10 @@ pub(super) fn execute(
 ) -> Result<(), CommandError> {
     let verb = command.verb();
     let row = PartitionProgress::read(&entry.writer.state)?;
-    let is_running = row.running_fill().is_some_and(|fill| fill.module() == module);
+    let is_running = row.running_fill().is_some_and(|fill| {
+        fill.module() == module && (fill.is_rollback == command.is_rollback || verb == Verb::Cancel)
+    });
+    let needed = if command.is_rollback { needed_fill_back } else { needed_fill };
     let new = match (verb, is_running) {
         (Verb::Start, true) | (Verb::Cancel, false) => return Ok(()),
         (Verb::Cancel, true) => {
@@ -37,12 +41,17 @@ pub(super) fn execute(
         }
         (Verb::Switch, true) => {
             check_ready(&entry.writer.state, &row)?;
+            if command.is_rollback {
+                needed_fill_back(entry, module)?;
+            }
             PartitionProgress { wants_new: true, ..row }
         }
-        (Verb::Start | Verb::Switch, false) => match needed_fill(entry, module)? {
+        (Verb::Start | Verb::Switch, false) => match needed(entry, module)? {
             None => return Ok(()),
             Some(fill) if verb == Verb::Start => begin(entry, &row, fill, command.rows_per_second)?,
-            Some(_) => return refused("another command has cancelled the fill; push again"),
+            Some(_) => {
+                return refused("another command has cancelled the fill; repeat the command");
+            }
         },
         (Verb::List | Verb::Back | Verb::Finish | Verb::Replay, _) => {
             return refuse(Code::InvalidArgument, "a fill has no such command");
@@ -63,21 +72,32 @@ pub(crate) fn admit(
     let next = new.filter(|_| old != new);
     if let Some(fill) = row.running_fill() {
         let module = fill.module();
-        if next == Some(module) && (row.wants_new || mutant("push before its fill")) {
+        let is_meant = next == Some(module) && fill.is_rollback != is_activation;
+        if is_meant && (row.wants_new || mutant("push before its fill")) {
             let (stage, old_tables) = (Stage::Finished as i32, fill.dropped.clone());
             return Ok(Some(PartitionProgress { stage, old_tables, wants_new: false, ..row }));
         }
         let is_kept = next.is_none() && after.modules.iter().any(|it| it.id() == module);
-        return if is_kept { Ok(None) } else { refused(busy(module)) };
+        return if is_kept { Ok(None) } else { refused(busy(fill)) };
     }
     let (Some(pushed), Some(next)) = (entry.writer.service.pushed(), next) else { return Ok(None) };
     // The rows may still have fields and entries whose numbers another schema would use.
-    if row.fill.is_some() && row.stage() == Stage::Cancelling {
+    let is_cancelling = row.stage() == Stage::Cancelling;
+    if row.fill.as_ref().is_some_and(|fill| is_cancelling || !fill.leftovers.is_empty()) {
         let code = registry::code(&entry.writer.state, next)?;
         let schema = pushed.service_of(&code).or_else(refused)?.schema();
         if !std::ptr::eq(schema, entry.writer.active_schema()?) {
-            return refused("the rows of a cancelled push are being deleted; retry later");
+            return refused("the rows of an undone push are being deleted; retry later");
         }
+    }
+    if let Some((top, _)) =
+        before.stack().last().filter(|it| !is_activation && it.1.needs_fill_back())
+    {
+        return refused(format!(
+            "the tables have values of version {}; run `onebox rollback` with the command of this \
+             release",
+            top.id()
+        ));
     }
     if is_activation && needed_fill(entry, next)?.is_some() && has_events(entry)? {
         return refused(format!(
@@ -95,11 +115,30 @@ pub(crate) fn finish(entry: &mut EntryContext<'_>, row: PartitionProgress) -> Re
 }
 
 /// Returns the advice for a command that must wait for the fill of a module.
-pub(super) fn busy(module: ModuleId) -> String {
-    format!(
-        "the tables of version {module} are being filled; repeat its push, or cancel it with \
-         `onebox rollback`"
-    )
+pub(super) fn busy(fill: &Fill) -> String {
+    let advice = match fill.is_rollback {
+        true => "repeat `onebox rollback`, or cancel it with a push of the running version",
+        false => "repeat its push, or cancel it with `onebox rollback`",
+    };
+    format!("the tables of version {} are being filled; {advice}", fill.module())
+}
+
+/// Returns `None` if the module serves again already.
+fn needed_fill_back(
+    entry: &EntryContext<'_>,
+    base: ModuleId,
+) -> Result<Option<Fill>, CommandError> {
+    let registry = Registry::read(&entry.writer.state)?;
+    match (registry.stack().last(), entry.writer.service.pushed()) {
+        (Some((top, _)), _) if top.id() == base => Ok(None),
+        (Some((top, change)), Some(pushed))
+            if change.base == base.0 && change.tenants.is_empty() =>
+        {
+            registry.check_rollback(top.id()).map_err(CommandError::Refused)?;
+            pushed.fill_back(&entry.writer.state, base).map(Some).map_err(rejection)
+        }
+        _ => refused("another version has become active; check `onebox versions`"),
+    }
 }
 
 fn needed_fill(entry: &EntryContext<'_>, module: ModuleId) -> Result<Option<Fill>, CommandError> {
@@ -111,11 +150,16 @@ fn needed_fill(entry: &EntryContext<'_>, module: ModuleId) -> Result<Option<Fill
     if code.is_empty() {
         return refuse(Code::NotFound, format!("version {module} is not stored; push it again"));
     }
-    match pushed.fill(state, &code) {
-        Ok(fill) => Ok(fill),
-        Err(Failure::Fault(fault)) => Err(fault.into()),
-        Err(Failure::Refused(refusal)) => Err(CommandError::Refused(refusal)),
-        Err(Failure::Bug(why)) => refused(why),
+    pushed.fill(state, &code).map_err(rejection)
+}
+
+fn rejection(failure: Failure) -> CommandError {
+    match failure {
+        Failure::Fault(fault) => fault.into(),
+        Failure::Refused(refusal) => CommandError::Refused(refusal),
+        Failure::Bug(why) => {
+            CommandError::Refused(Refusal::platform(Code::FailedPrecondition, why))
+        }
     }
 }
 
@@ -129,7 +173,7 @@ fn begin(
     entry.writer.active_format()?.require(Format::V6, "a change of tables").or_else(refused)?;
     match (row.stage(), &row.fill) {
         (Stage::Idle, _) => check_is_stable(entry)?,
-        (Stage::Running, Some(other)) => return refused(busy(other.module())),
+        (Stage::Running, Some(other)) => return refused(busy(other)),
         (_, Some(_)) => return refused("the rows of the last push are being deleted; retry later"),
         (_, None) => {
             return refused("a migration has not ended; `migrate finish --wipe-after 1s` ends it");

@@ -171,9 +171,11 @@ fn move_context(
     is_disk_low: bool,
 ) -> Result<Context, Fault> {
     let fill = added_index::next_fill(entry.writer.active_schema()?, &entry.writer.state)?;
-    let stage = PartitionProgress::read(&entry.writer.state)?.stage();
+    let migration = PartitionProgress::read(&entry.writer.state)?;
+    let stage = migration.stage();
     // A leader of the previous release would migrate a tenant while it arrives.
     let is_stable = fill.is_none()
+        && migration.fill.is_none_or(|fill| fill.leftovers.is_empty())
         && (stage == Stage::Idle
             || onebox_service::format::active(&entry.writer.state)? >= Format::V4);
     let pending = Migration::pending(entry.writer.active_schema()?, &entry.writer.state)?;

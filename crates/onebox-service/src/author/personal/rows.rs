@@ -60,6 +60,19 @@ impl PersonalAccess {
         PersonalAccess { sealer, seal_event, allows_clear_values: true, respelling: None }
     }
 
+    /// Guards the conversion of a row that has the `stored` fields of another module.
+    pub(crate) fn of_conversion(
+        fields: &'static PersonalFields,
+        tenant: TenantId,
+        (stored, table, row): (Option<&PersonalFields>, u32, &[u8]),
+    ) -> PersonalAccess {
+        let guard = PersonalAccess::of_migration(fields, tenant);
+        if let Some((stored, name)) = stored.and_then(|it| Some((it, it.row_name(table)?))) {
+            stored.visit(name, row, &mut |it| accept(&mut guard.sealer.borrow_mut(), it));
+        }
+        PersonalAccess { allows_clear_values: false, ..guard }
+    }
+
     /// Lets the code copy the personal values of a stored message.
     pub(crate) fn accept(&self, name: &str, stored: &[u8]) {
         let sealer = &mut *self.sealer.borrow_mut();

@@ -187,6 +187,7 @@ impl Registry {
                     (&mut next.modules[position].service, &command.module.service)
                 {
                     own.dependent_data.clone_from(&mark.dependent_data);
+                    own.has_added_values |= mark.has_added_values;
                 }
                 return Ok(Some(Registry { revision: self.revision, ..next }));
             }
@@ -217,6 +218,7 @@ impl Registry {
                     (next.modules.remove(position), command.module.caller.clone());
                 next.end_trial();
                 let service = command.module.service.clone();
+                next.note_replaced(service.as_ref().map_or(&[], |it| &it.replaced_tables));
                 // An added partition copies the times, because they order the versions of a
                 // service.
                 let copied = command.module.activated_at.filter(|_| service.is_some());
@@ -233,7 +235,7 @@ impl Registry {
             let message = "another command has changed the functions; check `function list`";
             return Err(Refusal::platform(Code::Aborted, message));
         }
-        next.keep_version(self);
+        next.keep_history(self, command);
         Ok(Some(next))
     }
 

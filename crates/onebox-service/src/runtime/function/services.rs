@@ -12,10 +12,10 @@ use super::ModuleId;
 use super::registry::{FunctionCommand, Module, Registry, Verb, key};
 use crate::author::context::RecordedEvents;
 use crate::author::logged_rows;
-use crate::author::pushed::{NewData, ServiceChange, active_schema};
+use crate::author::pushed::{EventField, NewData, ServiceChange, active_schema};
 use crate::platform::events::PLATFORM_EVENT_ID_MIN;
 use crate::simulation_hooks::mutant::mutant;
-use crate::storage::row_numbers::{SERVING_MODULE, TENANT, UNSTORED_DATA};
+use crate::storage::row_numbers::{SERVING_MODULE, TENANT, TENANT_NAME, UNSTORED_DATA};
 use crate::storage::{format, keyspace, version};
 use crate::{
     Code, Event, EventId, Fault, Format, Keyspace, KeyspaceMut, Outcome, PersonErased, Refusal,
@@ -61,6 +61,12 @@ impl Serving {
     /// # Errors
     /// The fault of reading a row.
     pub fn module_of(&self, space: &dyn Keyspace, tenant: TenantId) -> Result<ModuleId, Fault> {
+        if self.trial_tenants.iter().any(|it| share_of(it).is_some()) {
+            let name = space.get(&key(TENANT_NAME, &tenant.0))?;
+            let name = String::from_utf8_lossy(name.as_deref().unwrap_or(b"default"));
+            let is_tried = is_in_trial(&self.trial_tenants, &name);
+            return Ok(id_of(if is_tried { &self.trial } else { &self.module }));
+        }
         for name in &self.trial_tenants {
             if (name == "default" && tenant == TenantId::DEFAULT)
                 || space.get(&key(TENANT, name))?.is_some_and(|id| *id == tenant.0.to_be_bytes())
@@ -70,6 +76,18 @@ impl Serving {
         }
         Ok(id_of(&self.module))
     }
+}
+
+/// Returns the percentage that an item like `10%` states, in the tenants of a trial.
+pub fn share_of(item: &str) -> Option<u32> {
+    item.strip_suffix('%')?.parse().ok().filter(|percent| (1..100).contains(percent))
+}
+
+/// Returns true if a trial has a tenant. A share has the tenants of each smaller one.
+pub fn is_in_trial(items: &[String], tenant: &str) -> bool {
+    let [a, b, c, d, ..] = *blake3::hash(tenant.as_bytes()).as_bytes();
+    let rank = u32::from_be_bytes([a, b, c, d]) % 100;
+    items.iter().any(|it| it == tenant || share_of(it).is_some_and(|percent| rank < percent))
 }
 
 impl Registry {
@@ -88,11 +106,32 @@ impl Registry {
         self.stack().map(|(_, change)| change.version).max()
     }
 
-    /// Keeps [`Registry::pushed_version`] of the registry before a command.
-    pub(super) fn keep_version(&mut self, before: &Registry) {
+    /// Keeps [`Registry::pushed_version`] and the abandoned fields of the registry before a command.
+    pub(super) fn keep_history(&mut self, before: &Registry, command: &FunctionCommand) {
         let mut active = self.modules.iter_mut().rev().filter(|it| it.activated_at.is_some());
-        if let Some(top) = active.find_map(|module| module.service.as_mut()) {
-            top.version = top.version.max(before.pushed_version().unwrap_or_default());
+        let Some(top) = active.find_map(|module| module.service.as_mut()) else { return };
+        top.version = top.version.max(before.pushed_version().unwrap_or_default());
+        let added = command.module.service.iter().flat_map(|it| &it.abandoned_fields);
+        for field in before.abandoned_fields().iter().chain(added) {
+            if !top.abandoned_fields.contains(field) {
+                top.abandoned_fields.push(field.clone());
+            }
+        }
+    }
+
+    fn abandoned_fields(&self) -> &[EventField] {
+        self.stack().last().map_or(&[], |(_, top)| &top.abandoned_fields)
+    }
+
+    /// Marks the modules whose tables get other ids, because later writes will not mark them.
+    pub(super) fn note_replaced(&mut self, tables: &[u32]) {
+        let has_table = |data: &NewData| data.tables.iter().any(|id| tables.contains(id));
+        let active = self.modules.iter_mut().filter(|it| it.activated_at.is_some());
+        for change in active.filter_map(|module| module.service.as_mut()) {
+            change.has_added_values |= change.extended.as_ref().is_some_and(has_table);
+            if change.dependent_data.is_empty() && has_table(&change.new_data) {
+                change.dependent_data = "a table that a later push has changed".to_owned();
+            }
         }
     }
 
@@ -141,6 +180,9 @@ impl Registry {
             return Ok(Err(rejected("the leader runs a Rust build, which takes no pushes".into())));
         }
         let (needed, action) = match &command.code {
+            _ if change.tenants.iter().any(|it| share_of(it).is_some()) => {
+                (Format::V6, "a trial on a share of the tenants")
+            }
             code if code.starts_with(FORMAT_6_MAGIC) => (Format::V6, "a push of this bundle"),
             code if code.starts_with(FORMAT_5_MAGIC) => (Format::V5, "a push of this bundle"),
             _ => (Format::V4, "a push"),
@@ -164,6 +206,10 @@ impl Registry {
         active: u32,
     ) -> Outcome<()> {
         let (is_trial, next) = (!change.tenants.is_empty(), active + 1);
+        let reused = self.abandoned_fields().iter().find(|old| {
+            let has_place = |it: &&EventField| (it.event, it.number) == (old.event, old.number);
+            change.event_fields.iter().find(has_place).is_some_and(|new| new != *old)
+        });
         let problem = if self.serving_module().map_or(&[][..], |it| &it.hash) != change.base {
             "another version has become active; push again".to_owned()
         } else if change.base.is_empty() && change.version < active {
@@ -173,6 +219,11 @@ impl Registry {
                 "version {active} of apply is active already; set `since_version: {next}` in the \
                  new index, and newest_version of the service to {next}; after a merge, first take \
                  schema.lock from the deployed commit"
+            )
+        } else if let Some(EventField { event, number, declaration }) = reused {
+            format!(
+                "events of an undone version can have `{declaration}` as field {number} of the event \
+                 with the id {event}; declare that field, or choose another number"
             )
         } else if is_trial && change.changes_schema {
             "--tenants tries only changed code; push the change of the schema to all first".into()
@@ -205,7 +256,10 @@ impl Registry {
         };
         space.put(&key(SERVING_MODULE, &()), &serving.encode_to_vec())?;
         // Protobuf merges concatenated messages.
-        let unstored = self.removable().flat_map(|(_, change)| change.new_data.encode_to_vec());
+        let unstored = self.removable().flat_map(|(_, change)| {
+            let extended = change.extended.iter().filter(|_| !change.has_added_values);
+            extended.chain([&change.new_data]).flat_map(Message::encode_to_vec)
+        });
         space.put(&key(UNSTORED_DATA, &()), &Vec::from_iter(unstored))
     }
 
@@ -236,7 +290,19 @@ pub fn first_uses(
     }
     let (schema, registry) = (active_schema(service, space)?, Registry::read(space)?);
     let mark = |(module, change): (&Module, &ServiceChange)| {
-        let dependent_data = match first_use(&change.new_data, recorded)? {
+        let command = |mark| {
+            let mut command = FunctionCommand::change(Verb::MarkUsed, module.id(), 0);
+            command.module.service = Some(mark);
+            command
+        };
+        let Some(used) = first_use(&change.new_data, recorded) else {
+            first_use(change.extended.as_ref().filter(|_| !change.has_added_values)?, recorded)?;
+            return Some(command(ServiceChange {
+                has_added_values: true,
+                ..ServiceChange::default()
+            }));
+        };
+        let dependent_data = match used {
             Use::Event(PersonErased::ID) => "the erasure of a person".to_owned(),
             Use::Event(id) => format!("an event {}", schema.event_name(id)),
             Use::Table(id) => {
@@ -245,11 +311,18 @@ pub fn first_uses(
             Use::Request(name) => format!("a timer, message or run with {name}"),
             Use::Version => format!("rows of version {} of apply", change.version),
         };
-        let mut command = FunctionCommand::change(Verb::MarkUsed, module.id(), 0);
-        command.module.service = Some(ServiceChange { dependent_data, ..ServiceChange::default() });
-        Some(command)
+        Some(command(ServiceChange { dependent_data, ..ServiceChange::default() }))
     };
     Ok(registry.removable().filter_map(mark).collect())
+}
+
+/// Returns true if a request makes the data depend on the top module.
+pub(crate) fn prevents_rollback(
+    space: &dyn Keyspace,
+    recorded: &RecordedEvents,
+) -> Result<bool, Fault> {
+    let registry = Registry::read(space)?;
+    Ok(registry.stack().last().is_some_and(|(_, top)| first_use(&top.new_data, recorded).is_some()))
 }
 
 enum Use<'n> {

@@ -1,6 +1,6 @@
 //! The code of a service that a migration runs: compiled functions, or a script.
 
-use super::fill::Fill;
+use super::fill::{Fill, FilledTable, RowConverter};
 use super::{Kind, Migration};
 use crate::author::lifetime::{CompiledConversion, NewRows, Origin};
 use crate::author::personal::rows::PersonalAccess;
@@ -19,6 +19,8 @@ pub(super) struct MigrationCode<'s> {
     tenant: TenantId,
     /// A fill replays events only into scratch tables, and then copies some of them.
     pub(super) is_of_fill: bool,
+    /// The conversions of a fill, and the personal fields of their sources.
+    converter: Option<(RowConverter, Option<&'static PersonalFields>)>,
 }
 
 impl<'s> MigrationCode<'s> {
@@ -30,7 +32,15 @@ impl<'s> MigrationCode<'s> {
     ) -> Result<MigrationCode<'s>, Fault> {
         let script = service.table_script(space, tenant)?;
         let personal = personal::active_fields(service, space)?;
-        Ok(MigrationCode { migration, service, script, personal, tenant, is_of_fill: false })
+        Ok(MigrationCode {
+            migration,
+            service,
+            script,
+            personal,
+            tenant,
+            is_of_fill: false,
+            converter: None,
+        })
     }
 
     /// Returns the code of the module that a fill prepares, as the standby version of a rebuild.
@@ -43,6 +53,13 @@ impl<'s> MigrationCode<'s> {
         let pushed = service.pushed().expect("no other build opens the data of a fill");
         let next = pushed.stored_service(space, fill.module())?;
         let (version, schema) = (version::active(space)?, next.schema());
+        let converter = match fill.tables.iter().any(|table| table.is_converted) {
+            true => Some((
+                pushed.converter(space, fill.module())?,
+                personal::active_fields(service, space)?,
+            )),
+            false => None,
+        };
         Ok(MigrationCode {
             migration: Migration { version, kind: Kind::Rebuild, schema },
             service,
@@ -50,6 +67,7 @@ impl<'s> MigrationCode<'s> {
             personal: next.personal_fields(),
             tenant,
             is_of_fill: true,
+            converter,
         })
     }
 
@@ -95,6 +113,19 @@ impl<'s> MigrationCode<'s> {
             new.0.iter().for_each(|(id, row)| guard.check_row("convert", self.table(*id).row, row));
         }
         new
+    }
+
+    /// Returns the rows that a fill computes from a stored row.
+    pub(super) fn convert_for_fill(&self, table: &FilledTable, stored: &[u8]) -> Vec<Vec<u8>> {
+        let (convert, old) = self.converter.as_ref().expect("the fill converts a table");
+        let rows = convert(table, stored);
+        if let Some(fields) = self.personal {
+            let guard =
+                PersonalAccess::of_conversion(fields, self.tenant, (*old, table.source, stored));
+            rows.iter()
+                .for_each(|row| guard.check_row("convert", self.table(table.target).row, row));
+        }
+        rows
     }
 
     pub(super) fn restore(&self, table: u32, new: &NewRows) -> Vec<u8> {

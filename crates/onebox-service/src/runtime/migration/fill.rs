@@ -6,6 +6,8 @@
 //!                             each write is followed ─────────────────────►
 //! ```
 //!
+//! A rollback is a fill for the previous module, which ends with a deactivation.
+//!
 //! Invariant: the running module reads nothing that a fill writes, so a cancelled fill changes no
 //! answer. Each row before a tenant's position has its filled rows and entries.
 
@@ -15,5 +17,5 @@ mod steps;
 
 pub(crate) use self::follower::Follower;
 pub use self::steps::check_complete;
-pub(super) use self::steps::{discard_next, fill_next};
-pub use crate::author::fill::{Fill, FilledTable};
+pub(super) use self::steps::{discard_next, fill_next, wipe_next};
+pub use crate::author::fill::{Fill, FilledTable, RowConverter};

@@ -384,7 +384,12 @@ impl<'s> TenantStep<'s> {
             Some(Work::Restore) => self.restore(quantum)?,
             Some(Work::Discard) => self.discard(quantum)?,
             Some(Work::Wipe) => {
-                let rows = self.delete(self.partition.old_tables.clone(), quantum)?;
+                let rows = match &self.partition.fill {
+                    Some(it) => {
+                        fill::wipe_next((it, self.tenant), self.space, &mut self.progress, quantum)?
+                    }
+                    None => self.delete(self.partition.old_tables.clone(), quantum)?,
+                };
                 self.has_ended = rows == 0;
                 rows
             }

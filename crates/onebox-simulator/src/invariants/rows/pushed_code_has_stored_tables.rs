@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use onebox_service::Keyspace;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::migration::SCRATCH_TABLES;
+use onebox_service::migration::fill::Fill;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 
 use super::TenantRows;
@@ -24,8 +25,11 @@ pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
         if awaits_wipe(table) || (table >= SCRATCH_TABLES && migration.stage() != Stage::Idle) {
             return ControlFlow::Continue(());
         }
-        let fill = migration.fill.as_ref().filter(|_| migration.stage() != Stage::Finished);
-        if fill.is_some_and(|fill| fill.owns(table, index)) {
+        let is_of_fill = |fill: &Fill| match migration.stage() {
+            Stage::Finished => fill.leftovers.iter().any(|it| it.has(table, index)),
+            Stage::Idle | Stage::Running | Stage::Cancelling => fill.owns(table, index),
+        };
+        if migration.fill.as_ref().is_some_and(is_of_fill) {
             return ControlFlow::Continue(());
         }
         let known = schema.tables.iter().find(|it| it.id == table);

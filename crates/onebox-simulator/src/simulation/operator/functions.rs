@@ -54,10 +54,16 @@ impl Simulation {
             return;
         }
         for command in self.next_function_commands(&registry) {
-            if command.module.service.as_ref().is_some_and(|change| change.needs_fill) {
-                let (module, start) = (command.module.hash.clone(), migrations::Verb::Start.into());
-                let rows_per_second = self.random.choose(&[50, 500, 20_000]);
-                let start = MigrationCommand { module, rows_per_second, ..start };
+            let is_rollback = command.verb() == Verb::Deactivate;
+            let filled = match (is_rollback, registry.stack().last(), &command.module.service) {
+                (true, Some((_, top)), _) if top.needs_fill_back() => Some(&top.base),
+                (false, _, Some(change)) if change.needs_fill => Some(&command.module.hash),
+                _ => None,
+            };
+            if let Some(module) = filled.cloned() {
+                let (rows_per_second, start) =
+                    (self.random.choose(&[50, 500, 20_000]), migrations::Verb::Start.into());
+                let start = MigrationCommand { module, is_rollback, rows_per_second, ..start };
                 self.at(self.now, Event::Migrate(leader, Box::new(start)));
             }
             // Schedules the command, because the replica is still in the turn of this reply.
@@ -74,7 +80,11 @@ impl Simulation {
         if let Some(loader) = self.service.pushed() {
             let code = (!self.random.one_in(3)).then(|| self.random.choose(&modules));
             let filling = modules.iter().find(|code| ModuleId::of(code).0[..] == registry.filling);
-            let code = filling.copied().filter(|_| !self.random.one_in(4)).or(code);
+            let is_rollback = registry.active().any(|it| it.hash == registry.filling);
+            let code = match filling.filter(|_| !self.random.one_in(4)) {
+                Some(filling) => (!is_rollback).then_some(*filling),
+                None => code,
+            };
             let parts = self.random.between(1, 3) as usize;
             return push_commands(loader, registry, &modules, code, parts);
         }

@@ -69,6 +69,9 @@ impl Simulation {
                 commands = self.replay_commands(leader.partition);
             }
             commands.extend(self.next_fill_command(&listing, fill));
+        } else if listing.partition.fill.as_ref().is_some_and(|fill| fill.is_rollback) {
+            let stage = listing.partition.stage();
+            *self.migration_counts.entry(format!("rollback {stage:?}")).or_default() += 1;
         } else if let Some(problem) = tenants().find_map(|tenant| tenant.problem.as_ref())
             && listing.partition.fill.is_none()
         {
@@ -113,7 +116,8 @@ impl Simulation {
             1..16 => Verb::Switch,
             _ => return None,
         };
-        Some(MigrationCommand { module: fill.module.clone(), ..verb.into() })
+        let is_rollback = fill.is_rollback;
+        Some(MigrationCommand { module: fill.module.clone(), is_rollback, ..verb.into() })
     }
 
     fn next_migration_command(

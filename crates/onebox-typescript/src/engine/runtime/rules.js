@@ -36,6 +36,25 @@ root.Convert = (type, /** @type {string[]} */ tables, row) => {
 root.Restore = (type, /** @type {string[]} */ tables, rows) =>
   runConversion("restore", type, Object.fromEntries(tables.map((name, at) => [name, rows[at]])));
 
+root.SetField = (object, name, value) =>
+  Object.defineProperty(object, name, { value, enumerable: true, writable: true });
+
+/** The old row has no type, so only this check finds a misspelled field. */
+root.ConvertRow = (type, row) => {
+  const convert = rules.convert.get(type);
+  if (typeof convert !== "function") throw new Error(`convert(${type}) needs a function`);
+  const old = new Proxy(row, {
+    get(_, name) {
+      if (typeof name === "symbol" || name in row) return row[name];
+      throw new Error(`the old row has no field ${name}, only ${Object.keys(row).join(", ")}`);
+    },
+  });
+  const result = convert(old);
+  // A function without `return` would drop all rows.
+  if (result === undefined) throw new Error(`convert(${type}) must return a row, or [] for none`);
+  return [result === old ? row : result].flat();
+};
+
 /** @param {number} stage @param {Foreign[]} key @returns {Record<string, Code>} */
 function groupOf(stage, ...key) {
   return {

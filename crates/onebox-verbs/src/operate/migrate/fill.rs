@@ -1,4 +1,4 @@
-//! The part of `push` that fills the tables of a stored version, before its activation.
+//! The part of `push` and `rollback` that fills the tables of a stored version, before it serves.
 
 use std::fmt;
 use std::time::Instant;
@@ -17,6 +17,15 @@ use crate::terminal::{ProgressBar, Step};
 pub struct Fills {
     schema: &'static Schema,
     client: MigrationClient,
+}
+
+/// The command that needs a fill.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum FillPurpose {
+    /// The module becomes active.
+    Push,
+    /// The successor of the module becomes inactive.
+    Rollback,
 }
 
 /// The reason why the tables of a version are not ready.
@@ -55,9 +64,12 @@ impl Fills {
     }
 
     /// Returns once each partition can activate the module. Continues an interrupted call.
-    pub fn complete(&mut self, module: ModuleId) -> Result<(), FillError> {
+    pub fn complete(&mut self, module: ModuleId, purpose: FillPurpose) -> Result<(), FillError> {
+        let (module, is_rollback) = (module.0.to_vec(), purpose == FillPurpose::Rollback);
+        let start = MigrationCommand { module, is_rollback, ..Verb::Start.into() };
+        let switch = MigrationCommand { verb: Verb::Switch as i32, ..start.clone() };
         self.await_deletions()?;
-        self.send(Verb::Start, module)?;
+        self.client.send_to_all(&start).map_err(FillError::Refused)?;
         let mut bar = ProgressBar::begin();
         loop {
             let (polled_at, listings) = (Instant::now(), self.list()?);
@@ -73,10 +85,19 @@ impl Fills {
             std::thread::sleep(POLL_INTERVAL.saturating_sub(polled_at.elapsed()));
         }
         // A write can have stopped a tenant since the last listing.
-        self.send(Verb::Switch, module).or_else(|refusal| {
+        self.client.send_to_all(&switch).map_err(FillError::Refused).or_else(|refusal| {
             let listings = self.list()?;
             self.are_ready(&listings).and(Err(refusal))
         })
+    }
+
+    /// Returns the name of each tenant that has events, and their number.
+    pub fn tenants(&mut self) -> Result<Vec<(String, u64)>, FillError> {
+        let all = self.list()?.into_iter().flat_map(|listing| listing.tenants);
+        Ok(all
+            .filter(|it| it.progress.is_some() && it.last_event > 0)
+            .map(|it| (it.name, it.last_event))
+            .collect())
     }
 
     /// Cancels the fills of the modules that pass a test. The leaders delete their rows afterwards.
@@ -123,10 +144,5 @@ impl Fills {
 
     fn list(&mut self) -> Result<Vec<Listing>, FillError> {
         self.client.list().map_err(FillError::Interrupted)
-    }
-
-    fn send(&mut self, verb: Verb, module: ModuleId) -> Result<(), FillError> {
-        let command = MigrationCommand { module: module.0.to_vec(), ..verb.into() };
-        self.client.send_to_all(&command).map_err(FillError::Refused)
     }
 }

@@ -6,7 +6,8 @@ use super::{Fill, FilledTable};
 use crate::author::table::{Index, lacks_field, legacy};
 use crate::runtime::migration::code::MigrationCode;
 use crate::storage::keyspace::{self, describe_fields};
-use crate::{Failure, KeyspaceMut, TenantId};
+use crate::values::failure::guarded;
+use crate::{Failure, KeyspaceMut, Refusal, TenantId};
 
 /// A fill, with the code of its module for one tenant.
 pub(super) struct Deriver<'f> {
@@ -15,7 +16,7 @@ pub(super) struct Deriver<'f> {
     pub(super) tenant: TenantId,
 }
 
-/// The form that a stored row has in the next module.
+/// A row of the next module.
 pub(super) struct Derived {
     pub(super) row: Vec<u8>,
     /// The keys that the fill owns, with their values.
@@ -23,8 +24,19 @@ pub(super) struct Derived {
 }
 
 impl Deriver<'_> {
-    pub(super) fn derive(&self, table: &FilledTable, stored: &[u8]) -> Derived {
-        let row = with_fields(stored, table.fields.iter().map(|(number, it)| (*number, &it[..])));
+    /// Only a conversion gives more or fewer rows than one.
+    pub(super) fn derive(&self, table: &FilledTable, stored: &[u8]) -> Vec<Derived> {
+        let rows = match table.is_converted {
+            true => self.code.convert_for_fill(table, stored),
+            false => vec![with_fields(
+                stored,
+                table.fields.iter().map(|(number, it)| (*number, &it[..])),
+            )],
+        };
+        rows.into_iter().map(|row| self.with_keys(table, row)).collect()
+    }
+
+    fn with_keys(&self, table: &FilledTable, row: Vec<u8>) -> Derived {
         let (primary, entries) = self.code.entries(table.target, &row);
         let key = |index, fields: &[u8]| keyspace::join(self.tenant, table.target, index, fields);
         let mut owned = Vec::from_iter(table.is_copy().then(|| (key(0, &primary), row.clone())));
@@ -40,10 +52,33 @@ impl Deriver<'_> {
     pub(super) fn add(
         &self,
         space: &mut dyn KeyspaceMut,
-        table: &FilledTable,
         (key, stored): (&[u8], &[u8]),
     ) -> Result<(), Failure> {
-        let Derived { row, owned } = self.derive(table, stored);
+        let parts = keyspace::split(key).expect("it is a key");
+        for table in self.fill.tables_from(parts.table) {
+            let rows =
+                guarded(|| Ok(self.derive(table, stored))).map_err(|failure| match failure {
+                    Failure::Bug(why) | Failure::Refused(Refusal { message: why, .. }) => {
+                        let (name, own) =
+                            (self.code.table(table.target).name, describe_fields(parts.fields));
+                        Failure::Bug(format!(
+                            "the conversion to table {name} fails on the row {own}: {why}"
+                        ))
+                    }
+                    fault @ Failure::Fault(_) => fault,
+                })?;
+            rows.into_iter().try_for_each(|row| self.store(space, table, (key, stored), row))?;
+        }
+        Ok(())
+    }
+
+    fn store(
+        &self,
+        space: &mut dyn KeyspaceMut,
+        table: &FilledTable,
+        (key, stored): (&[u8], &[u8]),
+        Derived { row, owned }: Derived,
+    ) -> Result<(), Failure> {
         let info = self.code.table(table.target);
         let fail = |problem: String| {
             let own = describe_fields(keyspace::split(key).expect("it is a key").fields);

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use super::Fill;
 use super::derived::Deriver;
-use super::{Fill, FilledTable};
 use crate::runtime::migration::code::MigrationCode;
 use crate::runtime::migration::progress::{PartitionProgress, Phase, TenantProgress};
 use crate::runtime::migration::{Obstacle, rebuild};
@@ -70,10 +70,22 @@ impl Follower {
     }
 
     /// Returns the table of a row that the fill has passed.
-    fn table_of(&self, key: &[u8]) -> Option<&FilledTable> {
+    fn source_of(&self, key: &[u8]) -> Option<u32> {
         let is_passed = self.progress.phase() == Phase::Ready || *key < *self.progress.position;
         let key = keyspace::split(key).filter(|key| is_passed && key.index == 0)?;
-        self.fill.tables.iter().find(|table| table.source == key.table)
+        self.fill.tables_from(key.table).next().map(|table| table.source)
+    }
+
+    /// Returns true if partitions may deactivate the running module at any moment.
+    pub(crate) fn is_rolling_back(&self) -> bool {
+        self.is_switching && self.fill.is_rollback
+    }
+
+    /// Returns the refusal of a request that would leave its partition behind in the switch.
+    pub(crate) fn refusal() -> Failure {
+        let message = "the version of the service is changing, and the next one rejects the rows of \
+                       this request; the request had no effect";
+        Failure::Refused(Refusal::platform(Code::Unavailable, message))
     }
 
     /// Completes a request that has succeeded.
@@ -110,9 +122,7 @@ impl Follower {
             Ok(()) => {}
             Err(fault @ Failure::Fault(_)) => return Err(fault),
             Err(Failure::Bug(_) | Failure::Refused(_)) if self.is_switching => {
-                let message = "the version of the service is changing, and the next one rejects \
-                               the rows of this request; the request had no effect";
-                return Err(Failure::Refused(Refusal::platform(Code::Unavailable, message)));
+                return Err(Follower::refusal());
             }
             Err(Failure::Bug(why) | Failure::Refused(Refusal { message: why, .. })) => {
                 let why = String::from_iter(why.chars().take(PROBLEM_CHARS_MAX));
@@ -129,10 +139,11 @@ impl Follower {
         space: &mut dyn KeyspaceMut,
     ) -> Result<(), Failure> {
         let deriver = Deriver { fill: &self.fill, code, tenant: self.tenant };
-        let table = |key| self.table_of(key).expect("only such rows are noted");
         for (key, before) in &self.written {
             let Some(row) = before else { continue };
-            for (owned, _) in deriver.derive(table(key), row).owned {
+            let source = self.source_of(key).expect("only such rows are noted");
+            let rows = self.fill.tables_from(source).flat_map(|table| deriver.derive(table, row));
+            for (owned, _) in rows.flat_map(|row| row.owned) {
                 space.delete(&owned)?;
             }
         }
@@ -141,7 +152,7 @@ impl Follower {
                 continue;
             }
             if let Some(row) = space.get(key)? {
-                deriver.add(space, table(key), (key, &row))?;
+                deriver.add(space, (key, &row))?;
             }
         }
         Ok(())
@@ -150,7 +161,7 @@ impl Follower {
 
 impl Watched<'_> {
     fn note(&mut self, key: &[u8]) -> Result<(), Fault> {
-        if self.follower.table_of(key).is_some() && !self.follower.written.contains_key(key) {
+        if self.follower.source_of(key).is_some() && !self.follower.written.contains_key(key) {
             self.follower.written.insert(key.to_vec(), self.below.get(key)?);
         }
         Ok(())

@@ -8,6 +8,7 @@ use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::code::MigrationCode;
 use crate::runtime::migration::progress::{Phase, TenantProgress};
 use crate::runtime::migration::step::{Page, Quantum};
+use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace;
 use crate::{Failure, Fault, Keyspace, KeyspaceMut, Service, TenantId};
 
@@ -23,7 +24,7 @@ pub(in crate::runtime::migration) fn fill_next(
         let Range { start, end } = rows_of(tenant, table.source);
         let page = Page::read(&*space, (&progress.position).max(&start), &end, quantum)?;
         for (key, row) in &page.rows {
-            deriver.add(space, table, (key, row))?;
+            deriver.add(space, (key, row))?;
         }
         if !page.rows.is_empty() {
             progress.position = page.next.unwrap_or(end);
@@ -42,9 +43,34 @@ pub(in crate::runtime::migration) fn discard_next(
     progress: &mut TenantProgress,
     quantum: Quantum,
 ) -> Result<usize, Fault> {
-    let in_place = fill.tables.iter().filter(|it| !it.is_copy() && !it.fields.is_empty());
+    delete_next((&fill.tables, &[]), tenant, space, progress, quantum)
+}
+
+/// Like [`discard_next`], for the data that no module uses after the switch.
+pub(in crate::runtime::migration) fn wipe_next(
+    (fill, tenant): (&Fill, TenantId),
+    space: &mut dyn KeyspaceMut,
+    progress: &mut TenantProgress,
+    quantum: Quantum,
+) -> Result<usize, Fault> {
+    if mutant("rollback leaves an index") {
+        return delete_next((&[], &fill.dropped), tenant, space, progress, quantum);
+    }
+    delete_next((&fill.leftovers, &fill.dropped), tenant, space, progress, quantum)
+}
+
+/// Also deletes the scratch tables.
+fn delete_next(
+    (changed, dropped): (&[FilledTable], &[u32]),
+    tenant: TenantId,
+    space: &mut dyn KeyspaceMut,
+    progress: &mut TenantProgress,
+    quantum: Quantum,
+) -> Result<usize, Fault> {
+    let in_place = changed.iter().filter(|it| !it.is_copy() && !it.fields.is_empty());
     let mut parts = Vec::from_iter(in_place.map(|it| (rows_of(tenant, it.source), Some(it))));
-    let owned = fill.tables.iter().map(|it| (it.target, it.first_index));
+    let owned = changed.iter().map(|it| (it.target, it.first_index));
+    let owned = owned.chain(dropped.iter().map(|table| (*table, 0)));
     parts.extend(owned.map(|(table, index)| (keys_from(tenant, table, index), None)));
     let key = |table, index| keyspace::key(tenant, table, index, &());
     parts.push((key(SCRATCH_TABLES, 0)..key(u32::MAX, u32::MAX), None));
@@ -89,9 +115,10 @@ pub fn check_complete(
     for table in &fill.tables {
         let (mut expected, mut has_fields) = (Vec::new(), true);
         for (_, row) in read(rows_of(tenant, table.source))? {
-            let derived = deriver.derive(table, &row);
-            has_fields &= table.is_copy() || derived.row == row;
-            expected.extend(derived.owned);
+            for derived in deriver.derive(table, &row) {
+                has_fields &= table.is_copy() || derived.row == row;
+                expected.extend(derived.owned);
+            }
         }
         expected.sort();
         if !has_fields || expected != read(keys_from(tenant, table.target, table.first_index))? {

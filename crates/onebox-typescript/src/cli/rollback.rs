@@ -1,0 +1,107 @@
+//! The verb `rollback`: cancels an unfinished push, or changes the tables back and ends the last one.
+
+use std::sync::Arc;
+
+use onebox::generic_server::{Admin, Cluster, FillError, FillPurpose, print_line};
+use onebox_admin::VersionList;
+
+use super::push::{self, PushError};
+use super::versions::{self, Waivers};
+use crate::schema::way_back;
+use crate::version::Version;
+
+#[derive(clap::Args)]
+#[command(about = None, long_about = None)]
+pub(super) struct Flags {
+    /// Undoes only this version, so that the command can be repeated
+    #[arg(value_name = "VERSION")]
+    id: Option<String>,
+    /// Skips the check of timers and of the runs of workflows, which may then be parked
+    #[arg(long)]
+    unchecked: bool,
+    /// Accepts that the rows lose the values of the fields that the push has added
+    #[arg(long)]
+    accept_loss: bool,
+    #[command(flatten)]
+    cluster: Cluster,
+}
+
+pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
+    if push::cancel(&flags.cluster, flags.id.as_deref())? {
+        return Ok(());
+    }
+    let admin = flags.cluster.connect()?;
+    let list = versions::fetch(&admin)?;
+    // After an interrupted push or rollback, the partitions differ.
+    let latest = list.versions.iter().rfind(|version| version.latest_in_partitions != 0);
+    let id = flags.id.as_ref().or(latest.map(|it| &it.id));
+    let id = id.ok_or_else(|| PushError::Failed("no version was pushed".to_owned()))?;
+    match Vec::from_iter(list.versions.iter().filter(|it| it.activated_at.is_some()))[..] {
+        [.., base, top]
+            if top.id == *id
+                && top.has_changed_rows == Some(true)
+                && top.dependent_data.is_none() =>
+        {
+            change_back(&admin, [&base.id, id], flags)
+        }
+        _ => flags.deactivate(&admin, id, &list),
+    }
+}
+
+fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(), PushError> {
+    let load =
+        |id: &str| Ok::<_, PushError>(Version::load(&versions::bundle(admin, id.to_owned())?)?);
+    let (base, undone) = (load(base)?, load(top)?);
+    let lost = way_back::lost_fields(base.loaded, undone.loaded);
+    if !lost.is_empty() && !flags.accept_loss {
+        return Err(PushError::Failed(format!(
+            "the rollback would delete the values of {}; to accept this, add --accept-loss",
+            lost.join(", ")
+        )));
+    }
+    let (module, mut fills) = (base.id, flags.cluster.fills(base)?);
+    let unfinished =
+        |why| PushError::Failed(format!("{why}\nThe rollback is unfinished. Repeat the command."));
+    let why = match fills.complete(module, FillPurpose::Rollback) {
+        Ok(()) => match flags.deactivate(admin, top, &versions::fetch(admin)?) {
+            Ok(()) => return Ok(fills.await_deletions()?),
+            Err(error) => error.to_string(),
+        },
+        Err(FillError::Interrupted(why)) => return Err(unfinished(why)),
+        Err(error @ (FillError::Refused(_) | FillError::Tenant { .. })) => error.to_string(),
+    };
+    let serves_all = || versions::fetch(admin).is_ok_and(|list| is_latest_everywhere(&list, top));
+    // A deactivation without a response may arrive after the first look.
+    match serves_all()
+        && fills.cancel(|it| it == module).and_then(|()| fills.await_deletions()).is_ok()
+        && serves_all()
+    {
+        true => Err(PushError::Failed(format!(
+            "{why}\nThe rollback is cancelled, and version {top} serves as before."
+        ))),
+        false => Err(unfinished(why)),
+    }
+}
+
+/// Cancels the fill of an interrupted rollback of a version, unless a partition has switched.
+pub(super) fn abandon(cluster: &Cluster, running: &Arc<Version>) -> Result<(), PushError> {
+    let list = versions::fetch(&cluster.connect()?)?;
+    let is_filled = |it: &&onebox_admin::Version| list.filling.as_ref() == Some(&it.id);
+    let base = list.versions.iter().find(is_filled).filter(|it| it.activated_at.is_some());
+    if let Some(base) = base.filter(|_| is_latest_everywhere(&list, &running.id.to_string())) {
+        cluster.fills(Arc::clone(running) as _)?.cancel(|it| it.to_string() == base.id)?;
+        print_line("cancelled the unfinished rollback")?;
+    }
+    Ok(())
+}
+
+fn is_latest_everywhere(list: &VersionList, id: &str) -> bool {
+    list.versions.iter().any(|it| it.id == id && it.latest_in_partitions == list.partitions)
+}
+
+impl Flags {
+    fn deactivate(&self, admin: &Admin, id: &str, seen: &VersionList) -> Result<(), PushError> {
+        let waivers = Waivers { unchecked: self.unchecked, accept_loss: false };
+        versions::roll_back(admin, (id, seen), waivers)
+    }
+}

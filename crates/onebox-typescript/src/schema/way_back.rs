@@ -1,0 +1,116 @@
+//! Derives the rollback of a push that changes tables, and the data that prevents it.
+//!
+//! Invariant: a rollback loses no row. It deletes only the values of added fields, and the tables that
+//! follow from events or from other rows. A replayed table is replayed again, with the previous code.
+
+use onebox_service::migration::fill::{Fill, FilledTable};
+use onebox_service::migration::pushes::has_migrated_tables;
+
+use super::LoadedSchema;
+use super::change::{has_field, has_new_mark, is_extended};
+use super::fill::{Fate, add_replay, check_uniqueness, copy, fates};
+use super::table::Table;
+use crate::message::shape::{Field, Kind, Label, Shape};
+
+/// The use that the previous version can make of a message of its successor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fit {
+    Exact,
+    /// The message has further fields, which that version ignores.
+    Extended,
+    None,
+}
+
+/// Returns true if a rollback can leave added fields behind, and change the tables back.
+pub(super) fn is_possible(was: &LoadedSchema, now: &LoadedSchema) -> bool {
+    was.is_planned
+        && now.is_planned
+        && was.versions.end() == now.versions.end()
+        && !has_migrated_tables(&was.info)
+        && !has_migrated_tables(&now.info)
+        && !has_new_mark(was, now)
+}
+
+pub(super) fn fit_of_event(old: &Shape, new: &Shape) -> Fit {
+    let is_changed = |field: &Field| match old.fields.iter().find(|it| it.number == field.number) {
+        Some(before) => {
+            is_extended(Some(before), field)
+                || matches!((&before.kind, &field.kind), (Kind::Message(old), Kind::Message(new))
+                    if has_field(old, new, is_extended, &mut Vec::new()))
+        }
+        None => {
+            field.is_personal
+                || field.is_new_id
+                || matches!(field.kind, Kind::Message(_))
+                || matches!(field.label, Label::Oneof(_))
+        }
+    };
+    if new.fields.iter().any(is_changed) {
+        Fit::None
+    } else if new.fields_beyond(old).next().is_some() {
+        Fit::Extended
+    } else {
+        Fit::Exact
+    }
+}
+
+/// A write also deletes the value of a removed field, which the previous version needs.
+pub(super) fn fit_of_rows(old: &Table, new: &Table) -> Fit {
+    let [old, new] = [old, new].map(|table| &*table.layout.row);
+    match has_field(new, old, |kept, _| kept.is_none(), &mut Vec::new()) {
+        true => Fit::None,
+        false => fit_of_event(old, new),
+    }
+}
+
+/// Returns the work of the rollback from `now` to `was`, without its module, or the name of a table
+/// that it cannot restore.
+pub(crate) fn fill(was: &LoadedSchema, now: &LoadedSchema) -> Result<Fill, &'static str> {
+    let mut fill = Fill { is_rollback: true, ..Fill::default() };
+    for fate in fates(was, now) {
+        let [old, new] = match fate {
+            Fate::Kept(tables) => tables,
+            Fate::Replayed(Some(old), new)
+                if old.past.converted_as.is_none() && old.past.backfilled.is_empty() =>
+            {
+                add_replay(&mut fill, old).map_err(|_| old.info.name)?;
+                fill.dropped.push(new.info.id);
+                continue;
+            }
+            Fate::Replayed(None, new) | Fate::Converted { old: None, new, .. } | Fate::New(new) => {
+                fill.dropped.push(new.info.id);
+                continue;
+            }
+            Fate::Replayed(Some(old), _)
+            | Fate::Converted { old: Some(old), .. }
+            | Fate::Dropped(old) => {
+                return Err(old.info.name);
+            }
+        };
+        let fields = new.fields_beyond(old).map(|field| (field.number, Vec::new())).collect();
+        let table = FilledTable { fields, ..copy(new.info.id, old) };
+        let known_indexes = old.info.indexes.len();
+        if table.is_copy() {
+            check_uniqueness(Some(new), old).map_err(|_| old.info.name)?;
+            fill.tables.push(table);
+            fill.dropped.push(new.info.id);
+        } else if !table.fields.is_empty() || new.info.indexes.len() > known_indexes {
+            fill.leftovers.push(FilledTable { first_index: known_indexes as u32 + 1, ..table });
+        }
+    }
+    fill.tables.sort_by_key(|table| table.source);
+    Ok(fill)
+}
+
+/// Returns the fields whose values a rollback deletes, like `notes.language`.
+pub(crate) fn lost_fields(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
+    let mut lost = Vec::new();
+    for fate in fates(was, now) {
+        if let Fate::Kept([old, new]) = fate {
+            lost.extend(
+                new.fields_beyond(old).map(|it| format!("{}.{}", new.info.name, it.public_name)),
+            );
+        }
+    }
+    lost
+}

@@ -1,0 +1,163 @@
+//! Rollbacks of pushes that have changed tables, and trials on a share of the tenants.
+
+use std::fs;
+
+use serde_json::json;
+use test_harness::await_condition;
+
+use super::{CODE, COUNTS, LANGUAGE, NOTES, PROTO, notes, sql, write};
+use crate::setup::client::Request;
+use crate::turn;
+use crate::typescript::check_error;
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_rollback_keeps_the_later_writes_and_leaves_no_value_behind() {
+    let (_turn, project) = (turn(), notes("undone-changes"));
+    let server = project.serve(&["--data", "data"], &[("ONEBOX_PARTITIONS", "2")]);
+    let send = |request: Request| server.connect().succeed(&request);
+    let run = |words: &str| project.run_at(&server, words);
+    let deployed = [PROTO, CODE, "schema.lock"].map(|it| (it, fs::read(project.path(it)).unwrap()));
+    let check_out =
+        || deployed.iter().for_each(|(file, it)| fs::write(project.path(file), it).unwrap());
+    send(write(0, 2, "first"));
+
+    // A field of the event and of the row needs no fill on the way there.
+    project.edit(PROTO, "title = 2;", "title = 2; string language = 3;");
+    project.edit(PROTO, "stars = 4;", "stars = 4; string language = 5;");
+    project.edit(CODE, "{ id: next,", "{ id: next, language: 'de',");
+    project.edit(CODE, "stars: 5", "stars: 5, language: 'de'");
+    run("push --unchecked").unwrap();
+    send(write(3, 0, "second"));
+    check_error(run("rollback"), "would delete the values of notes.language");
+    run("rollback --accept-loss").unwrap();
+    check_out();
+    project.edit(PROTO, "title = 2;", "title = 2; string country = 3;");
+    check_error(run("push --unchecked"), "can have `string language` as field 3");
+    check_out();
+    project.edit(PROTO, "stars = 4;", "stars = 4; string country = 5;");
+    run("push --unchecked").unwrap();
+    assert_eq!(send(sql("SELECT count(*) FROM notes WHERE country = ''"))["rows"], json!([[4]]));
+    run("rollback").unwrap();
+
+    check_out();
+    project.edit(PROTO, "stars = 4;", LANGUAGE);
+    project.edit(PROTO, NOTES, r#"name: "notes" key: ["title"]"#);
+    project.edit(PROTO, "message Note {", COUNTS);
+    project.edit(CODE, "tx.notes.get(id)", "tx.notes.get(title)");
+    project.edit(
+        CODE,
+        "stars: 5 });",
+        "stars: 5, language: 'de' }); rows.counts.put({ id, writes: 1 });",
+    );
+    let plan = run("push --unchecked --dry-run").unwrap();
+    assert!(plan.contains("can be undone until a duplicate of (id) in notes"), "{plan}");
+    run("push --unchecked").unwrap();
+    send(write(4, 0, "third"));
+    run("rollback --accept-loss").unwrap();
+    assert_eq!(send(write(4, 0, "fourth"))["previousTitle"], "third");
+    let titles = json!([["first0"], ["first1"], ["first2"], ["second"], ["fourth"]]);
+    assert_eq!(send(sql("SELECT title FROM notes ORDER BY id"))["rows"], titles);
+
+    run("push --unchecked").unwrap();
+    assert_eq!(send(sql("SELECT count(*) FROM notes WHERE language = 'en'"))["rows"], json!([[5]]));
+    send(write(4, 0, "again"));
+    let refusal = run("rollback --accept-loss").unwrap_err();
+    assert!(refusal.contains("gets the key (4)") && refusal.contains("is cancelled"), "{refusal}");
+    assert_eq!(send(sql("SELECT count(*) FROM notes"))["rows"], json!([[6]]));
+
+    // The rows of the wider type get another id, and return to their own.
+    project.edit(PROTO, "uint32 stars", "uint64 stars");
+    project.edit(CODE, "stars: 5", "stars: 5_000_000_000n");
+    run("push --unchecked").unwrap();
+    project.edit(PROTO, r#"key: ["title"]"#, r#"key: ["title", "id"]"#);
+    project.edit(CODE, "get(title)", "get(title, id)");
+    run("push --unchecked").unwrap();
+    send(write(9, 0, "wide"));
+    run("rollback").unwrap();
+    check_error(run("rollback"), "stored data depends on it");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_undone_schema_does_not_return_after_a_restart() {
+    let (_turn, project) = (turn(), notes("undone-schema"));
+    let server = project.serve(&["--data", "data"], &[]);
+    project.edit(PROTO, "title = 2;", "title = 2; uint32 price = 3;");
+    project.run_at(&server, "push --unchecked").unwrap();
+    project.run_at(&server, "rollback").unwrap();
+    server.connect().succeed(&write(1, 0, "first"));
+    server.kill();
+    let server = project.serve(&["--data", "data"], &[]);
+    let events = server.connect().succeed(&Request::get("/onebox/v1/events"));
+    assert_eq!(events["events"][0]["data"], json!({ "id": 1, "title": "first" }));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_larger_share_keeps_the_tenants_of_a_smaller_one() {
+    let (_turn, project) = (turn(), notes("shared-trial"));
+    let server = project.serve(&[], &[("ONEBOX_PARTITIONS", "2")]);
+    let send = |request: Request| server.connect().succeed(&request);
+    let names = Vec::from_iter((0..60).map(|it| format!("t{it}")));
+    for name in &names {
+        send(Request::post("/onebox/v1/tenants", &json!({ "name": name })));
+    }
+    project.edit(CODE, "previous?.title ?? ''", "'tried'");
+    let tried = |words: &str| {
+        project.run_at(&server, words).unwrap();
+        let is_tried = |it: &&String| {
+            send(write(0, 0, "a").with("Onebox-Tenant", *it))["previousTitle"] == "tried"
+        };
+        Vec::from_iter(names.iter().filter(is_tried))
+    };
+    let (few, many) =
+        (tried("push --unchecked --tenants 10%"), tried("push --unchecked --tenants 70%"));
+    assert!((1..15).contains(&few.len()) && (30..55).contains(&many.len()), "{few:?} {many:?}");
+    assert!(few.iter().all(|it| many.contains(it)));
+    assert_eq!(tried("rollback").len(), 0);
+    check_error(project.run_at(&server, "push --tenants 100%"), "from 1% to 99%");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_rollback_of_a_faulty_replay_restores_the_rows() {
+    let (_turn, project) = (turn(), notes("undone-replay"));
+    let server = project.serve(&[], &[]);
+    let send = |request: Request| server.connect().succeed(&request);
+    send(write(0, 2, "first"));
+    project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
+    project.edit(CODE, "rows.notes.put", "if (id !== 1) rows.notes.put");
+    project.run_at(&server, "push --unchecked").unwrap();
+    send(write(3, 0, "second"));
+    assert_eq!(send(sql("SELECT id FROM notes"))["rows"], json!([[0], [2], [3]]));
+    project.run_at(&server, "rollback").unwrap();
+    assert_eq!(send(sql("SELECT id FROM notes"))["rows"], json!([[0], [1], [2], [3]]));
+}
+
+/// The command is killed in a fill that cannot end without it.
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_interrupted_rollback_blocks_other_versions_until_it_is_cancelled() {
+    let (_turn, project) = (turn(), notes("interrupted-rollback"));
+    let server = project.serve(&[], &[("ONEBOX_PARTITIONS", "2")]);
+    let send = |request: Request| server.connect().succeed(&request);
+    (0..6_000).step_by(500).for_each(|id| drop(send(write(id, 499, "first"))));
+    project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
+    project.run_at(&server, "push --unchecked").unwrap();
+    let is_filling = || send(Request::get("/onebox/v1/admin/versions"))["filling"].is_string();
+    let at = format!("http://{}", server.address());
+    let mut rollback = project.command(&[]).args(["rollback", "--at", &at]).spawn().unwrap();
+    await_condition("the fill begins", is_filling);
+    rollback.kill().unwrap();
+    rollback.wait().unwrap();
+
+    project.edit(CODE, "?? ''", "?? 'none'");
+    check_error(
+        project.run_at(&server, "push --unchecked"),
+        "a push of the running version cancels",
+    );
+    project.edit(CODE, "?? 'none'", "?? ''");
+    let printed = project.run_at(&server, "push --unchecked").unwrap();
+    assert!(printed.contains("cancelled the unfinished rollback") && !is_filling(), "{printed}");
+}
