@@ -119,7 +119,11 @@ func (e *execution) Migrate(files forms.Files) error {
 
 func (e *execution) Rollback() (refusal string, err error) {
 	e.narrate("\nrollback of %s", filepath.Base(e.active()))
-	if refusal, err = e.attempt(e.active(), "rollback"); refusal == "" && err == nil {
+	refusal, err = e.attempt(e.active(), "rollback")
+	if strings.Contains(refusal, "would delete the values") {
+		refusal, err = e.attempt(e.active(), "rollback --accept-loss")
+	}
+	if refusal == "" && err == nil {
 		e.deployed = e.deployed[:len(e.deployed)-1]
 	}
 	return refusal, err

@@ -70,6 +70,8 @@ type table struct {
 	NamesFields bool
 	// CountID is the id of a table that counts the deletions from the events, or 0.
 	CountID int
+	// Conversion is the function of from_rows. The copy of a program for an edit lacks it.
+	Conversion string `json:"-"`
 }
 
 // row has the values by the numbers of their fields.
@@ -291,6 +293,7 @@ func writeTable(t *table, s *source) {
 	columns := func(x *index) string { return quoted(each(t.fieldsOf(x), (*field).column)) }
 	option := fmt.Sprintf("option (onebox.table) = {\n    id: %d name: %q key: [%s]\n",
 		t.Number, t.accessor(), columns(t.Indexes[0]))
+	option += when(t.Conversion != "", fmt.Sprintf("    from_rows: %q\n", t.accessor()))
 	for _, x := range t.Indexes[1:] {
 		option += fmt.Sprintf("    index: { fields: [%s]%s%s }\n",
 			columns(x), when(x.IsUnique, " unique: true"), since(x.Since))

@@ -30,7 +30,7 @@ func addField(messages ...int) func(*author, *program) bool {
 		t := pick(a, next.Tables)
 		f := newField(a.newNumber(), a.drawType(), messages...)
 		f.Listing = a.drawListing(t)
-		if f.Names[inEvent].exists() {
+		if f.Names[inEvent].exists() && !a.has(unreleased) {
 			f.Since = a.raiseVersion(next)
 		}
 		t.Fields = append(t.Fields, f)

@@ -20,6 +20,7 @@ func init() {
 		form{name: "backfill", edit: planned(backfill), weight: 2},
 		form{name: "count-history", edit: planned(countHistory), audit: auditCounts,
 			write: perTable(writeCounts)},
+		form{name: "convert-rows", edit: planned(convertRows), write: perTable(writeConversion), weight: 2},
 		form{name: "several-fills", edit: planned(severalFills), weight: 2},
 	)
 }
@@ -79,6 +80,29 @@ func backfill(a *author, t *table) bool {
 		r[f.Number] = value
 	}
 	return true
+}
+
+// convertRows copies a field into a new one. The next edit removes the conversion.
+func convertRows(a *author, t *table) bool {
+	if slices.ContainsFunc(a.program.Tables, func(old *table) bool { return old.Conversion != "" }) {
+		return false
+	}
+	source := pick(a, t.Fields, existsIn(inRow))
+	f := newField(a.newNumber(), source.Type, inRow)
+	f.Listing = a.drawListing(t)
+	t.Fields = append(t.Fields, f)
+	t.Conversion = fmt.Sprintf("(old) => ({ ...old, %s: old.%s })", f.column(), source.column())
+	t.copyRows()
+	for _, r := range a.rows[t.name()] {
+		r[f.Number] = r.value(source)
+	}
+	return true
+}
+
+func writeConversion(t *table, s *source) {
+	if t.Conversion != "" {
+		s.codef("convert(%s, %s);", t.name(), t.Conversion)
+	}
 }
 
 func countHistory(a *author, t *table) bool {
