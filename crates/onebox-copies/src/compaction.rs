@@ -258,9 +258,10 @@ impl Compaction<'_> {
         if state.position().index < name.index {
             return Err(self.archive.missing_chunk(state.position().index.next()));
         }
-        if PartitionProgress::read(&state.executor.writer.state)?.stage() != Stage::Idle {
+        let migration = PartitionProgress::read(&state.executor.writer.state)?;
+        if migration.stage() != Stage::Idle || !migration.dropped.is_empty() {
             let detail = "the checkpoint is in the middle of a migration; wait until its old rows \
-                          are wiped, and run `backup --to URL`";
+                          are wiped, or run `migrate finish --wipe-after 1s`; then run `backup --to URL`";
             return Err(self.archive.fault("compact", detail));
         }
         Ok(Checkpoint(state))

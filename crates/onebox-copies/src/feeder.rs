@@ -15,6 +15,7 @@ use onebox_replica::capabilities::migrations::{
 use onebox_replica::limits::{REPLAY_BYTES_MAX, REPLAY_EVENTS_MAX};
 use onebox_replica::log::encryption::decrypt_entry;
 use onebox_replica::log::entry::Entry;
+use onebox_service::TenantId;
 use onebox_service::migration::progress::EventPosition;
 use onebox_service::migration::step::{PastEvent, Replay};
 use onebox_store::keys::Keys;
@@ -86,6 +87,15 @@ impl Feeder {
     /// Returns true if no tenant awaits events.
     pub fn is_empty(&self) -> bool {
         self.tenants.is_empty()
+    }
+
+    /// Returns true if the log of a partition can have awaited events. Each partition has an id for the
+    /// default tenant, which never moves.
+    pub fn needs_log(&self, partition: u32) -> bool {
+        let mut ids = self.ids.range((partition, 0)..=(partition, u64::MAX));
+        ids.any(|((_, id), at)| {
+            *id != TenantId::DEFAULT.0 || self.tenants[*at].partition == partition
+        })
     }
 
     /// Returns true if this feeder can continue: its tenants have received its commands. Tenants

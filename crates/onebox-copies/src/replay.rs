@@ -2,9 +2,10 @@
 //!
 //! Invariant: the state follows the recorded events. The writes of each feature are undone, so a
 //! changed decision does not affect later requests. A changed `apply` does affect them, so the
-//! first record with other rows ends the replay of its tenant.
+//! first record with other rows ends the replay of its tenant, unless [`pushes`] applies.
 
 mod personal;
+mod pushes;
 mod recorded;
 mod report;
 mod respelled;
@@ -22,6 +23,7 @@ use onebox_service::execute::RecordedEvents;
 use onebox_service::{Code, Fault, FaultKind, TenantId, Time, version};
 use onebox_store::LogIndex;
 
+use self::pushes::UnfilledTables;
 use self::recorded::Recorded;
 pub use self::report::{Case, Change, Detail, Group, Origin, ReplayId, Report, Skip};
 
@@ -68,7 +70,9 @@ pub fn replay(
         samples: SampleReader::open(&state.archive, state.executor.writer.state.keys(), index)?,
         diverged: BTreeSet::new(),
         events: RecordedEvents::default(),
+        unfilled: UnfilledTables::default(),
     };
+    replay.unfilled.update(&state.executor)?;
     replay.find_tenant(&state.executor)?;
     replay.check_samples(&mut state.executor, AFTER_ENTRY)?;
     let until = scope.export.map_or(Moment::End, |(index, _)| Moment::Entry(index));
@@ -126,6 +130,7 @@ struct Replay<'r> {
     diverged: BTreeSet<TenantId>,
     /// The events of the last executed request.
     events: RecordedEvents,
+    unfilled: UnfilledTables,
 }
 
 impl Replay<'_> {
@@ -156,7 +161,20 @@ impl Replay<'_> {
         self.report.events += u64::from(record.event_count);
         let is_copied = respelled::needs_logged_rows(executor, header, record, private);
         let without_rows = private.without_rows();
-        let applied = if is_copied.map_err(StopReason::Fault)? { private } else { &without_rows };
+        let is_copied = is_copied.map_err(StopReason::Fault)?;
+        let follows_log = self.unfilled.follow_logged_rows();
+        let method = if is_request { record.method } else { "onebox" };
+        if follows_log
+            && !is_copied
+            && record.event_count > 0
+            && self.includes(tenant, origin, 0..0)
+        {
+            let other = self.unfilled.other_row(executor, (header, record), private);
+            if let Some(what) = other.map_err(StopReason::Fault)? {
+                self.report.add(method, Change::Rows, self.id(origin), || Detail::Text(what));
+            }
+        }
+        let applied = if is_copied || follows_log { private } else { &without_rows };
         if let Some(what) = executor.apply_one(self.index, header, record, applied)?
             && self.diverged.insert(tenant)
             && self.includes(tenant, origin, 0..0)
@@ -171,8 +189,10 @@ impl Replay<'_> {
                     detail,
                 )));
             }
-            let method = if is_request { record.method } else { "onebox" };
             self.report.add(method, Change::Rows, self.id(origin), || Detail::Text(what));
+        }
+        if record.kind == RecordKind::Function {
+            self.unfilled.update(executor).map_err(StopReason::Fault)?;
         }
         if matches!(record.kind, RecordKind::CreateTenant | RecordKind::MoveTenant) {
             self.find_tenant(executor).map_err(StopReason::Fault)?;
@@ -203,8 +223,18 @@ impl Replay<'_> {
             self.report.add(recorded.method, Change::MethodRemoved, id, detail);
             return Ok(());
         };
+        let (limits, state) = (&executor.writer.limits, &mut executor.writer.state);
         let skip = if self.diverged.contains(&recorded.tenant) {
             Some(Skip::RowsDiffer)
+        } else if !self.unfilled.is_empty()
+            && self.unfilled.are_used_by(&traced::of_request(
+                (service, limits),
+                state,
+                method,
+                recorded,
+            )?)
+        {
+            Some(Skip::UnfilledTable)
         } else if has_secrets(service, method, recorded.body)
             && service.preparation(method).is_none_or(|steps| !steps.has_output(recorded.body))
         {

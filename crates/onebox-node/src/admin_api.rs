@@ -11,6 +11,7 @@ pub(crate) mod chaos;
 mod data;
 mod duplicates;
 mod event_history;
+mod fill_switch;
 mod functions;
 mod handlers;
 mod holders;
@@ -242,6 +243,7 @@ impl AdminApi {
         let obstacles = plan.iter().flat_map(|plan| &plan.obstacles);
         problems.extend(obstacles.map(|obstacle| problems::of_placement(obstacle, program, &at)));
         problems.extend(stuck);
+        problems.extend(self.stopped_fill(program).await);
         let describe = |member: &Member| {
             let actions = actions::offered(&cluster, member).map(|action| {
                 let refusal = actions::check(action, &cluster, member).err().map(str::to_owned);
@@ -273,7 +275,7 @@ impl AdminApi {
     }
 
     /// Returns the address of this node for the admin client.
-    fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         let own = self.peers.known().into_iter().find(|peer| peer.node == self.peers.local_node());
         own.map(|peer| peer.address).unwrap_or_default()
     }

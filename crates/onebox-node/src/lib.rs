@@ -76,4 +76,5 @@ pub use routing::clients::serve_shared_port;
 pub use settings::kafka::KafkaSettings;
 pub use settings::peer_tls::PeerTls;
 pub use settings::{LogFormat, SETTINGS, SettingDoc, Settings, SettingsError};
-pub use startup::node::serve;
+pub use startup::node::{Extensions, serve};
+pub use tasks::replayer::Replayer;

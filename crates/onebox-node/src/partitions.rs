@@ -8,6 +8,7 @@
 mod added;
 mod copy_throttle;
 pub(crate) mod detour;
+pub(crate) mod fills;
 pub(crate) mod forwarded_requests;
 mod leader_balance;
 pub(crate) mod leader_commands;

@@ -7,3 +7,4 @@ pub(crate) mod module_loader;
 pub(crate) mod mover;
 pub(crate) mod partition_opener;
 pub(crate) mod planner_host;
+pub(crate) mod replayer;

@@ -250,6 +250,7 @@ impl Memory {
         *row_sealing = Default::default();
         migrations.recent_events.set_active(false);
         migrations.unique_values = Default::default();
+        migrations.wipe = Default::default();
         if !(was_sealed && mutant("undone timers are lost")) {
             timers.forget();
         }

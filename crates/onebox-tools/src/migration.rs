@@ -2,7 +2,9 @@
 //! the leaders, and reads the logs for the [`Feeder`] of a rebuild.
 
 mod lanes;
+mod leader_replay;
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -15,7 +17,9 @@ use onebox_node::directory::identity;
 use onebox_node::{Keyring, Settings, archive_store};
 use onebox_replica::TimelineId;
 use onebox_replica::archive::Archive;
-pub use onebox_replica::capabilities::migrations::{ListedTenant, Listing, MigrationCommand, Verb};
+pub use onebox_replica::capabilities::migrations::{
+    FillState, ListedTenant, Listing, MigrationCommand, Verb,
+};
 use onebox_replica::entry::KIND_DATA;
 use onebox_replica::limits::REPLAY_EVENTS_MAX;
 use onebox_service::{Fault, Schema};
@@ -25,6 +29,7 @@ use onebox_store::log::LogEntry;
 use onebox_store::objects::ObjectStore;
 
 use self::lanes::Lanes;
+pub use self::leader_replay::LeaderReplay;
 use crate::leaders::Leaders;
 
 /// A client of all partitions. It follows changes of the leaders.
@@ -38,6 +43,52 @@ pub struct MigrationClient {
     /// The archive with the compacted streams, if a replay should use them.
     compacted: Option<Arc<dyn ObjectStore>>,
     replay: Option<Replay>,
+}
+
+/// The reason why a replay cannot continue.
+#[derive(Debug)]
+pub enum ReplayError {
+    /// A partition has no leader, or has refused the events.
+    Interrupted(String),
+    /// The keyring, the archive or an entry cannot be read.
+    Unreadable(String),
+    /// The logs lack some events of the tenant with this name.
+    MissingEvents(String),
+    /// The leader of a partition lacks an entry.
+    MissingEntry(u32, LogIndex),
+}
+
+impl fmt::Display for ReplayError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ReplayError::Interrupted(why) | ReplayError::Unreadable(why) => f.write_str(why),
+            ReplayError::MissingEvents(name) => {
+                write!(
+                    f,
+                    "cannot rebuild tenant {name:?}: the logs lack some of its earlier events"
+                )
+            }
+            ReplayError::MissingEntry(partition, entry) => write!(
+                f,
+                "the leader of partition {partition} lacks entry {entry}; `cluster status` shows which \
+                 nodes have all events"
+            ),
+        }
+    }
+}
+
+/// Adds the advice of the verb `migrate`.
+impl From<ReplayError> for String {
+    fn from(error: ReplayError) -> String {
+        let advice = match error {
+            ReplayError::Interrupted(_) | ReplayError::Unreadable(_) => "",
+            ReplayError::MissingEvents(_) => {
+                "; if the replay began with --compacted, repeat that command"
+            }
+            ReplayError::MissingEntry(..) => "; after `archive drop-originals`, use --compacted",
+        };
+        format!("{error}{advice}")
+    }
 }
 
 /// A replay between two calls.
@@ -117,7 +168,7 @@ impl MigrationClient {
     /// The URL is invalid, or the archive has no stream of this cluster.
     pub fn use_compacted(&mut self, archive: &str) -> Result<(), String> {
         self.compacted = Some(archive_store::open_store(archive)?);
-        self.sources().map(drop)
+        Ok(self.sources().map(drop)?)
     }
 
     /// Sends earlier events to the tenants that await them, until about `until`. `listings` must be
@@ -125,7 +176,7 @@ impl MigrationClient {
     ///
     /// # Errors
     /// A partition has no leader, or events are missing.
-    pub fn replay(&mut self, listings: &[Listing], until: Instant) -> Result<(), String> {
+    pub fn replay(&mut self, listings: &[Listing], until: Instant) -> Result<(), ReplayError> {
         let tenants: Vec<_> = listings.iter().map(|listing| listing.tenants.clone()).collect();
         let earlier = self.replay.take().filter(|it| it.feeder.matches(&tenants, it.is_at_end));
         let Some(mut replay) = earlier.map_or_else(|| self.begin(&tenants), |it| Ok(Some(it)))?
@@ -134,7 +185,13 @@ impl MigrationClient {
         };
         let mut ends = Vec::new();
         for partition in 0..self.partitions {
-            ends.push(self.lanes.first().retry(partition, |leaders| leaders.committed(partition))?);
+            ends.push(match replay.feeder.needs_log(partition) {
+                true => {
+                    let end = self.lanes.first().retry(partition, |it| it.committed(partition));
+                    end.map_err(ReplayError::Interrupted)?
+                }
+                false => LogIndex(0),
+            });
         }
         let Replay { feeder, sources, is_at_end } = &mut replay;
         *is_at_end = false;
@@ -150,10 +207,7 @@ impl MigrationClient {
             if let Some(Added::Blocked(name)) = results.first()
                 && !results.contains(&Added::All)
             {
-                return Err(format!(
-                    "cannot rebuild tenant {name:?}: the logs lack some of its earlier events; if \
-                     the replay began with --compacted, repeat that command"
-                ));
+                return Err(ReplayError::MissingEvents(name.clone()));
             }
         }
         feeder.flush();
@@ -163,7 +217,7 @@ impl MigrationClient {
     }
 
     /// Returns a replay from the beginning, or `None` if no tenant awaits events.
-    fn begin(&self, tenants: &[Vec<ListedTenant>]) -> Result<Option<Replay>, String> {
+    fn begin(&self, tenants: &[Vec<ListedTenant>]) -> Result<Option<Replay>, ReplayError> {
         let mut feeder = Feeder::new(tenants, REPLAY_EVENTS_MAX);
         if feeder.is_empty() {
             return Ok(None);
@@ -176,8 +230,8 @@ impl MigrationClient {
     }
 
     /// Returns the beginning of the events of each partition.
-    fn sources(&self) -> Result<Vec<Source>, String> {
-        let keyring = Keyring::open(self.schema, &self.settings)?;
+    fn sources(&self) -> Result<Vec<Source>, ReplayError> {
+        let keyring = Keyring::open(self.schema, &self.settings).map_err(unreadable)?;
         let source = |partition| {
             let (keys, mut stream) = (keyring.keys(partition), None);
             if let Some(store) = &self.compacted
@@ -189,11 +243,12 @@ impl MigrationClient {
             Ok(Source { keys, compacted: stream.map(CompactedEvents::new), next })
         };
         let sources: Result<Vec<_>, Fault> = (0..self.partitions).map(source).collect();
-        let sources = sources.map_err(|fault| fault.to_string())?;
+        let sources = sources.map_err(unreadable)?;
         if self.compacted.is_some() && sources.iter().all(|source| source.compacted.is_none()) {
-            return Err("the archive has no compacted stream of this cluster; check the URL, or \
-                        run `archive compact`"
-                .to_owned());
+            return Err(unreadable(
+                "the archive has no compacted stream of this cluster; check the URL, or run `archive \
+                 compact`",
+            ));
         }
         Ok(sources)
     }
@@ -205,25 +260,23 @@ impl MigrationClient {
         feeder: &mut Feeder,
         partition: u32,
         source: &mut Source,
-    ) -> Result<Added, String> {
+    ) -> Result<Added, ReplayError> {
         if let Some(events) = &mut source.compacted {
-            let added = feeder.add_compacted(partition, events).map_err(|it| it.to_string());
+            let added = feeder.add_compacted(partition, events).map_err(unreadable);
             source.compacted.take_if(|events| events.is_complete());
             return added;
         }
         let first = source.next;
-        let entries =
-            self.lanes.first().retry(partition, |leaders| leaders.entries(partition, first))?;
+        let entries = self.lanes.first().retry(partition, |it| it.entries(partition, first));
+        let entries = entries.map_err(ReplayError::Interrupted)?;
         if entries.is_empty() {
-            return Err(format!(
-                "the leader of partition {partition} lacks entry {first}; `cluster status` shows \
-                 which nodes have all events; after `archive drop-originals`, use --compacted"
-            ));
+            return Err(ReplayError::MissingEntry(partition, first));
         }
         for LogEntry { index, kind, data, .. } in entries {
             if kind == KIND_DATA && !data.is_empty() {
                 let added = feeder.add_entry(partition, &source.keys, &data);
-                let added = added.map_err(|what| format!("cannot read entry {index}: {what}"))?;
+                let added = added
+                    .map_err(|what| unreadable(format!("cannot read entry {index}: {what}")))?;
                 if added != Added::All {
                     return Ok(if index == first { added } else { Added::All });
                 }
@@ -234,7 +287,11 @@ impl MigrationClient {
     }
 
     /// Sends the complete commands, no faster than the rate of their partitions.
-    fn send_replays(&mut self, feeder: &mut Feeder, listings: &[Listing]) -> Result<(), String> {
+    fn send_replays(
+        &mut self,
+        feeder: &mut Feeder,
+        listings: &[Listing],
+    ) -> Result<(), ReplayError> {
         let mut commands = vec![Vec::new(); self.partitions as usize];
         while let Some((partition, command)) = feeder.next_command() {
             commands[partition as usize].push(command);
@@ -243,6 +300,10 @@ impl MigrationClient {
             let rate = listings[partition as usize].partition.rows_per_second;
             commands[partition as usize].iter().try_for_each(|it| lane.replay(partition, it, rate))
         });
-        sent.map(drop)
+        sent.map(drop).map_err(ReplayError::Interrupted)
     }
+}
+
+fn unreadable(why: impl fmt::Display) -> ReplayError {
+    ReplayError::Unreadable(why.to_string())
 }

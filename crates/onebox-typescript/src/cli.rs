@@ -125,7 +125,7 @@ fn run(verb: Verb) -> Result<(), String> {
             Ok(Language::Rust) => Ok(()),
             Err(error) => Err(error.to_string()),
         },
-        Verb::Push(flags) => push::run(&open()?, &flags).map_err(|error| error.to_string()),
+        Verb::Push(flags) => push::run(&flags).map_err(|error| error.to_string()),
         Verb::Rollback(flags) => rollback::run(&flags).map_err(|error| error.to_string()),
         Verb::Versions { json: true, cluster } => {
             print_line(&serde_json::json!(versions::fetch(&cluster.connect()?)?).to_string())

@@ -48,7 +48,7 @@ use crate::engine::program::Program;
 use crate::schema::LoadedSchema;
 use crate::version::Version;
 
-const LOCK: &str = "schema.lock";
+pub(crate) const LOCK: &str = "schema.lock";
 const NO_SCHEMA: &str = "there is no .proto file here; run the command in the folder of a service, \
     or set ONEBOX_SERVICE to that folder or to a bundle";
 const SEVERAL_SCHEMAS: &str =

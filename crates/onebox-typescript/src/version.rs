@@ -6,15 +6,16 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
 use onebox_quickjs::Limits;
-use onebox_service::function::ModuleId;
+use onebox_service::function::services::Serving;
+use onebox_service::function::{ModuleId, registry};
 use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
 use onebox_service::request_rules::RequestRules;
 use onebox_service::webhook::WebhookInfo;
 use onebox_service::workflow::{self, Wake, untyped};
 use onebox_service::{
-    BadRequest, Code, EventId, Fault, Keyspace, MethodId, Outcome, Reader, Refusal, Rows, Schema,
-    Service, Spec, TableScript, TenantId, Tx,
+    BadRequest, Code, EventId, Fault, FaultKind, Keyspace, MethodId, Outcome, Reader, Refusal,
+    Rows, Schema, Service, Spec, TableScript, TenantId, Tx,
 };
 
 use crate::bundle::Bundle;
@@ -25,8 +26,8 @@ use crate::engine::session::Session;
 use crate::limits::{FINISH, GENEROUS, PREPARE, REQUEST};
 use crate::message::Message;
 use crate::runtimes::{FIRST_RUNTIME, Runtimes};
-use crate::schema::LoadedSchema;
 use crate::schema::method::{Body, Method, redact};
+use crate::schema::{LoadedSchema, fill};
 
 /// A loaded bundle. Its script is compiled at its first use.
 pub struct Version {
@@ -114,6 +115,19 @@ impl Service for Version {
 
     fn request_rules(&self, method: MethodId) -> Option<&'static dyn RequestRules> {
         self.loaded.rules.as_ref()?.of_method(method)
+    }
+
+    fn unfilled_tables(&self, space: &dyn Keyspace) -> Result<Option<Vec<u32>>, Fault> {
+        let serving = Serving::read(space)?.map(|serving| serving.module().0);
+        let Some(id) = serving.filter(|_| self.loaded.is_planned) else {
+            return Ok(self.loaded.is_planned.then(Vec::new));
+        };
+        let unusable = |why| {
+            Fault::new(FaultKind::Version, "load", format!("version {id} of the service"), why)
+        };
+        let logged = Bundle::from_code(&registry::code(space, id)?).map_err(unusable)?;
+        let logged = LoadedSchema::of(&logged.schema, None).map_err(unusable)?;
+        Ok(Some(fill::unfilled_tables(logged, self.loaded)))
     }
 
     fn can_read_result(&self, call: &str, result: &[u8]) -> bool {

@@ -17,7 +17,7 @@ pub use onebox_web::{folder_of_index, media_type};
 
 use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
-pub use super::operate::migrate::fill::{FillError, FillPurpose, Fills};
+pub use super::operate::migrate::fill::{FillEnd, FillError, Fills};
 use super::operate::migrate::pushed;
 pub use super::operate::migrate::pushed::MigrationGoal;
 use super::operate::{indexes, repair};

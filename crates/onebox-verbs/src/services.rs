@@ -144,8 +144,15 @@ impl Services {
                 let formats = onebox_web::formats(binary.service.schema());
                 let stop = Box::pin(until_dropped(stopping));
                 let service = binary.service;
-                let end =
-                    onebox_node::serve(service, &settings, None, pages, formats, Some(port), stop);
+                let end = onebox_node::serve(
+                    service,
+                    &settings,
+                    onebox_node::Extensions::default(),
+                    pages,
+                    formats,
+                    Some(port),
+                    stop,
+                );
                 // The receiver exists until all nodes have ended.
                 let _ = ended.send(end);
             };

@@ -1,6 +1,10 @@
 //! Changes of tables that take one edit and one push.
 
 mod conversions;
+mod dropped_tables;
+mod interruptions;
+mod persons;
+mod replays;
 mod rollbacks;
 mod simulated;
 
@@ -13,7 +17,7 @@ use serde_json::{Value, json};
 use test_harness::{Server, await_condition, number_from};
 
 use super::nodes::{Addresses, Nodes, TENANTS};
-use super::{Project, check_error, run};
+use super::{Project, check_error};
 use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::Request;
 use crate::turn;
@@ -99,7 +103,7 @@ const STEPS: [Step; 9] = [
             (PROTO, r#"option (onebox.table) = { id: 2 name: "tags" key: ["id"] };"#, ""),
             (CODE, "rows.tags.put({ id });", ""),
         ],
-        "tags   dropped; deletes N rows",
+        "tags   dropped; N rows can be exported for N days",
     ),
     (
         &[(PROTO, r#"index: { fields: ["likes"] }"#, "")],
@@ -220,7 +224,10 @@ fn each_change_takes_one_push_under_load() {
     }
     project.run("check").unwrap();
     nodes.await_equal_digests();
-    project.run_at(nodes.server(0), "tenant move other --to-partition 0").unwrap();
+    let move_tenant = || project.run_at(nodes.server(0), "tenant move other --to-partition 0");
+    check_error(move_tenant(), "a move would delete the rows that `export --dropped tags`");
+    project.run_at(nodes.server(0), "migrate finish --wipe-after 1s").unwrap();
+    await_condition("the tenant moves after the wipe", || move_tenant().is_ok());
     assert_eq!(send("other", write(0, 0, "moved"))["previousTitle"], models[1][&0].0);
 }
 
@@ -279,6 +286,9 @@ fn a_refused_change_leaves_no_trace() {
         "rows.counts.put({ id, writes: 1 }); if (id === 150) throw new Error('odd'); rows.tags";
     project.edit(CODE, "  rows.tags", count);
     check_error(push(""), "the new apply fails on Written");
+    project.edit(CODE, "apply(Written", "if (false) apply(Written");
+    check_error(push("--accept-loss"), "the replay needs apply(Written)");
+    project.edit(CODE, "if (false) ", "");
     project.edit(CODE, "if (id === 150) throw new Error('odd');", "");
     push("").unwrap();
     assert_eq!(send(sql("SELECT count(*) FROM counts"))["rows"], json!([[200]]));
@@ -308,7 +318,7 @@ fn a_refused_change_leaves_no_trace() {
     let plan: Value = push("--dry-run --json --accept-loss").unwrap().parse().unwrap();
     assert_eq!(
         plan["changes"],
-        json!([{ "subject": "tags", "change": "dropped; deletes 200 rows" }])
+        json!([{ "subject": "tags", "change": "dropped; 200 rows can be exported for 7 days" }])
     );
     assert_eq!(
         plan["rollback"],
@@ -341,56 +351,6 @@ fn the_table_of_another_branch_is_no_rename() {
     );
 }
 
-/// The large tenant delays the sealing of the other one, whose fill is complete at once.
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn an_index_that_follows_a_mark_has_no_clear_value() {
-    let (_turn, project) = (turn(), notes("marked-index"));
-    let server = project.serve(&["--data", "data"], &[("ONEBOX_WITHOUT_KEYRING", "true")]);
-    let send = |request: Request| server.connect().succeed(&request);
-    (0..12_000).step_by(500).for_each(|id| drop(send(write(id, 499, "first"))));
-    send(Request::post("/onebox/v1/tenants", &json!({ "name": "small" })));
-    let small = |request: Request| send(request.with("Onebox-Tenant", "small"));
-    small(write(0, 9, "first"));
-
-    let owner = r#"uint32 id = 1 [(onebox.field).person_kind = "author"];"#;
-    let mark = " [(onebox.field).personal = true]";
-    project.edit(
-        PROTO,
-        "uint32 id = 1;\n  string title = 2",
-        &format!("{owner} string title = 2{mark}"),
-    );
-    project.edit(PROTO, "uint32 id = 1;\n  uint32 shelf", &format!("{owner} uint32 shelf"));
-    project.edit(
-        PROTO,
-        "string title = 3;\n  uint32 stars",
-        &format!("string title = 3{mark}; uint32 stars"),
-    );
-    project.edit(CODE, "previous?.title ?? ''", "''");
-    project.run("build --out marked.onebox").unwrap();
-    project.edit(PROTO, NOTES, &format!(r#"{NOTES} index: {{ fields: ["title"] }}"#));
-    project.edit(
-        CODE,
-        "previousTitle: ''",
-        "previousTitle: `${tx.notes.byTitle('first1').toArray().length}`",
-    );
-    project.run("build --out indexed.onebox").unwrap();
-    for bundle in ["marked.onebox", "indexed.onebox"] {
-        let at = format!("http://{}", server.address());
-        run(project.command(&[("ONEBOX_SERVICE", bundle)]).args([
-            "push",
-            "--unchecked",
-            "--at",
-            &at,
-        ]))
-        .unwrap();
-    }
-    let count = || small(write(5, 0, "other"))["previousTitle"].clone();
-    assert_eq!(count(), "1");
-    small(write(1, 0, "changed"));
-    assert_eq!(count(), "0");
-}
-
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_reopened_project_changes_its_tables_without_versions() {
@@ -406,4 +366,22 @@ fn a_reopened_project_changes_its_tables_without_versions() {
     project.run_at(&server, "push --unchecked").unwrap();
     let rows = server.connect().succeed(&sql("SELECT language FROM notes"));
     assert_eq!(rows["rows"], json!([["en"]]));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_removed_field_needs_a_flag_and_its_preview_leaves_the_lock() {
+    let (_turn, project) = (turn(), notes("removed-field"));
+    let server = project.serve(&[], &[]);
+    let lock = || fs::read_to_string(project.path("schema.lock")).unwrap();
+    let deployed = lock();
+    project.edit(PROTO, "uint32 stars = 4;", "reserved 4;");
+    check_error(
+        project.run_at(&server, "push --unchecked"),
+        "the values of notes.stars are deleted",
+    );
+    project.run_at(&server, "push --unchecked --dry-run --accept-loss").unwrap();
+    assert_eq!(lock(), deployed);
+    project.run_at(&server, "push --unchecked --accept-loss").unwrap();
+    assert_ne!(lock(), deployed);
 }

@@ -37,6 +37,8 @@ pub enum Skip {
     Interrupted,
     /// An earlier record of the tenant has written other rows.
     RowsDiffer,
+    /// The request uses a table that a later push changes.
+    UnfilledTable,
 }
 
 /// A kind of difference.

@@ -3,6 +3,7 @@
 use onebox_admin::{Partition, Problem};
 use onebox_replica::capabilities::census::{self, Findings};
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
+use onebox_service::migration::fill::Fill;
 
 use super::actions::is_fit;
 use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
@@ -67,6 +68,15 @@ pub(super) fn of_census(all: &[Findings], program: &str, at: &str) -> Vec<Proble
 pub(super) fn of_placement(obstacle: &str, program: &str, at: &str) -> Problem {
     let (title, advice) = ("Replicas cannot be placed".to_owned(), format!("Reason: {obstacle}."));
     new("placement", title, &advice, &format!("{program} cluster plan --at {at}"))
+}
+
+pub(super) fn of_stopped_fill(fill: &Fill, program: &str, at: &str) -> Problem {
+    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
+    let verb = if fill.is_rollback { "rollback to" } else { "push of" };
+    let title = format!("The {verb} version {} has stopped before its switch", fill.module());
+    let advice = "The old tables serve, and no tenant can move. Repeat the command, which prints the \
+                  reason and cancels the fill. This command lists the failed tenants:";
+    new("fillStopped", title, advice, &format!("{program} migrate status --at {at}"))
 }
 
 type Command<'c> = &'c dyn Fn(&str) -> String;

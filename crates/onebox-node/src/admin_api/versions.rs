@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use super::functions::{code_of, name_of, revisions_of};
 use super::report::{Cluster, Member};
 use super::{AdminApi, invalid, rejected};
+use crate::partitions::fills::Fills;
 use crate::partitions::pushes::{self, Activation, RUST_BUILD};
 use crate::partitions::tenant_search::find_tenant;
 use crate::partitions::version_check::{Check, Progress, Switch};
@@ -71,7 +72,7 @@ impl AdminApi {
     }
 
     /// Returns the progress of an unfinished check. Without a cursor, it takes as long as it needs.
-    async fn check_and_switch(
+    pub(super) async fn check_and_switch(
         &self,
         caller: &str,
         cursor: &str,
@@ -92,12 +93,24 @@ impl AdminApi {
         if !check.run(until).await? {
             return Ok(Some(check.progress));
         }
-        if switch.is_rollback {
-            check.finish(pushes::roll_back(partitions, registries, (module, caller))).await?;
-        } else {
-            let activation = Activation { module, caller, tenants: &switch.tenants };
-            let commands = pushes::prepare_activation(partitions, registries, activation).await?;
-            check.finish(pushes::activate(partitions, commands)).await?;
+        let activation = Activation { module, caller, tenants: &switch.tenants };
+        let commands = match switch.is_rollback {
+            true => None,
+            false => Some(pushes::prepare_activation(partitions, registries, activation).await?),
+        };
+        let change = async {
+            match commands {
+                Some(commands) => pushes::activate(partitions, commands).await,
+                None => pushes::roll_back(partitions, registries, (module, caller)).await,
+            }
+        };
+        let first = &registries[0];
+        match next_module(first, switch).filter(|next| *next == first.filling) {
+            Some(module) => {
+                let fills = Fills { partitions, module, is_rollback: switch.is_rollback };
+                check.finish(fills.switch(change)).await?;
+            }
+            None => check.finish(change).await?,
         }
         Ok(None)
     }
@@ -176,25 +189,28 @@ impl AdminApi {
     }
 }
 
+/// Returns the hash of the module that serves all tenants after a switch, unless that is a trial.
+fn next_module(registry: &Registry, switch: &Switch) -> Option<Vec<u8>> {
+    if !switch.is_rollback {
+        return switch.tenants.is_empty().then(|| switch.module.0.to_vec());
+    }
+    let undone = registry.stack().find(|it| it.0.id() == switch.module)?.1;
+    undone.tenants.is_empty().then(|| undone.base.clone()).filter(|base| !base.is_empty())
+}
+
 /// A fill that has begun in some partitions would let only the others switch to another version.
 fn check_fills(registries: &[Registry], switch: &Switch) -> Outcome<()> {
-    let next = |registry: &Registry| match switch.is_rollback {
-        false => switch.tenants.is_empty().then(|| switch.module.0.to_vec()),
-        true => {
-            let undone = registry.stack().find(|it| it.0.id() == switch.module)?.1;
-            undone.tenants.is_empty().then(|| undone.base.clone())
-        }
-    };
     let is_blocked = |it: &&Registry| {
         let serving = it.serving_module().map(|module| &module.hash);
         !it.filling.is_empty()
-            && next(it).is_some_and(|next| next != it.filling && Some(&next) != serving)
+            && next_module(it, switch)
+                .is_some_and(|next| next != it.filling && Some(&next) != serving)
     };
     registries.iter().find(is_blocked).map_or(Ok(()), |registry| {
         let module = ModuleId(registry.filling[..].try_into().unwrap_or_default());
         Err(rejected(format!(
-            "the tables of version {module} are being filled; repeat the push or the rollback that has \
-             begun this; `onebox rollback` cancels a push, and a push of the running version cancels a \
+            "the tables of version {module} are being filled; wait for this, or repeat the command \
+             that has begun it; `onebox rollback` cancels a push, and a push of the running version cancels a \
              rollback"
         )))
     })

@@ -144,7 +144,13 @@ pub(crate) async fn activate(
 ) -> Outcome<()> {
     let (count, mut reached) = (commands.len() as u32, BTreeMap::new());
     for (handle, activation) in Vec::from_iter(partitions.all().zip(commands)).into_iter().rev() {
-        switch(handle, activation, &mut reached).await?;
+        switch(handle, activation, &mut reached).await.map_err(|mut refusal| {
+            if let done @ 1.. = reached.len() {
+                refusal.message +=
+                    &format!("; {done} of {count} partitions have the version, so repeat the push");
+            }
+            refusal
+        })?;
     }
     partitions.confirm_count(count, Instant::now() + FUNCTION_COMMAND_TIME_MAX).await
 }

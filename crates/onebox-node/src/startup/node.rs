@@ -13,6 +13,7 @@ use onebox_service::Service;
 use tokio::sync::mpsc;
 
 use crate::access::client_ids::ClientIds;
+use crate::admin::Address;
 use crate::admin_api::{AdminApi, Formats};
 use crate::directory::cluster_key::ClusterKey;
 use crate::directory::directory_lock::DirectoryLock;
@@ -41,11 +42,20 @@ use crate::startup::partition_tasks::{Joining, PartitionTasks};
 use crate::startup::shutdown::{run, stop_signal_or_command};
 use crate::tasks::dispatcher_host::Destinations;
 use crate::tasks::planner_host::{PlannerHost, STALL_MAX};
+use crate::tasks::replayer::{self, Replayer};
 use crate::telemetry::traces::Tracer;
 use crate::transports::Transports;
 
-/// Serves until `stop` completes or the node fails. `specs` runs the specs that clients send. If it
-/// is `None`, the node rejects specs. `pages` are served besides the routes of the service.
+/// The work of a node that higher crates implement.
+#[derive(Default)]
+pub struct Extensions {
+    /// Runs the specs that clients send. Without it, the node rejects specs.
+    pub specs: Option<Arc<dyn SpecRunner>>,
+    /// A pushed service needs it for the tables that follow from events.
+    pub replayer: Option<Arc<dyn Replayer>>,
+}
+
+/// Serves until `stop` completes or the node fails. `pages` are served besides the routes of the service.
 /// `formats` converts events and rows to JSON. With `port`, the node does not listen for
 /// clients itself.
 ///
@@ -54,7 +64,7 @@ use crate::transports::Transports;
 pub fn serve(
     service: Arc<dyn Service>,
     settings: &Settings,
-    specs: Option<Arc<dyn SpecRunner>>,
+    Extensions { specs, replayer }: Extensions,
     pages: Vec<Page>,
     formats: Formats,
     port: Option<Arc<SharedPort>>,
@@ -163,6 +173,11 @@ pub fn serve(
     peers.client_url.get_or_init(|| format!("{scheme}://{listens_at}"));
     let admin = AdminApi::new(&partitions, &peers, settings, formats.clone());
     start_planner(settings, &partitions, &peers, &runtime);
+    runtime.spawn(erased::task(Arc::clone(&admin).switch_after_fills()));
+    if let Some(replayer) = replayer {
+        let node = (settings.clone(), Address::peer(admin.address()));
+        runtime.spawn(erased::task(replayer::run(Arc::clone(&partitions), replayer, node)));
+    }
     let reads = EventReads::new(Arc::clone(&partitions), Arc::clone(&peers));
     start_admin_socket(&settings.data, &runtime, Arc::clone(&peers));
 

@@ -60,7 +60,7 @@ impl Command for FunctionCommand {
         }
         let mut entry = leader.begin_entry()?;
         entry.log(TenantId::PLATFORM, &self)?;
-        filled.map_or(Ok(()), |row| fills::finish(&mut entry, row))?;
+        filled.map_or(Ok(()), |row| fills::finish(&mut entry, row, &registry))?;
         if let (Verb::Activate, Some(newest)) = (self.verb(), newest)
             && newest > version::active(&entry.writer.state)?
         {

@@ -11,6 +11,7 @@
 pub(crate) mod commands;
 pub(crate) mod comparison;
 mod copied_steps;
+pub(crate) mod dropped_tables;
 pub(crate) mod fills;
 pub(crate) mod monitor;
 pub(crate) mod pushes;
@@ -19,7 +20,10 @@ pub(crate) mod schedule;
 pub(crate) mod steps;
 pub(crate) mod unique_values;
 
-use onebox_service::migration::progress::{EventPosition, PartitionProgress, TenantProgress};
+use onebox_service::migration::fill::SwitchOrder;
+use onebox_service::migration::progress::{
+    EventPosition, PartitionProgress, Phase, TenantProgress,
+};
 use onebox_service::migration::step::Replay;
 use prost::{Enumeration, Message};
 
@@ -50,12 +54,22 @@ pub struct MigrationCommand {
     /// For `Switch`: the operator has checked that the active functions work with the new tables.
     #[prost(bool, tag = "7")]
     pub accepts_functions: bool,
-    /// For `Start`, `Switch` and `Cancel` of a fill: the hash of its module.
+    /// For the commands of a fill, except `List` and `Replay`: the hash of its module.
     #[prost(bytes = "vec", tag = "8")]
     pub module: Vec<u8>,
     /// With `module`: the fill prepares a rollback to that module.
     #[prost(bool, tag = "9")]
     pub is_rollback: bool,
+    /// For `Start` and `Back` of the fill of partition 0: replaces its order.
+    #[prost(message, optional, tag = "10")]
+    pub order: Option<SwitchOrder>,
+    /// For `Replay`, instead of events: the reason why a fill cannot get them. The first waiting tenant
+    /// from `tenant` on stores it.
+    #[prost(string, tag = "11")]
+    pub problem: String,
+    /// For `Start` of a fill, if it is not empty: the hash of the module that must serve.
+    #[prost(bytes = "vec", tag = "12")]
+    pub base: Vec<u8>,
 }
 
 /// The kinds of commands.
@@ -68,7 +82,7 @@ pub enum Verb {
     Start = 1,
     /// Selects the new tables.
     Switch = 2,
-    /// Selects the old tables.
+    /// Selects the old tables. In a fill, undoes `Switch`.
     Back = 3,
     /// Selects the old tables for all tenants, and deletes the new rows.
     Cancel = 4,
@@ -139,6 +153,31 @@ pub struct Listing {
     /// The background work waits for disk space.
     #[prost(bool, tag = "6")]
     pub is_disk_low: bool,
+}
+
+/// The state of the fill of a partition. A later variant outweighs an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FillState {
+    /// The partition can switch.
+    Ready,
+    /// A tenant needs further steps or events.
+    Working,
+    /// A tenant has a problem.
+    Failed,
+}
+
+impl Listing {
+    /// Returns the state of the listed tenants, if a fill is running.
+    pub fn fill_state(&self) -> Option<FillState> {
+        self.partition.running_fill()?;
+        let state = |tenant: &TenantProgress| match tenant.problem {
+            Some(_) => FillState::Failed,
+            None if tenant.phase() == Phase::Ready => FillState::Ready,
+            None => FillState::Working,
+        };
+        let tenants = self.tenants.iter().filter_map(|it| it.progress.as_ref());
+        Some(tenants.map(state).max().unwrap_or(FillState::Ready))
+    }
 }
 
 /// The progress of a tenant.

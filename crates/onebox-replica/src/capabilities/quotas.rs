@@ -5,7 +5,7 @@ mod usage;
 
 use onebox_service::execute::RecordedEvents;
 use onebox_service::message::MessageSent;
-use onebox_service::migration::progress::TenantProgress;
+use onebox_service::migration::progress::{PartitionProgress, TenantProgress};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::usage::{Quota, QuotaChange};
 use onebox_service::{Event, Fault, Format, Refusal, TenantId};
@@ -120,6 +120,11 @@ fn check_bytes(
     let max = quotas::maximum(quota(writer, tenant)?.bytes);
     // A tenant has some rows twice during a migration.
     if needed <= max || TenantProgress::read(&writer.state, tenant)?.is_some() {
+        return Ok(None);
+    }
+    // The same holds until the wipe after a push, which can take days.
+    let dropped = PartitionProgress::read(&writer.state)?.dropped;
+    if dropped.iter().any(|it| it.wipe_at == 0 || needed / 2 <= max) {
         return Ok(None);
     }
     writer.activity.count_rejection(name);

@@ -142,6 +142,10 @@ pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), F
 /// Checks that this build does not use the version of a migration to replace other tables.
 fn check_same_migration(service: &dyn Service, stored: &PartitionProgress) -> Result<(), Fault> {
     if let Some(fill) = &stored.fill {
+        // An export reads the rows with the active bundle alone.
+        if service.logs_rows() {
+            return Ok(());
+        }
         let words = format!(
             "the push of version {} is changing tables; keep the generic server until it has ended",
             fill.module()

@@ -4,12 +4,14 @@
 //! one. Followers keep their map complete, too, so a new leader needs no warm-up. A map only grows.
 //! The replica therefore loads a second one from time to time, and drops the first.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use onebox_service::buggify::buggify;
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::mutant::mutant;
 use onebox_service::token_map::TokenMap;
-use onebox_service::{Fault, FaultKind, Schema, TenantId, keyspace};
+use onebox_service::{Fault, FaultKind, TenantId, keyspace};
 use onebox_store::LogIndex;
 use onebox_store::state::{State, View};
 
@@ -93,7 +95,7 @@ impl TokenLoading {
             self.is_warming_up = false;
             return Ok(None);
         }
-        let indexes = personal_indexes(writer.active_schema()?);
+        let indexes = personal_indexes(writer)?;
         if !serving.is_scanned() && indexes.is_empty() {
             serving.finish_scan();
             self.is_warming_up = false;
@@ -183,10 +185,17 @@ impl TokenJob {
     }
 }
 
-fn personal_indexes(schema: &Schema) -> Vec<(u32, u32)> {
-    let indexes = schema.tables.iter().flat_map(|table| {
+/// Includes those of a running fill, because no scan follows its switch.
+fn personal_indexes(writer: &StateWriter) -> Result<Vec<(u32, u32)>, Fault> {
+    let mut schemas = vec![writer.active_schema()?];
+    if let Some(pushed) = writer.service.pushed()
+        && let Some(fill) = PartitionProgress::read(&writer.state)?.running_fill()
+    {
+        schemas.push(pushed.stored_service(&writer.state, fill.module())?.schema());
+    }
+    let indexes = schemas.iter().flat_map(|schema| schema.tables).flat_map(|table| {
         let personal = (1..).zip(table.indexes).filter(|(_, index)| index.personal != 0);
         personal.map(|(number, _)| (table.id, number))
     });
-    indexes.collect()
+    Ok(Vec::from_iter(BTreeSet::from_iter(indexes)))
 }

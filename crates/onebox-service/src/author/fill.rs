@@ -34,7 +34,50 @@ pub struct Fill {
     /// The indexes and the fields that a rollback deletes afterwards, in the tables that stay.
     #[prost(message, repeated, tag = "8")]
     pub leftovers: Vec<FilledTable>,
+    /// The names of those `dropped` tables whose rows stay for an export, by id.
+    #[prost(btree_map = "uint32, string", tag = "9")]
+    pub exportable: BTreeMap<u32, String>,
+    /// Lets the cluster switch once all partitions are ready. Only partition 0 has it.
+    #[prost(message, optional, tag = "10")]
+    pub order: Option<SwitchOrder>,
 }
+
+/// The flags of the command that has begun a fill.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct SwitchOrder {
+    /// The switch may lose stored data or running code.
+    #[prost(bool, tag = "1")]
+    pub accepts_loss: bool,
+    /// The switch skips the check of the runs of workflows.
+    #[prost(bool, tag = "2")]
+    pub may_park_runs: bool,
+    /// A tenant or a check has failed. The fill waits for another command.
+    #[prost(bool, tag = "3")]
+    pub is_stopped: bool,
+}
+
+/// A table that no active module has, and whose rows may still exist.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct DroppedTable {
+    /// The id. The first id of the scratch tables stands for all of them.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// The log time of the switch.
+    #[prost(fixed64, tag = "2")]
+    pub dropped_at: u64,
+    /// The log time from which the rows are deleted. 0 for a table that cannot be exported.
+    #[prost(fixed64, tag = "3")]
+    pub wipe_at: u64,
+    /// Empty for a table that cannot be exported.
+    #[prost(string, tag = "4")]
+    pub name: String,
+    /// The hash of the last module that had the table.
+    #[prost(bytes = "vec", tag = "5")]
+    pub module: Vec<u8>,
+}
+
+/// The microseconds for which a dropped table can be exported: seven days.
+pub const EXPORTABLE_FOR: u64 = 7 * 24 * 3_600 * 1_000_000;
 
 /// The changes of one table.
 #[derive(Clone, PartialEq, Eq, Message)]

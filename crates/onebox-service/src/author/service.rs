@@ -117,6 +117,13 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Returns the tables that a push of this bundle would have to fill in a state. Returns `None` if
+    /// the service changes its tables with versions of `apply`.
+    #[doc(hidden)]
+    fn unfilled_tables(&self, _space: &dyn Keyspace) -> Result<Option<Vec<u32>>, Fault> {
+        Ok(None)
+    }
+
     /// Returns false if a result of the outside call with the full name `call` was decoded without
     /// a field that this schema requires.
     #[doc(hidden)]

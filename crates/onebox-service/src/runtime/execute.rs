@@ -405,7 +405,7 @@ pub fn copy_rows(
 ) -> Result<(), Failure> {
     let writes = logged_rows::decode(rows)
         .ok_or_else(|| Failure::Bug("the logged rows are invalid".to_owned()))?;
-    if service.pushed().is_none() {
+    if !service.logs_rows() {
         let schema = service.schema();
         let lacks = |kind, id| {
             Err(Failure::Bug(format!("this build lacks {kind} {id}; use the pushed schema")))

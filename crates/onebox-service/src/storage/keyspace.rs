@@ -326,7 +326,7 @@ pub(crate) fn join(tenant: TenantId, table: u32, index: u32, fields: &[u8]) -> V
 }
 
 /// Formats the encoded fields of a key for people.
-pub(crate) fn describe_fields(fields: &[u8]) -> String {
+pub fn describe_fields(fields: &[u8]) -> String {
     let describe = |field: &Element<'_>| match field {
         Element::Int(number) => number.to_string(),
         Element::Bool(value) => value.to_string(),

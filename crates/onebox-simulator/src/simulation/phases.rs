@@ -218,7 +218,7 @@ impl Simulation {
                     && timelines::is_paused(running.replica.view()) == Ok(false)
                     && !status.is_rejoining
                     && matches!(fill, Ok(None))
-                    && migration.is_ok_and(|migration| migration.stage() == Stage::Idle)
+                    && migration.is_ok_and(|it| it.stage() == Stage::Idle && it.dropped.is_empty())
             })
         };
         let all_vote = self.machines.iter().all(|machine| members.voters.contains(&machine.id().0))

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use onebox::generic_server::Cluster;
+use onebox_service::migration::fill::Fill;
 use onebox_service::pushed::Pushed;
 use serde_json::json;
 
 use super::push::PushError;
 use super::survey::Survey;
 use crate::pushed::PushedService;
-use crate::schema::fill::{Fate, fates};
+use crate::schema::fill::{self, Fate, fates};
 use crate::schema::plan::{self, Change};
 use crate::version::Version;
 
@@ -22,7 +23,7 @@ pub(super) struct Plan {
     /// The keys whose duplicates only the fill finds.
     unsearched: Vec<String>,
     rollback: String,
-    pub(super) needs_fill: bool,
+    pub(super) fill: Option<Fill>,
     pub(super) changes_schema: bool,
 }
 
@@ -41,7 +42,7 @@ impl Plan {
             changes: plan::changes(was, now, &mut survey),
             losses: loader.losses(&active.code, &next.code)?,
             rollback: plan::rollback(was, now, &change),
-            needs_fill: change.needs_fill,
+            fill: fill::between(was, now).ok().flatten().filter(|_| change.needs_fill),
             changes_schema: change.changes_schema,
             ..Plan::default()
         };
@@ -83,7 +84,7 @@ impl Plan {
             "duplicates": self.duplicates,
             "unsearchedKeys": self.unsearched,
             "rollback": self.rollback,
-            "fillsTables": self.needs_fill,
+            "fillsTables": self.fill.is_some(),
         })
         .to_string()
     }

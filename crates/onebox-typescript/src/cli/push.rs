@@ -1,21 +1,21 @@
 //! The verb `push`: prints the plan, fills the tables that the project needs, and activates it.
 //!
 //! Invariant: after a failure, either the old version serves as before, or the message says that the
-//! command must be repeated.
+//! push is unfinished.
 
 use std::fmt;
 use std::io::IsTerminal;
 use std::sync::Arc;
 
-use onebox::generic_server::{
-    Admin, Cluster, FillError, FillPurpose, Fills, is_confirmed, print_line,
-};
+use onebox::generic_server::{Admin, Cluster, FillEnd, FillError, Fills, is_confirmed, print_line};
+use onebox_service::function::ModuleId;
+use onebox_service::migration::fill::Fill;
 
 use super::migration::{MigrationFlags, active_version};
 use super::plan::Plan;
 use super::versions::{self, Waivers};
 use super::{check, indexes, rollback, tenant_name};
-use crate::project::Project;
+use crate::project::{self, Project};
 use crate::schema::fill::{Fate, fates};
 use crate::version::Version;
 
@@ -97,13 +97,40 @@ impl fmt::Display for PushError {
                 write!(f, "{why}\nThe push is cancelled, and the old version serves as before.")
             }
             PushError::Unfinished(why) => {
-                write!(f, "{why}\nThe push is unfinished. Repeat the command.")
+                write!(
+                    f,
+                    "{why}\nThe cluster continues the push. To see its end, repeat the command."
+                )
             }
         }
     }
 }
 
-pub(super) fn run(project: &Project, flags: &Flags) -> Result<(), PushError> {
+/// Builds and pushes the project. The lock keeps only the edits that may have reached the cluster, so
+/// that the author can undo the others.
+pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
+    let path = project::location()?.join(project::LOCK);
+    let before = std::fs::read(&path).ok();
+    let result = super::open().map_err(PushError::Failed).and_then(|it| push(&it, flags));
+    let has_no_effect = match &result {
+        Ok(()) | Err(PushError::Failed(_) | PushError::Unfinished(_)) => flags.dry_run,
+        Err(
+            PushError::Losses(_)
+            | PushError::Duplicates(_)
+            | PushError::Declined
+            | PushError::Cancelled(_),
+        ) => true,
+    };
+    let is_changed = |before: &Vec<u8>| std::fs::read(&path).is_ok_and(|now| now != *before);
+    if let Some(before) =
+        before.filter(|it| has_no_effect && !flags.migration.dev && is_changed(it))
+    {
+        super::write(&path, &before)?;
+    }
+    result
+}
+
+fn push(project: &Project, flags: &Flags) -> Result<(), PushError> {
     let Flags { cluster, migration, .. } = flags;
     let next = &project.version;
     if !flags.unchecked {
@@ -131,17 +158,18 @@ pub(super) fn run(project: &Project, flags: &Flags) -> Result<(), PushError> {
         eprintln!("{}", plan.to_text());
     }
     if migration.dev && cancel(cluster, None)? {
-        cluster.fills(Arc::clone(next) as _)?.await_deletions()?;
+        cluster.fills(Arc::clone(next) as _)?.await_deletions(true)?;
     }
     if active.as_ref().is_some_and(|it| it.id == next.id) {
         rollback::abandon(cluster, next)?;
     }
     migration.before_push(cluster, next);
-    if plan.needs_fill {
-        flags.accept(plan)?;
+    let fill = planned.map(|it| it.id).zip(plan.fill.clone());
+    flags.accept(plan)?;
+    if let Some((base, fill)) = fill {
         check_code(project, (active.as_deref(), flags))?;
         confirm(flags)?;
-        fill_and_activate(&admin, next, flags)?;
+        fill_and_activate(&admin, (base, next, fill), flags)?;
     } else {
         let loaded = versions::store(&admin, &next.code, &flags.name)?;
         let version = (&next.id.to_string()[..], &loaded);
@@ -167,6 +195,15 @@ fn check_code(
                     table.info.name
                 )));
             }
+            Fate::Replayed(..)
+                if let Some(function) =
+                    next.program.missing_code()?.iter().find(|it| it.starts_with("apply(")) =>
+            {
+                return Err(PushError::Failed(format!(
+                    "the replay needs {function}; if that event writes no rows anymore, give it an empty \
+                     function"
+                )));
+            }
             Fate::Converted { new, .. } => {
                 let function = format!("convert({})", new.layout.row.name);
                 if next.program.missing_code()?.contains(&function) {
@@ -189,13 +226,20 @@ fn confirm(flags: &Flags) -> Result<(), PushError> {
     if asks && !is_confirmed("change these tables") { Err(PushError::Declined) } else { Ok(()) }
 }
 
-fn fill_and_activate(admin: &Admin, next: &Arc<Version>, flags: &Flags) -> Result<(), PushError> {
+fn fill_and_activate(
+    admin: &Admin,
+    (base, next, fill): (ModuleId, &Arc<Version>, Fill),
+    flags: &Flags,
+) -> Result<(), PushError> {
     versions::store(admin, &next.code, &flags.name)?;
     let (mut fills, id) = (flags.cluster.fills(Arc::clone(next) as _)?, next.id.to_string());
-    // The fill has excluded other pushes, but the cluster may have gained partitions meanwhile.
     let activate = |list| versions::activate(admin, (&id, &list), &[], flags.waivers());
-    let why = match fills.complete(next.id, FillPurpose::Push) {
-        Ok(()) => match versions::fetch(admin).and_then(activate) {
+    let fill = Fill { module: next.id.0.to_vec(), ..fill };
+    let why = match fills.run(base, &fill, flags.waivers().order()) {
+        Ok(FillEnd::Over) => {
+            return versions::await_switch(admin, &id, &format!("version {id} is active"));
+        }
+        Ok(FillEnd::Stopped) => match versions::fetch(admin).and_then(activate) {
             Ok(()) => return Ok(()),
             Err(why) => why,
         },
@@ -219,7 +263,7 @@ fn undo(admin: &Admin, fills: &mut Fills, next: &Version) -> Result<bool, PushEr
         return Ok(false);
     }
     fills.cancel(|module| module == next.id)?;
-    fills.await_deletions()?;
+    fills.await_deletions(false)?;
     // An activation without a response may have arrived since the first look.
     Ok(!is_active()?)
 }
@@ -242,6 +286,11 @@ pub(super) fn cancel(cluster: &Cluster, named: Option<&str>) -> Result<bool, Pus
     }
     let active = Version::load(&versions::pull(&admin)?)?;
     cluster.fills(active)?.cancel(|module| module.to_string() == id)?;
+    // The cluster may have switched just before.
+    if versions::fetch(&admin)?.versions.iter().any(|it| it.id == id && it.latest_in_partitions > 0)
+    {
+        return Ok(false);
+    }
     print_line(&format!("cancelled the push of version {id}"))?;
     Ok(true)
 }

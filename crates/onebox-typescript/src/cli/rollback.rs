@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use onebox::generic_server::{Admin, Cluster, FillError, FillPurpose, print_line};
+use onebox::generic_server::{Admin, Cluster, FillEnd, FillError, print_line};
 use onebox_admin::VersionList;
+use onebox_service::migration::fill::Fill;
 
 use super::push::{self, PushError};
 use super::versions::{self, Waivers};
@@ -59,12 +60,25 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
             lost.join(", ")
         )));
     }
-    let (module, mut fills) = (base.id, flags.cluster.fills(base)?);
-    let unfinished =
-        |why| PushError::Failed(format!("{why}\nThe rollback is unfinished. Repeat the command."));
-    let why = match fills.complete(module, FillPurpose::Rollback) {
-        Ok(()) => match flags.deactivate(admin, top, &versions::fetch(admin)?) {
-            Ok(()) => return Ok(fills.await_deletions()?),
+    let (module, fill) = (base.id, way_back::fill(base.loaded, undone.loaded).unwrap_or_default());
+    let fill = Fill { module: module.0.to_vec(), is_rollback: true, ..fill };
+    // The undone push may follow again at once, and needs the ids of its tables.
+    let (serving, mut leftovers) = (undone.id, flags.cluster.fills(undone)?);
+    let mut fills = flags.cluster.fills(base)?;
+    let unfinished = |why| {
+        let advice = format!(
+            "The cluster continues the rollback. To see its end, run `onebox rollback {top}`."
+        );
+        PushError::Failed(format!("{why}\n{advice}"))
+    };
+    let why = match fills.run(serving, &fill, flags.waivers().order()) {
+        Ok(FillEnd::Over) => {
+            let done = format!("rolled back {top}; version {module} is active");
+            versions::await_switch(admin, &module.to_string(), &done)?;
+            return Ok(leftovers.await_deletions(false).map(drop)?);
+        }
+        Ok(FillEnd::Stopped) => match flags.deactivate(admin, top, &versions::fetch(admin)?) {
+            Ok(()) => return Ok(leftovers.await_deletions(false).map(drop)?),
             Err(error) => error.to_string(),
         },
         Err(FillError::Interrupted(why)) => return Err(unfinished(why)),
@@ -73,7 +87,7 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
     let serves_all = || versions::fetch(admin).is_ok_and(|list| is_latest_everywhere(&list, top));
     // A deactivation without a response may arrive after the first look.
     match serves_all()
-        && fills.cancel(|it| it == module).and_then(|()| fills.await_deletions()).is_ok()
+        && fills.cancel(|it| it == module).and_then(|()| fills.await_deletions(false)).is_ok()
         && serves_all()
     {
         true => Err(PushError::Failed(format!(
@@ -90,7 +104,10 @@ pub(super) fn abandon(cluster: &Cluster, running: &Arc<Version>) -> Result<(), P
     let base = list.versions.iter().find(is_filled).filter(|it| it.activated_at.is_some());
     if let Some(base) = base.filter(|_| is_latest_everywhere(&list, &running.id.to_string())) {
         cluster.fills(Arc::clone(running) as _)?.cancel(|it| it.to_string() == base.id)?;
-        print_line("cancelled the unfinished rollback")?;
+        // The cluster may have ended the rollback just before.
+        if is_latest_everywhere(&versions::fetch(&cluster.connect()?)?, &running.id.to_string()) {
+            print_line("cancelled the unfinished rollback")?;
+        }
     }
     Ok(())
 }
@@ -101,7 +118,10 @@ fn is_latest_everywhere(list: &VersionList, id: &str) -> bool {
 
 impl Flags {
     fn deactivate(&self, admin: &Admin, id: &str, seen: &VersionList) -> Result<(), PushError> {
-        let waivers = Waivers { unchecked: self.unchecked, accept_loss: false };
-        versions::roll_back(admin, (id, seen), waivers)
+        versions::roll_back(admin, (id, seen), self.waivers())
+    }
+
+    fn waivers(&self) -> Waivers {
+        Waivers { unchecked: self.unchecked, accept_loss: false }
     }
 }

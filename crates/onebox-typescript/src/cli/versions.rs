@@ -13,6 +13,8 @@ use onebox_admin::{
     VersionId, VersionList,
 };
 
+use onebox_service::migration::fill::SwitchOrder;
+
 use super::legacy::explain_refused_bundle;
 use super::push::PushError;
 
@@ -25,6 +27,16 @@ const LOAD_TIME_MAX: Duration = Duration::from_secs(60);
 pub(super) struct Waivers {
     pub(super) unchecked: bool,
     pub(super) accept_loss: bool,
+}
+
+impl Waivers {
+    pub(super) fn order(self) -> SwitchOrder {
+        SwitchOrder {
+            accepts_loss: self.accept_loss,
+            may_park_runs: self.unchecked,
+            is_stopped: false,
+        }
+    }
 }
 
 /// Stores a bundle, and returns the list after all nodes have loaded it.
@@ -57,6 +69,17 @@ pub(super) fn activate(
              `onebox rollback` ends the trial"
         ),
     })
+}
+
+/// Waits for the nodes after the cluster has ended a fill, and prints `done` if a version serves.
+pub(super) fn await_switch(admin: &Admin, version: &str, done: &str) -> Result<(), PushError> {
+    match await_nodes(admin, None)?.serving {
+        Some(serving) if serving == version => Ok(print_line(done)?),
+        serving => Err(PushError::Failed(format!(
+            "another command has cancelled this one, or has followed it; version {} is active",
+            serving.unwrap_or_default()
+        ))),
+    }
 }
 
 pub(super) fn roll_back(

@@ -36,11 +36,10 @@ pub(crate) enum Fate<'s> {
 pub(crate) enum Unsupported {
     Version,
     NewMark,
-    PersonalUniqueness { table: &'static str, index: &'static str },
-    ReplayedUniqueness { table: &'static str, index: &'static str },
     LateBackfill { table: &'static str, field: String },
     LostLock { table: &'static str },
     NoSource { table: &'static str, source: String },
+    ReplayedSource { table: &'static str, source: &'static str },
     Repeated { table: &'static str, option: &'static str },
     Skipped { subject: String, option: &'static str },
     PastConversion { table: &'static str, field: String },
@@ -55,18 +54,6 @@ impl fmt::Display for Unsupported {
             Unsupported::NewMark => {
                 f.write_str("it changes tables, and marks a field `personal`; push the mark first")
             }
-            Unsupported::PersonalUniqueness { table, index } => write!(
-                f,
-                "a push cannot find the duplicates in the unique index {index} of table {table}, \
-                 because it has a personal field; add the index in a push of its own, with \
-                 `since_version` (see docs/build/changes.md#add-a-unique-index)"
-            ),
-            Unsupported::ReplayedUniqueness { table, index } => write!(
-                f,
-                "a replay cannot find the duplicates in the unique index {index} of table {table}, \
-                 because it has a personal field; correct the rows with a repair, or rebuild the \
-                 table (see docs/reference/migrations.md#rebuild-a-table)"
-            ),
             Unsupported::LateBackfill { table, field } => write!(
                 f,
                 "the field {field} of table {table} has stored values already, so its `backfill` \
@@ -82,6 +69,11 @@ impl fmt::Display for Unsupported {
                 f,
                 "table {table} is computed from the rows of {source:?}, but the running version has no \
                  such table; correct `from_rows`, or push the version that adds it first"
+            ),
+            Unsupported::ReplayedSource { table, source } => write!(
+                f,
+                "table {table} would be computed from the rows that table {source} has before its replay; \
+                 push the replay first, or use `from_events` for both"
             ),
             Unsupported::Repeated { table, option } => write!(
                 f,
@@ -151,7 +143,13 @@ fn source_of<'s>(table: &Table, [was, now]: [&'s LoadedSchema; 2]) -> Option<&'s
 /// Returns the work between two compatible schemas, without its module.
 pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<Fill>, Unsupported> {
     let mut fill = Fill::default();
-    for fate in fates(was, now) {
+    let fates = fates(was, now);
+    let is_replayed = |table: &Table| {
+        fates
+            .iter()
+            .any(|it| matches!(it, Fate::Replayed(Some(old), _) if old.info.id == table.info.id))
+    };
+    for &fate in &fates {
         match fate {
             Fate::Kept([old, new]) => check_past(Some(old), new)?,
             Fate::New(new) => check_past(None, new)?,
@@ -169,20 +167,29 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
                 return Err(Unsupported::LostLock { table: new.info.name });
             }
             Fate::Replayed(old, new) => {
-                add_replay(&mut fill, new)?;
+                add_replay(&mut fill, new);
                 fill.dropped.extend(old.map(|it| it.info.id));
             }
             Fate::Converted { source: None, new, .. } => {
                 let source = new.from_rows.clone().unwrap_or_default();
                 return Err(Unsupported::NoSource { table: new.info.name, source });
             }
+            Fate::Converted { source: Some(source), new, .. } if is_replayed(source) => {
+                return Err(Unsupported::ReplayedSource {
+                    table: new.info.name,
+                    source: source.info.name,
+                });
+            }
             Fate::Converted { source: Some(source), old, new } => {
-                check_uniqueness(old.filter(|it| it.info.id == source.info.id), new)?;
+                fill.exportable.extend(old.map(|it| (it.info.id, it.info.name.to_owned())));
                 fill.tables.push(FilledTable { is_converted: true, ..copy(source.info.id, new) });
                 fill.dropped.extend(old.map(|it| it.info.id));
             }
             Fate::New(_) => {}
-            Fate::Dropped(old) => fill.dropped.push(old.info.id),
+            Fate::Dropped(old) => {
+                fill.dropped.push(old.info.id);
+                fill.exportable.insert(old.info.id, old.info.name.to_owned());
+            }
         }
     }
     fill.tables.sort_by_key(|table| table.source);
@@ -228,13 +235,9 @@ fn check_past(old: Option<&Table>, new: &Table) -> Result<(), Unsupported> {
 }
 
 /// Adds the replay of all events for a table.
-pub(super) fn add_replay(fill: &mut Fill, table: &Table) -> Result<(), Unsupported> {
-    if let Some((_, index)) = personal_unique_indexes(table).pop() {
-        return Err(Unsupported::ReplayedUniqueness { table: table.info.name, index });
-    }
+pub(super) fn add_replay(fill: &mut Fill, table: &Table) {
     fill.replays = true;
     fill.tables.push(copy(SCRATCH_TABLES | table.info.id, table));
-    Ok(())
 }
 
 pub(super) fn copy(source: u32, new: &Table) -> FilledTable {
@@ -274,25 +277,20 @@ fn filled_table(old: &Table, new: &Table) -> Result<Option<FilledTable>, Unsuppo
     }
     // An index with a `since_version` is filled after the activation.
     let has_new_index = new.index_versions.iter().skip(known_indexes).any(|it| *it == 1);
-    if !table.is_copy() && !has_new_index && table.fields.is_empty() {
-        return Ok(None);
-    }
-    check_uniqueness(Some(old), new).map(|()| Some(table))
+    Ok((table.is_copy() || has_new_index || !table.fields.is_empty()).then_some(table))
 }
 
-/// Refuses a unique index on a personal field, unless the source of the rows has it, too.
-pub(super) fn check_uniqueness(source: Option<&Table>, new: &Table) -> Result<(), Unsupported> {
-    let known = source.map(personal_unique_indexes).unwrap_or_default();
-    let mut unique = personal_unique_indexes(new).into_iter();
-    match unique.find(|(fields, _)| known.iter().all(|it| it.0 != *fields)) {
-        Some((_, index)) => Err(Unsupported::PersonalUniqueness { table: new.info.name, index }),
-        None => Ok(()),
-    }
-}
-
-/// Returns the numbers of their fields, and their names. The equal values of two persons have different
-/// tokens, so a fill would accept their duplicates.
-fn personal_unique_indexes(table: &Table) -> Vec<(Vec<u32>, &'static str)> {
-    let indexes = (1..).zip(table.info.indexes).filter(|(_, it)| it.unique && it.personal != 0);
-    indexes.map(|(number, index)| (table.numbers_of(number), index.name)).collect()
+/// Returns the tables of a project that the rows of an earlier version cannot serve.
+pub(crate) fn unfilled_tables(was: &LoadedSchema, now: &LoadedSchema) -> Vec<u32> {
+    let is_unfilled = |new: &&Table| match was.tables.iter().find(|it| it.info.id == new.info.id) {
+        Some(old) => {
+            new.index_versions.iter().skip(old.info.indexes.len()).any(|it| *it == 1)
+                || new.fields_beyond(old).any(|it| new.past.backfilled.contains(&it.number))
+        }
+        None => {
+            new.past.replayed_as.or(new.past.converted_as).is_some()
+                || was.tables.iter().any(|it| it.declared_id == new.declared_id)
+        }
+    };
+    now.tables.iter().filter(is_unfilled).map(|table| table.info.id).collect()
 }

@@ -70,12 +70,22 @@ pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
 /// Describes the lost rows and values of tables, and the numbers that clients would receive as text.
 pub(crate) fn lost(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
     let mut lost = Vec::new();
-    for fate in fates(was, now) {
+    let fates = fates(was, now);
+    // A split moves the values of a removed field to another table.
+    let is_split = |table: &Table| {
+        fates.iter().any(|it| matches!(it, Fate::Converted { source: Some(it), .. } if it.info.id == table.info.id))
+    };
+    for &fate in &fates {
         match fate {
             Fate::Dropped(old) => {
                 lost.push(format!("the rows of table {} are deleted", old.info.name))
             }
-            Fate::Kept([old, new]) => lost.extend(other_table(old, new)),
+            Fate::Kept([old, new]) => {
+                lost.extend(other_table(old, new));
+                lost.extend(old.fields_beyond(new).filter(|_| !is_split(old)).map(|field| {
+                    format!("the values of {}.{} are deleted", old.info.name, field.public_name)
+                }));
+            }
             Fate::Replayed(Some(old), new) => {
                 lost.extend(other_table(old, new));
                 lost.extend(old.past.converted_as.map(|_| {

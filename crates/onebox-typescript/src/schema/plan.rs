@@ -34,9 +34,16 @@ pub(crate) fn changes(
         text: text.to_owned(),
     };
     let mut changes = Vec::new();
-    for fate in fates(was, now) {
+    let fates = fates(was, now);
+    let replays = fates.iter().any(|it| matches!(it, Fate::Replayed(..)));
+    for fate in fates {
         match fate {
             Fate::Kept([old, new]) => {
+                if replays && (new.past.converted_as.is_some() || !new.past.backfilled.is_empty()) {
+                    let text =
+                        "keeps its backfilled or converted values, but the replay cannot read them";
+                    changes.push(of_table(new, text));
+                }
                 changes.extend(of_keys(old, new, amounts).iter().map(|text| of_table(new, text)));
                 changes.extend(of_fields(old, new, amounts));
                 let idle =
@@ -51,14 +58,19 @@ pub(crate) fn changes(
                 let Some(source) = source else { continue };
                 let (is_new, rows) =
                     (if old.is_some() { "" } else { "new; " }, amounts.rows(source));
+                let kept =
+                    if old.is_some() { "; the former rows can be exported for 7 days" } else { "" };
                 changes.push(of_table(
                     new,
-                    &format!("{is_new}converts {rows} of {}", source.info.name),
+                    &format!("{is_new}converts {rows} of {}{kept}", source.info.name),
                 ));
             }
             Fate::New(new) => changes.push(of_table(new, "new and empty")),
             Fate::Dropped(old) => {
-                changes.push(of_table(old, &format!("dropped; deletes {}", amounts.rows(old))));
+                changes.push(of_table(
+                    old,
+                    &format!("dropped; {} can be exported for 7 days", amounts.rows(old)),
+                ));
             }
         }
     }

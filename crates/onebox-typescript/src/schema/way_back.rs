@@ -8,7 +8,7 @@ use onebox_service::migration::pushes::has_migrated_tables;
 
 use super::LoadedSchema;
 use super::change::{has_field, has_new_mark, is_extended};
-use super::fill::{Fate, add_replay, check_uniqueness, copy, fates};
+use super::fill::{Fate, add_replay, copy, fates};
 use super::table::Table;
 use crate::message::shape::{Field, Kind, Label, Shape};
 
@@ -73,7 +73,7 @@ pub(crate) fn fill(was: &LoadedSchema, now: &LoadedSchema) -> Result<Fill, &'sta
             Fate::Replayed(Some(old), new)
                 if old.past.converted_as.is_none() && old.past.backfilled.is_empty() =>
             {
-                add_replay(&mut fill, old).map_err(|_| old.info.name)?;
+                add_replay(&mut fill, old);
                 fill.dropped.push(new.info.id);
                 continue;
             }
@@ -91,7 +91,6 @@ pub(crate) fn fill(was: &LoadedSchema, now: &LoadedSchema) -> Result<Fill, &'sta
         let table = FilledTable { fields, ..copy(new.info.id, old) };
         let known_indexes = old.info.indexes.len();
         if table.is_copy() {
-            check_uniqueness(Some(new), old).map_err(|_| old.info.name)?;
             fill.tables.push(table);
             fill.dropped.push(new.info.id);
         } else if !table.fields.is_empty() || new.info.indexes.len() > known_indexes {

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use onebox_node::Settings;
-use onebox_service::Service;
+use onebox_node::{Settings, StartError};
+use onebox_service::function::ModuleId;
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::personal::{Opener, PersonalFields};
+use onebox_service::{Schema, Service, keyspace};
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::tenant_rows;
 use onebox_tools::archive::{RestoreOptions, Target};
@@ -37,6 +39,9 @@ pub(crate) struct Args {
     /// Writes the rows of all tenants
     #[arg(long, requires = "parquet", conflicts_with = "tenant")]
     all_tenants: bool,
+    /// Writes only this table, which a push has dropped or converted in the last 7 days
+    #[arg(long, value_name = "TABLE")]
+    dropped: Option<String>,
     #[command(flatten)]
     target: target::Target,
     /// Reads this moment from the archive, see `restore --until`
@@ -91,9 +96,15 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     };
     let written = copied.and_then(|ends| {
         let marks = PersonalFields::of(service.schema());
-        let service = &active_code(service, settings, data)?;
+        let (service, schema) = &match &arguments.dropped {
+            Some(table) => dropped_table(service, settings, (data, tenant), table)
+                .map_err(|it| it.to_string())?,
+            None => {
+                active_code(service, settings, data).map(|it| (Arc::clone(&it), it.schema()))?
+            }
+        };
         // A former moment can precede a mark, whose erased values must not show.
-        let service = (service, marks.filter(|it| it.adds_marks_to(service.schema())));
+        let service = (service, *schema, marks.filter(|it| it.adds_marks_to(service.schema())));
         #[cfg(feature = "parquet")]
         if is_parquet {
             let tenant = (!arguments.all_tenants).then_some(&tenant[..]);
@@ -120,13 +131,45 @@ fn active_code(
     read.map(|(_, active)| active).map_err(|error| error.to_string())
 }
 
-/// The code that has written the rows, and the marks of the project if it has further ones.
-type Code<'c> = (&'c Arc<dyn Service>, Option<&'static PersonalFields>);
+/// Returns the last version that had a dropped table, and its schema with only that table.
+fn dropped_table(
+    service: &Arc<dyn Service>,
+    settings: &Settings,
+    (data, tenant): (&Path, &str),
+    name: &str,
+) -> Result<(Arc<dyn Service>, &'static Schema), StartError> {
+    let read = onebox_tools::read_offline(service, data, settings, tenant, |view, _| {
+        let progress = PartitionProgress::read(view)?;
+        let mut tables = progress.exportable_tables();
+        tables.retain(|(_, table)| table.wipe_at > view.position().time.0);
+        let Some(((_, table), pushed)) =
+            tables.iter().find(|it| it.0 == name).zip(service.pushed())
+        else {
+            return Ok(Err(Vec::from_iter(tables.into_iter().map(|it| it.0))));
+        };
+        let module = ModuleId(table.module[..].try_into().unwrap_or_default());
+        Ok(Ok((pushed.stored_service(view, module)?, table.id)))
+    });
+    let (version, id) = read?.1.map_err(|names| {
+        let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        StartError::Other(format!(
+            "no dropped table {name:?} can be exported; the cluster has these: {known}; with an archive, \
+             use --until"
+        ))
+    })?;
+    let whole = version.schema();
+    let at = whole.tables.iter().position(|it| it.id == id).expect("the version has its table");
+    Ok((version, Box::leak(Box::new(Schema { tables: &whole.tables[at..=at], ..*whole }))))
+}
+
+/// The code that has written the rows, its exported tables, and the marks of the project if it has
+/// further ones.
+type Code<'c> = (&'c Arc<dyn Service>, &'static Schema, Option<&'static PersonalFields>);
 
 /// Writes the rows of the tenant to the database. Returns a summary. `ends` has the last entry of
 /// each partition, if the directory has further ones of its own.
 fn write(
-    (service, later_marks): Code<'_>,
+    (service, schema, later_marks): Code<'_>,
     settings: &Settings,
     tenant: &str,
     (data, out): (&Path, &Path),
@@ -137,22 +180,26 @@ fn write(
         let rows = tenant_rows(&Opener::with_fields(later_marks, &opened, tenant), tenant)?;
         Ok((view.position().index, rows))
     });
-    let (partition, (entry, rows)) = read.map_err(|error| error.to_string())?;
+    let (partition, (entry, mut rows)) = read.map_err(|error| error.to_string())?;
+    if !std::ptr::eq(schema, service.schema()) {
+        let mut head = Vec::new();
+        keyspace::pack_onto(&(schema.tables[0].id, 0_u32), &mut head);
+        rows.retain(|(key, _)| key.starts_with(&head));
+    }
     let entry = ends.get(partition as usize).unwrap_or(&entry);
-    sqlite::write(out, &sqlite::tables(&Catalogue::new(service.schema()), &rows)?)?;
+    sqlite::write(out, &sqlite::tables(&Catalogue::new(schema), &rows)?)?;
     Ok(format!("{} rows as of entry {entry}, of the tenant {tenant}", grouped(rows.len() as u64)))
 }
 
 /// Writes the rows of a tenant, or of all tenants, to Parquet files. Returns a summary.
 #[cfg(feature = "parquet")]
 fn write_parquet(
-    (service, later_marks): Code<'_>,
+    (service, schema, later_marks): Code<'_>,
     settings: &Settings,
     tenant: Option<&str>,
     (data, out): (&Path, &Path),
 ) -> Result<String, String> {
-    let mut files =
-        crate::exports::parquet::ParquetFiles::create(&Catalogue::new(service.schema()), out)?;
+    let mut files = crate::exports::parquet::ParquetFiles::create(&Catalogue::new(schema), out)?;
     let (mut tenants, mut bar) = (0, ProgressBar::begin());
     let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
         tenants += 1;

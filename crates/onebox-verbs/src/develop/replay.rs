@@ -128,6 +128,7 @@ fn skipped(report: &Report) -> String {
             Skip::Erased => "requests whose personal values are erased or not stored",
             Skip::Interrupted => "timers and messages that had failed",
             Skip::RowsDiffer => "later requests of tenants with other rows",
+            Skip::UnfilledTable => "requests on a table from before its change by a push",
         };
         format!("skipped: {requests} ({})\n", grouped(*count))
     };

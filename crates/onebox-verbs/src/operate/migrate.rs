@@ -62,7 +62,8 @@ enum Action {
     Back(Tenants),
     /// Returns all tenants to the old tables, and deletes the new rows
     Cancel,
-    /// Activates the new version for good, and seals the old tables
+    /// Activates the new version for good, and seals the old tables; also wipes the tables that a
+    /// push has dropped
     Finish {
         /// Time until the old rows are deleted: 1s, 5m, 1h, 7d; a repetition changes it
         #[arg(long, value_name = "D", value_parser = duration_with_unit)]

@@ -6,9 +6,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use onebox_api::functions::{self, Compilation};
-use onebox_node::{SETTINGS, Settings, SpecRunner};
+use onebox_node::{Extensions, SETTINGS, Settings, SpecRunner};
 use onebox_service::Service;
 use onebox_tools::archive::TimelineId;
+use onebox_tools::migration::LeaderReplay;
 use onebox_tools::second_site::{self, Source};
 
 use super::ending::{end, failed};
@@ -126,7 +127,16 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     functions::configure(settings, Compilation::Background);
     let stop = Box::pin(stop_requested(at_end_of_input));
-    Ok(end(onebox_node::serve(Arc::clone(service), settings, specs, pages, formats, None, stop)))
+    let extensions = Extensions { specs, replayer: Some(Arc::new(LeaderReplay)) };
+    Ok(end(onebox_node::serve(
+        Arc::clone(service),
+        settings,
+        extensions,
+        pages,
+        formats,
+        None,
+        stop,
+    )))
 }
 
 /// Returns the service with which the process has started.

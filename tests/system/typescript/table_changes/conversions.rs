@@ -56,6 +56,10 @@ fn one_push_splits_a_table_and_changes_a_type() {
     push().unwrap();
     let rows = json!([["*****", 1], ["d", 1], ["*****", 1]]);
     assert_eq!(send(sql("SELECT stars, old + 0 FROM notes"))["rows"], rows);
+    let export =
+        |table| project.run_at(&server, &format!("export --dropped {table} --out old.sqlite"));
+    check_error(export("notes"), "the cluster has these: notes.1, notes.255");
+    assert!(export("notes.1").unwrap().contains(" 3 rows"));
 }
 
 #[test]
@@ -138,4 +142,14 @@ fn a_conversion_is_neither_repeated_nor_skipped_nor_lost() {
     check_error(push(), "the replay replaces the converted rows of table notes");
     let plan = project.run_at(&server, "push --unchecked --dry-run --accept-loss").unwrap();
     assert!(plan.contains("cannot be undone"), "{plan}");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_conversion_cannot_read_the_rows_that_a_replay_corrects() {
+    let (_turn, project) = (turn(), notes("replayed-source"));
+    let server = project.serve(&[], &[]);
+    project.edit(PROTO, "message Note {", WORDS);
+    project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
+    check_error(project.run_at(&server, "push --unchecked"), "push the replay first");
 }

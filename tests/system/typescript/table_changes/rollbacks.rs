@@ -3,7 +3,6 @@
 use std::fs;
 
 use serde_json::json;
-use test_harness::await_condition;
 
 use super::{CODE, COUNTS, LANGUAGE, NOTES, PROTO, notes, sql, write};
 use crate::setup::client::Request;
@@ -133,31 +132,4 @@ fn the_rollback_of_a_faulty_replay_restores_the_rows() {
     assert_eq!(send(sql("SELECT id FROM notes"))["rows"], json!([[0], [2], [3]]));
     project.run_at(&server, "rollback").unwrap();
     assert_eq!(send(sql("SELECT id FROM notes"))["rows"], json!([[0], [1], [2], [3]]));
-}
-
-/// The command is killed in a fill that cannot end without it.
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn an_interrupted_rollback_blocks_other_versions_until_it_is_cancelled() {
-    let (_turn, project) = (turn(), notes("interrupted-rollback"));
-    let server = project.serve(&[], &[("ONEBOX_PARTITIONS", "2")]);
-    let send = |request: Request| server.connect().succeed(&request);
-    (0..6_000).step_by(500).for_each(|id| drop(send(write(id, 499, "first"))));
-    project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
-    project.run_at(&server, "push --unchecked").unwrap();
-    let is_filling = || send(Request::get("/onebox/v1/admin/versions"))["filling"].is_string();
-    let at = format!("http://{}", server.address());
-    let mut rollback = project.command(&[]).args(["rollback", "--at", &at]).spawn().unwrap();
-    await_condition("the fill begins", is_filling);
-    rollback.kill().unwrap();
-    rollback.wait().unwrap();
-
-    project.edit(CODE, "?? ''", "?? 'none'");
-    check_error(
-        project.run_at(&server, "push --unchecked"),
-        "a push of the running version cancels",
-    );
-    project.edit(CODE, "?? 'none'", "?? ''");
-    let printed = project.run_at(&server, "push --unchecked").unwrap();
-    assert!(printed.contains("cancelled the unfinished rollback") && !is_filling(), "{printed}");
 }

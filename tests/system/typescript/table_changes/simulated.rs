@@ -95,7 +95,7 @@ fn fills_follow_all_writes_until_their_push() {
     }
     let has = |what: &str| seen.iter().any(|it| it == what);
     assert!(has("tenant Ready") && has("partition Finished") && !has("failed fill"), "{seen:?}");
-    assert!(has("rollback Finished"), "{seen:?}");
+    assert!(has("rollback Finished") && has("dropped table"), "{seen:?}");
     enable_mutant("fill misses an inserted row");
     let mut found = (0..50).filter_map(|seed| failure_of(simulate_pushes(&*VERSIONS, seed), seed));
     assert!(found.any(|it| it.contains("fills follow the rows")));
@@ -114,5 +114,13 @@ fn a_rollback_leaves_no_index() {
     let _turn = turn();
     enable_mutant("rollback leaves an index");
     let found = (0..50).find_map(|seed| failure_of(simulate_pushes(&VERSIONS[..2], seed), seed));
+    assert!(found.as_ref().is_some_and(|it| it.contains("has the stored tables")), "{found:?}");
+}
+
+#[test]
+fn a_wipe_leaves_no_row() {
+    let _turn = turn();
+    enable_mutant("wipe skips a tenant");
+    let found = (0..50).find_map(|seed| failure_of(simulate_pushes(&VERSIONS[..3], seed), seed));
     assert!(found.as_ref().is_some_and(|it| it.contains("has the stored tables")), "{found:?}");
 }

@@ -15,7 +15,8 @@ use prost::Message;
 
 use super::steps::{is_migration_held, last_event, take_migration_step, take_step_with_positions};
 use super::{
-    ListedTenant, Listing, MigrationCommand, Replayed, TenantReplay, Verb, copied_steps, fills,
+    ListedTenant, Listing, MigrationCommand, Replayed, TenantReplay, Verb, copied_steps,
+    dropped_tables, fills,
 };
 use crate::capabilities::moves;
 use crate::capabilities::seam::{
@@ -150,6 +151,10 @@ fn execute(
             let executed = fills::execute(&mut leader.entry(), &command, ModuleId(module));
             return executed.map(|()| Replayed::default());
         }
+        (_, Some(_), Verb::Replay) if !command.problem.is_empty() => {
+            return fills::stop_replay(&mut leader.entry(), &row, &command)
+                .map(|()| Replayed::default());
+        }
         (_, Some(fill), Verb::Replay) => {
             return replay(&mut leader.entry(), fill.replays, command.replays);
         }
@@ -181,6 +186,11 @@ fn execute(
         ..row.clone()
     };
     let new = match (command.verb(), row.stage(), pending) {
+        (Verb::Finish, Stage::Idle, None) if !row.dropped.is_empty() => {
+            let mut row = row;
+            row.dropped.iter_mut().filter(|it| it.wipe_at > 0).for_each(|it| it.wipe_at = wipe_at);
+            row
+        }
         (Verb::List, ..) | (Verb::Cancel, Stage::Idle, _) | (_, Stage::Idle, None) => {
             return Ok(Replayed::default());
         }
@@ -262,13 +272,15 @@ fn begin(
         return refused(format!("run `cluster activate` first, for version {}", version - 1));
     }
     check_is_stable(entry)?;
+    let row = PartitionProgress::read(state)?;
+    dropped_tables::check_unused(&row, entry.writer.active_schema()?, true)?;
     Ok(PartitionProgress {
         stage: Stage::Running as i32,
         version,
         epoch: 1,
         rows_per_second: MIGRATION_ROWS_PER_SECOND_DEFAULT,
         old_tables: migration.old_tables().map(|table| table.id).collect(),
-        ..PartitionProgress::default()
+        ..row.ended()
     })
 }
 

@@ -60,6 +60,7 @@ fn shortened(action: &Action, items_max: usize, positions: &[EventPosition]) -> 
         | Action::Choose(_)
         | Action::Replay(_)
         | Action::Fail(_)
-        | Action::Copy(_) => action.clone(),
+        | Action::Copy(_)
+        | Action::Wipe(_) => action.clone(),
     }
 }

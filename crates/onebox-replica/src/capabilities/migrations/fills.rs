@@ -12,17 +12,20 @@ use onebox_service::migration::step::Action;
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, version};
 
-use super::commands::check_is_stable;
+use super::commands::{check_is_stable, is_present};
 use super::pushes::has_events;
-use super::steps::take_migration_step;
-use super::{MigrationCommand, Verb};
+use super::steps::{last_event, take_migration_step};
+use super::{MigrationCommand, Verb, dropped_tables};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::is_removed;
-use crate::limits::MIGRATION_ROWS_PER_SECOND_DEFAULT;
+use crate::limits::{MIGRATION_PROBLEM_BYTES_MAX, MIGRATION_ROWS_PER_SECOND_DEFAULT};
 use crate::tenants::directory;
 
-/// Executes `Start`, `Switch` or `Cancel` for a module. `Switch` promises that the activation finds
-/// the fill complete.
+/// Executes `Start`, `Switch`, `Back` or `Cancel` for a module. `Switch` promises that the activation
+/// finds the fill complete.
+///
+/// Each of these commands reaches partition 0 first, except `Back`. That partition thus decides between
+/// a switch and a cancellation.
 pub(super) fn execute(
     entry: &mut EntryContext<'_>,
     command: &MigrationCommand,
@@ -34,8 +37,18 @@ pub(super) fn execute(
         fill.module() == module && (fill.is_rollback == command.is_rollback || verb == Verb::Cancel)
     });
     let needed = if command.is_rollback { needed_fill_back } else { needed_fill };
+    let with_order = |fill: Fill| Fill { order: command.order.or(fill.order), ..fill };
+    let has_order = row.fill.as_ref().is_some_and(|fill| fill.order.is_some());
     let new = match (verb, is_running) {
-        (Verb::Start, true) | (Verb::Cancel, false) => return Ok(()),
+        (Verb::Start, true) if command.order.is_none() => return Ok(()),
+        (Verb::Back | Verb::Cancel, false) => return Ok(()),
+        (Verb::Start, true) => PartitionProgress { fill: row.fill.map(with_order), ..row },
+        (Verb::Back, true) => {
+            PartitionProgress { fill: row.fill.map(with_order), wants_new: false, ..row }
+        }
+        (Verb::Cancel, true) if row.wants_new && has_order => {
+            return refused("the switch has begun; wait until `onebox versions` shows its end");
+        }
         (Verb::Cancel, true) => {
             PartitionProgress { stage: Stage::Cancelling as i32, wants_new: false, ..row }
         }
@@ -48,17 +61,28 @@ pub(super) fn execute(
         }
         (Verb::Start | Verb::Switch, false) => match needed(entry, module)? {
             None => return Ok(()),
-            Some(fill) if verb == Verb::Start => begin(entry, &row, fill, command.rows_per_second)?,
+            Some(_) if verb == Verb::Start && !serves(entry, &command.base)? => {
+                return refused("another version has become active; check `onebox versions`");
+            }
+            Some(fill) if verb == Verb::Start => {
+                begin(entry, &row, with_order(fill), command.rows_per_second)?
+            }
             Some(_) => {
                 return refused("another command has cancelled the fill; repeat the command");
             }
         },
-        (Verb::List | Verb::Back | Verb::Finish | Verb::Replay, _) => {
+        (Verb::List | Verb::Finish | Verb::Replay, _) => {
             return refuse(Code::InvalidArgument, "a fill has no such command");
         }
     };
     take_migration_step(entry, TenantId::PLATFORM, Action::Partition(new))?;
     Ok(())
+}
+
+/// A concurrent push reaches the partitions in the opposite order, and must not lie below a fill in some.
+fn serves(entry: &EntryContext<'_>, base: &[u8]) -> Result<bool, Fault> {
+    let registry = Registry::read(&entry.writer.state)?;
+    Ok(base.is_empty() || registry.serving_module().is_none_or(|it| it.hash == base))
 }
 
 /// Checks a change of the registry. Returns the row that ends the fill with that change.
@@ -74,13 +98,17 @@ pub(crate) fn admit(
         let module = fill.module();
         let is_meant = next == Some(module) && fill.is_rollback != is_activation;
         if is_meant && (row.wants_new || mutant("push before its fill")) {
-            let (stage, old_tables) = (Stage::Finished as i32, fill.dropped.clone());
-            return Ok(Some(PartitionProgress { stage, old_tables, wants_new: false, ..row }));
+            let stage = Stage::Finished as i32;
+            return Ok(Some(PartitionProgress { stage, wants_new: false, ..row }));
         }
         let is_kept = next.is_none() && after.modules.iter().any(|it| it.id() == module);
         return if is_kept { Ok(None) } else { refused(busy(fill)) };
     }
     let (Some(pushed), Some(next)) = (entry.writer.service.pushed(), next) else { return Ok(None) };
+    if !row.dropped.is_empty() {
+        let schema = pushed.stored_service(&entry.writer.state, next)?.schema();
+        dropped_tables::check_unused(&row, schema, false)?;
+    }
     // The rows may still have fields and entries whose numbers another schema would use.
     let is_cancelling = row.stage() == Stage::Cancelling;
     if row.fill.as_ref().is_some_and(|fill| is_cancelling || !fill.leftovers.is_empty()) {
@@ -108,17 +136,44 @@ pub(crate) fn admit(
     Ok(None)
 }
 
-/// Logs the result of [`admit`], after the activation.
-pub(crate) fn finish(entry: &mut EntryContext<'_>, row: PartitionProgress) -> Result<(), Fault> {
+/// Logs the result of [`admit`], after the switch away from the registry `before`.
+pub(crate) fn finish(
+    entry: &mut EntryContext<'_>,
+    mut row: PartitionProgress,
+    before: &Registry,
+) -> Result<(), Fault> {
+    if let (Some(fill), Some(module)) = (&row.fill, before.serving_module()) {
+        row.dropped.extend(dropped_tables::after(fill, module.id(), entry.writer.open.time));
+    }
     entry.memory.migrations.schedule.restart();
     take_migration_step(entry, TenantId::PLATFORM, Action::Partition(row)).map(drop)
+}
+
+/// Gives a problem to the first tenant that awaits earlier events.
+pub(super) fn stop_replay(
+    entry: &mut EntryContext<'_>,
+    row: &PartitionProgress,
+    MigrationCommand { problem, tenant: first, .. }: &MigrationCommand,
+) -> Result<(), CommandError> {
+    let problem = &problem[..problem.floor_char_boundary(MIGRATION_PROBLEM_BYTES_MAX)];
+    for tenant in directory::ids(&entry.writer.state)?.after(TenantId(first.saturating_sub(1))) {
+        let progress = row.of_tenant(&entry.writer.state, tenant)?.unwrap_or_default();
+        if progress.awaits_events()
+            && is_present(&entry.writer.state, tenant)?
+            && progress.events.last_event < last_event(entry, tenant)?
+        {
+            take_migration_step(entry, tenant, Action::Fail(problem.to_owned()))?;
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the advice for a command that must wait for the fill of a module.
 pub(super) fn busy(fill: &Fill) -> String {
     let advice = match fill.is_rollback {
-        true => "repeat `onebox rollback`, or cancel it with a push of the running version",
-        false => "repeat its push, or cancel it with `onebox rollback`",
+        true => "wait for this rollback, or cancel it with a push of the running version",
+        false => "wait for its push, or cancel it with `onebox rollback`",
     };
     format!("the tables of version {} are being filled; {advice}", fill.module())
 }
@@ -179,6 +234,10 @@ fn begin(
             return refused("a migration has not ended; `migrate finish --wipe-after 1s` ends it");
         }
     }
+    if let Some(pushed) = entry.writer.service.pushed() {
+        let schema = pushed.stored_service(state, fill.module())?.schema();
+        dropped_tables::check_unused(row, schema, fill.replays)?;
+    }
     let last_tenant = directory::last_tenant(state)?.0;
     let key_bytes_max = entry.writer.limits.budget.key_bytes_max;
     Ok(PartitionProgress {
@@ -186,7 +245,7 @@ fn begin(
         version: version::active(state)?,
         rows_per_second: if rate > 0 { rate } else { MIGRATION_ROWS_PER_SECOND_DEFAULT },
         fill: Some(Fill { last_tenant, key_bytes_max, ..fill }),
-        ..PartitionProgress::default()
+        ..row.ended()
     })
 }
 

@@ -10,6 +10,7 @@ use onebox_service::migration::{Kind, Migration};
 use onebox_service::{Fault, TenantId, Time};
 
 use super::commands::{find_tenant, is_present};
+use super::dropped_tables;
 use super::steps::{is_migration_held, last_event, take_migration_step};
 use super::unique_values::Verdict;
 use crate::capabilities::seam::{EntryContext, LeaderContext};
@@ -38,7 +39,9 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     }
     // The steps borrow the rest of the memory.
     let mut schedule = std::mem::take(&mut leader.entry().memory.migrations.schedule);
-    if let Some(current) = schedule.current(&mut leader.entry(), ticks)? {
+    let partition = PartitionProgress::read(&leader.entry().writer.state)?;
+    let dropped = partition.dropped.clone();
+    if let Some(current) = schedule.current(&mut leader.entry(), partition, ticks)? {
         if leader.log_time() < current.begins_at() {
             schedule.wait(ticks);
         } else if schedule.run(&mut leader.begin_entry()?, &current, (ticks, uptime))? {
@@ -46,7 +49,7 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
         }
     }
     leader.entry().memory.migrations.schedule = schedule;
-    Ok(())
+    dropped_tables::step(leader, &dropped)
 }
 
 /// The schedule of one replica.
@@ -97,9 +100,9 @@ impl Schedule {
     fn current(
         &mut self,
         entry: &mut EntryContext<'_>,
+        partition: PartitionProgress,
         ticks: u64,
     ) -> Result<Option<Current>, Fault> {
-        let partition = PartitionProgress::read(&entry.writer.state)?;
         let stage = partition.stage();
         let pending = Migration::pending(entry.writer.active_schema()?, &entry.writer.state)?;
         let kind = pending.map(|migration| migration.kind);
@@ -170,7 +173,9 @@ impl Schedule {
         let next = ids.next();
         let is_complete = next.is_none();
         self.visited = next.map_or(0, |next| next.0 - 1);
-        self.visit_at = ticks + if is_complete { PASS_PAUSE_TICKS } else { 1 };
+        // The wipe of dropped tables needs each tick, and the next fill waits for the end of this one.
+        let is_urgent = !is_complete || current.partition.dropped.iter().any(|it| it.wipe_at == 0);
+        self.visit_at = ticks + if is_urgent { 1 } else { PASS_PAUSE_TICKS };
         Ok(is_complete && self.busy.is_empty())
     }
 }
@@ -237,6 +242,6 @@ fn end_if_complete(entry: &mut EntryContext<'_>, current: &Current) -> Result<bo
     {
         return Ok(false);
     }
-    let end = Action::Partition(PartitionProgress::default());
+    let end = Action::Partition(current.partition.ended());
     take_migration_step(entry, TenantId::PLATFORM, end).map(|_| true)
 }

@@ -4,11 +4,12 @@ use onebox_service::attempt::Reply;
 use onebox_service::execute::{Context, Failure, RecordedEvents};
 use onebox_service::migration::progress::{EventPosition, TenantProgress};
 use onebox_service::migration::step::{self, Action, Step};
-use onebox_service::{Fault, FaultKind, MethodId, TenantId, Time};
+use onebox_service::{Fault, FaultKind, MethodId, Reason, TenantId, Time};
 use prost::Message;
 
 use super::comparison::Comparison;
 use super::copied_steps;
+use super::dropped_tables::Wipe;
 use super::recent_events::RecentEvents;
 use super::schedule::Schedule;
 use super::unique_values::UniqueValues;
@@ -30,6 +31,7 @@ pub(crate) struct MigrationMemory {
     pub(crate) recent_events: RecentEvents,
     pub(crate) comparison: Comparison,
     pub(crate) unique_values: UniqueValues,
+    pub(crate) wipe: Wipe,
 }
 
 impl MigrationMemory {
@@ -99,6 +101,11 @@ pub(super) fn take_step_with_positions(
         Err(Failure::Fault(fault)) if fault.kind == FaultKind::Keyring => fault.to_string(),
         Err(Failure::Fault(fault)) => return Err(fault),
         Err(Failure::Bug(message)) => message,
+        // A fill compares personal values, and takes the step again.
+        Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(&refusal) => {
+            entry.writer.state.rollback_to(savepoint);
+            return Ok(0);
+        }
         Err(Failure::Refused(refusal)) => refusal.message,
     };
     assert!(!matches!(action, Action::Fail(_)), "cannot store a problem: {problem}");
@@ -115,7 +122,9 @@ fn log_watched(
     action: &Action,
     positions: &[EventPosition],
 ) -> Result<usize, Failure> {
-    let is_copied = tenant != TenantId::PLATFORM && copied_steps::are_used(entry)?;
+    let is_copied = tenant != TenantId::PLATFORM
+        && !matches!(action, Action::Wipe(_))
+        && copied_steps::are_used(entry)?;
     let log = |entry: &mut EntryContext<'_>| match is_copied {
         true => copied_steps::log(entry, tenant, action, positions),
         false => entry.log(tenant, action),

@@ -12,6 +12,7 @@ use super::{
     Context, ERASED, Move, MoveCommand, Phase, Residence, Step, read, redirect, retire, serve,
     write,
 };
+use crate::capabilities::migrations::dropped_tables;
 use crate::capabilities::seam::{CommandError, find_tenant, refuse};
 use crate::capabilities::timelines::restore_time;
 use crate::limits::MOVE_CLOCK_SKEW_MAX;
@@ -69,6 +70,13 @@ impl Source<'_> {
         if self.has_switched(new.source.id())? {
             return rejected(Code::FailedPrecondition, SWITCHED);
         }
+        if let Some(table) = dropped_tables::exportable_rows(self.space, new.source.id())? {
+            let why = format!(
+                "a move would delete the rows that `export --dropped {table}` can still read; delete them \
+                 first with `migrate finish --wipe-after 1s`, or wait for the time in `migrate status`"
+            );
+            return rejected(Code::FailedPrecondition, &why);
+        }
         new.origin = Residence::of(self.space, new.source.id())?.origin.unwrap_or(new.source);
         let module = self.context.module_hash();
         Ok(self.begin_copy(Move { version, module, epoch: last.epoch, ..new })?.state)
@@ -106,10 +114,11 @@ impl Source<'_> {
         let epoch = (row.epoch + 1).max(self.context.now.0);
         let row = self.store(Phase::Copying, Move { epoch, ..row })?;
         restore_time::attach(self.space, row.source.id())?;
-        let unused_tables = match self.context.migration {
-            Some(migration) => migration.new_tables().map(|table| table.id).collect(),
-            None => PartitionProgress::read(self.space)?.old_tables,
-        };
+        let mut progress = PartitionProgress::read(self.space)?;
+        if let Some(migration) = self.context.migration {
+            progress.old_tables = migration.new_tables().map(|table| table.id).collect();
+        }
+        let unused_tables = progress.unused_tables();
         Ok(self.export.insert(Export::new(row, unused_tables)).pending().clone())
     }
 

@@ -35,6 +35,14 @@ pub struct UniqueIndex {
 }
 
 impl UniqueIndex {
+    pub(crate) fn new(
+        table: &'static TableInfo,
+        number: u32,
+        personal: Option<&'static PersonalFields>,
+    ) -> UniqueIndex {
+        UniqueIndex { table, number, personal }
+    }
+
     /// Returns true if the index has a `since_version`.
     pub fn is_added(self) -> bool {
         self.index().added.is_some()

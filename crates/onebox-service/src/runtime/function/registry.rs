@@ -69,6 +69,9 @@ pub struct Module {
     /// Present if the module is [a whole service](super::services). An activation replaces it.
     #[prost(message, optional, tag = "6")]
     pub service: Option<ServiceChange>,
+    /// The log time until which an export may need a table that only this module has.
+    #[prost(uint64, tag = "7")]
+    pub needed_until: u64,
 }
 
 /// A command of an operator. The response is the [`Registry`] after the command.
@@ -202,7 +205,7 @@ impl Registry {
                 let upload = Some(Upload { hash: id.0.to_vec(), bytes: command.end() });
                 return Ok(Some(Registry { revision: self.revision, upload, ..next }));
             }
-            (Verb::Store, None) => return self.with_stored(command).map(Some),
+            (Verb::Store, None) => return self.with_stored(command, now).map(Some),
             (Verb::Activate, None) => {
                 let message = format!("module {id} is not stored; push it again");
                 return Err(Refusal::platform(Code::NotFound, message));
@@ -218,7 +221,7 @@ impl Registry {
                     (next.modules.remove(position), command.module.caller.clone());
                 next.end_trial();
                 let service = command.module.service.clone();
-                next.note_replaced(service.as_ref().map_or(&[], |it| &it.replaced_tables));
+                service.iter().for_each(|change| next.note_replaced(change, now));
                 // An added partition copies the times, because they order the versions of a
                 // service.
                 let copied = command.module.activated_at.filter(|_| service.is_some());
@@ -256,7 +259,7 @@ impl Registry {
         Ok(())
     }
 
-    fn with_stored(&self, command: &FunctionCommand) -> Outcome<Registry> {
+    fn with_stored(&self, command: &FunctionCommand, now: Time) -> Outcome<Registry> {
         self.check_code(command)?;
         let (mut next, serving) = (self.clone(), self.serving());
         next.upload.take_if(|it| it.hash == command.module.hash);
@@ -266,7 +269,10 @@ impl Registry {
                     && self.serving_module() != Some(module)
             };
             let inactive = self.modules.iter().position(|module| module.activated_at.is_none());
-            let Some(oldest) = inactive.or_else(|| self.modules.iter().position(is_unused)) else {
+            let unneeded =
+                self.modules.iter().position(|it| is_unused(it) && it.needed_until <= now.0);
+            let unused = || self.modules.iter().position(is_unused);
+            let Some(oldest) = inactive.or(unneeded).or_else(unused) else {
                 let message = format!(
                     "cannot store the module: all {MODULES_MAX} stored modules serve methods; roll \
                      one back, or implement several methods in one module"

@@ -11,6 +11,7 @@ use prost::Message;
 use super::ModuleId;
 use super::registry::{FunctionCommand, Module, Registry, Verb, key};
 use crate::author::context::RecordedEvents;
+use crate::author::fill::EXPORTABLE_FOR;
 use crate::author::logged_rows;
 use crate::author::pushed::{EventField, NewData, ServiceChange, active_schema};
 use crate::platform::events::PLATFORM_EVENT_ID_MIN;
@@ -124,7 +125,12 @@ impl Registry {
     }
 
     /// Marks the modules whose tables get other ids, because later writes will not mark them.
-    pub(super) fn note_replaced(&mut self, tables: &[u32]) {
+    pub(super) fn note_replaced(&mut self, next: &ServiceChange, now: Time) {
+        let tables = &next.replaced_tables;
+        let loses_rows = !tables.is_empty() && !next.dependent_data.is_empty();
+        for base in self.modules.iter_mut().filter(|it| loses_rows && it.hash == next.base) {
+            base.needed_until = now.0 + EXPORTABLE_FOR;
+        }
         let has_table = |data: &NewData| data.tables.iter().any(|id| tables.contains(id));
         let active = self.modules.iter_mut().filter(|it| it.activated_at.is_some());
         for change in active.filter_map(|module| module.service.as_mut()) {

@@ -18,4 +18,14 @@ mod steps;
 pub(crate) use self::follower::Follower;
 pub use self::steps::check_complete;
 pub(super) use self::steps::{discard_next, fill_next, wipe_next};
-pub use crate::author::fill::{Fill, FilledTable, RowConverter};
+pub use crate::author::fill::{
+    DroppedTable, EXPORTABLE_FOR, Fill, FilledTable, RowConverter, SwitchOrder,
+};
+
+impl DroppedTable {
+    /// Returns true if a schema has the id, or if a replay needs it.
+    pub fn is_in_the_way(&self, schema: &crate::Schema, replays: bool) -> bool {
+        (replays && self.id == super::SCRATCH_TABLES)
+            || schema.tables.iter().any(|it| it.id == self.id)
+    }
+}

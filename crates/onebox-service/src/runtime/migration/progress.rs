@@ -6,7 +6,7 @@
 use prost::{Enumeration, Message};
 
 use super::Obstacle;
-use super::fill::Fill;
+use super::fill::{DroppedTable, Fill};
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{PARTITION_MIGRATION, TENANT_MIGRATION};
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
@@ -15,7 +15,7 @@ use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum Stage {
-    /// No migration is in progress. The row does not exist.
+    /// No migration is in progress. The row exists only for dropped tables.
     Idle = 0,
     /// Each tenant moves towards its goal.
     Running = 1,
@@ -53,6 +53,9 @@ pub struct PartitionProgress {
     /// Present if a push has begun the migration. Needs format 6.
     #[prost(message, optional, tag = "8")]
     pub fill: Option<Fill>,
+    /// The tables that earlier fills have left behind. Their wipe delays no migration.
+    #[prost(message, repeated, tag = "9")]
+    pub dropped: Vec<DroppedTable>,
 }
 
 /// The phases of a tenant.
@@ -137,11 +140,34 @@ impl PartitionProgress {
     pub(super) fn write(&self, space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
         let key = key(TenantId::PLATFORM, PARTITION_MIGRATION);
         match self.stage() {
-            Stage::Idle => space.delete(&key),
-            Stage::Running | Stage::Cancelling | Stage::Finished => {
+            Stage::Idle if self.dropped.is_empty() => space.delete(&key),
+            Stage::Idle | Stage::Running | Stage::Cancelling | Stage::Finished => {
                 space.put(&key, &self.encode_to_vec())
             }
         }
+    }
+
+    /// Returns the row after the end of the migration.
+    #[must_use]
+    pub fn ended(&self) -> PartitionProgress {
+        PartitionProgress { dropped: self.dropped.clone(), ..PartitionProgress::default() }
+    }
+
+    /// Returns the ids of the tables whose rows wait for their wipe.
+    pub fn unused_tables(&self) -> Vec<u32> {
+        self.old_tables.iter().copied().chain(self.dropped.iter().map(|it| it.id)).collect()
+    }
+
+    /// Returns the dropped tables that an export can read, with their names. An id tells two tables with
+    /// one name apart.
+    pub fn exportable_tables(&self) -> Vec<(String, &DroppedTable)> {
+        let tables = || self.dropped.iter().filter(|it| !it.name.is_empty());
+        let name = |table: &DroppedTable| match tables().filter(|it| it.name == table.name).count()
+        {
+            1 => table.name.clone(),
+            _ => format!("{}.{}", table.name, table.id),
+        };
+        tables().map(|table| (name(table), table)).collect()
     }
 
     /// Returns the fill, unless it is cancelled or finished.

@@ -31,7 +31,7 @@ use crate::{EventId, Failure, Fault, Keyspace, KeyspaceMut, Refusal, Service, Te
 #[derive(Clone, PartialEq, Message)]
 pub struct Step {
     /// The work of the step.
-    #[prost(oneof = "Action", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "Action", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub action: Option<Action>,
 }
 
@@ -56,6 +56,44 @@ pub enum Action {
     /// Repeats the writes of a step that only the leader has executed. Needs format 5.
     #[prost(bytes, tag = "6")]
     Copy(Vec<u8>),
+    /// Deletes rows and entries of a dropped table. Needs format 6.
+    #[prost(message, tag = "7")]
+    Wipe(KeyRange),
+}
+
+/// Keys of one tenant.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct KeyRange {
+    /// The first key.
+    #[prost(bytes = "vec", tag = "1")]
+    pub from: Vec<u8>,
+    /// The key after the last one.
+    #[prost(bytes = "vec", tag = "2")]
+    pub to: Vec<u8>,
+}
+
+impl KeyRange {
+    /// Returns the keys of a [dropped table](super::fill::DroppedTable).
+    pub fn of_dropped(tenant: TenantId, table: u32) -> KeyRange {
+        let key = |table, index| keyspace::key(tenant, table, index, &());
+        let to = if table == SCRATCH_TABLES { key(u32::MAX, u32::MAX) } else { key(table + 1, 0) };
+        KeyRange { from: key(table, 0), to }
+    }
+
+    /// Returns the beginning that has the rows of one step, or `None` if the range has no rows.
+    ///
+    /// # Errors
+    /// Returns a fault if a row cannot be read.
+    pub fn first_step(self, space: &dyn Keyspace, quantum: Quantum) -> Result<Option<Self>, Fault> {
+        let Page { rows, next } = Page::read(space, &self.from, &self.to, quantum)?;
+        Ok(rows.into_iter().next().map(|(from, _)| KeyRange { from, to: next.unwrap_or(self.to) }))
+    }
+
+    fn delete(&self, space: &mut dyn KeyspaceMut) -> Result<usize, Fault> {
+        let all = Quantum { rows_max: u32::MAX, bytes_max: u32::MAX };
+        let rows = Page::read(&*space, &self.from, &self.to, all)?.rows;
+        rows.iter().try_for_each(|(key, _)| space.delete(key)).map(|()| rows.len())
+    }
 }
 
 /// The size of a step. The log stores it, so that a changed setting does not change a replay.
@@ -212,6 +250,9 @@ fn execute_with(
     if let Action::Partition(row) = action {
         return row.write(space).map(|()| 0).map_err(Failure::Fault);
     }
+    if let Action::Wipe(range) = action {
+        return range.delete(space).map_err(Failure::Fault);
+    }
     if let Action::Copy(rows) = action {
         let invalid = || Failure::Bug("the logged rows are invalid".to_owned());
         let writes = logged_rows::decode(rows).ok_or_else(invalid)?;
@@ -302,7 +343,9 @@ impl<'s> TenantStep<'s> {
 
     fn execute(&mut self, action: &Action) -> Result<usize, Failure> {
         match action {
-            Action::Partition(_) | Action::Copy(_) => unreachable!("the step needs no progress"),
+            Action::Partition(_) | Action::Copy(_) | Action::Wipe(_) => {
+                unreachable!("the step needs no progress")
+            }
             Action::Advance(quantum) => return self.advance(*quantum),
             Action::Replay(replay) => return self.replay(replay),
             Action::Fail(problem) => self.progress.problem = Some(Obstacle::step_failed(problem)),

@@ -17,8 +17,10 @@ pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
     let TenantRows { view, id, schema, is_pushed: true, .. } = *checked else { return Ok(()) };
     let [from, to] = [0, u32::MAX].map(|table| keyspace::key(id, table, 0, &()));
     let Ok(migration) = PartitionProgress::read(view) else { return Ok(()) };
-    let awaits_wipe =
-        |table| migration.stage() == Stage::Finished && migration.old_tables.contains(&table);
+    let awaits_wipe = |table: u32| {
+        (migration.stage() == Stage::Finished && migration.old_tables.contains(&table))
+            || migration.dropped.iter().any(|it| it.id == table.min(SCRATCH_TABLES))
+    };
     let mut result = Ok(());
     let _ = view.scan(&from, &to, &mut |key, _| {
         let KeyParts { table, index, .. } = keyspace::split(key).expect("the key has a table");

@@ -3,7 +3,7 @@
 
 use onebox_copies::{Added, Feeder};
 use onebox_replica::PartitionCommand;
-use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Verb};
+use onebox_replica::capabilities::migrations::{FillState, Listing, MigrationCommand, Verb};
 use onebox_replica::entry::KIND_DATA;
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
@@ -36,6 +36,7 @@ impl Simulation {
             && let Some(running) = self.machines[leader.machine].running(partition)
             && let Ok(progress) = PartitionProgress::read(running.replica.view())
             && (progress.stage() != Stage::Idle
+                || progress.dropped.iter().any(|it| it.wipe_at > 0)
                 || (self.phase == Phase::Faults && self.migration().is_some()))
         {
             self.operate_migration(leader);
@@ -72,6 +73,9 @@ impl Simulation {
         } else if listing.partition.fill.as_ref().is_some_and(|fill| fill.is_rollback) {
             let stage = listing.partition.stage();
             *self.migration_counts.entry(format!("rollback {stage:?}")).or_default() += 1;
+        } else if listing.partition.dropped.iter().any(|it| it.wipe_at > 0) {
+            *self.migration_counts.entry("dropped table".into()).or_default() += 1;
+            commands.push(MigrationCommand { wipe_after: 1, ..Verb::Finish.into() });
         } else if let Some(problem) = tenants().find_map(|tenant| tenant.problem.as_ref())
             && listing.partition.fill.is_none()
         {
@@ -105,8 +109,7 @@ impl Simulation {
 
     /// The operator of functions activates the module. It acts only during the faults.
     fn next_fill_command(&mut self, listing: &Listing, fill: &Fill) -> Option<MigrationCommand> {
-        let mut tenants = listing.tenants.iter().filter_map(|tenant| tenant.progress.as_ref());
-        let has_failed = tenants.any(|it| it.problem.is_some());
+        let has_failed = listing.fill_state() == Some(FillState::Failed);
         if has_failed {
             *self.migration_counts.entry("failed fill".into()).or_default() += 1;
         }
@@ -114,6 +117,7 @@ impl Simulation {
             _ if has_failed || self.phase != Phase::Faults => Verb::Cancel,
             0 => Verb::Cancel,
             1..16 => Verb::Switch,
+            16 => Verb::Back,
             _ => return None,
         };
         let is_rollback = fill.is_rollback;

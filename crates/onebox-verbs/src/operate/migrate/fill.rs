@@ -1,14 +1,16 @@
-//! The part of `push` and `rollback` that fills the tables of a stored version, before it serves.
+//! The part of `push` and `rollback` that begins the fill of a stored version, and follows its progress.
+//! The cluster fills and switches without the command.
 
 use std::fmt;
 use std::time::Instant;
 
 use onebox_service::Schema;
 use onebox_service::function::ModuleId;
-use onebox_service::migration::progress::{Phase, Stage};
+use onebox_service::migration::fill::{Fill, SwitchOrder};
+use onebox_service::migration::progress::Stage;
 use onebox_tools::migration::{Listing, MigrationClient, MigrationCommand, Verb};
 
-use super::{POLL_INTERVAL, REPORT_INTERVAL, report};
+use super::{POLL_INTERVAL, report};
 use crate::context::Context;
 use crate::target::Target;
 use crate::terminal::{ProgressBar, Step};
@@ -19,21 +21,21 @@ pub struct Fills {
     client: MigrationClient,
 }
 
-/// The command that needs a fill.
+/// The way in which the cluster has ended its work on a fill.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum FillPurpose {
-    /// The module becomes active.
-    Push,
-    /// The successor of the module becomes inactive.
-    Rollback,
+pub enum FillEnd {
+    /// The partitions have switched, unless another command has cancelled the fill.
+    Over,
+    /// A check has failed. A switch by the command reports the reason.
+    Stopped,
 }
 
 /// The reason why the tables of a version are not ready.
 #[derive(Debug)]
 pub enum FillError {
-    /// A partition has refused to begin or to end the fill, or has no leader.
+    /// A partition has refused to begin the fill, or has no leader.
     Refused(String),
-    /// The progress or the events cannot be read. The fill continues.
+    /// The progress cannot be read. The fill continues.
     Interrupted(String),
     /// The rows or the events of a tenant do not fit the version.
     Tenant {
@@ -63,32 +65,38 @@ impl Fills {
         Ok(Fills { schema, client: client.map_err(FillError::Interrupted)? })
     }
 
-    /// Returns once each partition can activate the module. Continues an interrupted call.
-    pub fn complete(&mut self, module: ModuleId, purpose: FillPurpose) -> Result<(), FillError> {
-        let (module, is_rollback) = (module.0.to_vec(), purpose == FillPurpose::Rollback);
-        let start = MigrationCommand { module, is_rollback, ..Verb::Start.into() };
-        let switch = MigrationCommand { verb: Verb::Switch as i32, ..start.clone() };
-        self.await_deletions()?;
-        self.client.send_to_all(&start).map_err(FillError::Refused)?;
+    /// Begins or continues a fill that follows the module `base`, and waits for the switch. Only the
+    /// module, the direction and `replays` of the fill matter, because each leader derives the rest.
+    pub fn run(
+        &mut self,
+        base: ModuleId,
+        fill: &Fill,
+        order: SwitchOrder,
+    ) -> Result<FillEnd, FillError> {
+        let (module, is_rollback, base) = (fill.module.clone(), fill.is_rollback, base.0.to_vec());
+        let start = MigrationCommand { module, is_rollback, base, ..Verb::Start.into() };
+        let partitions = self.await_deletions(fill.replays)?;
+        for partition in 0..partitions {
+            let order = (partition == 0).then_some(order);
+            let sent = self.client.send(partition, MigrationCommand { order, ..start.clone() });
+            sent.map_err(FillError::Refused)?;
+        }
         let mut bar = ProgressBar::begin();
         loop {
             let (polled_at, listings) = (Instant::now(), self.list()?);
+            let running = listings[0].partition.running_fill();
+            let Some(running) = running.filter(|it| it.module == fill.module) else {
+                return Ok(FillEnd::Over);
+            };
             bar.show(|| report::progress(&listings));
-            if self.are_ready(&listings)? {
-                break;
-            }
-            let mut fills = listings.iter().filter_map(|it| it.partition.running_fill());
-            if fills.any(|fill| fill.replays) {
-                let replayed = self.client.replay(&listings, Instant::now() + REPORT_INTERVAL);
-                replayed.map_err(FillError::Interrupted)?;
+            self.check_tenants(&listings)?;
+            if running.order.is_none_or(|it| it.is_stopped) {
+                // The other listings can be older.
+                let listings = self.list()?;
+                return self.check_tenants(&listings).map(|()| FillEnd::Stopped);
             }
             std::thread::sleep(POLL_INTERVAL.saturating_sub(polled_at.elapsed()));
         }
-        // A write can have stopped a tenant since the last listing.
-        self.client.send_to_all(&switch).map_err(FillError::Refused).or_else(|refusal| {
-            let listings = self.list()?;
-            self.are_ready(&listings).and(Err(refusal))
-        })
     }
 
     /// Returns the name of each tenant that has events, and their number.
@@ -113,33 +121,37 @@ impl Fills {
         Ok(())
     }
 
-    /// Waits until the rows of a cancelled fill, and the old rows of a finished one, are deleted.
-    pub fn await_deletions(&mut self) -> Result<(), FillError> {
+    /// Waits for the deletion of the rows that are in the way of this schema, or of a replay. Returns the
+    /// number of partitions.
+    pub fn await_deletions(&mut self, replays: bool) -> Result<u32, FillError> {
+        let schema = self.schema;
         let deletes = |Listing { partition, .. }: &Listing| {
-            partition.fill.is_some() && partition.stage() != Stage::Running
+            (partition.fill.is_some() && partition.stage() != Stage::Running)
+                || partition
+                    .dropped
+                    .iter()
+                    .any(|it| it.wipe_at == 0 && it.is_in_the_way(schema, replays))
         };
         let mut bar = ProgressBar::begin();
-        while self.list()?.iter().any(deletes) {
+        loop {
+            let listings = self.list()?;
+            if !listings.iter().any(deletes) {
+                return Ok(listings.len() as u32);
+            }
             bar.show(|| Step { share: None, text: "deleting unused rows".to_owned() });
             std::thread::sleep(POLL_INTERVAL);
         }
-        Ok(())
     }
 
-    /// A partition without a running fill has activated the module, or refuses the next command.
-    fn are_ready(&self, listings: &[Listing]) -> Result<bool, FillError> {
-        let mut are_ready = true;
-        for listing in listings.iter().filter(|it| it.partition.running_fill().is_some()) {
-            for tenant in &listing.tenants {
-                let Some(progress) = &tenant.progress else { continue };
-                if let Some(problem) = &progress.problem {
-                    let (name, problem) = (tenant.name.clone(), problem.describe(self.schema));
-                    return Err(FillError::Tenant { name, problem });
-                }
-                are_ready &= progress.phase() == Phase::Ready;
+    fn check_tenants(&self, listings: &[Listing]) -> Result<(), FillError> {
+        let running = listings.iter().filter(|it| it.partition.running_fill().is_some());
+        for tenant in running.flat_map(|listing| &listing.tenants) {
+            if let Some(problem) = tenant.progress.as_ref().and_then(|it| it.problem.as_ref()) {
+                let (name, problem) = (tenant.name.clone(), problem.describe(self.schema));
+                return Err(FillError::Tenant { name, problem });
             }
         }
-        Ok(are_ready)
+        Ok(())
     }
 
     fn list(&mut self) -> Result<Vec<Listing>, FillError> {

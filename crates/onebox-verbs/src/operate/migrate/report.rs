@@ -137,6 +137,11 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
                 "the migration is not started".to_owned()
             }
             Stage::Idle => "no migration is pending".to_owned(),
+            Stage::Running if let Some(fill) = &partition.fill => {
+                let is_stopped = fill.order.is_some_and(|it| it.is_stopped);
+                let state = if is_stopped { "has stopped; repeat its command" } else { "runs" };
+                format!("the fill for version {} {state}", fill.module())
+            }
             Stage::Running => {
                 let rate = grouped(partition.rows_per_second.into());
                 format!("the migration runs at up to {rate} rows per second")
@@ -153,6 +158,10 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
         let waits = if *is_disk_low { "; it waits for disk space" } else { "" };
         let _ =
             writeln!(out, "partition {number}: version {active_version} is active; {stage}{waits}");
+    }
+    for (name, table) in listings.iter().take(1).flat_map(|it| it.partition.exportable_tables()) {
+        let until = Timestamp::from(Time(table.wipe_at));
+        let _ = writeln!(out, "`export --dropped {name}` reads that table until {until}");
     }
     for (phase, names) in by_phase(listings) {
         let more =

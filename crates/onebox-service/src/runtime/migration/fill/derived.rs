@@ -3,11 +3,12 @@
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::{Fill, FilledTable};
+use crate::author::table::inspection::{UniqueIndex, duplicate_at};
 use crate::author::table::{Index, lacks_field, legacy};
 use crate::runtime::migration::code::MigrationCode;
 use crate::storage::keyspace::{self, describe_fields};
 use crate::values::failure::guarded;
-use crate::{Failure, KeyspaceMut, Refusal, TenantId};
+use crate::{Bytes, Failure, Keyspace, KeyspaceMut, Refusal, TenantId};
 
 /// A fill, with the code of its module for one tenant.
 pub(super) struct Deriver<'f> {
@@ -82,7 +83,8 @@ impl Deriver<'_> {
         let info = self.code.table(table.target);
         let fail = |problem: String| {
             let own = describe_fields(keyspace::split(key).expect("it is a key").fields);
-            Err(Failure::Bug(format!("the row {own} of table {} {problem}", info.name)))
+            let relation = if table.is_converted { "that is converted to" } else { "of" };
+            Err(Failure::Bug(format!("the row {own} {relation} table {} {problem}", info.name)))
         };
         if table.key_times.iter().any(|number| lacks_field(&row, *number)) {
             return fail("lacks a time of the new key".to_owned());
@@ -97,8 +99,15 @@ impl Deriver<'_> {
                 let (max, index) = (self.fill.key_bytes_max, index.unwrap_or("the key"));
                 return fail(format!("would have more than {max} bytes in {index}"));
             }
-            match (space.get(&key)?, index) {
-                (None, _) => space.put(&key, &value)?,
+            let holder = match space.get(&key)? {
+                Some(holder) => Some(holder),
+                None => {
+                    space.put(&key, &value)?;
+                    self.other_person_with(&*space, (&key, &value))?
+                }
+            };
+            match (holder, index) {
+                (None, _) => {}
                 (Some(_), None) => {
                     let new = describe_fields(parts.fields);
                     return fail(format!("gets the key {new}, like another row"));
@@ -112,6 +121,23 @@ impl Deriver<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the primary key of a duplicate of a stored entry in a unique index on a personal field.
+    /// The equal values of two persons have different keys there.
+    fn other_person_with(
+        &self,
+        space: &dyn Keyspace,
+        (key, primary): (&[u8], &[u8]),
+    ) -> Result<Option<Bytes>, Failure> {
+        let parts = keyspace::split(key).expect("it is a key");
+        let table = self.code.table(parts.table);
+        if !Index::of(table, parts.index).info.is_some_and(|it| it.unique && it.personal != 0) {
+            return Ok(None);
+        }
+        let index = UniqueIndex::new(table, parts.index, self.code.personal);
+        let duplicate = duplicate_at(index, space, self.tenant, parts.fields)?;
+        Ok(duplicate.and_then(|it| it.keys.into_iter().find(|other| **other != *primary)))
     }
 }
 

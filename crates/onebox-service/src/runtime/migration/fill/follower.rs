@@ -17,8 +17,8 @@ use crate::storage::keyspace::{self, EachRow};
 use crate::storage::token_map::TokenSource;
 use crate::values::failure::guarded;
 use crate::{
-    Bytes, Code, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal, Service,
-    TenantId, Time,
+    Bytes, Code, EventId, Failure, Fault, Keyspace, KeyspaceMut, PersonKeys, Reason, Refusal,
+    Service, TenantId, Time,
 };
 
 /// The characters of a failure that a row keeps.
@@ -121,6 +121,9 @@ impl Follower {
             // The wipe and a cancellation visit only the tenants that have this row.
             Ok(()) => {}
             Err(fault @ Failure::Fault(_)) => return Err(fault),
+            Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(&refusal) => {
+                return Err(Failure::Refused(refusal));
+            }
             Err(Failure::Bug(_) | Failure::Refused(_)) if self.is_switching => {
                 return Err(Follower::refusal());
             }

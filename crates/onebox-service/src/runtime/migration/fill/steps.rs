@@ -7,7 +7,7 @@ use super::{Fill, FilledTable};
 use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::code::MigrationCode;
 use crate::runtime::migration::progress::{Phase, TenantProgress};
-use crate::runtime::migration::step::{Page, Quantum};
+use crate::runtime::migration::step::{KeyRange, Page, Quantum};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace;
 use crate::{Failure, Fault, Keyspace, KeyspaceMut, Service, TenantId};
@@ -43,10 +43,10 @@ pub(in crate::runtime::migration) fn discard_next(
     progress: &mut TenantProgress,
     quantum: Quantum,
 ) -> Result<usize, Fault> {
-    delete_next((&fill.tables, &[]), tenant, space, progress, quantum)
+    delete_next((&fill.tables, fill.replays), tenant, space, progress, quantum)
 }
 
-/// Like [`discard_next`], for the data that no module uses after the switch.
+/// Like [`discard_next`], for the indexes and fields that a rollback leaves behind.
 pub(in crate::runtime::migration) fn wipe_next(
     (fill, tenant): (&Fill, TenantId),
     space: &mut dyn KeyspaceMut,
@@ -54,14 +54,13 @@ pub(in crate::runtime::migration) fn wipe_next(
     quantum: Quantum,
 ) -> Result<usize, Fault> {
     if mutant("rollback leaves an index") {
-        return delete_next((&[], &fill.dropped), tenant, space, progress, quantum);
+        return Ok(0);
     }
-    delete_next((&fill.leftovers, &fill.dropped), tenant, space, progress, quantum)
+    delete_next((&fill.leftovers, false), tenant, space, progress, quantum)
 }
 
-/// Also deletes the scratch tables.
 fn delete_next(
-    (changed, dropped): (&[FilledTable], &[u32]),
+    (changed, has_scratch_tables): (&[FilledTable], bool),
     tenant: TenantId,
     space: &mut dyn KeyspaceMut,
     progress: &mut TenantProgress,
@@ -69,11 +68,9 @@ fn delete_next(
 ) -> Result<usize, Fault> {
     let in_place = changed.iter().filter(|it| !it.is_copy() && !it.fields.is_empty());
     let mut parts = Vec::from_iter(in_place.map(|it| (rows_of(tenant, it.source), Some(it))));
-    let owned = changed.iter().map(|it| (it.target, it.first_index));
-    let owned = owned.chain(dropped.iter().map(|table| (*table, 0)));
-    parts.extend(owned.map(|(table, index)| (keys_from(tenant, table, index), None)));
-    let key = |table, index| keyspace::key(tenant, table, index, &());
-    parts.push((key(SCRATCH_TABLES, 0)..key(u32::MAX, u32::MAX), None));
+    parts.extend(changed.iter().map(|it| (keys_from(tenant, it.target, it.first_index), None)));
+    let scratch = KeyRange::of_dropped(tenant, SCRATCH_TABLES);
+    parts.extend(has_scratch_tables.then_some((scratch.from..scratch.to, None)));
     parts.sort_by(|(one, _), (other, _)| one.start.cmp(&other.start));
     for (Range { start, end }, table) in parts {
         let page = Page::read(&*space, (&progress.deleted_until).max(&start), &end, quantum)?;

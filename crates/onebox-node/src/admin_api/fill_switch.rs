@@ -1,0 +1,98 @@
+//! Ends a push or a rollback whose tables are filled, on the node that leads partition 0.
+//!
+//! All progress is in the rows of the partitions, so the next leader continues. After a failure, the
+//! fill stays as it is, and the next command finds the reason again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use onebox_admin::Problem;
+use onebox_gateway::erased;
+use onebox_replica::capabilities::migrations::FillState;
+use onebox_service::Outcome;
+use onebox_service::migration::fill::{Fill, SwitchOrder};
+use tokio::time::Instant;
+
+use super::{AdminApi, problems, rejected};
+use crate::machine::beat;
+use crate::partitions::fills::{self, Fills};
+use crate::partitions::pushes;
+use crate::partitions::version_check::Switch;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// With many tenants, the pause after a poll is so many times as long as the poll.
+const PAUSE_FACTOR: u32 = 2;
+
+impl AdminApi {
+    /// Runs as long as the node.
+    pub(crate) async fn switch_after_fills(self: Arc<Self>) {
+        let (mut searched, mut reported) = (None, None);
+        while self.partitions.service().pushed().is_some() {
+            beat::wait(POLL_INTERVAL).await;
+            let view = self.partitions.first().view_of_leader();
+            let Some(view) = view.filter(|it| searched.replace(it.position().index) != searched)
+            else {
+                continue;
+            };
+            let fill = erased::spawn_blocking(move || fills::running(&view)).await.ok().flatten();
+            let Some((order, fill)) = fill.and_then(|fill| Some((fill.order?, fill))) else {
+                continue;
+            };
+            if order.is_stopped {
+                continue;
+            }
+            let began = Instant::now();
+            let problem = self.advance_fill(&fill, order).await.err().map(|it| it.message);
+            if let Some(detail) = problem.as_ref().filter(|_| problem != reported) {
+                tracing::warn!(version = %fill.module(), detail, "cannot switch to the filled tables");
+            }
+            (searched, reported) = (None, problem);
+            tokio::time::sleep((PAUSE_FACTOR * began.elapsed()).min(Duration::from_secs(2))).await;
+        }
+    }
+
+    async fn advance_fill(&self, fill: &Fill, order: SwitchOrder) -> Outcome<()> {
+        let (module, is_rollback) = (fill.module.clone(), fill.is_rollback);
+        let fills = Fills { partitions: &self.partitions, module, is_rollback };
+        let result = match fills.state().await {
+            Ok(None | Some(FillState::Working)) => Ok(()),
+            Ok(Some(FillState::Ready)) => self.switch_as_ordered(fill, order).await,
+            Ok(Some(FillState::Failed)) => {
+                Err(rejected("a tenant has failed; see `migrate status`"))
+            }
+            Err(refusal) => Err(refusal),
+        };
+        if result.as_ref().is_err_and(fills::is_lasting) {
+            fills.withdraw(Some(SwitchOrder { is_stopped: true, ..order })).await?;
+        }
+        result
+    }
+
+    async fn switch_as_ordered(&self, fill: &Fill, order: SwitchOrder) -> Outcome<()> {
+        let _one_at_a_time = self.compilations.acquire().await;
+        let registries = pushes::registries(&self.partitions).await?;
+        let first = &registries[0];
+        let module = match fill.is_rollback {
+            true => first.stack().last().map(|(top, _)| top),
+            false => first.modules.iter().find(|it| it.hash == fill.module),
+        };
+        let Some(module) = module.filter(|_| first.filling == fill.module) else { return Ok(()) };
+        let switch = Switch {
+            module: module.id(),
+            is_rollback: fill.is_rollback,
+            tenants: Vec::new(),
+            accepts_loss: order.accepts_loss,
+            may_park_runs: order.may_park_runs,
+        };
+        self.check_and_switch(&module.caller, "", &registries, &switch).await?;
+        tracing::info!(version = %fill.module(), "switched to the filled tables");
+        Ok(())
+    }
+
+    /// Returns the problem of a fill that waits for a command, if this node has partition 0.
+    pub(super) async fn stopped_fill(&self, program: &str) -> Option<Problem> {
+        let view = self.partitions.first().published_view()?;
+        let fill = self.read(move || Ok(fills::running(&view))).await.ok()??;
+        fill.order?.is_stopped.then(|| problems::of_stopped_fill(&fill, program, &self.address()))
+    }
+}
