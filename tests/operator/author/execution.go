@@ -35,6 +35,10 @@ type execution struct {
 	// tenant receives all requests. Each of its moves leads to the other of two partitions.
 	tenant string
 	moves  int
+	// circumstances applies to the next push or rollback.
+	circumstances      forms.Circumstances
+	mirror             *cluster.Machine
+	hasSecondPartition bool
 	// hasKinds is false for the binaries of older releases, which lack the setting without_keyring.
 	hasKinds bool
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"strings"
 
 	"onebox/operator/author/forms"
 	"onebox/operator/cluster"
@@ -63,13 +64,23 @@ func (e *execution) CreateTenant() error {
 }
 
 func (e *execution) MoveTenant() error {
-	if e.moves == 0 {
+	if !e.hasSecondPartition {
 		if err := e.operate("cluster add-partitions", "--total", 2, "--yes"); err != nil {
 			return err
 		}
+		e.hasSecondPartition = true
 	}
-	e.moves++
-	return e.operate("tenant move", e.tenant, "--to-partition", e.moves%2)
+	move := func() error { return e.operate("tenant move", e.tenant, "--to-partition", (e.moves+1)%2) }
+	err := move()
+	if err != nil && strings.Contains(err.Error(), "export --dropped") {
+		if err = e.operate("migrate finish --wipe-after 1s"); err == nil {
+			err = e.Await(move)
+		}
+	}
+	if err == nil {
+		e.moves++
+	}
+	return err
 }
 
 func (e *execution) ShowRun(id any) (run forms.RunView, err error) {
@@ -86,7 +97,7 @@ func (e *execution) AbandonRun(id any) error {
 
 func (e *execution) PrintRecords() (text string, err error) {
 	verbs := []string{"events --tenant " + e.tenant, "timers --tenant " + e.tenant, "log"}
-	if e.moves > 0 {
+	if e.hasSecondPartition {
 		verbs = append(verbs, "log --partition 1")
 	}
 	for _, verb := range verbs {

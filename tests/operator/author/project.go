@@ -92,7 +92,12 @@ func (e *execution) pushFolder(edit, folder string) (refusal string, err error) 
 	diff.Dir = e.Folder
 	changes, _ := diff.Output()
 	e.narrate("\npush %s (%s)\n%s", filepath.Base(folder), edit, indent(string(changes)))
-	if refusal, err = e.attempt(folder, "push"); refusal != "" || err != nil {
+	verb := "push"
+	if e.circumstances.AcceptsLoss {
+		verb += " --accept-loss"
+	}
+	refusal, err = e.attemptDisturbed(folder, verb)
+	if e.circumstances = (forms.Circumstances{}); refusal != "" || err != nil {
 		return refusal, err
 	}
 	return "", e.release(folder)
@@ -119,19 +124,19 @@ func (e *execution) Migrate(files forms.Files) error {
 
 func (e *execution) Rollback() (refusal string, err error) {
 	e.narrate("\nrollback of %s", filepath.Base(e.active()))
-	refusal, err = e.attempt(e.active(), "rollback")
+	refusal, err = e.attemptDisturbed(e.active(), "rollback")
 	if strings.Contains(refusal, "would delete the values") {
-		refusal, err = e.attempt(e.active(), "rollback --accept-loss")
+		refusal, err = e.attemptDisturbed(e.active(), "rollback --accept-loss")
 	}
+	e.circumstances = forms.Circumstances{}
 	if refusal == "" && err == nil {
 		e.deployed = e.deployed[:len(e.deployed)-1]
 	}
 	return refusal, err
 }
 
-// attempt tells a refusal with a reason from a panic, a timeout and a silent failure.
-func (e *execution) attempt(folder, verb string) (refusal string, err error) {
-	result := e.RunAt(inProject(folder), verb)
+// judge tells a refusal with a reason from a panic, a timeout and a silent failure.
+func (e *execution) judge(result cluster.Result) (refusal string, err error) {
 	e.narrate("  ->\n%s\n", indent(result.Text))
 	var exit *exec.ExitError
 	if errors.As(result.Err, &exit) && exit.ExitCode() == 1 && result.Text != result.Out {

@@ -49,6 +49,9 @@ func (c *Cluster) arguments(m *Machine) []string {
 	case Site:
 		return append(serve, "--follow", m.Archive(), "--primary", peers, "--timeline", c.Timeline)
 	case Mirror:
+		if single := c.Any(Single); single != nil && peers == "" {
+			peers = single.URL()
+		}
 		return []string{"mirror", "--to", m.Database(), "--data", m.Data(), "--at", peers}
 	}
 	return serve

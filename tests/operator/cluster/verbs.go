@@ -26,6 +26,8 @@ type Place struct {
 	Service string
 	// Binary is the absolute path of another program than that of the nodes.
 	Binary string
+	// Until kills the verb when it ends.
+	Until context.Context
 }
 
 // Run runs a verb such as "tenant move" at the desk, against any node or gateway node.
@@ -39,7 +41,7 @@ func (c *Cluster) RunAt(place Place, verb string, arguments ...any) Result {
 	for _, argument := range arguments {
 		words = append(words, fmt.Sprint(argument))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 3*c.Report.Patience)
+	ctx, cancel := context.WithTimeout(cmp.Or(place.Until, context.Background()), 3*c.Report.Patience)
 	defer cancel()
 	command := c.command(ctx, cmp.Or(place.Machine, c.Desk), words)
 	command.Path = cmp.Or(place.Binary, command.Path)

@@ -39,6 +39,8 @@ type form struct {
 	// weight is the relative frequency of the step, by default 1.
 	weight int
 
+	// losesData gives the push of an unreleased project the flag --accept-loss.
+	losesData bool
 	// isRisky allows onebox to refuse the edit.
 	isRisky bool
 	// refusal matches the reason with which onebox must refuse the edit.

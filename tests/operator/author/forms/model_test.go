@@ -26,6 +26,8 @@ func (r *recorder) Await(func() error) error      { return nil }
 func (r *recorder) Erase(_, _ string) error       { return nil }
 func (r *recorder) ActivateKeyring() error        { return nil }
 func (r *recorder) Migrate(Files) error           { return nil }
+func (r *recorder) Arrange(Circumstances)         {}
+func (r *recorder) CompareMirror() error          { return nil }
 func (r *recorder) Crash() error                  { return nil }
 func (r *recorder) Backup() error                 { return nil }
 func (r *recorder) Restore() error                { return nil }

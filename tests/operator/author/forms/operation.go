@@ -16,8 +16,9 @@ import (
 var Origin = time.Date(2060, time.March, 27, 18, 0, 0, 0, time.UTC)
 
 const (
-	operation = "operation"
-	halfHour  = 30 * time.Minute
+	operation   = "operation"
+	namedTenant = "named-tenant"
+	halfHour    = 30 * time.Minute
 )
 
 func init() {
@@ -25,6 +26,12 @@ func init() {
 	register(operation,
 		form{name: "advance", request: advance, isBasic: true},
 		form{name: "rollback", request: rollback},
+		// This form precedes the first requests of all others.
+		form{name: namedTenant, isBasic: true, prepare: func(a *author) {
+			if a.has(MoveInFill) || a.has("move-tenant") {
+				a.require(a.platform.CreateTenant())
+			}
+		}},
 	)
 }
 
@@ -58,6 +65,7 @@ func (a *author) push(f *form) {
 		name += " (risky)"
 	}
 	a.check = "edits"
+	a.platform.Arrange(Circumstances{f.losesData && a.has(unreleased), a.drawDisturbance()})
 	refusal, err := a.deploy(f.name, next)
 	a.require(err)
 	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(refusal),
@@ -87,6 +95,7 @@ func rollback(a *author) {
 	if _, isAllowed := a.assess(a.earlier[last]); !isAllowed {
 		return
 	}
+	a.platform.Arrange(Circumstances{Disturbance: a.drawDisturbance()})
 	refusal, err := a.platform.Rollback()
 	a.require(err)
 	if a.countEdit("rollback (risky)", refusal) {

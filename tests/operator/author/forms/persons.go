@@ -54,6 +54,9 @@ type personCode struct {
 	Contact                 string
 	OmitsOwner, OpensHandle bool
 	Migration               migration
+	// Each change of these makes a push copy or replay the customers.
+	SwapsIndexes bool
+	ReplayID     int
 
 	// Edition 2027 refuses these habits if the fields have marks.
 	ComparesInApply, SortsInBody, TestsHandle bool

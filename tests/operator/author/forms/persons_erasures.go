@@ -27,7 +27,6 @@ func init() {
 		form{name: "crash"},
 		form{name: "restore", request: restore, percent: 60},
 		form{name: "move-tenant", percent: 30,
-			prepare: func(a *author) { a.require(a.platform.CreateTenant()) },
 			request: func(a *author) {
 				a.moveTenant()
 				a.settlePersons()

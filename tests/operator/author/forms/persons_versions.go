@@ -3,8 +3,10 @@
 package forms
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"onebox/operator/report"
 )
@@ -25,15 +27,20 @@ var customerTable = regexp.MustCompile(`\b(tx|reader|rows)\.customers\b`)
 
 // writeCustomers declares the tables of customers.
 func (p *program) writeCustomers(s *source, fields []string) {
+	indexes := []string{`{ fields: ["email"] unique: true }`, `{ fields: ["name"] }`}
+	if p.Persons.SwapsIndexes {
+		slices.Reverse(indexes)
+	}
 	declare := func(row string, id int, name, options string) {
 		s.message(row, append([]string{fmt.Sprintf(`option (onebox.table) = {
     id: %d name: %q key: ["id"]%s
-    index: [{ fields: ["email"] unique: true }, { fields: ["name"] }]
-  }`, id, name, options), p.owner(row, "id")}, fields...)...)
+    index: [%s]
+  }`, id, name, options, list(indexes)), p.owner(row, "id")}, fields...)...)
 	}
 	switch m := p.Persons.Migration; {
 	case m.Version == 0:
-		declare("Customer", 13, "customers", "")
+		id := p.Persons.ReplayID
+		declare("Customer", cmp.Or(id, 13), "customers", when(id != 0, " from_events: true"))
 	case m.IsFinished:
 		declare("Client", 17, "clients", "")
 	default:

@@ -29,6 +29,10 @@ type Platform interface {
 	// Upgrade runs `onebox upgrade` on the files, and pushes its result.
 	Upgrade(Files) (refusal string, err error)
 	Rollback() (refusal string, err error)
+	// Arrange applies to the next push or rollback.
+	Arrange(Circumstances)
+	// CompareMirror waits until a mirror has the stored tables.
+	CompareMirror() error
 	// Migrate pushes a version with a migration, and finishes the migration.
 	Migrate(Files) error
 	Restart(now time.Time) error
@@ -44,6 +48,21 @@ type Platform interface {
 	Operator
 	Bank
 }
+
+// Circumstances describes a push or a rollback.
+type Circumstances struct {
+	AcceptsLoss bool
+	// Disturbance happens during the fill, if there is one. It can be empty.
+	Disturbance string
+}
+
+// The disturbances of a fill. All but the move also end its command.
+const (
+	KillCommand = "kill-command"
+	KillNode    = "kill-node"
+	RestoreFill = "restore-fill"
+	MoveInFill  = "move-in-fill"
+)
 
 // Operator runs the commands of the manual on the service.
 type Operator interface {

@@ -3,8 +3,10 @@
 package forms
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -72,6 +74,9 @@ type table struct {
 	CountID int
 	// Conversion is the function of from_rows. The copy of a program for an edit lacks it.
 	Conversion string `json:"-"`
+	Parts      *parts
+	// ID replaces the number as the id, from the first conversion on. Each later one needs another id.
+	ID int
 }
 
 // row has the values by the numbers of their fields.
@@ -96,8 +101,15 @@ func (f *field) isPassed() bool {
 	return f.Names[inRequest].exists() && f.Names[inEvent].exists() && f.Names[inRow].exists()
 }
 
+// value also converts between the JSON of a widened field and that of its former type.
 func (r row) value(f *field) any {
-	return either(r[f.Number] == nil, f.kind().omitted, r[f.Number])
+	value := either(r[f.Number] == nil, f.kind().omitted, r[f.Number])
+	if text, isText := value.(string); isText && f.Type == "int32" {
+		value, _ = strconv.Atoi(text)
+	} else if f.Type == widened {
+		value = fmt.Sprint(value)
+	}
+	return value
 }
 
 // object returns some fields as the JSON of a message.
@@ -292,7 +304,7 @@ func writeTable(t *table, s *source) {
 	}
 	columns := func(x *index) string { return quoted(each(t.fieldsOf(x), (*field).column)) }
 	option := fmt.Sprintf("option (onebox.table) = {\n    id: %d name: %q key: [%s]\n",
-		t.Number, t.accessor(), columns(t.Indexes[0]))
+		cmp.Or(t.ID, t.Number), t.accessor(), columns(t.Indexes[0]))
 	option += when(t.Conversion != "", fmt.Sprintf("    from_rows: %q\n", t.accessor()))
 	for _, x := range t.Indexes[1:] {
 		option += fmt.Sprintf("    index: { fields: [%s]%s%s }\n",

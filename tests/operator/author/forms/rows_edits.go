@@ -11,7 +11,7 @@ func init() {
 		form{name: "add-row-field", edit: addField(inRow)},
 		form{name: "retire-request-field", edit: retireField(inRequest)},
 		form{name: "retire-event-field", edit: retireField(inEvent), isRisky: true},
-		form{name: "retire-row-field", edit: retireField(inRow)},
+		form{name: "retire-row-field", edit: retireField(inRow), losesData: true},
 		form{name: "rename-request-field", edit: renameField(inRequest)},
 		form{name: "rename-event-field", edit: renameField(inEvent)},
 		form{name: "rename-row-field", edit: renameField(inRow), weight: 2},

@@ -12,21 +12,65 @@ const unreleased = "unreleased"
 
 func init() {
 	register("put", form{name: unreleased, needsEditions: true,
-		excludes: []string{"edition-2026", persons}})
+		excludes: []string{"edition-2026", "migrate-customers"}})
 	register(unreleased,
 		form{name: "fill-index", edit: planned(fillIndex), weight: 2},
 		form{name: "remove-index", edit: planned(removeIndex)},
 		form{name: "reverse-key", edit: planned(reverseKey), weight: 2},
 		form{name: "backfill", edit: planned(backfill), weight: 2},
 		form{name: "count-history", edit: planned(countHistory), audit: auditCounts,
-			write: perTable(writeCounts)},
+			write: perTable(writeCounts), isBasic: true},
 		form{name: "convert-rows", edit: planned(convertRows), write: perTable(writeConversion), weight: 2},
 		form{name: "several-fills", edit: planned(severalFills), weight: 2},
+		form{name: "widen-field", edit: planned(widenField), losesData: true},
+		form{name: "split-table", edit: planned(splitTable), write: perTable(writeParts), audit: auditParts},
+		form{name: "drop-table", edit: planned(dropTable), losesData: true},
+		form{name: "mirror", excludes: []string{persons}, percent: 50,
+			audit: func(a *author) { a.require(a.platform.CompareMirror()) }},
+		// With the later marks, apply refuses the earlier copies.
+		form{name: "replay-of-copies", isBasic: true, hazard: func(a *author, next *program) bool {
+			return a.has("copy-in-apply") && a.has(addMarks) && a.has(unreleased) &&
+				!slices.Equal(a.program.replayedIDs(), next.replayedIDs())
+		}},
+		form{name: KillCommand},
+		form{name: KillNode},
+		form{name: RestoreFill, percent: 50},
+		form{name: MoveInFill, percent: 50},
 	)
+}
+
+// parts is a table with two rows for each row that its source had at the push.
+type parts struct {
+	ID, Rows    int
+	Key, Fields []string
+	// Conversion is the function of from_rows. The copy of a program for an edit lacks it.
+	Conversion string `json:"-"`
+}
+
+func (a *author) drawDisturbance() string {
+	if !a.has(unreleased) {
+		return ""
+	}
+	drawn := pick(a, []string{KillCommand, KillNode, RestoreFill, MoveInFill})
+	if a.oneIn(3) || !a.has(drawn) {
+		return ""
+	}
+	// A restore would repeat the calls that are under way.
+	a.require(a.platform.Settle(func() error { return nil }))
+	return drawn
+}
+
+func (p *program) replayedIDs() []int {
+	return append(each(p.Tables, func(t *table) int { return t.CountID }), p.Persons.ReplayID)
 }
 
 func planned(edit func(*author, *table) bool) func(*author, *program) bool {
 	return func(a *author, next *program) bool {
+		if c := &next.Persons; a.has(persons) && a.oneIn(3) {
+			c.ReplayID = a.newNumber()
+		} else if a.has(persons) && a.oneIn(2) {
+			c.SwapsIndexes = !c.SwapsIndexes
+		}
 		return edit(a, pick(a, next.Tables))
 	}
 }
@@ -91,6 +135,7 @@ func convertRows(a *author, t *table) bool {
 	f := newField(a.newNumber(), source.Type, inRow)
 	f.Listing = a.drawListing(t)
 	t.Fields = append(t.Fields, f)
+	t.ID = either(t.ID == 0, t.Number, a.newNumber())
 	t.Conversion = fmt.Sprintf("(old) => ({ ...old, %s: old.%s })", f.column(), source.column())
 	t.copyRows()
 	for _, r := range a.rows[t.name()] {
@@ -111,16 +156,79 @@ func countHistory(a *author, t *table) bool {
 	}
 	// Another id fills the table again.
 	t.CountID = a.newNumber()
-	return a.has("count-history")
+	return true
+}
+
+// widenField omits the key, because its JSON identifies a row of the model.
+func widenField(a *author, t *table) bool {
+	f := pick(a, t.Fields, func(f *field) bool { return f.Type == "int32" && !f.IsComputed },
+		func(f *field) bool { return !slices.Contains(t.key(), f) })
+	if f == nil {
+		f = newField(a.newNumber(), "int32", inRequest, inEvent, inRow)
+		f.Listing = a.drawListing(t)
+		t.Fields = append(t.Fields, f)
+	} else {
+		f.Type = widened
+	}
+	return true
+}
+
+func splitTable(a *author, t *table) bool {
+	p := &parts{ID: a.newNumber(), Rows: 2 * len(a.rows[t.name()]), Key: []string{"n"},
+		Fields: []string{"uint32 n = 1"}}
+	entries := []string{"n"}
+	for i, f := range t.key() {
+		name := fmt.Sprint("k", i)
+		p.Key = append(p.Key, name)
+		p.Fields = append(p.Fields, fmt.Sprintf("%s %s = %d", f.kind().proto, name, i+2))
+		entries = append(entries, name+": old."+f.column())
+	}
+	p.Conversion = "(old) => [0, 1].map((n) => ({ " + list(entries) + " }))"
+	isNew := t.Parts == nil
+	t.Parts = p
+	return isNew
+}
+
+func writeParts(t *table, s *source) {
+	p, name := t.Parts, t.name()+"Part"
+	if p == nil {
+		return
+	}
+	option := fmt.Sprintf(`option (onebox.table) = { id: %d name: "parts%d" key: [%s]%s }`, p.ID, t.Number,
+		quoted(p.Key), when(p.Conversion != "", fmt.Sprintf(" from_rows: %q", t.accessor())))
+	s.message(name, append([]string{option}, p.Fields...)...)
+	s.method(rpc{name: "PartsOf" + t.name(), options: readOnly})
+	s.codef("query(PartsOf%s, (reader) => ({ text: String(reader.parts%d.all().toArray().length) }));",
+		t.name(), t.Number)
+	if p.Conversion != "" {
+		s.codef("convert(%s, %s);", name, p.Conversion)
+	}
+}
+
+func auditParts(a *author) {
+	for _, t := range a.program.Tables {
+		if t.Parts != nil {
+			a.call(Exchange{Method: "PartsOf" + t.name(), Request: Object{}, IsAudit: true,
+				want: Object{"text": fmt.Sprint(t.Parts.Rows)}})
+		}
+	}
+}
+
+// dropTable adds the table that its next use drops.
+func dropTable(a *author, t *table) bool {
+	if t.Parts == nil && t.CountID == 0 {
+		t.CountID = a.newNumber()
+	} else {
+		t.Parts, t.CountID = nil, 0
+	}
+	return true
 }
 
 func severalFills(a *author, t *table) bool {
 	backfill(a, t)
 	fillIndex(a, t)
 	reverseKey(a, t)
-	if a.has("count-history") {
-		t.CountID = a.newNumber()
-	}
+	t.CountID = a.newNumber()
 	return true
 }
 

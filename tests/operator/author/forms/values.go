@@ -20,9 +20,13 @@ type fieldType struct {
 	isIndexable bool
 }
 
+// widened has the values of int32.
+const widened = "widened"
+
 var fieldTypes = []fieldType{
 	{"text", "string", "", `""`, []any{"", "Z", "a", "a\x00", "ab", "\uff21", "😀"}, true},
 	{"int32", "int32", 0, "0", []any{-2147483648, -1, 0, 9, 10, 256}, true},
+	{widened, "int64", "0", "0n", []any{"-2147483648", "-1", "0", "9", "10", "256"}, true},
 	{"int64", "sint64", "0", "0n",
 		[]any{"-9223372036854775808", "-256", "-1", "0", "255", "9007199254740993"}, true},
 	{"uint64", "uint64", "0", "0n",
