@@ -54,6 +54,7 @@ impl AdminApi {
     async fn advance_fill(&self, fill: &Fill, order: SwitchOrder) -> Outcome<()> {
         let (module, is_rollback) = (fill.module.clone(), fill.is_rollback);
         let fills = Fills { partitions: &self.partitions, module, is_rollback };
+        let count = self.partitions.all().count();
         let result = match fills.state().await {
             Ok(None | Some(FillState::Working)) => Ok(()),
             Ok(Some(FillState::Ready)) => self.switch_as_ordered(fill, order).await,
@@ -62,7 +63,8 @@ impl AdminApi {
             }
             Err(refusal) => Err(refusal),
         };
-        if result.as_ref().is_err_and(fills::is_lasting) {
+        // A partition that was added meanwhile refuses the switch until the next round has filled it.
+        if result.as_ref().is_err_and(fills::is_lasting) && count == self.partitions.all().count() {
             fills.withdraw(Some(SwitchOrder { is_stopped: true, ..order })).await?;
         }
         result

@@ -49,6 +49,10 @@ impl Fills<'_> {
         // A cancellation reaches partition 0 first, so it has not ended the missing fills.
         let Some(first) = self.state_of(self.partitions.first()).await? else { return Ok(None) };
         for handle in missing {
+            // An added partition first copies the modules of partition 0.
+            if pushes::command(handle, Default::default()).await?.serving_module().is_none() {
+                return Ok(Some(worst.max(FillState::Working)));
+            }
             let registry = pushes::command(self.partitions.first(), Default::default()).await?;
             let base = registry.serving_module().map(|it| it.hash.clone()).unwrap_or_default();
             self.send(handle, MigrationCommand { base, ..Verb::Start.into() }).await?;
