@@ -1,6 +1,6 @@
 //! Feeds the earlier events to the fills of the partitions that this node leads.
 //!
-//! It reads other partitions only for the tenants that have moved, so distance costs no throughput.
+//! It reads other partitions only for the tenants that have moved, so most reads are local.
 
 use std::thread;
 use std::time::{Duration, Instant};
