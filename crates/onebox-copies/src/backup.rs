@@ -159,13 +159,49 @@ impl PartitionFetch {
 
     fn add_entries(&mut self, chunk: EntriesChunk) -> Result<Part, String> {
         if let Some(old) = self.old.as_mut().filter(|old| !old.is_complete()) {
+            // A node that has installed a snapshot since the rows has no entry that leads to them.
+            if chunk.missing.as_ref().is_some_and(|it| chunk.from > 1 || it.last > self.snapshot.0)
+            {
+                return Err(lacks_entry(chunk.from));
+            }
             old.add(&chunk).map_err(|fault| format!("the node sent invalid data: {fault}"))?;
             return Ok(Part::OldEntries(chunk));
         }
         if chunk.entries.first().is_none_or(|entry| entry.index != chunk.from) {
-            return Err(format!("the node does not have entry {}; use another node", chunk.from));
+            return Err(lacks_entry(chunk.from));
         }
         self.last.0 += chunk.entries.len() as u64;
         Ok(Part::LaterEntries(chunk))
+    }
+}
+
+fn lacks_entry(index: u64) -> String {
+    format!("the node does not have entry {index}; use another node")
+}
+
+#[cfg(test)]
+mod tests {
+    use onebox_store::LogHash;
+
+    use super::*;
+
+    #[test]
+    fn a_log_that_begins_after_the_rows_is_not_reported_as_corrupt() {
+        let zero = || vec![0; 16].into();
+        let rows = SnapshotChunk {
+            snapshot_index: 7,
+            chain: zero(),
+            digest: zero(),
+            log_hash: zero(),
+            ..SnapshotChunk::default()
+        };
+        let error = |last| {
+            let old = Some(EntriesCheck::new(&rows).unwrap());
+            let mut fetch = PartitionFetch { snapshot: LogIndex(7), old, ..Default::default() };
+            let missing = Some((LogIndex(last), LogHash(5)).into());
+            fetch.add_entries(EntriesChunk { from: 1, entries: Vec::new(), missing }).unwrap_err()
+        };
+        assert_eq!(error(8), "the node does not have entry 1; use another node");
+        assert!(error(7).contains("the entries differ"));
     }
 }

@@ -136,8 +136,10 @@ impl Simulation {
             .filter(|it| self.machines[it.machines[partition]].id().0 == message.from);
         let (Some(backup), CLIENT, Some(body)) = (backup, message.to, message.body) else { return };
         let has_gap = matches!(&body, PeerBody::EntriesChunk(chunk) if chunk.missing.is_some());
-        let is_incomplete = matches!(&body, PeerBody::EntriesChunk(chunk) if lacks_entries(chunk));
         let Some(fetch) = &mut backup.fetch else { return };
+        let rows = fetch.partitions()[partition].snapshot;
+        let is_incomplete =
+            matches!(&body, PeerBody::EntriesChunk(chunk) if lacks_entries(chunk, rows));
         match fetch.receive(partition as u32, body) {
             Ok(None) => {}
             Ok(Some(part)) if !has_gap => {
@@ -202,10 +204,11 @@ impl Simulation {
     }
 }
 
-/// Returns true if a chunk lacks the requested entry. Only the start of the log may be missing.
-fn lacks_entries(chunk: &EntriesChunk) -> bool {
-    match chunk.missing {
-        Some(_) => chunk.from > 1,
+/// Returns true if a chunk lacks the requested entry. Only the start of the log may be missing,
+/// up to the entry of the rows.
+fn lacks_entries(chunk: &EntriesChunk, rows: LogIndex) -> bool {
+    match &chunk.missing {
+        Some(missing) => chunk.from > 1 || missing.last > rows.0,
         None => chunk.entries.first().is_none_or(|entry| entry.index != chunk.from),
     }
 }
