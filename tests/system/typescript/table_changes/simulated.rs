@@ -102,6 +102,12 @@ fn fills_follow_all_writes_until_their_push() {
 }
 
 #[test]
+fn a_cancelled_fill_ends_despite_a_low_rate() {
+    let (_turn, seed) = (turn(), 24_316_164);
+    assert_eq!(failure_of(simulate_pushes(&*VERSIONS, seed), seed), None);
+}
+
+#[test]
 fn no_version_serves_before_its_fill() {
     let _turn = turn();
     enable_mutant("push before its fill");

@@ -49,9 +49,7 @@ pub(super) fn execute(
         (Verb::Cancel, true) if row.wants_new && has_order => {
             return refused("the switch has begun; wait until `onebox versions` shows its end");
         }
-        (Verb::Cancel, true) => {
-            PartitionProgress { stage: Stage::Cancelling as i32, wants_new: false, ..row }
-        }
+        (Verb::Cancel, true) => cancelled(row),
         (Verb::Switch, true) => {
             check_ready(&entry.writer.state, &row)?;
             if command.is_rollback {
@@ -77,6 +75,12 @@ pub(super) fn execute(
     };
     take_migration_step(entry, TenantId::PLATFORM, Action::Partition(new))?;
     Ok(())
+}
+
+/// The next change waits for the deletion of the filled rows, so a low rate ends here.
+pub(super) fn cancelled(row: PartitionProgress) -> PartitionProgress {
+    let rows_per_second = row.rows_per_second.max(MIGRATION_ROWS_PER_SECOND_DEFAULT);
+    PartitionProgress { stage: Stage::Cancelling as i32, wants_new: false, rows_per_second, ..row }
 }
 
 /// A concurrent push reaches the partitions in the opposite order, and must not lie below a fill in some.
