@@ -6,7 +6,6 @@ mod migration;
 mod plan;
 mod push;
 mod rollback;
-mod survey;
 mod versions;
 
 use std::path::{Path, PathBuf};

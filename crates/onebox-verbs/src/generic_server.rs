@@ -18,8 +18,10 @@ pub use onebox_web::{folder_of_index, media_type};
 use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
 pub use super::operate::migrate::fill::{FillEnd, FillError, Fills};
+pub use super::operate::migrate::plan::TablePlan;
 use super::operate::migrate::pushed;
 pub use super::operate::migrate::pushed::MigrationGoal;
+pub use super::operate::migrate::survey::Survey;
 use super::operate::{indexes, repair};
 use super::target::{Target, client_at, for_clients};
 pub use super::terminal::grouped;
@@ -64,6 +66,11 @@ impl Cluster {
 
     pub fn fills(&self, service: Arc<dyn Service>) -> Result<Fills, FillError> {
         Fills::connect(&context(service, None), &self.node)
+    }
+
+    pub fn survey(&self, running: Arc<dyn Service>) -> Survey<'_> {
+        let tenants = move || self.fills(Arc::clone(&running)).and_then(|mut it| it.tenants()).ok();
+        Survey::new(|| Some(self.connect().ok()?.0), tenants)
     }
 
     /// Returns the cluster of a verb, if the verb has one and the user names it.

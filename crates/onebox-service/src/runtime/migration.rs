@@ -13,6 +13,7 @@ mod code;
 mod conversion;
 pub mod fill;
 mod obstacle;
+pub mod outline;
 pub mod progress;
 pub mod pushes;
 mod rebuild;

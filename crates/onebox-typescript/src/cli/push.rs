@@ -147,15 +147,15 @@ fn push(project: &Project, flags: &Flags) -> Result<(), PushError> {
     if flags.dry_run {
         let active = Version::load(&versions::pull(&admin)?)?;
         let plan = Plan::between(cluster, &active, next)?;
-        print_line(&if flags.json { plan.to_json() } else { plan.to_text() })?;
+        print_line(&if flags.json { plan.tables.to_json() } else { plan.tables.to_text("push") })?;
         return flags.accept(plan).and_then(|()| check_code(project, (Some(&active), flags)));
     }
     let active = active_version(cluster);
     let planned = active.as_ref().filter(|it| it.loaded.is_planned && it.id != next.id);
     let plan =
         planned.map(|active| Plan::between(cluster, active, next)).transpose()?.unwrap_or_default();
-    if !plan.changes.is_empty() {
-        eprintln!("{}", plan.to_text());
+    if !plan.tables.is_empty() {
+        eprintln!("{}", plan.tables.to_text("push"));
     }
     if migration.dev && cancel(cluster, None)? {
         cluster.fills(Arc::clone(next) as _)?.await_deletions(true)?;
@@ -305,10 +305,10 @@ impl Flags {
             let text =
                 "--tenants tries only changed code; push the change of the schema to all first";
             Err(PushError::Failed(text.to_owned()))
-        } else if !plan.duplicates.is_empty() && (self.dry_run || !self.unchecked) {
-            Err(PushError::Duplicates(plan.duplicates))
-        } else if !plan.losses.is_empty() && !self.accept_loss {
-            Err(PushError::Losses(plan.losses))
+        } else if !plan.tables.duplicates.is_empty() && (self.dry_run || !self.unchecked) {
+            Err(PushError::Duplicates(plan.tables.duplicates))
+        } else if !plan.tables.losses.is_empty() && !self.accept_loss {
+            Err(PushError::Losses(plan.tables.losses))
         } else {
             Ok(())
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use onebox_schema::load::{TablePast, lookups};
 use onebox_schema::model::{self, Backfill, KeyField, KeyKind, Model};
+use onebox_service::migration::outline::{FieldOutline, KeyOutline, TableOutline};
 use onebox_service::migration::{Conversion, Origin, Source};
 use onebox_service::table::{Absence, AbsentKey, lacks_field};
 use onebox_service::untyped::{self, RowKeys};
@@ -234,6 +235,27 @@ impl Table {
     /// Returns the fields whose numbers the rows of another table lack.
     pub(crate) fn fields_beyond<'t>(&'t self, other: &'t Table) -> impl Iterator<Item = &'t Field> {
         self.layout.row.fields_beyond(&other.layout.row)
+    }
+
+    pub(crate) fn outline(&self) -> TableOutline {
+        let fields = self.layout.row.fields.iter().map(|field| FieldOutline {
+            number: field.number,
+            name: field.public_name.clone(),
+            type_name: field.type_name(),
+            has_presence: field.has_presence(),
+            is_personal: field.is_personal,
+            backfill: self.backfills.get(&field.number).map(|it| it.text.clone()),
+        });
+        let keys = (0..self.layout.keys.len()).map(|index| KeyOutline {
+            fields: self.numbers_of(index),
+            is_unique: index == 0 || self.info.indexes[index - 1].unique,
+        });
+        TableOutline {
+            id: self.info.id,
+            name: self.info.name,
+            fields: fields.collect(),
+            keys: keys.collect(),
+        }
     }
 
     pub(crate) fn decode(&self, row: &[u8]) -> Message {

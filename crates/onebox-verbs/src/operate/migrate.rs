@@ -2,8 +2,10 @@
 //! and waits for it. The work continues if the command ends, except for the replay of a rebuild.
 
 pub(crate) mod fill;
+pub(crate) mod plan;
 pub(crate) mod pushed;
 mod report;
+pub(crate) mod survey;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
