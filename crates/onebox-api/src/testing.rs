@@ -142,7 +142,8 @@ fn check_apply(service: &Arc<dyn Service>, folder: &Path) -> Result<(), String> 
                     into schema.lock"
             .to_owned());
     }
-    let Some(released) = number("released ") else { return Ok(()) };
+    let released = number("released ").filter(|_| !schema_lock::has_open_layout(&schema));
+    let Some(released) = released else { return Ok(()) };
     // A lock of the first format can have a higher version, which may be active already.
     let newest = number("released with newest_version ").or_else(|| number("newest_version "));
     let released = released.max(newest.unwrap_or(0));

@@ -108,6 +108,14 @@ pub(crate) struct Method {
     pub(crate) has_builtin: bool,
 }
 
+/// The field with which a build extends the descriptors if `schema.lock` has assigned other ids.
+#[derive(prost::Message)]
+struct TableIds {
+    /// By the stored id.
+    #[prost(btree_map = "uint32, uint32", tag = "52713")]
+    declared: BTreeMap<u32, u32>,
+}
+
 impl Model {
     pub(crate) fn read(descriptors: &[u8], service: &str) -> Result<Model, String> {
         let pool = DescriptorPool::decode(descriptors)
@@ -141,6 +149,10 @@ impl Model {
         }
         for message in &roots {
             model.add_message(message, &recorded)?;
+        }
+        let ids = <TableIds as prost::Message>::decode(descriptors).unwrap_or_default().declared;
+        for table in &mut model.tables {
+            table.id = ids.iter().find(|it| *it.1 == table.id).map_or(table.id, |it| *it.0);
         }
         Ok(model)
     }

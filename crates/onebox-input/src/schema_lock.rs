@@ -17,6 +17,11 @@ pub fn has_edition(lock: &str) -> bool {
     number(lock, EDITION).is_some()
 }
 
+/// Returns true if the tables have changed since the release, whose fingerprints then no longer hold.
+pub fn has_open_layout(lock: &str) -> bool {
+    lock.lines().any(|line| line.starts_with("released without layout "))
+}
+
 /// Returns the fingerprints, one on each line.
 pub fn fingerprints(lock: &str) -> String {
     lock.lines().filter_map(|line| line.strip_prefix(APPLY)).flat_map(|it| [it, "\n"]).collect()

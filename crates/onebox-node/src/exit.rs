@@ -2,8 +2,10 @@
 
 use std::fmt;
 
+use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_replica::StopReason;
 use onebox_service::Fault;
+use onebox_service::migration::layout::USE_TABLES;
 
 /// How a node ended.
 #[derive(Debug)]
@@ -40,6 +42,9 @@ pub enum StartError {
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            StartError::Fault(fault) if fault.operation == USE_TABLES => {
+                write!(f, "{fault} {OTHER_SCHEMA}")
+            }
             StartError::Fault(fault) => write!(f, "{fault}"),
             StartError::Other(message) => f.write_str(message),
         }

@@ -26,6 +26,7 @@ use onebox_store::state::State;
 
 use crate::capabilities::Memory;
 use crate::capabilities::erasure::Erasures;
+use crate::capabilities::migrations::deployments;
 use crate::capabilities::seam::EntryContext;
 use crate::capabilities::timers::firing::{self, FiredTimer};
 use crate::capabilities::versions::{ActivateFormat, Version};
@@ -63,7 +64,7 @@ impl Executor {
     /// Like [`Executor::new`], for a state that may have erased tenants.
     ///
     /// # Errors
-    /// The state has rows whose key is destroyed, or cannot be read.
+    /// The state has rows whose key is destroyed, has another layout, or cannot be read.
     pub fn open(
         service: Arc<dyn Service>,
         limits: Limits,
@@ -72,6 +73,9 @@ impl Executor {
         let erasures = Erasures::read(&state)?;
         let mut executor = Executor::new(service, limits, state);
         executor.memory.erasures = erasures;
+        if !executor.is_new() {
+            deployments::check_state(&mut executor.entry())?;
+        }
         Ok(executor)
     }
 
@@ -160,6 +164,7 @@ impl Executor {
     /// # Errors
     /// The fault of reading a row.
     pub fn seal_entry(&mut self) -> Result<Vec<u8>, Fault> {
+        deployments::end_entry(&mut self.entry())?;
         self.memory.moves.end_entry(&self.writer.state);
         self.memory.migrations.unique_values.end_entry(&self.writer.state)?;
         self.memory.timers.search_again();
@@ -170,12 +175,14 @@ impl Executor {
     pub fn undo_open_entry(&mut self) {
         self.writer.undo_open_entry();
         self.memory.undo(false);
+        self.writer.state.set_deploying(self.memory.migrations.deployment.has_met_one);
     }
 
     /// Undoes the newest sealed entry. There must be no open entry.
     pub fn undo_sealed_entry(&mut self) {
         self.writer.undo_sealed_entry();
         self.memory.undo(true);
+        self.writer.state.set_deploying(self.memory.migrations.deployment.has_met_one);
     }
 
     // ---- capabilities that specs and tools use without a replica ----

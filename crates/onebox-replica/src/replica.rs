@@ -13,6 +13,7 @@
 pub(crate) mod admission;
 pub(crate) mod background_jobs;
 mod commands;
+mod deployment;
 mod divergence;
 pub mod effect;
 pub(crate) mod execution_observer;
@@ -136,6 +137,7 @@ pub struct Replica {
     keyring_failures: u64,
     /// The partition has activated a keyring for persons that this node lacks.
     lacks_keyring: bool,
+    deployment: deployment::PublishedDeployment,
     formats: format::Formats,
     ticks: u64,
     /// The position at which the log writes its next frame.
@@ -360,6 +362,7 @@ impl Replica {
             .and_then(|()| self.check_lost_checkpoint())
             .and_then(|()| self.compare_states())
             .and_then(|()| self.follow_active_keyring().map_err(StopReason::Fault))
+            .and_then(|()| self.follow_deployment().map_err(StopReason::Fault))
             .and_then(|()| self.destroy_keys().map_err(StopReason::Fault))
         {
             return self.stop(stop);

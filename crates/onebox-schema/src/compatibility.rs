@@ -25,7 +25,7 @@ mod planned;
 mod public;
 mod rules;
 
-pub(crate) use self::planned::Rules;
+pub(crate) use self::planned::{Rules, is_wider};
 
 /// Returns the reasons why the schema `new` cannot replace `old`. `model` has the public names.
 ///
@@ -43,7 +43,7 @@ pub(crate) fn check(
     if !errors.is_empty() || old.released.is_none() {
         return errors;
     }
-    public::check(old, new, model)
+    public::check(old, new, model, rules)
 }
 
 fn check_stored(
@@ -78,7 +78,7 @@ fn check_stored(
             None if old.released.is_none() && old_table.filled_in > Some(model.versions.0) => {
                 Ok(())
             }
-            None if rules == Rules::Planned && old_table.is_plain() => {
+            None if rules.has_fills() && old_table.is_plain() => {
                 comparison.check_planned_removal(*id, old_table)
             }
             None => Err(comparison.removed_table(*id, old_table)),
@@ -224,7 +224,9 @@ impl<'c> Comparison<'c> {
         for (number, field) in &new.fields {
             let Some(old_field) = old.fields.get(number) else {
                 let declared = self.field(new_name, *number);
-                if options::field(&declared).since_version > released {
+                // While two layouts exist, each follower copies the rows of its leader.
+                let is_copied = self.old.layouts != self.new.layouts && !field.personal;
+                if is_copied || options::field(&declared).since_version > released {
                     continue;
                 }
                 let next = released + 1;
@@ -480,7 +482,7 @@ impl<'c> Comparison<'c> {
             let exchanged = old != new && self.new_enum(old).is_some();
             return if exchanged { Ok(false) } else { self.check_enum(old, new).map(|()| true) };
         }
-        Ok(old == new || (self.rules == Rules::Planned && planned::is_wider(old, new)))
+        Ok(old == new || (self.rules.has_fills() && is_wider(old, new)))
     }
 
     fn check_enum(&mut self, old_name: &str, new_name: &str) -> Result<(), SchemaError> {
@@ -588,6 +590,7 @@ impl<'c> Comparison<'c> {
         let (old, newest) = (self.old.tables.get(&id), self.old.newest_version);
         let is_open = self.old.released.is_none() && !self.old.service.is_empty() && newest > 1;
         let next = if is_open { newest } else { newest + 1 };
+        let is_copy = self.old.tables.values().any(|it| it.declared_id == new.declared_id);
         for (position, index) in new.indexes.iter().enumerate() {
             let since = index.since_version;
             let problem = match old.map(|old| old.indexes.get(position)) {
@@ -596,12 +599,12 @@ impl<'c> Comparison<'c> {
                      rows; restore the since_version",
                     was.since_version
                 ),
-                Some(None) if since == 1 && self.rules == Rules::Planned => continue,
+                Some(None) if since == 1 && self.rules.has_fills() => continue,
                 Some(None) if since < next => format!(
                     "is new and would not contain the stored rows; set `since_version: {next}` in \
                      the index, and newest_version of the service to {next}"
                 ),
-                None if since > 1 => {
+                None if since > 1 && !(is_copy && self.rules == Rules::Prepared) => {
                     "has a since_version, but the table is new; remove the since_version".to_owned()
                 }
                 Some(_) | None => continue,

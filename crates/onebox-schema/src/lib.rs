@@ -17,7 +17,7 @@ use onebox_input::schema_lock;
 use crate::compatibility::Rules;
 use crate::legacy::first_format;
 use crate::load::{Checked, Deployment};
-use crate::lock::{Lock, LockFile, storage};
+use crate::lock::{Lock, LockFile, layouts, storage};
 use crate::model::Model;
 
 mod build;
@@ -171,8 +171,10 @@ fn compile_sources(
         compatibility::personal::check_new_marks(release, &locked.built, &public)?;
     }
     descriptors.extend(stored_parts::encoded(&locked, public.versions.0));
+    descriptors.extend(layouts::encoded(&locked.built, &model));
     let rust = generate::module(&model, &public, &copies, locked.built.draft)?;
-    let lock = schema_lock::with_fingerprints(&lock, &fingerprints);
+    let fingerprints = if schema_lock::has_open_layout(&lock) { "" } else { &fingerprints };
+    let lock = schema_lock::with_fingerprints(&lock, fingerprints);
     Ok(Compiled { package: model.package.clone(), rust, lock, descriptors, files: sources.files })
 }
 
@@ -198,6 +200,9 @@ fn next_lock(
     compatibility::personal::check_rows(Some(&old.built), public)?;
     let mut next = old.after_build(Lock::from_model(public));
     storage::keep_past(&old.built, &mut next.built, rules);
+    if rules == Rules::Prepared {
+        layouts::advance(&old, &mut next.built);
+    }
     let errors = compatibility::check(old.protected(), old.protected(), &next.built, public, rules);
     if !errors.is_empty() {
         return Err(SchemaErrors {

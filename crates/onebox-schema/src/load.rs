@@ -37,6 +37,8 @@ pub struct Checked {
 pub(crate) enum Deployment {
     Build,
     Push,
+    /// `onebox upgrade`, in either language. It changes no table.
+    Upgrade,
 }
 
 /// Reads a schema without the rules that depend on its lock.

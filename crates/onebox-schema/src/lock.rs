@@ -28,6 +28,7 @@
 //!   backfilled 4
 //!   renamed 3 amount
 //! removed_table 1
+//! layout 5f0c2a91b7de03c4
 //! message Reserved
 //!   1 reservation uint64 single new_id
 //!   3 items ReservedItem repeated json=lines
@@ -59,6 +60,7 @@ use crate::options;
 
 pub(crate) mod edition;
 pub(crate) mod file;
+pub(crate) mod layouts;
 pub(crate) mod storage;
 mod text;
 
@@ -88,6 +90,8 @@ pub(crate) struct Lock {
     pub(crate) tables: BTreeMap<u32, LockedTable>,
     /// The ids of tables that the schema no longer has.
     pub(crate) removed_tables: BTreeSet<u32>,
+    /// The [`layouts`] of the Rust builds after the first one, which is 0. The last one is current.
+    pub(crate) layouts: Vec<u64>,
     pub(crate) messages: BTreeMap<String, LockedMessage>,
     pub(crate) enums: BTreeMap<String, LockedEnum>,
     /// In declaration order.

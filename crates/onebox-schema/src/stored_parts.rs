@@ -74,7 +74,11 @@ fn version_shape(lock: &Lock, version: u32) -> String {
     for (id, table) in &lock.tables {
         let added = (1..).zip(&table.indexes).filter(|(_, index)| index.since_version == version);
         for (number, index) in added {
-            words.push(format!("index:{id}:{number}:{}", numbers(lock, table, &index.fields)));
+            words.push(format!(
+                "index:{}:{number}:{}",
+                table.declared_id,
+                numbers(lock, table, &index.fields)
+            ));
         }
         words.extend((table.filled_in == Some(version)).then(|| format!("fills:{id}")));
         words.extend((table.replaced_in == Some(version)).then(|| format!("replaces:{id}")));

@@ -204,7 +204,7 @@ impl SchemaFiles {
     /// Checks the schema. `edited` has the name and the new text of one of its files.
     fn check(&self, edited: Option<(&str, &str)>, lock: &str) -> Result<Checked, SchemaErrors> {
         let (resolver, main) = self.resolver(edited)?;
-        Checked::new(resolver, &main, Some(lock), crate::load::Deployment::Build)
+        Checked::new(resolver, &main, Some(lock), crate::load::Deployment::Upgrade)
     }
 
     /// Returns the files, and the name of the one with the service.

@@ -9,6 +9,7 @@ pub(crate) mod load;
 
 use onebox_replica::capabilities::deliveries::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
+use onebox_service::migration::layout;
 use onebox_service::person::FIRST_KIND;
 use onebox_service::{Edition, Format};
 use onebox_store::NodeId;
@@ -351,6 +352,30 @@ fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
         mix.set(Capability::FormatUpgrade, false);
     }
     let service = workload.service();
+    if mix.has(Capability::Upgrade)
+        && let Some((old, new)) = previous_build(workload)
+            .and_then(|it| layout::id_of(&*it))
+            .zip(layout::id_of(&*service))
+        && old != new
+    {
+        // A deployment needs the newest format, and the other parts read the whole log with one build.
+        use Capability::*;
+        for other in [
+            Archive,
+            Backups,
+            Disaster,
+            FormatUpgrade,
+            Functions,
+            Load,
+            MemoryQuorum,
+            Migration,
+            Mirror,
+            SecondService,
+            SecondSite,
+        ] {
+            mix.set(other, false);
+        }
+    }
     let erases_by_default = is_allowed(Capability::Persons)
         && options.without != Mix::ALL
         && service.schema().edition() >= Edition::E2027;

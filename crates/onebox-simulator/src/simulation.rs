@@ -124,6 +124,8 @@ pub(crate) struct Simulation {
     pub(crate) release_upgrade: ReleaseUpgrade,
     /// True if the newest version of apply replaces tables.
     pub(crate) migrates: bool,
+    /// Present if the previous build has another layout.
+    pub(crate) deploying: Option<operator::deployments::Deploying>,
     pub(crate) migration_counts: MigrationCounts,
     /// The tenants of each partition, as the operator of a migration has last listed them.
     pub(crate) listed: Vec<Vec<ListedTenant>>,

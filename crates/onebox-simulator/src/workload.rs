@@ -43,7 +43,7 @@ pub trait Workload {
 
     /// Returns the previous build of the service, if there is one. Some runs then begin with it,
     /// upgrade and downgrade nodes while the cluster serves, and finally activate the newest
-    /// version of apply.
+    /// version of apply. If its tables differ, they first run `migrate prepare`.
     fn previous_build(&self) -> Option<Arc<dyn Service>> {
         self.before()
     }

@@ -18,7 +18,7 @@ use onebox_node::{Keyring, Settings, archive_store};
 use onebox_replica::TimelineId;
 use onebox_replica::archive::Archive;
 pub use onebox_replica::capabilities::migrations::{
-    FillState, ListedTenant, Listing, MigrationCommand, Verb,
+    DeploymentCommand, FillState, ListedTenant, Listing, MigrationCommand, Verb,
 };
 use onebox_replica::entry::KIND_DATA;
 use onebox_replica::limits::REPLAY_EVENTS_MAX;
@@ -141,15 +141,23 @@ impl MigrationClient {
         self.lanes.for_each_partition(|lane, partition| lane.list(partition))
     }
 
+    /// Fails if partitions were added since the connection.
+    ///
+    /// # Errors
+    /// The node does not respond, or has more partitions.
+    pub fn confirm_partitions(&self) -> Result<(), ReplayError> {
+        let client = AdminClient { settings: &self.settings, schema: self.schema, partition: 0 };
+        block_on(client.confirm_partitions(&self.at, self.partitions))
+            .map_err(ReplayError::Interrupted)
+    }
+
     /// Sends a command to all partitions.
     ///
     /// # Errors
     /// A partition has no leader, or has refused the command.
     pub fn send_to_all(&mut self, command: &MigrationCommand) -> Result<(), String> {
         if command.verb() == Verb::Finish {
-            let client =
-                AdminClient { settings: &self.settings, schema: self.schema, partition: 0 };
-            block_on(client.confirm_partitions(&self.at, self.partitions))?;
+            self.confirm_partitions()?;
         }
         (0..self.partitions).try_for_each(|number| self.send(number, command.clone()).map(drop))
     }

@@ -30,7 +30,7 @@ var exemptions = map[string]string{
 		consumer discard, consumer pause, consumer reset, consumer resume, consumer retry,
 		consumer seek`,
 	"needs the cargo feature functions":                  `function activate, function push, function rollback`,
-	"needs a second Rust build of the service":           `cluster activate`,
+	"needs a second Rust build of the service":           `cluster activate, migrate prepare`,
 	"needs data of an older release":                     `cluster convert, cluster format activate`,
 	"needs a second service, followed or restored apart": `messages reset, messages seek`,
 }

@@ -91,10 +91,13 @@ impl AdminApi {
         Ok(())
     }
 
-    /// Returns the problem of a fill that waits for a command, if this node has partition 0.
+    /// Returns the problem of a fill that waits for a command or a restart, if this node has partition 0.
     pub(super) async fn stopped_fill(&self, program: &str) -> Option<Problem> {
         let view = self.partitions.first().published_view()?;
         let fill = self.read(move || Ok(fills::running(&view))).await.ok()??;
+        if fill.deployment.is_some() {
+            return Some(problems::of_deployment(program, &self.address()));
+        }
         fill.order?.is_stopped.then(|| problems::of_stopped_fill(&fill, program, &self.address()))
     }
 }

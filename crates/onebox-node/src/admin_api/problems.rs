@@ -79,6 +79,14 @@ pub(super) fn of_stopped_fill(fill: &Fill, program: &str, at: &str) -> Problem {
     new("fillStopped", title, advice, &format!("{program} migrate status --at {at}"))
 }
 
+pub(super) fn of_deployment(program: &str, at: &str) -> Problem {
+    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
+    let title = "The deployment of a build with other tables has not ended".to_owned();
+    let advice = "Each write updates the tables of both builds, and no tenant can move. Complete `migrate \
+                  prepare` and restart each node, or run `migrate cancel`. This command shows the next step:";
+    new("deployment", title, advice, &format!("{program} migrate status --at {at}"))
+}
+
 type Command<'c> = &'c dyn Fn(&str) -> String;
 
 fn of_defect(partition: usize, defect: &Defect, command: Command<'_>) -> Option<Problem> {

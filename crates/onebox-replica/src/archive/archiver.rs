@@ -128,6 +128,8 @@ pub(crate) struct Archiver {
     /// The target of the running step, and the last target that a step has reached.
     target: Option<Target>,
     reached: Option<Target>,
+    /// The archive needs a checkpoint with this entry, whatever the size of the later entries.
+    required: LogIndex,
 }
 
 impl Archiver {
@@ -148,11 +150,18 @@ impl Archiver {
             now: Time(0),
             target: None,
             reached: None,
+            required: LogIndex(0),
         }
     }
 
     pub(crate) fn status(&self) -> ArchiveStatus {
         self.status
+    }
+
+    /// Returns true if the archive has a checkpoint with an entry. Otherwise a leader uploads one.
+    pub(crate) fn require_checkpoint(&mut self, index: LogIndex) -> bool {
+        self.required = index;
+        self.status.checkpoint >= index
     }
 
     pub(crate) fn set_time(&mut self, now: Time) {
@@ -241,6 +250,7 @@ impl Archiver {
             inherited,
             keep_from,
             must_exist,
+            required: self.required,
         };
         Some(Box::new(job))
     }
@@ -380,6 +390,7 @@ pub struct ArchiveJob {
     keep_from: LogIndex,
     /// The log states that the archive has begun.
     must_exist: bool,
+    required: LogIndex,
 }
 
 /// The result of an [`ArchiveJob`].
@@ -531,12 +542,15 @@ impl ArchiveJob {
 
     /// Returns true if a checkpoint has become due.
     fn schedule_checkpoint(&mut self) -> bool {
+        let is_required = (self.worker.newest_checkpoint().next()..=self.worker.end.index)
+            .contains(&self.required);
         let Worker { end, manifest, checkpoint, .. } = &mut self.worker;
         let due_at = manifest.as_ref().map_or(0, |manifest| {
             let distance = self.config.checkpoint_bytes.max(manifest.rows_bytes);
             manifest.entries_bytes.saturating_add(distance)
         });
-        let is_due = matches!(checkpoint, Checkpoint::NotDue) && end.bytes > due_at;
+        let is_due =
+            matches!(checkpoint, Checkpoint::NotDue) && (end.bytes > due_at || is_required);
         if is_due {
             *checkpoint = Checkpoint::Due(end.index);
         }

@@ -207,6 +207,7 @@ impl Command for GrowthCommand {
                     );
                     return refuse(Code::InvalidArgument, message);
                 }
+                super::migrations::deployments::check_none_runs(&leader.entry().writer.state)?;
                 let Some((_, members)) = leader.stable_members() else {
                     return Ok(Response::Immediate(Reply::Retry("the members are changing")));
                 };

@@ -11,6 +11,7 @@
 pub(crate) mod commands;
 pub(crate) mod comparison;
 mod copied_steps;
+pub(crate) mod deployments;
 pub(crate) mod dropped_tables;
 pub(crate) mod fills;
 pub(crate) mod monitor;
@@ -70,6 +71,23 @@ pub struct MigrationCommand {
     /// For `Start` of a fill, if it is not empty: the hash of the module that must serve.
     #[prost(bytes = "vec", tag = "12")]
     pub base: Vec<u8>,
+    /// Turns `List`, `Start`, `Switch` and `Cancel` into commands about the deployment of a Rust build.
+    #[prost(message, optional, boxed, tag = "13")]
+    pub deployment: Option<Box<DeploymentCommand>>,
+}
+
+/// The fields of a command about a deployment.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct DeploymentCommand {
+    /// The layout of the next build.
+    #[prost(fixed64, tag = "1")]
+    pub next: u64,
+    /// For `Start`: the description of that build.
+    #[prost(bytes = "vec", tag = "2")]
+    pub description: Vec<u8>,
+    /// For `Start` and `Cancel`: the operator accepts the loss of stored values.
+    #[prost(bool, tag = "3")]
+    pub accepts_loss: bool,
 }
 
 /// The kinds of commands.
@@ -153,6 +171,15 @@ pub struct Listing {
     /// The background work waits for disk space.
     #[prost(bool, tag = "6")]
     pub is_disk_low: bool,
+    /// For a command about a deployment: the description of the running build.
+    #[prost(bytes = "vec", tag = "7")]
+    pub description: Vec<u8>,
+    /// Each member can restart with the next build of the deployment.
+    #[prost(bool, tag = "8")]
+    pub is_prepared: bool,
+    /// The condition for which a deployment with filled tables waits.
+    #[prost(string, tag = "9")]
+    pub awaited: String,
 }
 
 /// The state of the fill of a partition. A later variant outweighs an earlier one.

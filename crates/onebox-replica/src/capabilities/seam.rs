@@ -20,10 +20,11 @@ use prost::Message;
 
 use super::Memory;
 use crate::consensus::Consensus;
+use crate::health::versions::BuildReport;
 use crate::log::entry::{EntryHeader, NewRecord, Record, RecordKind, Retention};
 use crate::log::row_changes::RowChanges;
 use crate::protocol::clock::Clock;
-use crate::protocol::membership::{Membership, MembershipChange};
+use crate::protocol::membership::{Membership, MembershipChange, PeerId};
 use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::{StopReason, cannot_apply, stop_reason};
 use crate::tenants::directory;
@@ -384,6 +385,11 @@ pub(crate) trait LeaderContext {
     fn unrecorded_archive(&self) -> Option<super::timelines::begun_archive::BegunArchive>;
     /// Checks that the builds of all members support a version of `apply`.
     fn check_version_support(&self, version: u32) -> Result<(), String>;
+    /// Returns each member, with the recent report of its build.
+    fn builds(&self) -> Vec<(PeerId, Option<BuildReport>)>;
+    /// Returns true if a restore can begin at a state with both layouts of a deployment. Otherwise
+    /// requests the upload of such a checkpoint.
+    fn archive_both_layouts(&mut self) -> bool;
     /// Checks that the builds of all members support a format.
     fn check_format_support(&self, format: Format) -> Result<(), String>;
 

@@ -47,6 +47,7 @@ impl Command for ActivateVersion {
             );
             return refuse_for(Reason::AlreadyActive, message);
         }
+        super::migrations::deployments::check_none_runs(&writer.state)?;
         let migration = Migration::after(writer.service.schema(), active);
         let newest = migration.map_or(newest, |migration| newest.min(migration.version - 1));
         if newest == active {

@@ -13,6 +13,7 @@ use onebox_store::LogIndex;
 
 use super::Executor;
 use crate::capabilities::erasure::removal::skip_if_erased;
+use crate::capabilities::migrations::deployments;
 use crate::capabilities::seam::Logged;
 use crate::capabilities::{self, versions};
 use crate::log::encryption::decrypt_entry;
@@ -120,6 +121,9 @@ impl Executor {
         self.compare(rows_hash == header.rows_hash || self.is_entry_partial, || {
             "the rows at the end of the entry differ from those of its leader".to_owned()
         });
+        if header.chain_before == 0 || self.memory.migrations.deployment.has_met_one {
+            deployments::check_state(&mut self.entry())?;
+        }
         Ok(())
     }
 

@@ -22,8 +22,17 @@ use crate::protocol::peer::PeerMessage;
 #[derive(Debug, Default)]
 pub(crate) struct PeerVersions(BTreeMap<PeerId, Report>);
 
+/// The facts about a member that the deployment of a Rust build needs.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct BuildReport {
+    pub(crate) layout: u64,
+    /// The `ready_at` of the running deployment, once the member's checkpoint has it.
+    pub(crate) flushed_deployment: u64,
+}
+
 #[derive(Debug, Default)]
 struct Report {
+    build: BuildReport,
     newest_version: u32,
     format_max: Format,
     /// The peer's wall clock when it sent the report. The later of two reports counts.
@@ -42,7 +51,11 @@ impl PeerVersions {
         let report = self.0.entry(PeerId(message.from)).or_default();
         if sent_at >= report.sent_at {
             let format_max = Format::from_field(message.format_max);
-            *report = Report { newest_version, format_max, sent_at, received_at: ticks };
+            let build = BuildReport {
+                layout: message.layout,
+                flushed_deployment: message.flushed_deployment,
+            };
+            *report = Report { build, newest_version, format_max, sent_at, received_at: ticks };
         }
     }
 
@@ -102,6 +115,10 @@ impl PeerVersions {
         Ok(())
     }
 
+    pub(crate) fn build_of(&self, peer: PeerId, ticks: u64) -> Option<BuildReport> {
+        self.recent_report(peer, ticks).ok().map(|report| report.build)
+    }
+
     fn recent_report(&self, peer: PeerId, ticks: u64) -> Result<&Report, String> {
         let is_recent = |report: &&Report| ticks - report.received_at <= VERSION_REPORT_TICKS_MAX;
         self.0.get(&peer).filter(is_recent).ok_or_else(|| {
@@ -119,6 +136,10 @@ pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), F
     let (supported, active) =
         (crate::capabilities::versions::supported(service, state)?, version::active(state)?);
     let migration = PartitionProgress::read(state)?;
+    if service.logs_rows() && migration.deployment().is_some() {
+        let words = "a deployment is changing tables; keep the Rust build until it has ended";
+        return Err(Fault::new(FaultKind::Version, "open", "checkpoint.redb", words));
+    }
     // The first bundle of a pushed service is not the one that runs.
     if service.pushed().is_none() {
         check_same_migration(service, &migration)?;
@@ -143,7 +164,7 @@ pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), F
 fn check_same_migration(service: &dyn Service, stored: &PartitionProgress) -> Result<(), Fault> {
     if let Some(fill) = &stored.fill {
         // An export reads the rows with the active bundle alone.
-        if service.logs_rows() {
+        if service.logs_rows() || fill.deployment.is_some() {
             return Ok(());
         }
         let words = format!(

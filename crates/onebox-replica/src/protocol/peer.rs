@@ -61,6 +61,12 @@ pub struct PeerMessage {
     /// The [generation](crate::Generation) of the sender's last entry.
     #[prost(uint32, tag = "24")]
     pub generation: u32,
+    /// The [layout](onebox_service::migration::layout) of the sender's build.
+    #[prost(fixed64, tag = "25")]
+    pub layout: u64,
+    /// The `ready_at` of the running deployment, once the sender's checkpoint has it.
+    #[prost(fixed64, tag = "26")]
+    pub flushed_deployment: u64,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub body: Option<PeerBody>,
@@ -84,6 +90,8 @@ impl PeerMessage {
             floor: 0,
             known_floor: 0,
             generation: 0,
+            layout: 0,
+            flushed_deployment: 0,
             body: Some(body),
         })
     }

@@ -18,6 +18,7 @@ use crate::capabilities::timelines::begun_archive::BegunArchive;
 use crate::capabilities::timelines::{FENCED, Fence};
 use crate::consensus::Consensus;
 use crate::health::log_clock::LogClock;
+use crate::health::versions::BuildReport;
 use crate::protocol::caller::Token;
 use crate::protocol::clock::Clock;
 use crate::protocol::membership::{Membership, MembershipChange};
@@ -207,6 +208,14 @@ impl LeaderContext for Turn<'_> {
 
     fn check_version_support(&self, version: u32) -> Result<(), String> {
         self.replica.check_version_support(version)
+    }
+
+    fn builds(&self) -> Vec<(crate::PeerId, Option<BuildReport>)> {
+        self.replica.builds()
+    }
+
+    fn archive_both_layouts(&mut self) -> bool {
+        self.replica.archive_both_layouts()
     }
 
     fn check_format_support(&self, format: Format) -> Result<(), String> {

@@ -52,8 +52,8 @@ impl Replica {
                 "cannot transfer leadership to node {to}: it is shutting down, short of disk \
                  space, has a disk that hangs, a corrupt log or state or a wrong clock, computed a \
                  disputed result, lacks the keyring, loads its indexes on personal fields, rejoins \
-                 after an unclean stop, or did not take over lately; choose another node, or check \
-                 the log of node {to}"
+                 after an unclean stop, has a superseded build, or did not take over lately; choose \
+                 another node, or check the log of node {to}"
             ))
         };
         let reply = match result {
@@ -64,16 +64,19 @@ impl Replica {
     }
 
     /// Returns true if this leader must transfer leadership: its node is shutting down, its disk is
-    /// nearly full or hangs, its log is corrupt, it lacks the keyring or its token map, or a
-    /// majority has disputed its results.
+    /// nearly full or hangs, its log is corrupt, it lacks the keyring or its token map, a
+    /// majority has disputed its results, or a deployment has superseded its build.
     pub(super) fn must_resign(&self) -> bool {
+        // A successor may have the entries that the upload cannot read.
+        let cannot_upload = self.history_upkeep.damaged_entries() > 0
+            && self.archiver.as_ref().is_some_and(|it| it.status().failures > 0);
         self.draining
             || self.lacks_keyring
+            || self.deployment.is_superseded
             || self.is_loading_tokens()
             || self.is_disk_low()
             || self.jobs.is_log_corrupt()
-// A successor may have the entries that the upload cannot read.
-|| (self.history_upkeep.damaged_entries() > 0 && self.archiver.as_ref().is_some_and(|it| it.status().failures > 0))
+            || cannot_upload
             || self.confirmations.is_outvoted(self.ticks)
             || self.sync_stall.is_stalled()
     }

@@ -170,6 +170,7 @@ impl Replica {
             Generation(_) => Generation::of(self.consensus.last_term()).0,
         };
         let newest_version = self.newest_version();
+        let build = self.build_report();
         let applied = self.consensus.applied_index().0;
         let unfit_to_lead = self.must_resign()
             || self.consensus.is_rejoining()
@@ -180,6 +181,8 @@ impl Replica {
             message.keyring = self.executor.writer.state.keys().id();
             message.service_version_max = newest_version;
             message.format_max = self.executor.format_max.to_field();
+            message.layout = build.layout;
+            message.flushed_deployment = build.flushed_deployment;
             message.applied_index = applied;
             message.execution = self.ack_policy.build().map(|_| self.confirmations.report());
             message.declines_leadership = unfit_to_lead;

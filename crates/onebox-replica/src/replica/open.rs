@@ -227,6 +227,7 @@ impl Replica {
         });
         let view = state.publish();
         let mut comparison = StateComparison::default();
+        let deployment = super::deployment::PublishedDeployment::new(&*service);
         let mut executor = Executor::open(service, limits, state)?;
         if !executor.is_partial() {
             comparison.applied(checkpoint.applied.index, checkpoint.digest);
@@ -274,6 +275,7 @@ impl Replica {
             keyring_failures: 0,
             lacks_keyring: false,
             formats,
+            deployment,
             ticks: 0,
             write_position: log.writer.write_position(),
             persisted_at: 0,

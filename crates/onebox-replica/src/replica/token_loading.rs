@@ -8,10 +8,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use onebox_service::buggify::buggify;
+use onebox_service::migration::layout::Layout;
 use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::mutant::mutant;
 use onebox_service::token_map::TokenMap;
-use onebox_service::{Fault, FaultKind, TenantId, keyspace};
+use onebox_service::{Fault, FaultKind, KeyspaceMut, TenantId, keyspace};
 use onebox_store::LogIndex;
 use onebox_store::state::{State, View};
 
@@ -192,6 +193,13 @@ fn personal_indexes(writer: &StateWriter) -> Result<Vec<(u32, u32)>, Fault> {
         && let Some(fill) = PartitionProgress::read(&writer.state)?.running_fill()
     {
         schemas.push(pushed.stored_service(&writer.state, fill.module())?.schema());
+    }
+    if writer.state.may_be_deploying()
+        && let Some(fill) = PartitionProgress::read(&writer.state)?.running_fill()
+    {
+        for hash in fill.deployment.iter().flat_map(|it| [&it.base, &fill.module]) {
+            schemas.push(Layout::stored(&writer.state, hash)?.schema);
+        }
     }
     let indexes = schemas.iter().flat_map(|schema| schema.tables).flat_map(|table| {
         let personal = (1..).zip(table.indexes).filter(|(_, index)| index.personal != 0);

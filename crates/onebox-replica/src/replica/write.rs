@@ -24,6 +24,7 @@ use super::effect::{AppliedEntry, Effects};
 use super::leader::{Leader, SealedEntry, after_undo};
 use super::reads::HeldResponse;
 use super::{Replica, Role, STOPPED};
+use crate::capabilities::migrations::deployments;
 use crate::capabilities::persons::required_keyring;
 use crate::capabilities::random_key;
 use crate::capabilities::timers::firing;
@@ -265,6 +266,7 @@ impl Replica {
         self.begin_entry_at(time)?;
         let is_alone = self.consensus.membership().is_single();
         required_keyring::activate_if_needed(&mut self.executor.entry(), is_alone)?;
+        deployments::begin_entry(&mut self.executor.entry())?;
         random_key::log_if_missing(&mut self.executor.entry(), &self.random_key)
     }
 

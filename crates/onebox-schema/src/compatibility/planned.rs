@@ -1,4 +1,4 @@
-//! The changes of tables that a push works out by itself, from the running schema and the new one.
+//! The changes of tables that the cluster works out by itself, from the running schema and the new one.
 
 use super::Comparison;
 use crate::declaration::Declaration;
@@ -14,20 +14,29 @@ pub(crate) enum Rules {
     Versioned,
     /// The schema describes only the present tables.
     Planned,
+    /// Like `Planned`, for the changes that need no code. A Rust build gets a new
+    /// [layout](crate::lock::layouts) for them.
+    Prepared,
 }
 
 impl Rules {
     pub(crate) fn of(lock: &LockFile, model: &Model, deployment: Deployment) -> Rules {
-        let is_pushed = deployment == Deployment::Push;
-        match is_pushed && model.edition >= Edition::E2027 && lock.release.is_none() {
-            true => Rules::Planned,
-            false => Rules::Versioned,
+        match deployment {
+            _ if model.edition < Edition::E2027 => Rules::Versioned,
+            Deployment::Build => Rules::Prepared,
+            Deployment::Push if lock.release.is_none() => Rules::Planned,
+            Deployment::Push | Deployment::Upgrade => Rules::Versioned,
         }
+    }
+
+    /// Returns true if a fill can change a table that keeps its declared id.
+    pub(crate) fn has_fills(self) -> bool {
+        self != Rules::Versioned
     }
 }
 
 /// Returns true if the new type has all values of the old one, in the same encoding.
-pub(super) fn is_wider(old: &str, new: &str) -> bool {
+pub(crate) fn is_wider(old: &str, new: &str) -> bool {
     matches!((old, new), ("uint32", "uint64" | "int64") | ("int32", "int64") | ("sint32", "sint64"))
 }
 
@@ -72,7 +81,9 @@ impl Comparison<'_> {
             return Ok(());
         }
         let reason = "only a push of an unreleased TypeScript project carries it out";
-        let (old, row) = (self.old.tables.get(&id), self.message(&new.row));
+        let is_same = |it: &&LockedTable| it.declared_id == new.declared_id;
+        let old = self.old.tables.get(&id).or_else(|| self.old.tables.values().find(is_same));
+        let row = self.message(&new.row);
         if let Some(option) = new.gained_source(old) {
             let message = format!(
                 "table `{}` has the new option `{option}`, but {reason}; use a migration (see \
@@ -81,7 +92,8 @@ impl Comparison<'_> {
             );
             return Err(row.option_error(options::TABLE, message));
         }
-        let Some(was) = old.and_then(|old| self.old.messages.get(&old.row)) else { return Ok(()) };
+        let was = old.and_then(|old| self.old.messages.get(&old.row));
+        let Some(was) = was.filter(|_| !self.rules.has_fills()) else { return Ok(()) };
         let mut added = row.fields().filter(|it| !was.fields.contains_key(&it.number()));
         added.find(|it| options::field(it).backfill.is_some()).map_or(Ok(()), |field| {
             Err(field.error(format!(

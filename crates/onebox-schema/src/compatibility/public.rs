@@ -6,15 +6,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{Comparison, rules};
+use super::{Comparison, Rules, rules};
 use crate::declaration::Declaration;
 use crate::lock::{Call, Lock, LockedField, LockedMessage, route_shape};
 use crate::model::{Method, Model, Retirable};
 use crate::{SchemaError, keep, options};
 
 /// Returns the changes that break the outside. The stored data of `old` must be compatible.
-pub(super) fn check(old: &Lock, new: &Lock, model: &Model) -> Vec<SchemaError> {
-    let shapes = Comparison::new(old, new, model, "released messages");
+pub(super) fn check(old: &Lock, new: &Lock, model: &Model, rules: Rules) -> Vec<SchemaError> {
+    let shapes = Comparison { rules, ..Comparison::new(old, new, model, "released messages") };
     let mut check = Check { shapes, seen: BTreeSet::new(), errors: Vec::new() };
     check.service();
     check.events_and_tables();
@@ -53,9 +53,11 @@ struct Use {
     has_rules: bool,
     /// onebox stores the message without its secret fields.
     is_redacted: bool,
+    /// The message is a row, whose renamed fields the plan of a deployment lists.
+    is_in_plan: bool,
 }
 
-const READ: Use = Use { is_read: true, has_rules: false, is_redacted: false };
+const READ: Use = Use { is_read: true, has_rules: false, is_redacted: false, is_in_plan: false };
 const SENT: Use = Use { is_read: false, ..READ };
 
 struct Check<'c> {
@@ -114,8 +116,13 @@ impl<'c> Check<'c> {
                 )));
             }
         }
-        for (id, was) in &old.tables {
-            let Some(table) = new.tables.get(id) else { continue };
+        for was in old.tables.values() {
+            let table = new.tables.values().find(|it| it.declared_id == was.declared_id);
+            let Some(table) = table else { continue };
+            if self.shapes.rules == Rules::Prepared && table.is_plain() {
+                self.kind(&was.row, &table.row, Use { is_in_plan: true, ..READ });
+                continue;
+            }
             if was.name != table.name {
                 let message = format!(
                     "table `{}` was released as `{}`, and mirrors and exports depend on that name; \
@@ -277,7 +284,11 @@ impl<'c> Check<'c> {
                     self.errors.push(self.shapes.field(new_name, *number).error(message));
                 }
                 if let Some(kept) = was.fields.get(number) {
-                    self.kind(kept.value_kind(), field.value_kind(), used);
+                    self.kind(
+                        kept.value_kind(),
+                        field.value_kind(),
+                        Use { is_in_plan: false, ..used },
+                    );
                 }
             }
         } else if old.enums.contains_key(old_name) && new.enums.contains_key(new_name) {
@@ -296,6 +307,11 @@ impl<'c> Check<'c> {
     ) -> Option<String> {
         let kept = old.fields.get(&number);
         let problem = match kept {
+            Some(kept)
+                if used.is_in_plan && kept.name != field.name && kept.label == field.label =>
+            {
+                None
+            }
             Some(kept) => {
                 // A message can be absent even without `optional`.
                 let is_message = self.shapes.new.messages.contains_key(&field.kind);

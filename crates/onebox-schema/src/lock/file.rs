@@ -71,6 +71,7 @@ impl LockFile {
         (current.draft, current.released) = (old.draft, old.released);
         current.edition_since_version = old.edition_since_version.or(current.edition_since_version);
         current.runtime_since_version = old.runtime_since_version;
+        current.layouts.clone_from(&self.built.layouts);
         let removed = old.tables.keys().filter(|id| !current.tables.contains_key(id));
         current.removed_tables = removed.chain(&old.removed_tables).copied().collect();
         if self.release.is_some() {

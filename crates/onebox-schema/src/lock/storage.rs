@@ -38,13 +38,17 @@ pub(crate) fn select(
     rules: Rules,
 ) -> Result<BTreeMap<u32, u32>, SchemaError> {
     let (was, now) = (&old.built, Lock::from_model(model));
-    let known = || was.tables.iter().chain(&old.protected().tables);
+    let is_planned = rules.has_fills();
+    let is_stored = |(id, table): &(&u32, &LockedTable)| {
+        !(is_planned && table.is_plain() && was.removed_tables.contains(id))
+    };
+    let known = || was.tables.iter().chain(old.protected().tables.iter().filter(is_stored));
     let mut used = BTreeSet::from_iter(known().map(|(id, _)| *id));
     used.extend(now.tables.keys().chain(&was.removed_tables));
     let mut unused =
         (1..=SHORT_ID_MAX).rev().chain(SHORT_ID_MAX + 1..).filter(|id| !used.contains(id));
     let mut next_id = || unused.next().expect("a lock has few tables");
-    let (is_planned, mut ids) = (rules == Rules::Planned, BTreeMap::new());
+    let mut ids = BTreeMap::new();
     for table in &model.tables {
         let new = (&now, &now.tables[&table.id]);
         let id = match known().find(|(_, old)| old.declared_id == table.id) {
@@ -77,7 +81,9 @@ pub(crate) fn assign(model: &mut Model, ids: &BTreeMap<u32, u32>) {
 
 /// Returns true if the stored rows and entries cannot serve the new table.
 fn needs_other_id((was, old): (&Lock, &LockedTable), (now, new): (&Lock, &LockedTable)) -> bool {
-    let (old_keys, new_keys) = (old.keys(was), new.keys(now));
+    let (mut old_keys, new_keys) = (old.keys(was), new.keys(now));
+    // A node checks the indexes of an open version at its start.
+    while old_keys.pop_if(|(_, since, _)| was.released.is_some_and(|it| *since > it)).is_some() {}
     old.is_plain()
         && new.is_plain()
         && (!new_keys.starts_with(&old_keys) || new.gained_source(Some(old)).is_some())

@@ -23,6 +23,7 @@ impl Lock {
         }
         all.extend(self.tables.iter().map(|(id, table)| table_text(*id, table)));
         all.extend(self.removed_tables.iter().map(|id| format!("removed_table {id}")));
+        all.extend(self.layouts.iter().map(|id| format!("layout {id:016x}")));
         all.extend(self.messages.iter().map(|(name, message)| message_text(name, message)));
         all.extend(self.enums.iter().map(|(name, values)| enum_text(name, values)));
         for LockedMethod { name, read_only, call } in &self.methods {
@@ -220,6 +221,7 @@ impl LockReader {
             ["removed_table", id] => {
                 self.lock.removed_tables.insert(id.parse().ok()?).then_some(())
             }
+            ["layout", id] => u64::from_str_radix(id, 16).ok().map(|id| self.lock.layouts.push(id)),
             ["message", name] => {
                 self.section = Section::Message(name.to_owned());
                 unless_duplicate(

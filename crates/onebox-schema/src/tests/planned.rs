@@ -1,6 +1,6 @@
-//! The changes of tables in an unreleased TypeScript project, and the ids that its lock assigns.
+//! The changes of tables without versions, and the ids and layouts that the lock assigns.
 
-use super::compile_text;
+use super::{compile_text, release};
 use crate::SchemaErrors;
 use crate::load::Checked;
 
@@ -58,7 +58,7 @@ fn no_id_is_assigned_twice_and_a_rust_build_keeps_the_assigned_one() {
     third.check_replaces(&first).unwrap();
     check_error(first.check_replaces(&second), "merge the deployed commit");
     assert_eq!(compile_text(&one, Some(&third.lock)).unwrap().lock, third.lock);
-    check_error(compile_text(&other, Some(&third.lock)), "the key of table `items` changed");
+    assert!(compile_text(&other, Some(&third.lock)).unwrap().lock.contains("table 253 items"));
     let tag = r#"message Tag { option (onebox.table) = { id: 254 name: "tags" key: ["a"] }; bool a = 1; }"#;
     check_error(pushed(&(one + tag), Some(&third)), "stores another table");
 }
@@ -91,7 +91,9 @@ fn first_values_are_refused_where_they_would_have_no_effect() {
         pushed(&filled, Some(&first)).unwrap().model.tables[0].backfills[&3].encoded,
         [24, 7]
     );
-    check_error(compile_text(&filled, Some(&first.lock)), "only a push");
+    let mut released = pushed(&with(""), None).unwrap();
+    released.lock = release(&first.lock);
+    check_error(pushed(&filled, Some(&released)), "only a push");
     let replayed = item(r#"id: 1 key: ["a"] from_events: true"#, "");
     check_error(compile_text(&replayed, Some(&first.lock)), "only a push");
     check_error(pushed(&filled.replace("\"7\"", "\"-7\""), None), "no value of the type uint32");
@@ -124,4 +126,47 @@ fn a_table_that_returns_before_its_drop_is_pushed_is_copied() {
     let returned = pushed(&text, Some(&pushed(SERVICE, Some(&first)).unwrap())).unwrap();
     assert_eq!((returned.model.tables[0].id, returned.model.tables[0].declared_id), (255, 1));
     returned.check_replaces(&first).unwrap();
+}
+
+#[test]
+fn a_rust_build_gets_a_layout_only_if_the_stored_rows_do_not_fit_it() {
+    let first = item(r#"id: 1 key: ["a"]"#, "") + "message E { option (onebox.event).id = 1; }";
+    let draft = compile_text(&first, None).unwrap().lock;
+    for (old, new, in_draft, in_release) in [
+        ("b = 2;", "b = 2; bool c = 3;", 0, 0),
+        ("b = 2;", r#"b = 2; bool c = 3 [(onebox.field).backfill = "true"];"#, 1, 1),
+        ("b = 2;", "c = 2;", 0, 1),
+        ("b = 2;", r#"c = 2 [(onebox.field).public_name = "b"];"#, 0, 0),
+        ("items", "things", 0, 1),
+        ("uint32 b", "uint64 b", 1, 1),
+        (r#"["a"]"#, r#"["a"] index: { fields: ["b"] }"#, 1, 1),
+        (r#"["a"]"#, r#"["b"]"#, 1, 1),
+        (r#"option (onebox.table) = { name: "items" id: 1 key: ["a"] };"#, "", 1, 1),
+    ] {
+        for (lock, expected) in [(draft.clone(), in_draft), (release(&draft), in_release)] {
+            let text = first.replace(old, new);
+            let next = compile_text(&text, Some(&lock)).unwrap().lock;
+            assert_eq!(next.matches("\nlayout ").count(), expected, "{new}");
+            assert_eq!(compile_text(&text, Some(&next)).unwrap().lock, next, "{new}");
+            // The edit may have been deployed, so its undoing needs a layout, too.
+            if let Ok(undone) = compile_text(&first, Some(&next)) {
+                assert!(undone.lock.matches("\nlayout ").count() >= 2 * expected, "{new}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_event_gets_a_field_without_a_version_only_with_a_new_layout() {
+    let text = |key: &str, fields: &str| {
+        item(&format!("id: 1 key: [{key:?}]"), "")
+            + &format!("message E {{ option (onebox.event).id = 1; {fields} }}")
+    };
+    let first = release(&compile_text(&text("a", ""), None).unwrap().lock) + "apply E 1 0a 0b\n";
+    check_error(compile_text(&text("a", "bool x = 1;"), Some(&first)), "since_version");
+    let second = compile_text(&text("b", "bool x = 1;"), Some(&first)).unwrap().lock;
+    assert!(!second.contains("apply E"));
+    let longer = text("b", "bool x = 1; bool y = 2;");
+    assert_eq!(compile_text(&longer, Some(&second)).unwrap().lock.matches("\nlayout ").count(), 2);
+    check_error(compile_text(&longer, Some(&release(&second))), "since_version");
 }

@@ -1,5 +1,5 @@
-//! Describes the changes of tables between two modules of a pushed service. The row of a migration
-//! stores this description, so that only the leader needs the modules.
+//! Describes the changes of tables between two modules of a pushed service, or two Rust builds. The
+//! row of a migration stores this description, so that only the leader needs the modules.
 
 use std::collections::BTreeMap;
 
@@ -40,6 +40,32 @@ pub struct Fill {
     /// Lets the cluster switch once all partitions are ready. Only partition 0 has it.
     #[prost(message, optional, tag = "10")]
     pub order: Option<SwitchOrder>,
+    /// Present for a Rust service. `module` is then the hash of the description of a build.
+    #[prost(message, optional, boxed, tag = "11")]
+    pub deployment: Option<Box<Deployment>>,
+}
+
+/// The part of a fill that lets two Rust builds serve, while the nodes restart one at a time.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Deployment {
+    /// The layout of the next build.
+    #[prost(fixed64, tag = "1")]
+    pub next: u64,
+    /// The hash of the description of the running build.
+    #[prost(bytes = "vec", tag = "2")]
+    pub base: Vec<u8>,
+    /// Like [`Fill::tables`], from the next build to the running one.
+    #[prost(message, repeated, tag = "3")]
+    pub back: Vec<FilledTable>,
+    /// The tables that only the next build writes.
+    #[prost(uint32, repeated, tag = "4")]
+    pub added: Vec<u32>,
+    /// The log time from which both builds can serve. 0 while the tables fill.
+    #[prost(fixed64, tag = "5")]
+    pub ready_at: u64,
+    /// True once a node with the next build has led the partition.
+    #[prost(bool, tag = "6")]
+    pub has_next_led: bool,
 }
 
 /// The flags of the command that has begun a fill.

@@ -50,6 +50,22 @@ pub(crate) fn decode(mut rows: &[u8]) -> Option<Vec<Write<'_>>> {
     Some(writes)
 }
 
+/// Encodes a list.
+pub(crate) fn encode(writes: &[Write<'_>]) -> Vec<u8> {
+    let mut rows = Vec::new();
+    for (key, value) in writes {
+        add_field(if value.is_some() { KEY } else { DELETED_KEY }, key, &mut rows);
+        value.iter().for_each(|value| add_field(VALUE, value, &mut rows));
+    }
+    rows
+}
+
+fn add_field(field: u32, bytes: &[u8], rows: &mut Vec<u8>) {
+    encode_key(field, WireType::LengthDelimited, rows);
+    encode_varint(bytes.len() as u64, rows);
+    rows.extend_from_slice(bytes);
+}
+
 fn next_field<'r>(rows: &mut &'r [u8]) -> Option<(u32, &'r [u8])> {
     let (number, WireType::LengthDelimited) = decode_key(rows).ok()? else { return None };
     let length = usize::try_from(decode_varint(rows).ok()?).ok()?;
@@ -74,9 +90,7 @@ impl<'k> Logging<'k> {
     }
 
     fn add(&mut self, field: u32, bytes: &[u8]) {
-        encode_key(field, WireType::LengthDelimited, &mut self.rows);
-        encode_varint(bytes.len() as u64, &mut self.rows);
-        self.rows.extend_from_slice(bytes);
+        add_field(field, bytes, &mut self.rows);
     }
 }
 

@@ -19,6 +19,7 @@ use crate::platform::timer::Timer;
 use crate::runtime::function;
 use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::fill::Follower;
+use crate::runtime::migration::progress::PartitionProgress;
 use crate::runtime::migration::shape::Shape;
 use crate::runtime::personal::{self, ErasedValues, PersonalFields, Respelling};
 pub use crate::runtime::read_access::with_reader;
@@ -109,7 +110,9 @@ fn run(
     let (active, info) = with_active(service, keyspace, method, |it, own| {
         ((it.schema(), it.personal_fields()), it.schema().info(own))
     })?;
-    write(service, active, keyspace, context, recorded, |tx| {
+    let follower = Follower::of(service, keyspace, context.tenant)?;
+    follower.iter().try_for_each(|it| it.check_request(keyspace, (info.request, request)))?;
+    write(service, active, follower, keyspace, context, recorded, |tx| {
         before(tx);
         run_feature(service, (method, info), request, tx)
     })
@@ -125,13 +128,23 @@ pub(super) fn run_work(
 ) -> Result<(), Failure> {
     recorded.clear();
     let schema = active_schema(service, keyspace)?;
-    write(service, (schema, PersonalFields::of(schema)), keyspace, context, recorded, work)
+    let follower = Follower::of(service, keyspace, context.tenant)?;
+    write(
+        service,
+        (schema, PersonalFields::of(schema)),
+        follower,
+        keyspace,
+        context,
+        recorded,
+        work,
+    )
 }
 
 /// Runs a transaction on the tables that serve the tenant, and logs its rows if necessary.
 fn write<T>(
     service: &dyn Service,
     (schema, fields): (&'static Schema, Option<&'static PersonalFields>),
+    mut follower: Option<Box<Follower>>,
     keyspace: &mut dyn KeyspaceMut,
     context: &Context<'_>,
     recorded: &mut RecordedEvents,
@@ -151,14 +164,14 @@ fn write<T>(
         let finish = |it: &Shape<'_>| it.finish(keyspace, events, newest_event, respelling.clone());
         shape.as_ref().map_or(Ok(()), finish)
     };
-    let logs_rows = service.logs_rows() && format::active(keyspace)? >= Format::V4;
+    let logs_rows =
+        (service.logs_rows() && format::active(keyspace)? >= Format::V4) || follower.is_some();
     if !logs_rows && respelling.is_none() {
         let (result, newest_event) = serve(keyspace, recorded);
         let response = result?;
         return finish(keyspace, recorded, newest_event).map(|()| response);
     }
     let mut logging = Logging::new(keyspace, usize::MAX);
-    let mut follower = Follower::of(service, &logging, context.tenant)?;
     let (result, newest_event) = match &mut follower {
         Some(follower) => serve(&mut follower.watch(&mut logging), recorded),
         None => serve(&mut logging, recorded),
@@ -172,7 +185,7 @@ fn write<T>(
     // Too many rows of a standby version end that version, and not the request.
     logging.bytes_max = room_for_rows(&logging.rows, context, recorded)?;
     finish(&mut logging, recorded, newest_event)?;
-    let is_rolling_back = follower.as_ref().is_some_and(Follower::is_rolling_back);
+    let is_rolling_back = follower.as_deref().is_some_and(Follower::is_rolling_back);
     if let Some(follower) = follower {
         let events = recorded.iter().map(|(id, bytes)| (context.now, id, bytes));
         follower.finish(service, &mut logging, events, respelling.as_deref())?;
@@ -396,7 +409,8 @@ pub fn apply<'e>(
 /// Writes the [logged rows](RecordedEvents::rows) of one request, instead of [`apply`].
 ///
 /// # Errors
-/// As for [`apply`]. A build without one of the events or tables must stop, too.
+/// As for [`apply`]. A build without one of the events or tables must stop, too, except in a
+/// deployment.
 pub fn copy_rows(
     service: &dyn Service,
     mut events: impl Iterator<Item = EventId>,
@@ -405,7 +419,12 @@ pub fn copy_rows(
 ) -> Result<(), Failure> {
     let writes = logged_rows::decode(rows)
         .ok_or_else(|| Failure::Bug("the logged rows are invalid".to_owned()))?;
-    if !service.logs_rows() {
+    let is_deploying = || {
+        Ok::<_, Fault>(
+            space.may_be_deploying() && PartitionProgress::read(space)?.deployment().is_some(),
+        )
+    };
+    if !service.logs_rows() && !is_deploying()? {
         let schema = service.schema();
         let lacks = |kind, id| {
             Err(Failure::Bug(format!("this build lacks {kind} {id}; use the pushed schema")))

@@ -12,6 +12,7 @@
 mod code;
 mod conversion;
 pub mod fill;
+pub mod layout;
 mod obstacle;
 pub mod outline;
 pub mod progress;

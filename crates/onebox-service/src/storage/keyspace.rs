@@ -176,6 +176,12 @@ pub trait KeyspaceMut: Keyspace {
     /// Announces a key, or the prefix of keys that end with a number, which the following reads and
     /// writes will probably use. This affects only their speed.
     fn expect(&mut self, _key: &[u8]) {}
+
+    /// Returns false if no deployment of a Rust build is running, which saves each request a read.
+    #[doc(hidden)]
+    fn may_be_deploying(&self) -> bool {
+        true
+    }
 }
 
 /// Appends the prefix that all keys of an index share.

@@ -227,6 +227,8 @@ row_numbers! {
     UNLISTED_KEY = 87 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The addresses of the keys of erased persons, numbered from 1.
     OBSOLETE_KEY = 88 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
+    /// The descriptions of the Rust builds of a deployment, by hash.
+    BUILD_DESCRIPTION = 99 => Stays, Remains, Impersonal, Skipped, Free, Kept;
     /// The key of the random values of `crypto`.
     RANDOM_KEY = 97 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
 }

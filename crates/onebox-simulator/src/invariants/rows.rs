@@ -45,7 +45,10 @@ pub(crate) struct TenantRows<'r> {
     /// All keys, including those that the machines have destroyed.
     pub(crate) keys: &'r Keys,
     pub(crate) service: &'r dyn Service,
-    pub(crate) is_pushed: bool,
+    /// The tables of the workload's build are not ready, so `service` is the previous one.
+    pub(crate) has_previous_layout: bool,
+    /// The service is pushed, or its build has a new layout.
+    pub(crate) has_fills: bool,
     pub(crate) repairs_have_events: bool,
     pub(crate) query_budget: Budget,
     /// This is the last state of a cluster that has finished its work.

@@ -157,7 +157,7 @@ impl Simulation {
                 self.drain(machine);
                 true
             }
-            Fault::Upgrade if runs && self.plan.upgrades => {
+            Fault::Upgrade if runs && self.plan.upgrades && self.may_change_build() => {
                 let upgraded = &mut self.machines[machine];
                 upgraded.build = if self.activating { Build::New } else { upgraded.build.other() };
                 self.drain(machine);
@@ -259,9 +259,11 @@ impl Simulation {
                 // Cancels disk faults that have not occurred yet.
                 machine.disk.restart_process();
             }
-            machine.build = Build::New;
+            // The operator ends a deployment later, because it needs all members.
+            let build = if self.deploying.is_some() { machine.build } else { Build::New };
+            machine.build = build;
             machine.format_max = Format::NEWEST;
-            let is_old = |it: &Process| it.build == Build::Old || it.format_max < Format::NEWEST;
+            let is_old = |it: &Process| it.build != build || it.format_max < Format::NEWEST;
             if machine.process.as_ref().is_some_and(is_old) {
                 self.drain(number);
             }

@@ -5,6 +5,7 @@
 //! the capability needs. `run_operator` calls each part at regular intervals.
 
 pub(crate) mod deliveries;
+pub(crate) mod deployments;
 pub(crate) mod erasures;
 pub(crate) mod event_feed;
 pub(crate) mod functions;
@@ -157,6 +158,9 @@ impl Simulation {
     /// the activation, and the fill of added indexes. A migration takes longer, so its upgrade
     /// begins earlier.
     fn continue_upgrade(&mut self) {
+        if self.deploying.is_some() {
+            return self.continue_deployment();
+        }
         let is_old = |machine: &Machine| machine.build == Build::Old && machine.process.is_some();
         let is_due = match self.migrates {
             true => self.phase == Phase::Faults && self.now > self.options.micros / 8,

@@ -167,7 +167,7 @@ impl Simulation {
         let entries = self.partitions.iter().map(|partition| partition.checker.entries.last().0);
         4 * self.plan.tick * entries.sum::<u64>()
             + self.plan.crowd as u64 * CROWD_MICROS
-            + if self.migrates { MIGRATION_MICROS } else { 0 }
+            + if self.migrates || self.deploying.is_some() { MIGRATION_MICROS } else { 0 }
             + if self.plan.is_encrypted { KEYRING_RETRIES_TICKS * self.plan.tick } else { 0 }
     }
 
@@ -214,6 +214,7 @@ impl Simulation {
                 (status.applied, status.last) == (last, last)
                     && running.has_all_events()
                     && upgraded
+                    && matches!(self.previous_build_for(running.replica.view()), Ok(None))
                     && status.format == Format::NEWEST
                     && timelines::is_paused(running.replica.view()) == Ok(false)
                     && !status.is_rejoining

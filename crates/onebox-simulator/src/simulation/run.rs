@@ -30,6 +30,7 @@ use crate::simulation::copies::mirror::Mirrors;
 use crate::simulation::copies::second_site::SecondSite;
 use crate::simulation::event::{Event, Scheduled};
 use crate::simulation::operator::OPERATOR_INTERVAL;
+use crate::simulation::operator::deployments::Deploying;
 use crate::simulation::operator::erasures::Erasures;
 use crate::simulation::operator::growth::Additions;
 use crate::simulation::operator::placement::Placement;
@@ -105,6 +106,8 @@ impl Simulation {
             true => Bootstrap::Voters(voters.clone()),
             false => Bootstrap::Join,
         };
+        let previous = previous_build(&*first).filter(|_| plan.upgrades);
+        let deploying = previous.and_then(|it| Deploying::between(&*it, &*first.service()));
         let build = if plan.upgrades { Build::Old } else { Build::New };
         let archive = plan
             .has(Capability::Archive)
@@ -159,6 +162,7 @@ impl Simulation {
             activating: false,
             release_upgrade: ReleaseUpgrade::new(options.seed),
             migrates,
+            deploying,
             migration_counts: MigrationCounts::new(),
             listed: Vec::new(),
             gateways: (0..plan.gateways)

@@ -161,6 +161,8 @@ pub struct State {
     /// The active memtable was full when the last flush ended.
     is_flush_late: bool,
     replaying: bool,
+    /// See [`KeyspaceMut::may_be_deploying`](onebox_service::KeyspaceMut::may_be_deploying).
+    may_be_deploying: bool,
     scratch: RefCell<Vec<u8>>,
     /// `None` unless the keys of all commits since [`State::take_changed_keys`] are collected.
     changed_keys: Option<ChangedKeys>,
@@ -213,6 +215,7 @@ impl State {
             reserve: DiskReserve::default(),
             is_flush_late: false,
             replaying: false,
+            may_be_deploying: false,
             scratch: RefCell::default(),
             changed_keys: None,
             token_maps: TokenMaps::default(),

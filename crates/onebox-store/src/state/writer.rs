@@ -170,6 +170,11 @@ impl State {
         self.log_hash = hash;
     }
 
+    /// Sets the result of [`KeyspaceMut::may_be_deploying`].
+    pub fn set_deploying(&mut self, is_deploying: bool) {
+        self.may_be_deploying = is_deploying;
+    }
+
     fn next_position(&self, index: LogIndex, term: Term, time: Time) -> StatePosition {
         let before = self.committed.applied;
         assert!(index > before.index, "entry {index} was committed after entry {}", before.index);
@@ -346,5 +351,9 @@ impl KeyspaceMut for State {
 
     fn expect(&mut self, key: &[u8]) {
         self.known.get_mut().expect(self.hasher.hash(key));
+    }
+
+    fn may_be_deploying(&self) -> bool {
+        self.may_be_deploying
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use onebox_node::{Settings, StartError};
 use onebox_service::function::ModuleId;
+use onebox_service::migration::layout::Layout;
 use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::personal::{Opener, PersonalFields};
 use onebox_service::{Schema, Service, keyspace};
@@ -142,24 +143,32 @@ fn dropped_table(
         let progress = PartitionProgress::read(view)?;
         let mut tables = progress.exportable_tables();
         tables.retain(|(_, table)| table.wipe_at > view.position().time.0);
-        let Some(((_, table), pushed)) =
-            tables.iter().find(|it| it.0 == name).zip(service.pushed())
-        else {
+        let Some((_, table)) = tables.iter().find(|it| it.0 == name) else {
             return Ok(Err(Vec::from_iter(tables.into_iter().map(|it| it.0))));
         };
+        let Some(pushed) = service.pushed() else {
+            return Ok(Ok((
+                Arc::clone(service),
+                only(Layout::stored(view, &table.module)?.schema, table.id),
+            )));
+        };
         let module = ModuleId(table.module[..].try_into().unwrap_or_default());
-        Ok(Ok((pushed.stored_service(view, module)?, table.id)))
+        let version = pushed.stored_service(view, module)?;
+        let schema = only(version.schema(), table.id);
+        Ok(Ok((version, schema)))
     });
-    let (version, id) = read?.1.map_err(|names| {
+    read?.1.map_err(|names| {
         let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         StartError::Other(format!(
             "no dropped table {name:?} can be exported; the cluster has these: {known}; with an archive, \
              use --until"
         ))
-    })?;
-    let whole = version.schema();
+    })
+}
+
+fn only(whole: &'static Schema, id: u32) -> &'static Schema {
     let at = whole.tables.iter().position(|it| it.id == id).expect("the version has its table");
-    Ok((version, Box::leak(Box::new(Schema { tables: &whole.tables[at..=at], ..*whole }))))
+    Box::leak(Box::new(Schema { tables: &whole.tables[at..=at], ..*whole }))
 }
 
 /// The code that has written the rows, its exported tables, and the marks of the project if it has
@@ -176,7 +185,7 @@ fn write(
     ends: &[LogIndex],
 ) -> Result<String, String> {
     let read = onebox_tools::read_offline(service, data, settings, tenant, |view, tenant| {
-        let opened = Opener::new(&**service, view, tenant)?;
+        let opened = Opener::with_fields(PersonalFields::of(schema), view, tenant);
         let rows = tenant_rows(&Opener::with_fields(later_marks, &opened, tenant), tenant)?;
         Ok((view.position().index, rows))
     });
@@ -203,7 +212,7 @@ fn write_parquet(
     let (mut tenants, mut bar) = (0, ProgressBar::begin());
     let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
         tenants += 1;
-        let opened = Opener::new(&**service, space, id).map_err(|fault| fault.to_string())?;
+        let opened = Opener::with_fields(PersonalFields::of(schema), space, id);
         let rows = Opener::with_fields(later_marks, &opened, id);
         files.add(&rows, (name, id), &mut |rows| {
             bar.show(|| {

@@ -1,6 +1,7 @@
 //! `migrate`: replaces tables while the service runs. Each subcommand sets a goal in all partitions,
 //! and waits for it. The work continues if the command ends, except for the replay of a rebuild.
 
+mod deployment;
 pub(crate) mod fill;
 pub(crate) mod plan;
 pub(crate) mod pushed;
@@ -17,6 +18,7 @@ use onebox_service::migration::step::next_work;
 use onebox_service::migration::{Kind, Migration};
 use onebox_tools::migration::{ListedTenant, Listing, MigrationClient, MigrationCommand, Verb};
 
+use self::fill::Fills;
 use crate::context::Context;
 use crate::target::Target;
 use crate::terminal::{Form, ProgressBar};
@@ -30,7 +32,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The attempts of `finish`. An attempt fails if a tenant was created just before.
 const FINISH_ATTEMPTS_MAX: u32 = 10;
 
-/// Replaces tables for a new version of apply, without downtime
+/// Changes tables for a new build or a new version of apply, without downtime
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -43,6 +45,8 @@ pub(crate) struct Args {
 enum Action {
     /// Prints the progress, and the problems of tenants
     Status(Form),
+    /// Rust: prints the plan, and fills the tables of this build while the previous one serves
+    Prepare(deployment::Flags),
     /// Begins the migration; a rebuild fills the new tables beside the old ones
     Start {
         /// Rows or events per second in each partition [default: 20000]
@@ -63,7 +67,11 @@ enum Action {
     /// Lets tenants use the old tables again
     Back(Tenants),
     /// Returns all tenants to the old tables, and deletes the new rows
-    Cancel,
+    Cancel {
+        /// Cancels a prepared build although it has served
+        #[arg(long)]
+        accept_loss: bool,
+    },
     /// Activates the new version for good, and seals the old tables; also wipes the tables that a
     /// push has dropped
     Finish {
@@ -85,6 +93,24 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let at = arguments.target.admin_address(context)?;
     let mut client = MigrationClient::connect(schema, settings, &at)?;
     let listings = client.list()?;
+    let is_deploying = listings.iter().any(|it| it.partition.deployment().is_some());
+    let end = |result: Result<(), deployment::Error>| {
+        result.map(|()| ExitCode::SUCCESS).map_err(|it| it.to_string())
+    };
+    match action {
+        Action::Prepare(flags) => {
+            return end(deployment::prepare(
+                context,
+                &arguments.target,
+                Fills::new(schema, client),
+                flags,
+            ));
+        }
+        Action::Cancel { accept_loss } if is_deploying => {
+            return end(deployment::cancel(Fills::new(schema, client), *accept_loss));
+        }
+        _ => {}
+    }
     let active = listings.iter().map(|listing| listing.active_version).min().unwrap_or_default();
     let migration = Migration::after(schema, active);
     let names = match action {
@@ -99,7 +125,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     let mut operator = Operator { schema, client, listings, migration, names };
     match action {
-        Action::Status(_) => {}
+        Action::Status(_) | Action::Prepare(_) => {}
         Action::Finish { wipe_after } => operator.finish(*wipe_after)?,
         _ if migration.is_none() && Migration::after(schema, 0).is_some() => {
             return Err(format!(
@@ -116,7 +142,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Start { rate, .. } => operator.start(rate.unwrap_or(0))?,
         Action::Switch { force, .. } => operator.switch(*force)?,
         Action::Back(_) => operator.back()?,
-        Action::Cancel => operator.cancel()?,
+        Action::Cancel { .. } => operator.cancel()?,
     }
     let form = if let Action::Status(form) = action { *form } else { Form { json: false } };
     let listings = operator.client.list()?;

@@ -9,7 +9,8 @@
 use std::path::Path;
 
 use onebox_input::error_tags::OTHER_SCHEMA;
-use onebox_service::Schema;
+use onebox_service::migration::layout::is_wider;
+use onebox_service::{Edition, Schema};
 use prost::Message;
 
 use super::log_search::{self, Found};
@@ -86,6 +87,7 @@ pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
 struct Build {
     parts: Vec<Part>,
     newest_version: u32,
+    edition: Edition,
 }
 
 impl Build {
@@ -94,7 +96,11 @@ impl Build {
             Extension::decode(schema.descriptors).expect("the generated descriptors are valid");
         let parse = |line: &String| Part::parse(&line.split(' ').collect::<Vec<_>>());
         let parts = parts.iter().map(parse).collect::<Option<_>>();
-        Build { parts: parts.expect("the generated parts are valid"), newest_version }
+        Build {
+            parts: parts.expect("the generated parts are valid"),
+            newest_version,
+            edition: schema.edition(),
+        }
     }
 
     /// Returns the list after the start of this build, or the change that prevents the start.
@@ -147,7 +153,7 @@ impl Build {
         let is_moved = |part: &Part| {
             part.name == *name && part.parent() == old.parent() && part.place != *place
         };
-        if let Some(now) = now.filter(|now| now.shape != *shape) {
+        if let Some(now) = now.filter(|now| now.shape != *shape && !self.is_of_layout(old, now)) {
             Some(match old.parent() {
                 "version" if shape.contains("edition") != now.shape.contains("edition") => {
                     format!("version {name} of apply has another edition")
@@ -161,6 +167,17 @@ impl Build {
             let now = self.parts.iter().find(|part| !was_removed && is_moved(part))?;
             Some(format!("`{name}` is {place} instead of {}", now.place))
         }
+    }
+
+    /// Returns true for a change that gives a build another layout, which each replica checks: a
+    /// further index or a wider integer.
+    fn is_of_layout(&self, old: &Part, now: &Part) -> bool {
+        let [was, is] = [old, now].map(|part| Vec::from_iter(part.shape.split(',')));
+        self.edition >= Edition::E2027
+            && match old.parent() {
+                "table" => was.starts_with(&is) || is.starts_with(&was),
+                _ => was[1..] == is[1..] && is_wider(was[0], is[0]),
+            }
     }
 
     /// A build cannot replay an event that it lacks. If it also lacks the version of the event, the
@@ -217,7 +234,11 @@ mod tests {
     fn start(listed: &str, parts: &str, found: Found) -> Result<String, String> {
         let listed: Vec<Listed> = listed.lines().map(|it| Listed::parse(it).unwrap()).collect();
         let part = |line: &str| Part::parse(&line.split(' ').collect::<Vec<_>>()).unwrap();
-        let build = Build { parts: parts.lines().map(part).collect(), newest_version: 2 };
+        let build = Build {
+            parts: parts.lines().map(part).collect(),
+            newest_version: 2,
+            edition: Edition::E2027,
+        };
         let next = build.next_list(&listed, |_| found, || vec![9])?;
         Ok(next.iter().map(Listed::line).collect())
     }

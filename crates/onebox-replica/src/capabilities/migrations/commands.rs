@@ -16,7 +16,7 @@ use prost::Message;
 use super::steps::{is_migration_held, last_event, take_migration_step, take_step_with_positions};
 use super::{
     ListedTenant, Listing, MigrationCommand, Replayed, TenantReplay, Verb, copied_steps,
-    dropped_tables, fills,
+    deployments, dropped_tables, fills,
 };
 use crate::capabilities::moves;
 use crate::capabilities::seam::{
@@ -45,7 +45,8 @@ impl Command for MigrationCommand {
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         match self.verb() {
             Verb::List => {
-                let listing = list(&mut leader.entry(), self.tenant)?;
+                let mut listing = list(&mut leader.entry(), self.tenant)?;
+                deployments::describe(leader, &self, &mut listing)?;
                 return Ok(Response::done(&Listing {
                     is_disk_low: leader.is_disk_low(),
                     ..listing
@@ -111,7 +112,7 @@ fn list(entry: &mut EntryContext<'_>, first: u64) -> Result<Listing, Fault> {
         compared: entry.memory.migrations.comparison.result().clone(),
         tenants,
         next: ids.next().map_or(0, |next| next.0),
-        is_disk_low: false,
+        ..Listing::default()
     })
 }
 
@@ -144,6 +145,9 @@ fn execute(
 ) -> Result<Replayed, CommandError> {
     if command.version > version::active(&leader.begin_entry()?.writer.state)? {
         check_support(leader, command.version).or_else(refused)?;
+    }
+    if let Some(fields) = &command.deployment {
+        return deployments::execute(leader, &command, fields).map(|()| Replayed::default());
     }
     let row = PartitionProgress::read(&leader.entry().writer.state)?;
     match (command.module[..].try_into(), row.running_fill(), command.verb()) {

@@ -5,7 +5,7 @@
 
 use onebox_service::migration::progress::EventPosition;
 use onebox_service::migration::step::{self, Action, Quantum, Replay};
-use onebox_service::{Failure, Fault, Format, TenantId};
+use onebox_service::{Failure, Fault, Format, KeyspaceMut, TenantId};
 
 use crate::capabilities::seam::{EntryContext, PlatformRecord};
 use crate::limits::{SCRIPT_STEP_BYTES_MAX, SCRIPT_STEP_ITEMS_MAX};
@@ -14,6 +14,7 @@ use crate::limits::{SCRIPT_STEP_BYTES_MAX, SCRIPT_STEP_ITEMS_MAX};
 pub(super) fn are_used(entry: &EntryContext<'_>) -> Result<bool, Fault> {
     let (service, format) = (&entry.writer.service, entry.writer.active_format()?);
     Ok((service.logs_rows() && format >= Format::V5)
+        || entry.writer.state.may_be_deploying()
         || (service.personal_fields().is_some() && format >= Format::V6))
 }
 

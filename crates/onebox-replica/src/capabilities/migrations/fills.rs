@@ -15,7 +15,7 @@ use onebox_service::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, 
 use super::commands::{check_is_stable, is_present};
 use super::pushes::has_events;
 use super::steps::{last_event, take_migration_step};
-use super::{MigrationCommand, Verb, dropped_tables};
+use super::{MigrationCommand, Verb, deployments, dropped_tables};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::is_removed;
 use crate::limits::{MIGRATION_PROBLEM_BYTES_MAX, MIGRATION_ROWS_PER_SECOND_DEFAULT};
@@ -31,6 +31,7 @@ pub(super) fn execute(
     command: &MigrationCommand,
     module: ModuleId,
 ) -> Result<(), CommandError> {
+    deployments::check_none_runs(&entry.writer.state)?;
     let verb = command.verb();
     let row = PartitionProgress::read(&entry.writer.state)?;
     let is_running = row.running_fill().is_some_and(|fill| {
@@ -176,6 +177,7 @@ pub(super) fn stop_replay(
 /// Returns the advice for a command that must wait for the fill of a module.
 pub(super) fn busy(fill: &Fill) -> String {
     let advice = match fill.is_rollback {
+        _ if fill.deployment.is_some() => return deployments::BUSY.to_owned(),
         true => "wait for this rollback, or cancel it with a push of the running version",
         false => "wait for its push, or cancel it with `onebox rollback`",
     };
@@ -222,7 +224,7 @@ fn rejection(failure: Failure) -> CommandError {
     }
 }
 
-fn begin(
+pub(super) fn begin(
     entry: &EntryContext<'_>,
     row: &PartitionProgress,
     fill: Fill,
@@ -253,7 +255,10 @@ fn begin(
     })
 }
 
-fn check_ready(space: &dyn Keyspace, row: &PartitionProgress) -> Result<(), CommandError> {
+pub(super) fn check_ready(
+    space: &dyn Keyspace,
+    row: &PartitionProgress,
+) -> Result<(), CommandError> {
     for tenant in directory::ids(space)?.after(TenantId::PLATFORM) {
         let progress = row.of_tenant(space, tenant)?;
         let is_ready =
@@ -266,6 +271,6 @@ fn check_ready(space: &dyn Keyspace, row: &PartitionProgress) -> Result<(), Comm
     Ok(())
 }
 
-fn refused<T>(message: impl Into<String>) -> Result<T, CommandError> {
+pub(super) fn refused<T>(message: impl Into<String>) -> Result<T, CommandError> {
     refuse(Code::FailedPrecondition, message)
 }

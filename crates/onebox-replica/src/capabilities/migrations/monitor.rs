@@ -17,6 +17,11 @@ pub(crate) const TENANTS: Monitor<TenantProgress> = Monitor {
             value: |row| row.events.last_event + row.events.compacted + row.converted,
         },
         Gauge {
+            name: "migration_tenants_ready",
+            about: "Tenants whose new tables are complete, and wait for a switch or for the next build",
+            value: |row| u64::from(row.phase() == Phase::Ready),
+        },
+        Gauge {
             name: "migration_tenants_switched",
             about: "Tenants whose new tables serve and are complete, until the old rows are wiped",
             value: |row| u64::from(row.phase() == Phase::Switched),

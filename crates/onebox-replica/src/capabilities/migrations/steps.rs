@@ -9,6 +9,7 @@ use prost::Message;
 
 use super::comparison::Comparison;
 use super::copied_steps;
+use super::deployments::{self, DeploymentMemory};
 use super::dropped_tables::Wipe;
 use super::recent_events::RecentEvents;
 use super::schedule::Schedule;
@@ -32,6 +33,7 @@ pub(crate) struct MigrationMemory {
     pub(crate) comparison: Comparison,
     pub(crate) unique_values: UniqueValues,
     pub(crate) wipe: Wipe,
+    pub(crate) deployment: DeploymentMemory,
 }
 
 impl MigrationMemory {
@@ -64,6 +66,10 @@ impl PlatformRecord for Action {
     fn from_request(request: &[u8], build: Build<'_>) -> Result<Self, String> {
         let action = Step::decode(request).ok().and_then(|step| step.action);
         let action = action.ok_or("a migration step is invalid")?;
+        if matches!(&action, Action::Partition(row) if row.deployment().is_some() && build.service.logs_rows())
+        {
+            return Err("it changes the tables of a Rust service; use its build".to_owned());
+        }
         if let Action::Partition(row) = &action
             && row.version > 0
         {
@@ -73,6 +79,13 @@ impl PlatformRecord for Action {
     }
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<usize, Failure> {
+        if let Action::Partition(row) = self {
+            deployments::note(entry, row);
+            // A mirror and a second site also need this checkpoint before they get the next build.
+            if row.wants_new && row.deployment().is_some() {
+                entry.writer.state.request_flush();
+            }
+        }
         step::execute(&*entry.writer.service, &mut entry.writer.state, place.tenant, self)
     }
 }

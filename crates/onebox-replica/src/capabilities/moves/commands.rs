@@ -6,6 +6,7 @@
 
 use onebox_service::attempt::Reply;
 use onebox_service::execute::RecordedEvents;
+use onebox_service::function::ModuleId;
 use onebox_service::function::services::Serving;
 use onebox_service::migration::Migration;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
@@ -173,6 +174,9 @@ fn move_context(
     let fill = added_index::next_fill(entry.writer.active_schema()?, &entry.writer.state)?;
     let migration = PartitionProgress::read(&entry.writer.state)?;
     let stage = migration.stage();
+    // A tenant moves only between partitions with the same tables.
+    let has_layout = migration.layout != 0 && !entry.writer.service.logs_rows();
+    let layout = has_layout.then(|| ModuleId::of(&migration.layout.to_be_bytes()));
     // A leader of the previous release would migrate a tenant while it arrives.
     let is_stable = fill.is_none()
         && migration.fill.is_none_or(|fill| fill.leftovers.is_empty())
@@ -186,7 +190,7 @@ fn move_context(
         uptime,
         committed: entry.writer.state.applied().index,
         version: is_stable.then_some(version::active(&entry.writer.state)?),
-        module: Serving::read(&entry.writer.state)?.map(|serving| serving.module().0),
+        module: layout.or(Serving::read(&entry.writer.state)?.map(|serving| serving.module().0)),
         migration: pending.filter(|_| is_running),
         is_disk_low,
         batch_bytes: entry

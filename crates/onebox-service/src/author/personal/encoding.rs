@@ -3,7 +3,7 @@
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
 /// No decoder accepts a message with more levels.
-pub(super) const NESTING_MAX: usize = 128;
+pub(crate) const NESTING_MAX: usize = 128;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Value<'b> {
@@ -89,7 +89,7 @@ pub(super) fn rewrite<E>(
 }
 
 /// Leaves `bytes` unchanged if they do not begin with a field.
-pub(super) fn take_field<'b>(bytes: &mut &'b [u8]) -> Option<(u32, Value<'b>)> {
+pub(crate) fn take_field<'b>(bytes: &mut &'b [u8]) -> Option<(u32, Value<'b>)> {
     let mut rest = Some(*bytes).filter(|rest| !rest.is_empty())?;
     let (number, wire) = decode_key(&mut rest).ok()?;
     let fixed = |bytes: &[u8]| bytes.iter().rev().fold(0, |sum, it| sum << 8 | u64::from(*it));

@@ -1,6 +1,7 @@
 //! The code of a service that a migration runs: compiled functions, or a script.
 
 use super::fill::{Fill, FilledTable, RowConverter};
+use super::layout::Layout;
 use super::{Kind, Migration};
 use crate::author::lifetime::{CompiledConversion, NewRows, Origin};
 use crate::author::personal::rows::PersonalAccess;
@@ -15,6 +16,8 @@ pub(super) struct MigrationCode<'s> {
     pub(super) migration: Migration,
     service: &'s dyn Service,
     script: Option<Box<dyn TableScript>>,
+    /// The other build of a deployment.
+    pub(super) layout: Option<&'static Layout>,
     pub(super) personal: Option<&'static PersonalFields>,
     tenant: TenantId,
     /// A fill replays events only into scratch tables, and then copies some of them.
@@ -36,6 +39,7 @@ impl<'s> MigrationCode<'s> {
             migration,
             service,
             script,
+            layout: None,
             personal,
             tenant,
             is_of_fill: false,
@@ -50,6 +54,20 @@ impl<'s> MigrationCode<'s> {
         space: &dyn Keyspace,
         tenant: TenantId,
     ) -> Result<MigrationCode<'s>, Fault> {
+        if fill.deployment.is_some() {
+            let layout = Layout::stored(space, &fill.module)?;
+            let (version, schema) = (version::active(space)?, layout.schema);
+            return Ok(MigrationCode {
+                migration: Migration { version, kind: Kind::Rebuild, schema },
+                service,
+                script: None,
+                layout: Some(layout),
+                personal: PersonalFields::of(schema),
+                tenant,
+                is_of_fill: true,
+                converter: None,
+            });
+        }
         let pushed = service.pushed().expect("no other build opens the data of a fill");
         let next = pushed.stored_service(space, fill.module())?;
         let (version, schema) = (version::active(space)?, next.schema());
@@ -64,6 +82,7 @@ impl<'s> MigrationCode<'s> {
             migration: Migration { version, kind: Kind::Rebuild, schema },
             service,
             script: next.table_script(space, tenant)?,
+            layout: None,
             personal: next.personal_fields(),
             tenant,
             is_of_fill: true,
@@ -143,8 +162,8 @@ impl<'s> MigrationCode<'s> {
     /// Returns the primary key and the index entries of an old or a new row of a conversion.
     pub(super) fn entries(&self, table: u32, row: &[u8]) -> (Vec<u8>, Vec<Entry>) {
         let (info, version) = (self.table(table), self.migration.version);
-        if let Some(script) = &self.script {
-            let mut keys = script.keys(table, row);
+        let keys = self.script.as_ref().map(|script| script.keys(table, row));
+        if let Some(mut keys) = keys.or_else(|| Some(self.layout?.keys(table, row))) {
             let entries = untyped::entries_of_version(|| version, info, &keys);
             return (keys.swap_remove(0), entries);
         }

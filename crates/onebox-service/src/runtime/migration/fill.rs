@@ -8,6 +8,8 @@
 //!
 //! A rollback is a fill for the previous module, which ends with a deactivation.
 //!
+//! A Rust service has no modules. Its fill leads to the [layout](super::layout) of the next build.
+//!
 //! Invariant: the running module reads nothing that a fill writes, so a cancelled fill changes no
 //! answer. Each row before a tenant's position has its filled rows and entries.
 
@@ -19,7 +21,7 @@ pub(crate) use self::follower::Follower;
 pub use self::steps::check_complete;
 pub(super) use self::steps::{discard_next, fill_next, wipe_next};
 pub use crate::author::fill::{
-    DroppedTable, EXPORTABLE_FOR, Fill, FilledTable, RowConverter, SwitchOrder,
+    Deployment, DroppedTable, EXPORTABLE_FOR, Fill, FilledTable, RowConverter, SwitchOrder,
 };
 
 impl DroppedTable {

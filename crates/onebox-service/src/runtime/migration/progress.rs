@@ -6,7 +6,7 @@
 use prost::{Enumeration, Message};
 
 use super::Obstacle;
-use super::fill::{DroppedTable, Fill};
+use super::fill::{Deployment, DroppedTable, Fill};
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{PARTITION_MIGRATION, TENANT_MIGRATION};
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
@@ -15,7 +15,7 @@ use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum Stage {
-    /// No migration is in progress. The row exists only for dropped tables.
+    /// No migration is in progress. The row exists only for dropped tables, or for a layout.
     Idle = 0,
     /// Each tenant moves towards its goal.
     Running = 1,
@@ -56,6 +56,12 @@ pub struct PartitionProgress {
     /// The tables that earlier fills have left behind. Their wipe delays no migration.
     #[prost(message, repeated, tag = "9")]
     pub dropped: Vec<DroppedTable>,
+    /// The [layout](super::layout) of the tables of a Rust service.
+    #[prost(fixed64, tag = "10")]
+    pub layout: u64,
+    /// The log time from which a build with that layout can apply all entries.
+    #[prost(fixed64, tag = "11")]
+    pub layout_since: u64,
 }
 
 /// The phases of a tenant.
@@ -140,7 +146,7 @@ impl PartitionProgress {
     pub(super) fn write(&self, space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
         let key = key(TenantId::PLATFORM, PARTITION_MIGRATION);
         match self.stage() {
-            Stage::Idle if self.dropped.is_empty() => space.delete(&key),
+            Stage::Idle if self.ended() == PartitionProgress::default() => space.delete(&key),
             Stage::Idle | Stage::Running | Stage::Cancelling | Stage::Finished => {
                 space.put(&key, &self.encode_to_vec())
             }
@@ -150,7 +156,12 @@ impl PartitionProgress {
     /// Returns the row after the end of the migration.
     #[must_use]
     pub fn ended(&self) -> PartitionProgress {
-        PartitionProgress { dropped: self.dropped.clone(), ..PartitionProgress::default() }
+        PartitionProgress {
+            dropped: self.dropped.clone(),
+            layout: self.layout,
+            layout_since: self.layout_since,
+            ..PartitionProgress::default()
+        }
     }
 
     /// Returns the ids of the tables whose rows wait for their wipe.
@@ -173,6 +184,17 @@ impl PartitionProgress {
     /// Returns the fill, unless it is cancelled or finished.
     pub fn running_fill(&self) -> Option<&Fill> {
         self.fill.as_ref().filter(|_| self.stage() == Stage::Running)
+    }
+
+    /// Returns the running fill of a Rust service.
+    pub fn deployment(&self) -> Option<&Deployment> {
+        self.running_fill()?.deployment.as_deref()
+    }
+
+    /// Returns the log time since which the tables fit a build with a layout, if they fit it.
+    pub fn fits_since(&self, layout: u64) -> Option<u64> {
+        let ready = self.deployment().filter(|it| self.wants_new && it.next == layout);
+        ready.map(|it| it.ready_at).or((self.layout == layout).then_some(self.layout_since))
     }
 
     /// Like [`TenantProgress::read`]. A tenant that is younger than a fill is ready from the start.

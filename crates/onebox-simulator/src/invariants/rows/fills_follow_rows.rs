@@ -9,7 +9,7 @@ use crate::report::verdict::Violation;
 
 /// Checks the rows of a tenant, unless an injected fault of the disk prevents it.
 pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
-    let TenantRows { view, id, service, is_pushed: true, is_migrating: true, .. } = *checked else {
+    let TenantRows { view, id, service, has_fills: true, is_migrating: true, .. } = *checked else {
         return Ok(());
     };
     let Ok(partition) = PartitionProgress::read(view) else { return Ok(()) };

@@ -1,5 +1,5 @@
 //! The active module of a pushed service has each table and index that has rows. No rollback
-//! leaves data behind.
+//! leaves data behind. The same holds for a Rust build outside of a deployment.
 
 use std::ops::ControlFlow;
 
@@ -14,9 +14,12 @@ use crate::report::verdict::Violation;
 
 /// Checks the rows of a tenant, unless an injected fault of the disk prevents it.
 pub(super) fn check(checked: &TenantRows<'_>) -> Result<(), Violation> {
-    let TenantRows { view, id, schema, is_pushed: true, .. } = *checked else { return Ok(()) };
+    let TenantRows { view, id, schema, has_fills: true, .. } = *checked else { return Ok(()) };
     let [from, to] = [0, u32::MAX].map(|table| keyspace::key(id, table, 0, &()));
     let Ok(migration) = PartitionProgress::read(view) else { return Ok(()) };
+    if migration.fill.as_ref().is_some_and(|fill| fill.deployment.is_some()) {
+        return Ok(());
+    }
     let awaits_wipe = |table: u32| {
         (migration.stage() == Stage::Finished && migration.old_tables.contains(&table))
             || migration.dropped.iter().any(|it| it.id == table.min(SCRATCH_TABLES))

@@ -12,6 +12,10 @@ pub(super) fn check(rows: &TenantRows<'_>) -> Result<(), Violation> {
         tally.skip("the workload's check of a state", "log time has just leapt");
         return Ok(());
     }
+    if rows.has_previous_layout {
+        tally.skip("the workload's check of a state", "the tables of its build are not ready");
+        return Ok(());
+    }
     let budget =
         Budget { rows_read_max: u32::MAX, scan_steps_max: u32::MAX, bytes_max: u32::MAX, ..budget };
     let (now, caller) = (view.position().time, &onebox_service::ANONYMOUS);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use onebox_replica::capabilities::erasure::DECRYPT_ROWS;
 use onebox_replica::{REBUILD_CHECKPOINT, StopReason};
+use onebox_service::migration::layout::USE_TABLES;
 use onebox_service::{Fault, FaultKind};
 use onebox_store::memory::CrashKind;
 use onebox_store::{Disk, LogIndex};
@@ -29,6 +30,11 @@ impl Simulation {
             (Build::Old, Some(previous)) => Arc::clone(previous),
             (Build::Old | Build::New, _) => Arc::clone(&self.service),
         };
+        if let Some(deploying) =
+            self.deploying.as_mut().filter(|_| self.machines[machine].build == Build::New)
+        {
+            deploying.upgraded.insert(machine);
+        }
         self.replace_keyring(machine);
         let (now, plan) = (self.now, self.plan.clone());
         if plan.injections.iter().any(|it| it.fault == faults::Fault::OldCopy) {
@@ -109,6 +115,9 @@ impl Simulation {
                 self.at(self.now + 300_000, Event::Start(machine))
             }
             FaultKind::Corruption => self.repair(replica, fault),
+            FaultKind::Version if fault.operation == USE_TABLES => {
+                self.refused_layout(replica, fault)
+            }
             FaultKind::Version => self.violated("a build reads its own files", fault.to_string()),
             FaultKind::Archive => self.violated("the archive stops no node", fault.to_string()),
             FaultKind::WrongNode | FaultKind::Keyring => {
@@ -171,6 +180,9 @@ impl Simulation {
             }
             Some(StopReason::Fault(fault)) if fault.kind == FaultKind::Keyring => {
                 return self.violated("a node recognizes its files", reason);
+            }
+            Some(StopReason::Fault(fault)) if fault.operation == USE_TABLES => {
+                return self.refused_layout(replica, &fault);
             }
             Some(StopReason::Fault(_)) => 500_000,
             Some(StopReason::SnapshotReceived | StopReason::Reopen) | None => 1_000,

@@ -22,7 +22,9 @@ impl Simulation {
     ) -> Result<(), Violation> {
         let checker = &self.partitions[partition].checker;
         // An injected fault of the disk can prevent the read.
-        let Ok(schema) = active_schema(&*self.service, view) else { return Ok(()) };
+        let Ok(previous) = self.previous_build_for(view) else { return Ok(()) };
+        let service = &**previous.as_ref().unwrap_or(&self.service);
+        let Ok(schema) = active_schema(service, view) else { return Ok(()) };
         let one_in = if is_complete { 1 } else { 1 + checker.ids.len() as u64 / SAMPLED_TENANTS };
         let is_late = !is_complete && checker.is_after_leap(view.position().time);
         let is_final = is_complete && self.unfinished.is_none();
@@ -45,8 +47,9 @@ impl Simulation {
                 tenant,
                 schema,
                 keys: &checker.keys,
-                service: &*self.service,
-                is_pushed: self.service.pushed().is_some(),
+                service,
+                has_previous_layout: previous.is_some(),
+                has_fills: self.service.pushed().is_some() || self.deploying.is_some(),
                 repairs_have_events: repairs::have_events(&self.options, self.service.schema()),
                 query_budget: self.plan.limits.query_budget,
                 is_final,

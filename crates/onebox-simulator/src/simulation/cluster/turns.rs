@@ -221,7 +221,7 @@ impl Simulation {
                 );
                 self.require(checked);
             }
-            let reply = self.execute_query(query);
+            let reply = self.execute_query(machine, query);
             self.reply(replica, token, reply, position);
         }
         for job in effects.jobs.drain(..) {
@@ -336,7 +336,7 @@ impl Simulation {
         }
     }
 
-    fn execute_query(&mut self, query: Query) -> Reply {
+    fn execute_query(&mut self, machine: usize, query: Query) -> Reply {
         let Query { tenant, method, caller, body, view, now, .. } = query;
         let tenant = match onebox_replica::tenant(&view, &tenant) {
             Ok(Some(tenant)) => tenant,
@@ -353,7 +353,15 @@ impl Simulation {
             budget: self.plan.limits.query_budget,
             caller: &caller,
         };
-        match execute::query_and_count(&*self.service, method, &body, &view, &context).0 {
+        match execute::query_and_count(
+            &**self.reading_build(machine),
+            method,
+            &body,
+            &view,
+            &context,
+        )
+        .0
+        {
             Ok(response) => Reply::Done { response, repeated: false },
             Err(Failure::Refused(refusal)) => Reply::Refused(refusal),
             Err(Failure::Fault(_)) => Reply::Retry("a row could not be read"),

@@ -63,10 +63,20 @@ impl Simulation {
     /// Returns true if this run omits the fault now. Otherwise most runs would lose their majority
     /// within seconds, and test nothing afterwards.
     pub(crate) fn omits(&self, fault: Fault) -> bool {
-        self.plan.spares_majority
-            && !WITHOUT_CRASH.contains(&fault)
-            && !OF_STORE.contains(&fault)
-            && 2 * (self.unclean_machines() + 1) >= self.machines.len()
+        // After these faults, a node applies older entries again, which may need the previous build.
+        let replays = matches!(
+            fault,
+            Fault::CorruptCheckpoint
+                | Fault::CorruptCluster
+                | Fault::BadSector
+                | Fault::OldCopy
+                | Fault::MisdirectedWrite
+        );
+        (replays && self.deploying.is_some())
+            || (self.plan.spares_majority
+                && !WITHOUT_CRASH.contains(&fault)
+                && !OF_STORE.contains(&fault)
+                && 2 * (self.unclean_machines() + 1) >= self.machines.len())
     }
 
     /// Checks a turn. Also passes the sent entries to the checker, because they can be committed

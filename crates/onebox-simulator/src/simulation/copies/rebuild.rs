@@ -10,6 +10,7 @@ use crate::report::panics::catch;
 use crate::report::tally::WRONG_HASHES;
 use crate::report::verdict::{Verdict, Violation};
 use crate::simulation::Simulation;
+use crate::simulation::operator::deployments::TWO_LAYOUTS;
 use crate::world::machine::{Machine, START};
 use crate::world::turn_effects::TurnEffects;
 
@@ -63,6 +64,10 @@ impl Simulation {
         let check = || {
             self.check_time()?;
             self.check_erased_content()?;
+            if self.deploying.is_some() {
+                self.tally.skip("cuts, and the rebuild of a checkpoint", TWO_LAYOUTS);
+                return Ok(());
+            }
             if !has_wrong_hashes {
                 self.check_cuts()?;
             }

@@ -30,6 +30,7 @@ use crate::report::panics::catch;
 use crate::report::tally::WRONG_HASHES;
 use crate::report::verdict::Violation;
 use crate::simulation::Simulation;
+use crate::simulation::operator::deployments::TWO_LAYOUTS;
 use crate::world::keyring::Keyring;
 use crate::world::lone_replica::LoneReplica;
 use crate::world::machine::Machine;
@@ -63,6 +64,8 @@ impl Simulation {
     pub(crate) fn rehearse_recovery_now(&mut self, random: &mut Random) {
         if buggify::happened(LEADER_MEMORY_FAILS) {
             return self.tally.skip("rehearsals of a recovery", WRONG_HASHES);
+        } else if self.deploying.is_some() {
+            return self.tally.skip("rehearsals of a recovery", TWO_LAYOUTS);
         }
         match buggify::without(|| catch(|| self.check_recovery(random))) {
             Ok(Ok(())) => {}

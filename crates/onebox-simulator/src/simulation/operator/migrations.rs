@@ -62,6 +62,9 @@ impl Simulation {
                 .filter(|it| it.no_way_back.is_some())
                 .for_each(|_| count("no way back".into()));
         }
+        if self.deploying.is_some() {
+            return self.deployment_reported(leader, &listing);
+        }
         let mut commands = Vec::new();
         self.listed.resize(self.partitions.len(), Vec::new());
         self.listed[leader.partition].clone_from(&listing.tenants);
@@ -94,7 +97,8 @@ impl Simulation {
 
     pub(crate) fn send_migration_command(&mut self, leader: ReplicaId, command: MigrationCommand) {
         if command.verb() != Verb::Replay {
-            self.note(self.location(leader), format!("operator sends {command:?}"));
+            let shown = MigrationCommand { deployment: None, ..command.clone() };
+            self.note(self.location(leader), format!("operator sends {shown:?}"));
             // The steps are so short that other faults hardly ever interrupt them.
             if self.injects(Fault::PowerLoss) && self.random.one_in(16) {
                 let (when, machine) = (self.random.below(4 * self.plan.tick), leader.machine);

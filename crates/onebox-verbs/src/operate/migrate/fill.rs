@@ -65,6 +65,14 @@ impl Fills {
         Ok(Fills { schema, client: client.map_err(FillError::Interrupted)? })
     }
 
+    pub(super) fn new(schema: &'static Schema, client: MigrationClient) -> Fills {
+        Fills { schema, client }
+    }
+
+    pub(super) fn client(&mut self) -> &mut MigrationClient {
+        &mut self.client
+    }
+
     /// Begins or continues a fill that follows the module `base`, and waits for the switch. Only the
     /// module, the direction and `replays` of the fill matter, because each leader derives the rest.
     pub fn run(
@@ -143,7 +151,7 @@ impl Fills {
         }
     }
 
-    fn check_tenants(&self, listings: &[Listing]) -> Result<(), FillError> {
+    pub(super) fn check_tenants(&self, listings: &[Listing]) -> Result<(), FillError> {
         let running = listings.iter().filter(|it| it.partition.running_fill().is_some());
         for tenant in running.flat_map(|listing| &listing.tenants) {
             if let Some(problem) = tenant.progress.as_ref().and_then(|it| it.problem.as_ref()) {
@@ -154,7 +162,7 @@ impl Fills {
         Ok(())
     }
 
-    fn list(&mut self) -> Result<Vec<Listing>, FillError> {
+    pub(super) fn list(&mut self) -> Result<Vec<Listing>, FillError> {
         self.client.list().map_err(FillError::Interrupted)
     }
 }

@@ -95,6 +95,8 @@ pub(super) fn to_json(schema: &'static Schema, listings: &[Listing]) -> Value {
                 Stage::Cancelling => "cancelling",
                 Stage::Finished => "finished",
             },
+            "layout": format!("{:016x}", listing.partition.layout),
+            "nextLayout": listing.partition.deployment().map(|it| format!("{:016x}", it.next)),
             "isDiskLow": listing.is_disk_low,
             "comparedRequests": listing.compared.requests,
             "differentRequests": listing.compared.different,
@@ -129,7 +131,7 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
     let active = listings.iter().map(|listing| listing.active_version).min().unwrap_or_default();
     let migration = Migration::after(schema, active);
     let mut out = migration.map(headline).unwrap_or_default();
-    for (number, Listing { active_version, partition, is_disk_low, .. }) in
+    for (number, Listing { active_version, partition, is_disk_low, awaited, .. }) in
         listings.iter().enumerate()
     {
         let stage = match partition.stage() {
@@ -137,6 +139,13 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
                 "the migration is not started".to_owned()
             }
             Stage::Idle => "no migration is pending".to_owned(),
+            Stage::Running if partition.deployment().is_some() => match partition.wants_new {
+                true if awaited.is_empty() => "the deployment is ending".to_owned(),
+                true => format!("both builds can serve; the deployment waits for {awaited}"),
+                false => {
+                    "the tables of the next build fill; `migrate prepare` completes that".to_owned()
+                }
+            },
             Stage::Running if let Some(fill) = &partition.fill => {
                 let is_stopped = fill.order.is_some_and(|it| it.is_stopped);
                 let state = if is_stopped { "has stopped; repeat its command" } else { "runs" };

@@ -3,9 +3,11 @@
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::{Fill, FilledTable};
+use crate::author::personal::encoding::select;
 use crate::author::table::inspection::{UniqueIndex, duplicate_at};
 use crate::author::table::{Index, lacks_field, legacy};
 use crate::runtime::migration::code::MigrationCode;
+use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, describe_fields};
 use crate::values::failure::guarded;
 use crate::{Bytes, Failure, Keyspace, KeyspaceMut, Refusal, TenantId};
@@ -29,6 +31,7 @@ impl Deriver<'_> {
     pub(super) fn derive(&self, table: &FilledTable, stored: &[u8]) -> Vec<Derived> {
         let rows = match table.is_converted {
             true => self.code.convert_for_fill(table, stored),
+            false if self.fill.deployment.is_some() => vec![stored.to_vec()],
             false => vec![with_fields(
                 stored,
                 table.fields.iter().map(|(number, it)| (*number, &it[..])),
@@ -50,13 +53,20 @@ impl Deriver<'_> {
     }
 
     /// Writes everything that follows from the row with this key. None of it may exist yet.
+    /// `before` is the row that a request has replaced.
     pub(super) fn add(
         &self,
         space: &mut dyn KeyspaceMut,
         (key, stored): (&[u8], &[u8]),
+        before: Option<&[u8]>,
     ) -> Result<(), Failure> {
         let parts = keyspace::split(key).expect("it is a key");
         for table in self.fill.tables_from(parts.table) {
+            let whole =
+                self.fill.deployment.as_ref().map(|_| with_other_fields(table, stored, before));
+            let whole = whole.filter(|whole| whole != stored);
+            whole.iter().try_for_each(|whole| space.put(key, whole))?;
+            let stored = whole.as_deref().unwrap_or(stored);
             let rows =
                 guarded(|| Ok(self.derive(table, stored))).map_err(|failure| match failure {
                     Failure::Bug(why) | Failure::Refused(Refusal { message: why, .. }) => {
@@ -139,6 +149,16 @@ impl Deriver<'_> {
         let duplicate = duplicate_at(index, space, self.tenant, parts.fields)?;
         Ok(duplicate.and_then(|it| it.keys.into_iter().find(|other| **other != *primary)))
     }
+}
+
+/// Adds the fields that only the other build of a deployment has. As in SQL, an update keeps their
+/// values, and an inserted row gets the first ones.
+fn with_other_fields(table: &FilledTable, row: &[u8], before: Option<&[u8]>) -> Vec<u8> {
+    let before = before.filter(|_| !mutant("deployment forgets a field"));
+    let fields = Vec::from_iter(table.fields.iter().map(|(number, first)| {
+        (*number, before.map_or_else(|| first.clone(), |before| select(before, &[*number])))
+    }));
+    with_fields(row, fields.iter().map(|(number, encoded)| (*number, &encoded[..])))
 }
 
 /// Replaces fields of a valid encoded row. `fields` is ascending, and has their whole encoding.

@@ -8,7 +8,9 @@ use std::rc::Rc;
 
 use super::Fill;
 use super::derived::Deriver;
+use crate::author::tx::abort_with;
 use crate::runtime::migration::code::MigrationCode;
+use crate::runtime::migration::layout::Layout;
 use crate::runtime::migration::progress::{PartitionProgress, Phase, TenantProgress};
 use crate::runtime::migration::{Obstacle, rebuild};
 use crate::runtime::personal::Respelling;
@@ -26,7 +28,12 @@ const PROBLEM_CHARS_MAX: usize = 500;
 
 /// The fill of one tenant during one request.
 pub(crate) struct Follower {
+    /// In a deployment, it leads from this build to the other one.
     fill: Fill,
+    /// The layout of this build in a deployment.
+    own: Option<&'static Layout>,
+    /// The tables that lack the writes of the next build, because it drops them.
+    outdated: Vec<u32>,
     tenant: TenantId,
     progress: TenantProgress,
     /// Partitions may activate the module at any moment.
@@ -43,21 +50,43 @@ pub(crate) struct Watched<'w> {
 
 impl Follower {
     /// Returns `None` unless a fill must follow the writes of a tenant.
+    #[inline]
     pub(crate) fn of(
+        service: &dyn Service,
+        space: &dyn KeyspaceMut,
+        tenant: TenantId,
+    ) -> Result<Option<Box<Follower>>, Fault> {
+        let may_fill =
+            if service.logs_rows() { service.pushed().is_some() } else { space.may_be_deploying() };
+        if may_fill { Ok(Follower::read(service, space, tenant)?.map(Box::new)) } else { Ok(None) }
+    }
+
+    fn read(
         service: &dyn Service,
         space: &dyn Keyspace,
         tenant: TenantId,
     ) -> Result<Option<Follower>, Fault> {
-        if service.pushed().is_none() {
-            return Ok(None);
-        }
         let partition = PartitionProgress::read(space)?;
         let Some(fill) = partition.running_fill() else { return Ok(None) };
         let follows = |it: &TenantProgress| {
             matches!(it.phase(), Phase::Filling | Phase::Ready) && it.problem.is_none()
         };
+        let own = fill.deployment.as_ref().and_then(|_| Layout::of(service.schema()));
+        let (mut fill, mut outdated) = (fill.clone(), Vec::new());
+        match fill.deployment.as_mut().zip(own) {
+            Some((deployment, own)) if own.id == deployment.next => {
+                std::mem::swap(&mut fill.module, &mut deployment.base);
+                std::mem::swap(&mut fill.tables, &mut deployment.back);
+            }
+            Some((deployment, _)) if deployment.has_next_led => {
+                outdated.extend(fill.exportable.keys())
+            }
+            Some(_) | None => {}
+        }
         Ok(partition.of_tenant(space, tenant)?.filter(follows).map(|progress| Follower {
-            fill: fill.clone(),
+            fill,
+            own,
+            outdated,
             tenant,
             progress,
             is_switching: partition.wants_new,
@@ -78,7 +107,22 @@ impl Follower {
 
     /// Returns true if partitions may deactivate the running module at any moment.
     pub(crate) fn is_rolling_back(&self) -> bool {
-        self.is_switching && self.fill.is_rollback
+        self.is_switching && self.fill.is_rollback && self.own.is_none()
+    }
+
+    /// Refuses a request from a gateway of the next build, if this one would lose a part of it.
+    pub(crate) fn check_request(
+        &self,
+        space: &dyn Keyspace,
+        (name, request): (&str, &[u8]),
+    ) -> Result<(), Failure> {
+        let Some(own) = self.own.filter(|_| self.is_switching) else { return Ok(()) };
+        match own.holds_request(Layout::stored(space, &self.fill.module)?, name, request) {
+            true => Ok(()),
+            false => Err(Failure::Refused(deploying(
+                "the leader's build lacks a field of this request, or would cut its value",
+            ))),
+        }
     }
 
     /// Returns the refusal of a request that would leave its partition behind in the switch.
@@ -93,13 +137,16 @@ impl Follower {
         mut self,
         service: &dyn Service,
         space: &mut dyn KeyspaceMut,
-        events: impl ExactSizeIterator<Item = (Time, EventId, &'e [u8])>,
+        mut events: impl ExactSizeIterator<Item = (Time, EventId, &'e [u8])>,
         respelling: Option<&Respelling>,
     ) -> Result<(), Failure> {
         if events.len() == 0 && self.written.is_empty() {
             return Ok(());
         }
         let code = MigrationCode::of_fill(service, &self.fill, &*space, self.tenant)?;
+        if let Some((own, other)) = self.own.zip(code.layout).filter(|_| self.is_switching) {
+            self.check_values([own, other], &*space, &mut events)?;
+        }
         let followed = guarded(|| {
             if self.fill.replays {
                 let standby = (self.tenant, code.migration.version);
@@ -124,6 +171,13 @@ impl Follower {
             Err(Failure::Refused(refusal)) if Reason::IndexLoading.explains(&refusal) => {
                 return Err(Failure::Refused(refusal));
             }
+            Err(Failure::Bug(_) | Failure::Refused(_))
+                if self.is_switching && self.own.is_some() =>
+            {
+                return Err(Failure::Refused(deploying(
+                    "a key or a unique index of one build rejects the rows of this request",
+                )));
+            }
             Err(Failure::Bug(_) | Failure::Refused(_)) if self.is_switching => {
                 return Err(Follower::refusal());
             }
@@ -133,6 +187,29 @@ impl Follower {
             }
         }
         Ok(self.progress.write(space, self.tenant)?)
+    }
+
+    /// Refuses the events and rows that the other build of a deployment would misread.
+    fn check_values<'e>(
+        &self,
+        [own, other]: [&Layout; 2],
+        space: &dyn Keyspace,
+        mut events: impl Iterator<Item = (Time, EventId, &'e [u8])>,
+    ) -> Result<(), Failure> {
+        let mut are_held = events.all(|(_, id, event)| other.holds_event(own, id, event));
+        for key in self.written.keys() {
+            let Some((source, row)) = self.source_of(key).zip(space.get(key)?) else { continue };
+            are_held &= self
+                .fill
+                .tables_from(source)
+                .all(|it| other.holds_row(own, [it.target, source], &row));
+        }
+        match are_held || mutant("deployment cuts a value") {
+            true => Ok(()),
+            false => Err(Failure::Refused(deploying(
+                "one build cannot read a value that this request would store",
+            ))),
+        }
     }
 
     /// Deletes first, because two rows can exchange the values of a unique index.
@@ -155,14 +232,31 @@ impl Follower {
                 continue;
             }
             if let Some(row) = space.get(key)? {
-                deriver.add(space, (key, &row))?;
+                deriver.add(space, (key, &row), before.as_deref())?;
             }
         }
         Ok(())
     }
 }
 
+fn deploying(problem: &str) -> Refusal {
+    let message = format!(
+        "a deployment is changing the tables, and {problem}; the request had no effect; repeat it after \
+         the deployment"
+    );
+    Refusal::platform(Code::Unavailable, message)
+}
+
 impl Watched<'_> {
+    fn check_read(&self, key: &[u8]) {
+        let is_in = |table: &u32| keyspace::split(key).is_some_and(|key| key.table == *table);
+        if self.follower.outdated.iter().any(is_in) {
+            abort_with(deploying(
+                "the leader's build reads a table that the next build no longer writes",
+            ));
+        }
+    }
+
     fn note(&mut self, key: &[u8]) -> Result<(), Fault> {
         if self.follower.source_of(key).is_some() && !self.follower.written.contains_key(key) {
             self.follower.written.insert(key.to_vec(), self.below.get(key)?);
@@ -173,6 +267,7 @@ impl Watched<'_> {
 
 impl Keyspace for Watched<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.check_read(key);
         self.below.get(key)
     }
 
@@ -181,10 +276,12 @@ impl Keyspace for Watched<'_> {
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.check_read(from);
         self.below.scan(from, to, each)
     }
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
+        self.check_read(from);
         self.below.scan_backward(from, to, each)
     }
 

@@ -24,7 +24,7 @@ pub(in crate::runtime::migration) fn fill_next(
         let Range { start, end } = rows_of(tenant, table.source);
         let page = Page::read(&*space, (&progress.position).max(&start), &end, quantum)?;
         for (key, row) in &page.rows {
-            deriver.add(space, (key, row))?;
+            deriver.add(space, (key, row), None)?;
         }
         if !page.rows.is_empty() {
             progress.position = page.next.unwrap_or(end);
@@ -43,7 +43,20 @@ pub(in crate::runtime::migration) fn discard_next(
     progress: &mut TenantProgress,
     quantum: Quantum,
 ) -> Result<usize, Fault> {
-    delete_next((&fill.tables, fill.replays), tenant, space, progress, quantum)
+    let mut changed = fill.tables.clone();
+    if let Some(deployment) = &fill.deployment {
+        // The source of a copy has the new fields, too.
+        let sources = fill.tables.iter().filter(|it| it.is_copy());
+        changed.extend(sources.map(|it| FilledTable {
+            target: it.source,
+            first_index: u32::MAX,
+            ..it.clone()
+        }));
+        changed.extend(
+            deployment.added.iter().map(|&target| FilledTable { target, ..FilledTable::default() }),
+        );
+    }
+    delete_next((&changed, fill.replays), tenant, space, progress, quantum)
 }
 
 /// Like [`discard_next`], for the indexes and fields that a rollback leaves behind.

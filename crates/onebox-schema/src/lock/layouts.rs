@@ -1,0 +1,149 @@
+//! Gives a Rust build a new *layout* when the stored rows of the previous build do not fit it.
+//!
+//! A node starts only on data that has its layout, so no edit reaches a cluster without the plan of
+//! `migrate prepare`. The lock keeps the earlier layouts, which tell a successor from another branch.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use prost::Message;
+
+use super::{Lock, LockFile, LockedField, LockedTable};
+use crate::compatibility::is_wider;
+use crate::model::Model;
+
+/// Fields that extend the `FileDescriptorSet` of a schema. FORMAT.md of `onebox-replica` has them.
+#[derive(Clone, PartialEq, Message)]
+struct Facts {
+    #[prost(fixed64, repeated, packed = "false", tag = "52712")]
+    layouts: Vec<u64>,
+    #[prost(btree_map = "uint32, uint32", tag = "52713")]
+    declared_ids: BTreeMap<u32, u32>,
+    #[prost(uint32, repeated, tag = "52714")]
+    removed_tables: Vec<u32>,
+    #[prost(message, repeated, tag = "52715")]
+    backfills: Vec<Backfill>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Backfill {
+    #[prost(uint32, tag = "1")]
+    table: u32,
+    #[prost(uint32, tag = "2")]
+    field: u32,
+    #[prost(string, optional, tag = "3")]
+    text: Option<String>,
+    #[prost(bytes = "vec", tag = "4")]
+    encoded: Vec<u8>,
+}
+
+/// Returns the bytes to append to the descriptors of a build.
+pub(crate) fn encoded(lock: &Lock, model: &Model) -> Vec<u8> {
+    let mut facts = Facts { layouts: lock.layouts.clone(), ..Facts::default() };
+    facts.removed_tables.extend(lock.removed_tables.iter().filter(|_| !lock.layouts.is_empty()));
+    for table in &model.tables {
+        facts
+            .declared_ids
+            .extend((table.id != table.declared_id).then_some((table.id, table.declared_id)));
+        for &field in &lock.tables[&table.id].past.backfilled {
+            let declared = table.backfills.get(&field);
+            facts.backfills.push(Backfill {
+                table: table.id,
+                field,
+                text: declared.map(|it| it.text.clone()),
+                encoded: declared.map(|it| it.encoded.clone()).unwrap_or_default(),
+            });
+        }
+    }
+    facts.encode_to_vec()
+}
+
+/// Appends a layout if the edit since the last build needs one. That build may have been deployed,
+/// whether or not it is released.
+pub(crate) fn advance(old: &LockFile, now: &mut Lock) {
+    let was = &old.built;
+    let plain = || was.tables.iter().filter(|(_, table)| table.is_plain());
+    let removed = plain().map(|(id, _)| id).chain(&was.removed_tables);
+    now.removed_tables.extend(removed.filter(|id| !now.tables.contains_key(id)));
+    let changes_table = plain().any(|(id, table)| match now.tables.get(id) {
+        Some(new) => needs_fill([was, now], [table, new]) || is_renamed(old, *id, now),
+        None => true,
+    });
+    // With an unreleased layout, the build accepts new fields of events without a version.
+    let is_open = old.protected().layouts != was.layouts;
+    let changes_event = was.events.iter().any(|(id, name)| {
+        let is_added = |old: Option<&LockedField>, _: &LockedField| is_open && old.is_none();
+        now.events.get(id).is_some_and(|new| has_field([was, now], [name, new], &is_added))
+    });
+    if changes_table || changes_event || changes_width(was, now) {
+        let mut hasher = DefaultHasher::new();
+        now.declarations().hash(&mut hasher);
+        now.layouts.push(hasher.finish().max(1));
+    }
+}
+
+fn needs_fill([was, now]: [&Lock; 2], [old, new]: [&LockedTable; 2]) -> bool {
+    let backfilled = |lock: &Lock, table: &LockedTable| {
+        let numbers = lock.messages.get(&table.row).into_iter().flat_map(|row| row.fields.keys());
+        Vec::from_iter(numbers.copied().filter(|it| table.past.backfilled.contains(it)))
+    };
+    let unversioned =
+        |it: &LockedTable| it.indexes.iter().filter(|it| it.since_version == 1).count();
+    unversioned(old) != unversioned(new) || backfilled(was, old) != backfilled(now, new)
+}
+
+/// Returns true if a table or a field of the release has got another name, which SQL and mirrors see.
+fn is_renamed(old: &LockFile, id: u32, now: &Lock) -> bool {
+    let Some(release) = &old.release else { return false };
+    let (before, after) = (&old.built.tables[&id], &now.tables[&id]);
+    let released = release.tables.values().find(|it| it.declared_id == after.declared_id);
+    let Some(row) = released.and_then(|it| release.messages.get(&it.row)) else { return false };
+    let name = |lock: &Lock, table: &LockedTable, number: &u32| {
+        Some(lock.messages.get(&table.row)?.fields.get(number)?.name.clone())
+    };
+    let mut names =
+        row.fields.keys().filter_map(|it| name(&old.built, before, it).zip(name(now, after, it)));
+    before.name != after.name || names.any(|(old, new)| old != new)
+}
+
+/// Returns true if an integer has another number of bits. One of the two builds would cut its values.
+fn changes_width(was: &Lock, now: &Lock) -> bool {
+    let differs = |old: Option<&LockedField>, new: &LockedField| {
+        let kinds = old.map(|old| (old.value_kind(), new.value_kind()));
+        kinds.is_some_and(|(old, new)| is_wider(old, new) || is_wider(new, old))
+    };
+    // A draft can rename a message in the same edit.
+    let events = was.events.iter().filter_map(|(id, name)| Some([name, now.events.get(id)?]));
+    let rows = was.tables.iter().filter_map(|(id, it)| Some([&it.row, &now.tables.get(id)?.row]));
+    let calls = was.methods.iter().filter_map(|it| it.stored().zip(now.method(&it.name)?.stored()));
+    let calls =
+        calls.flat_map(|(old, new)| [[&old.request, &new.request], [&old.response, &new.response]]);
+    let namesakes = match was.released {
+        Some(_) => Vec::from_iter(was.messages.keys()),
+        None => Vec::from_iter(was.stored_messages()),
+    };
+    let mut pairs = events.chain(rows).chain(calls).chain(namesakes.into_iter().map(|it| [it, it]));
+    pairs.any(|names| has_field([was, now], names, &differs))
+}
+
+/// Returns true if a field of the new message, at any depth, passes a test with its counterpart.
+fn has_field(
+    [was, now]: [&Lock; 2],
+    names: [&String; 2],
+    test: &dyn Fn(Option<&LockedField>, &LockedField) -> bool,
+) -> bool {
+    let mut pending = vec![names.map(String::as_str)];
+    let mut seen = BTreeSet::new();
+    while let Some(pair) = pending.pop() {
+        let messages = was.messages.get(pair[0]).zip(now.messages.get(pair[1]));
+        let Some((old, new)) = messages.filter(|_| seen.insert(pair)) else { continue };
+        for (number, field) in &new.fields {
+            let before = old.fields.get(number);
+            if test(before, field) {
+                return true;
+            }
+            pending.extend(before.map(|before| [before.value_kind(), field.value_kind()]));
+        }
+    }
+    false
+}

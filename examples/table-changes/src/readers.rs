@@ -1,0 +1,18 @@
+// The code of the first build with persons. build.rs edits it for the other one.
+
+impl Feature for Join {
+    fn run(tx: &mut Tx<'_>, JoinRequest { id, email }: JoinRequest) -> Outcome<JoinResponse> {
+        tx.record(Joined { id, email });
+        Ok(JoinResponse {})
+    }
+
+    fn specs() -> Vec<Spec> {
+        Vec::new()
+    }
+}
+
+impl Apply for Joined {
+    fn apply(self, rows: &mut Rows<'_>) {
+        rows.put(&Member { id: self.id, email: self.email, club: self.id % 3 });
+    }
+}

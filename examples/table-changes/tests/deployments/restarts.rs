@@ -1,0 +1,140 @@
+//! `migrate prepare` and rolling restarts of real nodes.
+
+use std::net::SocketAddr;
+use std::sync::mpsc::{self, TryRecvError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use onebox_harness::http::{Request, RetryingClient};
+use serde_json::json;
+use test_harness::{Server, await_condition, number_from, succeed};
+
+use crate::nodes::{Nodes, binary, sql};
+
+/// Each build, and its line of the plan without the numbers.
+const STEPS: [(&str, &str); 7] = [
+    ("language", r#"notes.language   new, "en" in "#),
+    ("renamed", "notes.likes   was stars"),
+    ("indexed", "notes   new index (rank, is_short, due); reads "),
+    ("unique", "notes   new unique index (title); reads "),
+    ("keyed", "notes   new key (shelf, id); copies "),
+    ("wider", "notes.likes   uint32 -> uint64"),
+    ("dropped", "tags   dropped; "),
+];
+const SUMS: &str =
+    "SELECT count(*), sum(writes) FROM notes JOIN totals USING (id, title) WHERE language = 'en'";
+
+/// Writes until the channel is closed, and returns the number of writes. A stopping node may close its
+/// connections.
+fn load(nodes: &[SocketAddr], rows: u64, running: &mpsc::Receiver<()>) -> u64 {
+    let (mut client, mut count) = (RetryingClient::new(nodes, 0, Duration::from_secs(60)), 0);
+    while running.try_recv() == Err(TryRecvError::Empty) {
+        count += 1;
+        let note = json!({ "id": count * 7_919 % rows, "title": format!("edit {count}") });
+        let sent = client.send(
+            &Request::post("/write", &note).keyed(count.to_string()),
+            Duration::from_secs(120),
+        );
+        assert!(sent.why.as_ref().is_none_or(|why| !why.contains("code")), "{:?}", sent.why);
+        assert_eq!(sent.reply.unwrap().status, 200);
+        thread::sleep(Duration::from_millis(5));
+    }
+    count
+}
+
+#[test]
+#[expect(clippy::print_stdout, reason = "--nocapture shows the plans and their times")]
+fn each_change_takes_one_command_and_a_rolling_restart() {
+    let mut nodes = Nodes::start("deployments", "first", "2");
+    let rows = number_from("ONEBOX_TEST_CHANGED_ROWS", 1_000);
+    for id in (0..rows).step_by(500) {
+        assert_eq!(nodes.write(0, &json!({ "id": id, "more": 499, "title": "n" })).status, 200);
+    }
+    let (addresses, (stop, running)) =
+        (Vec::from_iter(nodes.0.servers().map(Server::address)), mpsc::channel());
+    let writer = thread::spawn(move || load(&addresses, rows, &running));
+    for (build, line) in STEPS {
+        let flag = if build == "dropped" { " --accept-loss" } else { "" };
+        let began = Instant::now();
+        let plan = nodes.run(build, &format!("migrate prepare{flag}")).unwrap();
+        let prepared = began.elapsed();
+        assert!(plan.contains(line), "{plan}");
+        nodes.roll(build);
+        println!("{plan}{build}: {prepared:.1?} for the command, {:.1?} in all", began.elapsed());
+    }
+    drop(stop);
+    let expected = format!("[[{rows},{}]]", rows + writer.join().unwrap());
+    assert_eq!(nodes.rows(0, SUMS), expected);
+    nodes.check_refused("wider", "migrate prepare --back", "because of the drop of table tags");
+
+    let folder = nodes.0.folder.clone();
+    let out = folder.join("tags.sqlite");
+    nodes.run("dropped", &format!("export --dropped tags --out {}", out.display())).unwrap();
+    let tags =
+        rusqlite::Connection::open(out)
+            .unwrap()
+            .query_row("SELECT count(*) FROM tags", [], |it| it.get(0));
+    assert_eq!(tags, Ok(rows as i64));
+
+    let archive = folder.url("archive");
+    nodes.run("dropped", &format!("backup --to {archive}")).unwrap();
+    succeed(binary("dropped").args(["archive", "verify", "--from", &archive]));
+    assert_eq!(restored(&nodes, "dropped", SUMS), expected);
+}
+
+fn restored(nodes: &Nodes, build: &str, query: &str) -> String {
+    let (archive, data) = (nodes.0.folder.url("archive"), nodes.0.folder.join("restored"));
+    succeed(binary(build).args(["restore", "--from", &archive, "--data"]).arg(&data));
+    let node = Server::serve(binary(build), data).until_ready();
+    node.connect().succeed(&sql(query))["rows"].to_string().replace('"', "")
+}
+
+#[test]
+fn a_deployment_can_be_refused_cancelled_and_undone() {
+    let mut nodes = Nodes::start("deployments-undone", "first", "1");
+    let status = |nodes: &Nodes, node, id: u32, title: &str| {
+        nodes.write(node, &json!({ "id": id, "title": title })).status
+    };
+    assert_eq!([1, 2].map(|id| status(&nodes, 0, id, "same")), [200; 2]);
+    nodes.check_refused("unique", "migrate prepare", r#"2 rows of tenant "default" have "same""#);
+    assert_eq!(status(&nodes, 0, 2, "other"), 200);
+    nodes.check_refused("dropped", "migrate prepare --dry-run", "table tags is dropped");
+
+    nodes.0.take(2).stop();
+    let (code, log) = Server::launch(nodes.0.node_command(2, binary("wider"))).exit();
+    assert!(code != Some(0) && log.contains("until `migrate prepare` of this one"), "{log}");
+    nodes.0.start_node(2);
+
+    nodes.run("wider", "migrate prepare").unwrap();
+    nodes.restart(2, "wider");
+    nodes.lead(2);
+    let german = json!({ "id": 1, "title": "gleich", "isGerman": true });
+    assert_eq!((nodes.write(2, &german).status, status(&nodes, 0, 3, "!wide")), (200, 503));
+    nodes.lead(0);
+    assert_eq!((nodes.write(2, &german).status, status(&nodes, 0, 3, "other")), (503, 503));
+    assert_eq!(status(&nodes, 0, 1, "anders"), 200);
+    nodes.lead(2);
+    let languages = "SELECT title, language FROM notes ORDER BY id";
+    assert_eq!(nodes.rows(2, languages), "[[anders,de],[other,en]]");
+    nodes.check_refused("first", "migrate cancel", "has the next build");
+    nodes.check_refused(
+        "first",
+        "cluster add-partitions --total 2 --yes",
+        "a deployment is changing",
+    );
+    nodes.restart(2, "first");
+    await_condition("the loss is named", || {
+        nodes.run("first", "migrate cancel").unwrap_err().contains("--accept-loss")
+    });
+    nodes.run("first", "migrate cancel --accept-loss").unwrap();
+
+    nodes.run("keyed", "migrate prepare").unwrap();
+    nodes.roll("keyed");
+    assert_eq!(restored(&nodes, "keyed", languages), "[[anders,en],[other,en]]");
+    assert_eq!(status(&nodes, 0, 3, "later"), 200);
+    nodes.check_refused("first", "migrate prepare", "precedes the running one");
+    nodes.check_refused("first", "migrate prepare --back", "the values of Note.language are lost");
+    nodes.run("first", "migrate prepare --back --accept-loss").unwrap();
+    nodes.roll("first");
+    assert_eq!(nodes.rows(0, "SELECT title, stars FROM notes"), "[[anders,6],[other,5],[later,5]]");
+}
