@@ -1,6 +1,7 @@
 //! Identifies the running build by a hash of its executable file.
 
 use std::sync::LazyLock;
+use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 /// Returns the id of this build. The first call reads the executable file.
@@ -14,6 +15,15 @@ pub(crate) fn build_id() -> Result<u64, String> {
             "cannot read the executable file of this process: {error}; make the file readable, \
              or use another ack_policy than \"executed\""
         )
+    })
+}
+
+/// Tells the builds on one machine apart by the size and the time of the file, without reading it.
+pub(crate) fn file_stamp() -> u64 {
+    let file = fs::metadata("/proc/self/exe").or_else(|_| fs::metadata(std::env::current_exe()?));
+    file.map_or(0, |file| {
+        let age = file.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        file.len().rotate_left(32) ^ age.unwrap_or_default().as_secs()
     })
 }
 

@@ -1,5 +1,5 @@
 //! The refused requests of a partition, in the file `slow-requests`. A restarted node reads them,
-//! and does not execute them again.
+//! and does not execute them again, unless it has another build, which may correct them.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -11,6 +11,7 @@ use onebox_service::Time;
 use prost::Message;
 
 use crate::directory::identity::write_secret_durably;
+use crate::machine::build_id::file_stamp;
 use crate::machine::clocks::Clocks;
 use crate::machine::held_abort;
 use crate::machine::mutex::lock;
@@ -31,12 +32,16 @@ struct StoredRequest {
     /// Microseconds since 1970.
     #[prost(fixed64, tag = "2")]
     refused_until: u64,
+    /// The [`file_stamp`] of the build that has refused the request.
+    #[prost(fixed64, tag = "3")]
+    build: u64,
 }
 
 /// See the module's documentation.
 pub(crate) struct SlowRequestFile {
     folder: PathBuf,
     clocks: Clocks,
+    build: u64,
     stored: Mutex<StoredRequests>,
 }
 
@@ -44,19 +49,28 @@ impl SlowRequestFile {
     /// Reads the file in the folder of a partition. An unreadable file is ignored, because the file
     /// only prevents a second restart.
     pub(crate) fn open(folder: &Path, clocks: Clocks) -> SlowRequestFile {
+        SlowRequestFile::open_as(file_stamp(), folder, clocks)
+    }
+
+    fn open_as(build: u64, folder: &Path, clocks: Clocks) -> SlowRequestFile {
         let path = folder.join(FILE);
         let read = fs::read(&path).and_then(|bytes| {
             StoredRequests::decode(&bytes[..])
                 .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
         });
-        let stored = read.unwrap_or_else(|error| {
+        let mut stored = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 let file = path.display();
                 tracing::warn!(%file, %error, "ignored the list of refused requests");
             }
             StoredRequests::default()
         });
-        SlowRequestFile { folder: folder.to_owned(), clocks, stored: Mutex::new(stored) }
+        stored
+            .requests
+            .iter_mut()
+            .filter(|it| it.build != build)
+            .for_each(|it| it.refused_until = 0);
+        SlowRequestFile { folder: folder.to_owned(), clocks, build, stored: Mutex::new(stored) }
     }
 
     /// Returns the requests that are still refused, with the remaining time.
@@ -65,7 +79,7 @@ impl SlowRequestFile {
         let stored = lock(&self.stored);
         let refused = stored.requests.iter().filter(|stored| stored.refused_until > now);
         refused
-            .map(|StoredRequest { request, refused_until }| SlowRequest {
+            .map(|StoredRequest { request, refused_until, .. }| SlowRequest {
                 held_micros: 0,
                 // The clock may have been ahead when the request was stored.
                 refused_micros: (refused_until - now).min(request.refused_micros),
@@ -120,7 +134,7 @@ impl SlowRequestFile {
         if requests.len() >= SLOW_REQUESTS_MAX {
             requests.remove(0);
         }
-        requests.push(StoredRequest { request, refused_until });
+        requests.push(StoredRequest { request, refused_until, build: self.build });
         write_secret_durably(&self.folder, FILE, &stored.encode_to_vec())
     }
 }
@@ -145,6 +159,7 @@ mod tests {
         let refused = SlowRequestFile::open(&folder, clocks).refused();
         let tenants: Vec<&str> = refused.iter().map(|request| &request.tenant[..]).collect();
         assert_eq!(tenants, ["refused"]);
+        assert!(SlowRequestFile::open_as(!file_stamp(), &folder, clocks).refused().is_empty());
         let file = Arc::new(file);
         file.remove_expired(Time(u64::MAX));
         while Arc::strong_count(&file) > 1 {
