@@ -5,6 +5,7 @@
 //! and `onebox-tools` run it. Every restore, recovery and promotion begins in [`pipeline`]. The tests
 //! that need running replicas are in `onebox-replica`.
 
+mod archived_layout;
 pub mod backup;
 pub(crate) mod compaction;
 pub mod consistent_cut;

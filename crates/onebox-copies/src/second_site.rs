@@ -18,6 +18,7 @@ use onebox_replica::rebuild::archived_state::{ArchivedState, Moment, Progress, R
 use onebox_replica::rebuild::follower;
 use onebox_replica::rebuild::staging::Staging;
 use onebox_replica::{PeerId, ReplicaConfig, TimelineId};
+use onebox_service::migration::layout::USE_TABLES;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Service, Time};
 use onebox_store::history::{ArchivedRange, History, HistoryName, HistoryTrim, HistoryWriter};
@@ -86,7 +87,8 @@ pub struct Follower {
 impl Follower {
     /// Opens the copy on a disk. The first start imports the newest archived checkpoint. So does a
     /// start that cannot reproduce the rows of an entry, if the checkpoint contains that entry: its
-    /// leader may have logged a wrong hash, and the cluster has agreed on the rows since.
+    /// leader may have logged a wrong hash, and the cluster has agreed on the rows since. A Rust
+    /// build with another layout also begins there.
     ///
     /// # Errors
     /// The disk failed, this build cannot apply an entry, or the store failed in the first start.
@@ -98,14 +100,17 @@ impl Follower {
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Follower, Fault> {
         loop {
-            let mut follower = Follower::open_files(
-                config.clone(),
-                Arc::clone(&disk),
-                service,
-                replica,
-                progress,
-            )?;
-            let Some(difference) = follower.apply_until_difference()? else {
+            let opened =
+                Follower::open_files(config.clone(), Arc::clone(&disk), service, replica, progress);
+            let applied = opened.and_then(|mut it| Ok((it.apply_until_difference()?, it)));
+            if applied.as_ref().is_err_and(|fault| fault.operation == USE_TABLES)
+                && has_later_layout(&config, &disk, &**service).unwrap_or(false)
+            {
+                Staging::new(&disk).clear()?;
+                continue;
+            }
+            let (difference, mut follower) = applied?;
+            let Some(difference) = difference else {
                 follower.lag.complete_until = follower.position().time;
                 follower.state.executor.writer.state.set_replaying(false);
                 return Ok(follower);
@@ -579,4 +584,20 @@ fn open_archive(config: &ArchiveConfig) -> Result<Archive, Fault> {
 /// Returns an archive that serves only to name its location in faults.
 fn unopened(ArchiveConfig { store, descriptor, .. }: &ArchiveConfig) -> Archive {
     Archive::alone(store, descriptor.clone())
+}
+
+/// Returns true if the newest archived checkpoint follows the local one, and fits this build.
+fn has_later_layout(
+    config: &ArchiveConfig,
+    disk: &Arc<dyn Disk>,
+    service: &dyn Service,
+) -> Result<bool, Fault> {
+    let flushed = SnapshotSource::open(&Staging::new(disk))?.map(|it| it.metadata().applied.index);
+    let archive = open_archive(config)?;
+    match archive.checkpoints()?.first().filter(|newest| Some(newest.index) > flushed) {
+        Some(newest) => {
+            Ok(crate::archived_layout::layout_since(&archive, *newest, service, &**disk)?.is_some())
+        }
+        None => Ok(false),
+    }
 }

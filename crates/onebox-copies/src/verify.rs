@@ -8,16 +8,13 @@ use onebox_replica::archive::{Archive, CheckpointName};
 use onebox_replica::rebuild::archived_state::{ArchivedState, Moment, Progress, RebuildOptions};
 use onebox_replica::transfer::rows_check::RowsCheck;
 use onebox_replica::transfer::snapshot_transfer::metadata_of;
-use onebox_service::keyspace::{self, PLATFORM_TABLE};
-use onebox_service::migration::layout;
-use onebox_service::migration::progress::PartitionProgress;
-use onebox_service::row_numbers::PARTITION_MIGRATION;
-use onebox_service::{Fault, Keyspace, Service, TenantId, Time, usage};
+use onebox_service::{Fault, Keyspace, Service, Time, usage};
 use onebox_store::keys::owner_of;
 use onebox_store::objects::corruption;
 use onebox_store::state::{StateDigest, StatePosition};
 use onebox_store::{Disk, LogIndex};
-use prost::Message;
+
+use crate::archived_layout::layout_since;
 
 /// The content of a correct archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +51,7 @@ pub fn verify(
     }
     let fits_since =
         checkpoints.first().map(|it| layout_since(&archive, *it, &**service, &**scratch));
-    if let Some(since @ Time(1..)) = fits_since.transpose()? {
+    if let Some(since @ Time(1..)) = fits_since.transpose()?.flatten() {
         checkpoints.retain(|name| name.time >= since);
         skipped = checkpoints.last().map_or(skipped, |name| name.index);
     }
@@ -85,27 +82,6 @@ pub fn verify(
         while stream.next_batch()?.is_some() {}
     }
     Ok(Verified { first: skipped.next(), last, checkpoints: checkpoints.len(), digest })
-}
-
-/// Returns the log time from which the tables fit a build, according to a checkpoint.
-fn layout_since(
-    archive: &Archive,
-    name: CheckpointName,
-    service: &dyn Service,
-    scratch: &dyn Disk,
-) -> Result<Time, Fault> {
-    let Some(own) = layout::id_of(service) else { return Ok(Time(0)) };
-    let key = keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, PARTITION_MIGRATION, &());
-    let manifest = archive.manifest(name)?;
-    for part in 0..manifest.parts.len() {
-        let rows = archive.rows(&scratch.keys(), &manifest, part)?.rows;
-        if let Some(row) = rows.iter().find(|row| row.key >= key) {
-            let progress =
-                PartitionProgress::decode(&row.value[..]).ok().filter(|_| row.key == key);
-            return Ok(Time(progress.and_then(|it| it.fits_since(own)).unwrap_or(0)));
-        }
-    }
-    Ok(Time(0))
 }
 
 fn compare(
