@@ -14,6 +14,7 @@ const NOTES: &[(&str, &[Edit])] = &[
         "language",
         &[
             ("int64 rank = 7;", r#"@ string language = 8 [(onebox.field).backfill = "en"];"#),
+            ("uint32 note = 1;", "@ bool is_german = 2;"),
             ("uint32 more = 2;", "@ bool is_german = 4;"),
             ("string title = 2;", "@ bool is_german = 3;"),
             ("Written { id, title }", "Written { id, title, is_german: request.is_german }"),
@@ -88,8 +89,35 @@ const READERS: &[(&str, &[Edit])] = &[
     ),
 ];
 
+/// The first build moves a row with each request. The last one only corrects a `backfill`.
+const CLUBS: &[(&str, &[Edit])] = &[
+    (
+        "clubs",
+        &[
+            (r#" [(onebox.field).person_kind = "reader"]"#, ""),
+            (" [(onebox.field).personal = true]", ""),
+            (r#"key: ["id"]"#, r#"key: ["id", "club"]"#),
+            ("rows.put(", MOVE),
+            ("club: self.id % 3", "club"),
+        ],
+    ),
+    (
+        "clubs_level",
+        &[
+            (r#"["id", "club"]"#, r#"["id"]"#),
+            ("club = 3;", r#"@ uint32 level = 4 [(onebox.field).backfill = "1"];"#),
+            (MOVE, "rows.put("),
+            ("club })", "club: 0, level: 9 })"),
+        ],
+    ),
+    ("clubs_corrected", &[(r#""1""#, r#""2""#)]),
+];
+const MOVE: &str = "let club = rows.members().by_id(self.id).next().map_or(0, |it| it.club) + 1;
+    rows.delete::<Member>(&(self.id, club - 1));
+    rows.put(";
+
 fn main() -> Result<(), Box<dyn Error>> {
-    for (service, builds) in [("notes", NOTES), ("readers", READERS)] {
+    for (service, builds) in [("notes", NOTES), ("readers", READERS), ("readers", CLUBS)] {
         let (proto, code) = (format!("{service}.proto"), format!("src/{service}.rs"));
         println!("cargo::rerun-if-changed={proto}\ncargo::rerun-if-changed={code}");
         let mut texts = [fs::read_to_string(&proto)?, fs::read_to_string(code)?];

@@ -25,7 +25,7 @@ mod planned;
 mod public;
 mod rules;
 
-pub(crate) use self::planned::{Rules, is_wider};
+pub(crate) use self::planned::Rules;
 
 /// Returns the reasons why the schema `new` cannot replace `old`. `model` has the public names.
 ///
@@ -482,7 +482,7 @@ impl<'c> Comparison<'c> {
             let exchanged = old != new && self.new_enum(old).is_some();
             return if exchanged { Ok(false) } else { self.check_enum(old, new).map(|()| true) };
         }
-        Ok(old == new || (self.rules.has_fills() && is_wider(old, new)))
+        Ok(old == new || (self.rules.has_fills() && planned::is_wider(old, new)))
     }
 
     fn check_enum(&mut self, old_name: &str, new_name: &str) -> Result<(), SchemaError> {

@@ -171,7 +171,7 @@ fn compile_sources(
         compatibility::personal::check_new_marks(release, &locked.built, &public)?;
     }
     descriptors.extend(stored_parts::encoded(&locked, public.versions.0));
-    descriptors.extend(layouts::encoded(&locked.built, &model));
+    descriptors.extend(layouts::encoded(&locked, &model));
     let rust = generate::module(&model, &public, &copies, locked.built.draft)?;
     let fingerprints = if schema_lock::has_open_layout(&lock) { "" } else { &fingerprints };
     let lock = schema_lock::with_fingerprints(&lock, fingerprints);

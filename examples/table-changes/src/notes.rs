@@ -21,6 +21,16 @@ impl Feature for Write {
     }
 }
 
+impl Query for Look {
+    fn run(reader: &Reader<'_>, request: LookRequest) -> Outcome<WriteResponse> {
+        Ok(WriteResponse { writes: reader.totals().get(request.note).map_or(0, |it| it.writes) })
+    }
+
+    fn specs() -> Vec<Spec> {
+        Vec::new()
+    }
+}
+
 fn shelf(id: u32) -> i32 {
     (id % 7) as i32 - 3
 }

@@ -1,4 +1,4 @@
-//! Ends a push or a rollback whose tables are filled, on the node that leads partition 0.
+//! Ends a push, a rollback or a deployment whose tables are filled, on the node that leads partition 0.
 //!
 //! All progress is in the rows of the partitions, so the next leader continues. After a failure, the
 //! fill stays as it is, and the next command finds the reason again.
@@ -9,8 +9,8 @@ use std::time::Duration;
 use onebox_admin::Problem;
 use onebox_gateway::erased;
 use onebox_replica::capabilities::migrations::FillState;
-use onebox_service::Outcome;
 use onebox_service::migration::fill::{Fill, SwitchOrder};
+use onebox_service::{Keyspace, Outcome};
 use tokio::time::Instant;
 
 use super::{AdminApi, problems, rejected};
@@ -20,14 +20,18 @@ use crate::partitions::pushes;
 use crate::partitions::version_check::Switch;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const DEPLOYMENT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// With many tenants, the pause after a poll is so many times as long as the poll.
 const PAUSE_FACTOR: u32 = 2;
 
 impl AdminApi {
     /// Runs as long as the node.
     pub(crate) async fn switch_after_fills(self: Arc<Self>) {
+        if self.partitions.service().pushed().is_none() {
+            return self.end_deployments().await;
+        }
         let (mut searched, mut reported) = (None, None);
-        while self.partitions.service().pushed().is_some() {
+        loop {
             beat::wait(POLL_INTERVAL).await;
             let view = self.partitions.first().view_of_leader();
             let Some(view) = view.filter(|it| searched.replace(it.position().index) != searched)
@@ -48,6 +52,23 @@ impl AdminApi {
             }
             (searched, reported) = (None, problem);
             tokio::time::sleep((PAUSE_FACTOR * began.elapsed()).min(Duration::from_secs(2))).await;
+        }
+    }
+
+    async fn end_deployments(&self) {
+        loop {
+            beat::wait(DEPLOYMENT_POLL_INTERVAL).await;
+            let Some(view) =
+                self.partitions.first().view_of_leader().filter(Keyspace::may_be_deploying)
+            else {
+                continue;
+            };
+            let fill = erased::spawn_blocking(move || fills::running(&view)).await.ok().flatten();
+            if let Some(deployment) = fill.and_then(|fill| fill.deployment)
+                && let Err(refusal) = fills::end_deployment(&self.partitions, deployment.next).await
+            {
+                tracing::debug!(detail = refusal.message, "cannot end the deployment yet");
+            }
         }
     }
 

@@ -35,6 +35,25 @@ pub(crate) fn is_lasting(refusal: &Refusal) -> bool {
     !matches!(refusal.code, Aborted | DeadlineExceeded | ResourceExhausted | Unavailable)
 }
 
+/// Ends the deployment of a Rust build, if all partitions allow that. Partition 0 is the last, so that
+/// its next leader continues.
+pub(crate) async fn end_deployment(partitions: &Partitions, next: u64) -> Outcome<()> {
+    let deadline = || Instant::now() + FUNCTION_COMMAND_TIME_MAX;
+    for handle in partitions.all() {
+        let without_tenants = MigrationCommand { tenant: u64::MAX, ..Verb::List.into() };
+        let listing: Listing =
+            send(handle, PartitionCommand::Migrate(without_tenants), deadline()).await?;
+        if !listing.may_end_deployment(next) {
+            return Ok(());
+        }
+    }
+    for handle in partitions.all().skip(1).chain([partitions.first()]) {
+        let finish = MigrationCommand::of_deployment(Verb::Finish, next, false);
+        let () = send(handle, PartitionCommand::Migrate(finish), deadline()).await?;
+    }
+    Ok(())
+}
+
 impl Fills<'_> {
     /// Returns the state of the whole fill, or `None` if it has ended. Begins it in the partitions that
     /// lack it.

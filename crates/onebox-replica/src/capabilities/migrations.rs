@@ -71,7 +71,7 @@ pub struct MigrationCommand {
     /// For `Start` of a fill, if it is not empty: the hash of the module that must serve.
     #[prost(bytes = "vec", tag = "12")]
     pub base: Vec<u8>,
-    /// Turns `List`, `Start`, `Switch` and `Cancel` into commands about the deployment of a Rust build.
+    /// Makes the command one about the deployment of a Rust build.
     #[prost(message, optional, boxed, tag = "13")]
     pub deployment: Option<Box<DeploymentCommand>>,
 }
@@ -108,6 +108,14 @@ pub enum Verb {
     Finish = 5,
     /// Applies earlier events. The leader ignores events that do not continue a tenant's position.
     Replay = 6,
+}
+
+impl MigrationCommand {
+    /// Returns a command about the deployment of a layout.
+    pub fn of_deployment(verb: Verb, next: u64, accepts_loss: bool) -> MigrationCommand {
+        let fields = DeploymentCommand { next, accepts_loss, ..DeploymentCommand::default() };
+        MigrationCommand { deployment: Some(Box::new(fields)), ..verb.into() }
+    }
 }
 
 impl From<Verb> for MigrationCommand {
@@ -180,6 +188,9 @@ pub struct Listing {
     /// The condition for which a deployment with filled tables waits.
     #[prost(string, tag = "9")]
     pub awaited: String,
+    /// Like `description`, for the next build.
+    #[prost(bytes = "vec", tag = "10")]
+    pub next_description: Vec<u8>,
 }
 
 /// The state of the fill of a partition. A later variant outweighs an earlier one.
@@ -194,6 +205,12 @@ pub enum FillState {
 }
 
 impl Listing {
+    /// Returns true if this partition no longer needs the build before a layout.
+    pub fn may_end_deployment(&self, next: u64) -> bool {
+        let is_complete = self.is_prepared && self.awaited.is_empty();
+        self.partition.layout == next || (is_complete && self.partition.fits_since(next).is_some())
+    }
+
     /// Returns the state of the listed tenants, if a fill is running.
     pub fn fill_state(&self) -> Option<FillState> {
         self.partition.running_fill()?;

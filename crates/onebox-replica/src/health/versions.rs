@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use onebox_service::migration::Migration;
 use onebox_service::migration::progress::PartitionProgress;
+use onebox_service::migration::{Migration, layout};
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Format, Service, version};
 use onebox_store::state::{Chain, State};
@@ -140,6 +140,7 @@ pub(crate) fn check_active(service: &dyn Service, state: &State) -> Result<(), F
         let words = "a deployment is changing tables; keep the Rust build until it has ended";
         return Err(Fault::new(FaultKind::Version, "open", "checkpoint.redb", words));
     }
+    layout::check_prepared(service.schema(), state, &migration)?;
     // The first bundle of a pushed service is not the one that runs.
     if service.pushed().is_none() {
         check_same_migration(service, &migration)?;

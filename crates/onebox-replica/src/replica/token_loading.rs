@@ -12,7 +12,7 @@ use onebox_service::migration::layout::Layout;
 use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::mutant::mutant;
 use onebox_service::token_map::TokenMap;
-use onebox_service::{Fault, FaultKind, KeyspaceMut, TenantId, keyspace};
+use onebox_service::{Fault, FaultKind, Keyspace, TenantId, keyspace};
 use onebox_store::LogIndex;
 use onebox_store::state::{State, View};
 

@@ -36,7 +36,7 @@ impl Rules {
 }
 
 /// Returns true if the new type has all values of the old one, in the same encoding.
-pub(crate) fn is_wider(old: &str, new: &str) -> bool {
+pub(super) fn is_wider(old: &str, new: &str) -> bool {
     matches!((old, new), ("uint32", "uint64" | "int64") | ("int32", "int64") | ("sint32", "sint64"))
 }
 

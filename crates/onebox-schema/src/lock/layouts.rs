@@ -9,8 +9,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use prost::Message;
 
 use super::{Lock, LockFile, LockedField, LockedTable};
-use crate::compatibility::is_wider;
 use crate::model::Model;
+
+/// The types between which a field can change.
+const INTEGERS: [&str; 6] = ["int32", "int64", "sint32", "sint64", "uint32", "uint64"];
 
 /// Fields that extend the `FileDescriptorSet` of a schema. FORMAT.md of `onebox-replica` has them.
 #[derive(Clone, PartialEq, Message)]
@@ -23,6 +25,8 @@ struct Facts {
     removed_tables: Vec<u32>,
     #[prost(message, repeated, tag = "52715")]
     backfills: Vec<Backfill>,
+    #[prost(bool, tag = "52716")]
+    is_unreleased: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -38,8 +42,10 @@ struct Backfill {
 }
 
 /// Returns the bytes to append to the descriptors of a build.
-pub(crate) fn encoded(lock: &Lock, model: &Model) -> Vec<u8> {
-    let mut facts = Facts { layouts: lock.layouts.clone(), ..Facts::default() };
+pub(crate) fn encoded(file: &LockFile, model: &Model) -> Vec<u8> {
+    let lock = &file.built;
+    let is_unreleased = file.protected().layouts != lock.layouts;
+    let mut facts = Facts { layouts: lock.layouts.clone(), is_unreleased, ..Facts::default() };
     facts.removed_tables.extend(lock.removed_tables.iter().filter(|_| !lock.layouts.is_empty()));
     for table in &model.tables {
         facts
@@ -69,13 +75,17 @@ pub(crate) fn advance(old: &LockFile, now: &mut Lock) {
         Some(new) => needs_fill([was, now], [table, new]) || is_renamed(old, *id, now),
         None => true,
     });
-    // With an unreleased layout, the build accepts new fields of events without a version.
+    // With an unreleased layout, the build accepts new fields of events and another `apply`.
     let is_open = old.protected().layouts != was.layouts;
     let changes_event = was.events.iter().any(|(id, name)| {
         let is_added = |old: Option<&LockedField>, _: &LockedField| is_open && old.is_none();
         now.events.get(id).is_some_and(|new| has_field([was, now], [name, new], &is_added))
     });
-    if changes_table || changes_event || changes_width(was, now) {
+    let adds_table = now
+        .tables
+        .iter()
+        .any(|(id, it)| !was.tables.contains_key(id) && (is_open || it.declared_id != *id));
+    if changes_table || adds_table || changes_event || changes_width(was, now) {
         let mut hasher = DefaultHasher::new();
         now.declarations().hash(&mut hasher);
         now.layouts.push(hasher.finish().max(1));
@@ -106,11 +116,13 @@ fn is_renamed(old: &LockFile, id: u32, now: &Lock) -> bool {
     before.name != after.name || names.any(|(old, new)| old != new)
 }
 
-/// Returns true if an integer has another number of bits. One of the two builds would cut its values.
+/// Returns true if an integer has another type. One of the two builds would misread its values.
 fn changes_width(was: &Lock, now: &Lock) -> bool {
     let differs = |old: Option<&LockedField>, new: &LockedField| {
         let kinds = old.map(|old| (old.value_kind(), new.value_kind()));
-        kinds.is_some_and(|(old, new)| is_wider(old, new) || is_wider(new, old))
+        kinds.is_some_and(|(old, new)| {
+            old != new && INTEGERS.contains(&old) && INTEGERS.contains(&new)
+        })
     };
     // A draft can rename a message in the same edit.
     let events = was.events.iter().filter_map(|(id, name)| Some([name, now.events.get(id)?]));

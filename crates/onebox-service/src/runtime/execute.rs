@@ -111,7 +111,7 @@ fn run(
         ((it.schema(), it.personal_fields()), it.schema().info(own))
     })?;
     let follower = Follower::of(service, keyspace, context.tenant)?;
-    follower.iter().try_for_each(|it| it.check_request(keyspace, (info.request, request)))?;
+    follower.iter().try_for_each(|it| it.check_request(keyspace, (info.name, request)))?;
     write(service, active, follower, keyspace, context, recorded, |tx| {
         before(tx);
         run_feature(service, (method, info), request, tx)
@@ -339,6 +339,11 @@ fn answer_query(
         let result = guarded(|| {
             check_again(service, keyspace, method, (context.caller, request))?
                 .map_err(Failure::Refused)?;
+            if keyspace.may_be_deploying()
+                && let Some(follower) = Follower::of(service, keyspace, context.tenant)?
+            {
+                follower.check_request(keyspace, (info.name, request))?;
+            }
             // The step `read` of a feature cannot refuse.
             let rules = rules.filter(|_| arrival == Arrival::New && info.read_only);
             let admitted = rules.map_or(Ok(None), |rules| rules.admit(request, context.now));

@@ -80,6 +80,13 @@ pub trait Keyspace {
     fn rehearse_write(&self, _key: &[u8]) -> Result<(), Fault> {
         Ok(())
     }
+
+    /// Returns false if no deployment of a Rust build is running, which saves each request a read.
+    /// A keyspace whose writes are logged must pass this on.
+    #[doc(hidden)]
+    fn may_be_deploying(&self) -> bool {
+        false
+    }
 }
 
 /// Collects all rows of a scan, and passes them to `each` from the last to the first.
@@ -176,12 +183,6 @@ pub trait KeyspaceMut: Keyspace {
     /// Announces a key, or the prefix of keys that end with a number, which the following reads and
     /// writes will probably use. This affects only their speed.
     fn expect(&mut self, _key: &[u8]) {}
-
-    /// Returns false if no deployment of a Rust build is running, which saves each request a read.
-    #[doc(hidden)]
-    fn may_be_deploying(&self) -> bool {
-        true
-    }
 }
 
 /// Appends the prefix that all keys of an index share.

@@ -61,6 +61,7 @@ impl State {
             position,
             was_read,
             self.token_maps.published(),
+            self.may_be_deploying,
         );
         self.view.clone()
     }

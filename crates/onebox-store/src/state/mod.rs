@@ -161,7 +161,7 @@ pub struct State {
     /// The active memtable was full when the last flush ended.
     is_flush_late: bool,
     replaying: bool,
-    /// See [`KeyspaceMut::may_be_deploying`](onebox_service::KeyspaceMut::may_be_deploying).
+    /// See [`Keyspace::may_be_deploying`](onebox_service::Keyspace::may_be_deploying).
     may_be_deploying: bool,
     scratch: RefCell<Vec<u8>>,
     /// `None` unless the keys of all commits since [`State::take_changed_keys`] are collected.
@@ -195,7 +195,14 @@ impl State {
         let state = State {
             disk,
             options,
-            view: View::new(Vec::new(), checkpoint.clone(), metadata.applied, Arc::default(), None),
+            view: View::new(
+                Vec::new(),
+                checkpoint.clone(),
+                metadata.applied,
+                Arc::default(),
+                None,
+                false,
+            ),
             checkpoint,
             known: RefCell::new(KnownRows::new(options.cache_bytes, &hasher, totals.rows > 0)),
             active: Memtable::new(options.flush_bytes_target, hasher.clone()),

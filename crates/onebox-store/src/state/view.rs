@@ -26,6 +26,7 @@ struct Contents {
     /// From the newest to the oldest.
     runs: Vec<Arc<Run>>,
     checkpoint: Arc<CheckpointReader>,
+    may_be_deploying: bool,
     position: StatePosition,
     was_read: WasRead,
     tokens: Option<Arc<TokenMap>>,
@@ -48,8 +49,9 @@ impl View {
         position: StatePosition,
         was_read: WasRead,
         tokens: Option<Arc<TokenMap>>,
+        may_be_deploying: bool,
     ) -> View {
-        View(Arc::new(Contents { runs, checkpoint, position, was_read, tokens }))
+        View(Arc::new(Contents { runs, checkpoint, position, was_read, tokens, may_be_deploying }))
     }
 
     fn note_read(&self, key: &[u8]) {
@@ -93,6 +95,10 @@ impl View {
 }
 
 impl Keyspace for View {
+    fn may_be_deploying(&self) -> bool {
+        self.0.may_be_deploying
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.note_read(key);
         let filter_key = FilterKey::of(key);

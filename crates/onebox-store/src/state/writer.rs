@@ -170,7 +170,7 @@ impl State {
         self.log_hash = hash;
     }
 
-    /// Sets the result of [`KeyspaceMut::may_be_deploying`].
+    /// Sets the result of [`Keyspace::may_be_deploying`].
     pub fn set_deploying(&mut self, is_deploying: bool) {
         self.may_be_deploying = is_deploying;
     }
@@ -290,6 +290,10 @@ impl State {
 }
 
 impl Keyspace for State {
+    fn may_be_deploying(&self) -> bool {
+        self.may_be_deploying
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.read(key, |value| Bytes::from(value))
     }
@@ -351,9 +355,5 @@ impl KeyspaceMut for State {
 
     fn expect(&mut self, key: &[u8]) {
         self.known.get_mut().expect(self.hasher.hash(key));
-    }
-
-    fn may_be_deploying(&self) -> bool {
-        self.may_be_deploying
     }
 }

@@ -133,6 +133,12 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
                  and has no way back; another migration needs a new build"
             ));
         }
+        Action::Cancel { .. }
+            if migration.is_none()
+                && operator.listings.iter().all(|it| it.partition.stage() == Stage::Idle) =>
+        {
+            return Err("no migration or deployment is running; `migrate prepare --back` undoes one that has ended".to_owned());
+        }
         _ if migration.is_none() => {
             return Err(format!(
                 "version {active} of apply is active, and this build has no later version that \

@@ -113,6 +113,10 @@ fn a_deployment_can_be_refused_cancelled_and_undone() {
     nodes.lead(0);
     assert_eq!((nodes.write(2, &german).status, status(&nodes, 0, 3, "other")), (503, 503));
     assert_eq!(status(&nodes, 0, 1, "anders"), 200);
+    let look = |query: &str| {
+        nodes.0.server(2).connect().request(&Request::get(format!("/look?note=1{query}"))).status
+    };
+    assert_eq!((look(""), look("&isGerman=true")), (200, 503));
     nodes.lead(2);
     let languages = "SELECT title, language FROM notes ORDER BY id";
     assert_eq!(nodes.rows(2, languages), "[[anders,de],[other,en]]");
@@ -137,4 +141,46 @@ fn a_deployment_can_be_refused_cancelled_and_undone() {
     nodes.run("first", "migrate prepare --back --accept-loss").unwrap();
     nodes.roll("first");
     assert_eq!(nodes.rows(0, "SELECT title, stars FROM notes"), "[[anders,6],[other,5],[later,5]]");
+}
+
+#[test]
+fn only_the_prepared_build_starts_and_a_moved_row_keeps_its_fields() {
+    let mut nodes = Nodes::start("deployments-clubs", "clubs", "1");
+    nodes.run("clubs_level", "migrate prepare").unwrap();
+    nodes.check_refused("clubs_corrected", "migrate prepare", "another build is prepared");
+    nodes.0.take(2).stop();
+    let (_, log) = Server::launch(nodes.0.node_command(2, binary("clubs_corrected"))).exit();
+    assert!(log.contains("prepared for a build with other fields"), "{log}");
+    nodes.0.start_node_with(2, binary("clubs_level"));
+    for (leader, id) in [(2, 1), (0, 1), (0, 2)] {
+        nodes.lead(leader);
+        nodes.0.server(0).connect().succeed(&Request::post("/join", &json!({ "id": id })));
+    }
+    nodes.lead(2);
+    assert_eq!(nodes.rows(2, "SELECT id, club, level FROM members"), "[[1,1,9],[2,1,1]]");
+}
+
+#[test]
+fn a_second_site_that_has_missed_a_deployment_continues_with_the_next_build() {
+    let mut nodes = Nodes::start("deployments-site", "first", "2");
+    let (archive, data) = (nodes.0.folder.url("archive"), nodes.0.folder.join("site"));
+    let follow = |build, id: u32| {
+        let mut command = binary(build);
+        command
+            .args(["serve", "--listen", "127.0.0.1:0", "--follow", &archive, "--data"])
+            .arg(&data);
+        let site = Server::run_until_it_listens(command);
+        let look = Request::get(format!("/look?note={id}")).with("Onebox-Read", "stale");
+        await_condition("the site has the note", || {
+            site.connect().call(&look).is_ok_and(|it| it["writes"] == 1)
+        });
+        site.stop();
+    };
+    nodes.write(0, &json!({ "id": 1, "title": "early" }));
+    nodes.run("first", &format!("backup --to {archive}")).unwrap();
+    follow("first", 1);
+    nodes.run("keyed", "migrate prepare").unwrap();
+    nodes.roll("keyed");
+    nodes.write(0, &json!({ "id": 2, "title": "late" }));
+    follow("keyed", 2);
 }

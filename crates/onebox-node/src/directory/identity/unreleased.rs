@@ -170,13 +170,13 @@ impl Build {
     }
 
     /// Returns true for a change that gives a build another layout, which each replica checks: a
-    /// further index or a wider integer.
+    /// further index or another width of an integer.
     fn is_of_layout(&self, old: &Part, now: &Part) -> bool {
         let [was, is] = [old, now].map(|part| Vec::from_iter(part.shape.split(',')));
         self.edition >= Edition::E2027
             && match old.parent() {
                 "table" => was.starts_with(&is) || is.starts_with(&was),
-                _ => was[1..] == is[1..] && is_wider(was[0], is[0]),
+                _ => was[1..] == is[1..] && (is_wider(was[0], is[0]) || is_wider(is[0], was[0])),
             }
     }
 

@@ -5,7 +5,7 @@
 
 use onebox_service::migration::progress::EventPosition;
 use onebox_service::migration::step::{self, Action, Quantum, Replay};
-use onebox_service::{Failure, Fault, Format, KeyspaceMut, TenantId};
+use onebox_service::{Failure, Fault, Format, Keyspace, TenantId};
 
 use crate::capabilities::seam::{EntryContext, PlatformRecord};
 use crate::limits::{SCRIPT_STEP_BYTES_MAX, SCRIPT_STEP_ITEMS_MAX};

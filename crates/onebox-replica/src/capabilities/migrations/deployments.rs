@@ -3,7 +3,8 @@
 //!
 //! Invariants: a replica runs only on a state that fits its layout. A build cannot apply the entries from
 //! before its tables were ready, so a deployment ends only when each member and the archive have a later
-//! checkpoint.
+//! checkpoint. A restore and a move of replicas use one build for all partitions, so no partition gets
+//! `Finish` before all [may end](Listing::may_end_deployment).
 
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
@@ -12,7 +13,7 @@ use onebox_service::migration::layout::{self, DESCRIPTION_BYTES_MAX, Layout, Lay
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::migration::step::Action;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId, version};
+use onebox_service::{Code, Fault, Keyspace, TenantId, Time, version};
 use onebox_store::state::Chain;
 
 use super::fills::{self, refused};
@@ -73,7 +74,7 @@ pub(crate) fn end_entry(entry: &mut EntryContext<'_>) -> Result<(), Fault> {
 }
 
 /// Refuses a command that only one of two builds could carry out.
-pub(crate) fn check_none_runs(state: &impl KeyspaceMut) -> Result<(), CommandError> {
+pub(crate) fn check_none_runs(state: &dyn Keyspace) -> Result<(), CommandError> {
     let is_running =
         state.may_be_deploying() && PartitionProgress::read(state)?.deployment().is_some();
     if is_running { refused(BUSY) } else { Ok(()) }
@@ -92,6 +93,10 @@ pub(super) fn describe(
             None => own_layout(&leader.entry())?,
         };
         listing.description.clone_from(&running.description);
+        if let Some(fill) = listing.partition.running_fill().filter(|_| deployment.is_some()) {
+            let next = Layout::stored(&leader.entry().writer.state, &fill.module)?;
+            listing.next_description.clone_from(&next.description);
+        }
     }
     if let Some(deployment) = deployment.filter(|_| listing.partition.wants_new) {
         listing.is_prepared = unprepared_member(leader, deployment).is_none();
@@ -100,7 +105,7 @@ pub(super) fn describe(
     Ok(())
 }
 
-/// Executes `Start`, `Switch` or `Cancel`. From `Switch` on, either build can serve.
+/// Executes `Start`, `Switch`, `Cancel` or `Finish`. From `Switch` on, either build can serve.
 pub(super) fn execute(
     leader: &mut impl LeaderContext,
     command: &MigrationCommand,
@@ -123,7 +128,16 @@ pub(super) fn execute(
             check_cancellation(leader, &row, deployment, fields.accepts_loss)?;
             fills::cancelled(row)
         }
-        (Verb::List | Verb::Back | Verb::Finish | Verb::Replay, _) => {
+        (Verb::Finish, Some(deployment))
+            if row.wants_new && awaited(leader, deployment).is_none() =>
+        {
+            finished(&row, deployment, leader.entry().writer.open.time)
+        }
+        (Verb::Finish, _) if row.layout == fields.next => return Ok(()),
+        (Verb::Finish, _) => {
+            return refuse(Code::Unavailable, "the previous build is still needed");
+        }
+        (Verb::List | Verb::Back | Verb::Replay, _) => {
             return refuse(Code::InvalidArgument, "a deployment has no such command");
         }
     };
@@ -206,18 +220,7 @@ fn check_cancellation(
     Ok(())
 }
 
-/// Ends the deployment once no node and no restore needs the previous build.
-pub(super) fn step(
-    leader: &mut impl LeaderContext,
-    row: &PartitionProgress,
-) -> Result<bool, Fault> {
-    let Some((fill, deployment)) = row.running_fill().zip(row.deployment()) else {
-        return Ok(false);
-    };
-    if !row.wants_new || awaited(leader, deployment).is_some() {
-        return Ok(false);
-    }
-    let entry = &mut leader.begin_entry()?;
+fn finished(row: &PartitionProgress, deployment: &Deployment, now: Time) -> PartitionProgress {
     let mut new = PartitionProgress {
         stage: Stage::Finished as i32,
         wants_new: false,
@@ -226,8 +229,8 @@ pub(super) fn step(
         ..row.clone()
     };
     let base = ModuleId(deployment.base[..].try_into().unwrap_or_default());
-    new.dropped.extend(dropped_tables::after(fill, base, entry.writer.open.time));
-    log(entry, new).map(|()| true)
+    new.dropped.extend(row.fill.iter().flat_map(|fill| dropped_tables::after(fill, base, now)));
+    new
 }
 
 /// Describes the first condition for the end that does not hold.

@@ -38,9 +38,6 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
         return Ok(());
     }
     let partition = PartitionProgress::read(&leader.entry().writer.state)?;
-    if super::deployments::step(leader, &partition)? {
-        return Ok(());
-    }
     // The steps borrow the rest of the memory.
     let mut schedule = std::mem::take(&mut leader.entry().memory.migrations.schedule);
     let dropped = partition.dropped.clone();

@@ -81,8 +81,8 @@ impl PlatformRecord for Action {
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<usize, Failure> {
         if let Action::Partition(row) = self {
             deployments::note(entry, row);
-            // A mirror and a second site also need this checkpoint before they get the next build.
-            if row.wants_new && row.deployment().is_some() {
+            // The checkpoint decides which builds can start, also in a mirror and a second site.
+            if row.fill.as_ref().is_some_and(|fill| fill.deployment.is_some()) {
                 entry.writer.state.request_flush();
             }
         }

@@ -74,8 +74,8 @@ pub fn check_fits(schema: &'static Schema, own: u64, row: &PartitionProgress) ->
              has ended; older backups and log entries need the earlier build, too"
         }
         false => {
-            "that of a later build, or of another branch; use that build, and run `migrate prepare \
-             --back` with this one to return to it"
+            "that of a later build, or of another branch; use that build; a cluster returns to this one \
+             only after `migrate prepare --back`"
         }
     };
     let detail = format!(
@@ -83,6 +83,25 @@ pub fn check_fits(schema: &'static Schema, own: u64, row: &PartitionProgress) ->
          docs/build/rust-tables.md)",
         row.layout
     );
+    Err(Fault::new(FaultKind::Version, USE_TABLES, "the tables", detail))
+}
+
+/// Checks that a starting node has the tables that a running deployment expects of its layout.
+///
+/// # Errors
+/// The build was edited after its preparation, or a row cannot be read.
+pub fn check_prepared(
+    schema: &'static Schema,
+    space: &dyn Keyspace,
+    row: &PartitionProgress,
+) -> Result<(), Fault> {
+    let Some((fill, deployment)) = row.running_fill().zip(row.deployment()) else { return Ok(()) };
+    let prepared = Layout::stored(space, &fill.module)?;
+    if Layout::of(schema).is_none_or(|own| own.id != deployment.next || own.stores_like(prepared)) {
+        return Ok(());
+    }
+    let detail = "they were prepared for a build with other fields; use that build, or run `migrate cancel`, \
+                  and then `migrate prepare` with this one";
     Err(Fault::new(FaultKind::Version, USE_TABLES, "the tables", detail))
 }
 
@@ -147,6 +166,32 @@ impl Layout {
         Ok(Action::Copy(logged_rows::encode(&Vec::from_iter(writes))))
     }
 
+    /// Returns true if a deployment for the other build also serves this one. An edit between two
+    /// deployments can keep the id, and still change a `backfill` or a new field.
+    pub fn stores_like(&self, other: &Layout) -> bool {
+        let rows = self
+            .schema
+            .tables
+            .iter()
+            .zip(other.schema.tables)
+            .map(|(own, other)| [own.row, other.row]);
+        let is_equal = |[own, other]: [Option<&prost_types::FieldDescriptorProto>; 2]| {
+            own.zip(other)
+                .is_some_and(|(own, other)| own.r#type == other.r#type && own.label == other.label)
+        };
+        (self.id, &self.tables) == (other.id, &other.tables)
+            && self
+                .messages
+                .pairs(other.messages, rows.collect())
+                .iter()
+                .all(|it| is_equal(it.fields))
+    }
+
+    /// Returns true if the schema has a release, which lacks this layout.
+    pub fn is_unreleased(&self) -> bool {
+        self.facts.is_unreleased
+    }
+
     /// Returns true if the lock of this build has had another layout before.
     fn follows(&self, earlier: u64) -> bool {
         earlier != self.id && (earlier == 0 || self.facts.layouts.contains(&earlier))
@@ -154,6 +199,10 @@ impl Layout {
 
     fn position(&self, table: u32) -> usize {
         self.tables.iter().position(|it| it.id == table).expect("the layout has the table")
+    }
+
+    pub(super) fn key_fields(&self, table: u32) -> &[u32] {
+        &self.tables[self.position(table)].keys[0].fields
     }
 
     fn row_name(&self, table: u32) -> &'static str {
@@ -192,8 +241,11 @@ impl Layout {
     }
 
     /// Returns true if this build would see all values of a request from the gateway of another one.
-    pub(super) fn holds_request(&self, gateway: &Layout, name: &str, request: &[u8]) -> bool {
-        self.messages.holds(gateway.messages, [name; 2], request, messages::Unknown::Lost)
+    pub(super) fn holds_request(&self, gateway: &Layout, method: &str, request: &[u8]) -> bool {
+        let service = self.schema.service.rsplit('.').next().unwrap_or_default();
+        let key = [service, method].map(str::to_owned);
+        let names = [self, gateway].map(|it| it.messages.methods.get(&key).map_or("", |it| &it[0]));
+        self.messages.holds(gateway.messages, names, request, messages::Unknown::Lost)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The fields and keys of a table, as the plan of a change compares them in both languages.
 
 /// A table, with its public names.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableOutline {
     /// The id in stored keys.
     pub id: u32,
@@ -14,7 +14,7 @@ pub struct TableOutline {
 }
 
 /// A field of a row.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldOutline {
     /// The number in the encoding.
     pub number: u32,

@@ -28,6 +28,8 @@ pub(crate) struct Deploying {
     decided: BTreeSet<usize>,
     /// The partitions whose members can restart.
     prepared: BTreeSet<usize>,
+    /// The partitions that may end the deployment.
+    complete: BTreeSet<usize>,
     /// The machines that were no members at some time after the first decision.
     outsiders: BTreeSet<usize>,
     /// The machines that have had the next build.
@@ -45,6 +47,7 @@ impl Deploying {
             layouts,
             decided: BTreeSet::new(),
             prepared: BTreeSet::new(),
+            complete: BTreeSet::new(),
             outsiders: BTreeSet::new(),
             upgraded: BTreeSet::new(),
         })
@@ -130,6 +133,14 @@ impl Simulation {
         let verb = match listing.fill_state() {
             _ if listing.is_prepared || row.layout == next.id => {
                 deploying.prepared.insert(leader.partition);
+                deploying.complete.remove(&leader.partition);
+                deploying
+                    .complete
+                    .extend(listing.may_end_deployment(next.id).then_some(leader.partition));
+                if deploying.complete.len() == self.partitions.len() && row.layout != next.id {
+                    let finish = MigrationCommand::of_deployment(Verb::Finish, next.id, false);
+                    self.at(self.now, Event::Migrate(leader, Box::new(finish)));
+                }
                 if row.deployment().is_some_and(|it| it.has_next_led) {
                     self.tally.reach("deployments: the next build leads");
                 }

@@ -8,7 +8,7 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use onebox_service::migration::layout::{self, Layout, LayoutChange, Misfit};
-use onebox_tools::migration::{DeploymentCommand, FillState, Listing, MigrationCommand, Verb};
+use onebox_tools::migration::{FillState, Listing, MigrationCommand, Verb};
 use prost::Message;
 
 use super::fill::{FillError, Fills};
@@ -116,14 +116,8 @@ pub(super) fn prepare(
     let version = listings[other].active_version;
     if !context.service.versions().contains(&version) {
         return Err(format!("this build lacks the active version {version} of apply").into());
-    } else if listings[other].partition.deployment().is_some_and(|it| it.next != own.id) {
-        return Err(
-            "another build is prepared; restart all nodes with it, or run `migrate cancel`"
-                .to_owned()
-                .into(),
-        );
     }
-    let layouts = [running_layout(&mut fills, other as u32)?, own];
+    let layouts = [running_layout(&mut fills, other as u32, own)?, own];
     let change =
         LayoutChange::between(layouts, version, flags.back).map_err(|it| it.to_string())?;
     let tenants = fills.tenants()?;
@@ -143,7 +137,10 @@ pub(super) fn prepare(
             Err(Error::Failed(format!("{error}\nSome partitions are ready; see `migrate status`.")))
         }
         Err(error) => {
-            let cancelled = send_to_all(&mut fills, &command(Verb::Cancel, own.id, false));
+            let cancelled = send_to_all(
+                &mut fills,
+                &MigrationCommand::of_deployment(Verb::Cancel, own.id, false),
+            );
             Err(if cancelled.is_ok() { Error::Cancelled } else { Error::Unfinished }(
                 error.to_string(),
             ))
@@ -160,15 +157,28 @@ pub(super) fn cancel(mut fills: Fills, accepts_loss: bool) -> Result<(), Error> 
     // These partitions are the ones that can refuse a loss.
     running.sort_by_key(|(_, deployment)| !deployment.has_next_led);
     for (partition, deployment) in running {
-        fills.client().send(partition, command(Verb::Cancel, deployment.next, accepts_loss))?;
+        fills.client().send(
+            partition,
+            MigrationCommand::of_deployment(Verb::Cancel, deployment.next, accepts_loss),
+        )?;
     }
     fills.await_deletions(false)?;
     Ok(print("cancelled the deployment\n")?)
 }
 
-fn running_layout(fills: &mut Fills, partition: u32) -> Result<&'static Layout, Error> {
-    let response = fills.client().send(partition, command(Verb::List, 0, false))?;
+fn running_layout(
+    fills: &mut Fills,
+    partition: u32,
+    own: &Layout,
+) -> Result<&'static Layout, Error> {
+    let response =
+        fills.client().send(partition, MigrationCommand::of_deployment(Verb::List, 0, false))?;
     let listing = Listing::decode(&response[..]).ok().filter(|it| !it.description.is_empty());
+    let prepared = listing.as_ref().map(|it| &it.next_description).filter(|it| !it.is_empty());
+    if prepared.is_some_and(|it| Layout::load(it).is_none_or(|next| !next.stores_like(own))) {
+        let text = "another build is prepared; restart all nodes with it, or run `migrate cancel`";
+        return Err(Error::Failed(text.to_owned()));
+    }
     listing.and_then(|it| Layout::load(&it.description)).ok_or_else(|| {
         Error::Failed(
             "the cluster runs an earlier release of onebox; first deploy a build with unchanged tables, \
@@ -225,7 +235,7 @@ fn fill(fills: &mut Fills, own: &Layout, flags: &Flags) -> Result<(), FillError>
     fills.await_deletions(false)?;
     let mut start = MigrationCommand {
         is_rollback: flags.back,
-        ..command(Verb::Start, own.id, flags.accept_loss)
+        ..MigrationCommand::of_deployment(Verb::Start, own.id, flags.accept_loss)
     };
     start.deployment.iter_mut().for_each(|it| it.description.clone_from(&own.description));
     send_to_all(fills, &start)?;
@@ -237,7 +247,10 @@ fn fill(fills: &mut Fills, own: &Layout, flags: &Flags) -> Result<(), FillError>
         bar.show(|| report::progress(&listings));
         fills.check_tenants(&listings)?;
         if listings.iter().all(|it| it.fill_state() != Some(FillState::Working)) {
-            return send_to_all(fills, &command(Verb::Switch, own.id, false));
+            return send_to_all(
+                fills,
+                &MigrationCommand::of_deployment(Verb::Switch, own.id, false),
+            );
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -256,6 +269,11 @@ fn await_checkpoints(fills: &mut Fills, own: &Layout) -> Result<(), Error> {
             listings.iter().find(|it| it.partition.layout != own.id && !it.is_prepared)
         else {
             drop(bar);
+            if own.is_unreleased() {
+                print(
+                    "run `onebox schema release` and `cargo test`, so that the tests guard `apply` again\n",
+                )?;
+            }
             return Ok(print("the tables are ready; restart each node with this build\n")?);
         };
         let text = format!("the deployment waits for {}", waiting.awaited);
@@ -265,11 +283,6 @@ fn await_checkpoints(fills: &mut Fills, own: &Layout) -> Result<(), Error> {
         bar.show(|| Step { share: None, text });
         std::thread::sleep(POLL_INTERVAL);
     }
-}
-
-fn command(verb: Verb, next: u64, accepts_loss: bool) -> MigrationCommand {
-    let fields = DeploymentCommand { next, accepts_loss, ..DeploymentCommand::default() };
-    MigrationCommand { deployment: Some(Box::new(fields)), ..verb.into() }
 }
 
 fn send_to_all(fills: &mut Fills, command: &MigrationCommand) -> Result<(), FillError> {

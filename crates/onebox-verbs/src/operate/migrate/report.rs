@@ -140,7 +140,9 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
             }
             Stage::Idle => "no migration is pending".to_owned(),
             Stage::Running if partition.deployment().is_some() => match partition.wants_new {
-                true if awaited.is_empty() => "the deployment is ending".to_owned(),
+                true if awaited.is_empty() => {
+                    "the deployment ends with the other partitions".to_owned()
+                }
                 true => format!("both builds can serve; the deployment waits for {awaited}"),
                 false => {
                     "the tables of the next build fill; `migrate prepare` completes that".to_owned()
@@ -171,6 +173,9 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
     for (name, table) in listings.iter().take(1).flat_map(|it| it.partition.exportable_tables()) {
         let until = Timestamp::from(Time(table.wipe_at));
         let _ = writeln!(out, "`export --dropped {name}` reads that table until {until}");
+    }
+    if listings.iter().all(|it| it.is_prepared) {
+        return out;
     }
     for (phase, names) in by_phase(listings) {
         let more =

@@ -40,6 +40,17 @@ impl Deriver<'_> {
         rows.into_iter().map(|row| self.with_keys(table, row)).collect()
     }
 
+    /// Returns the table and the primary key of a row in a deployment, if they differ between the builds
+    /// and follow from the fields of both.
+    pub(super) fn key_of_other_build(&self, source: u32, row: &[u8]) -> Option<(u32, Vec<u8>)> {
+        let table =
+            self.fill.tables_from(source).find(|it| it.is_copy() && !it.fields.is_empty())?;
+        let layout = self.code.layout?;
+        let is_common =
+            layout.key_fields(table.target).iter().all(|it| !table.fields.contains_key(it));
+        is_common.then(|| (table.target, layout.keys(table.target, row).swap_remove(0)))
+    }
+
     fn with_keys(&self, table: &FilledTable, row: Vec<u8>) -> Derived {
         let (primary, entries) = self.code.entries(table.target, &row);
         let key = |index, fields: &[u8]| keyspace::join(self.tenant, table.target, index, fields);

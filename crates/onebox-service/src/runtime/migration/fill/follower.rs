@@ -53,7 +53,7 @@ impl Follower {
     #[inline]
     pub(crate) fn of(
         service: &dyn Service,
-        space: &dyn KeyspaceMut,
+        space: &dyn Keyspace,
         tenant: TenantId,
     ) -> Result<Option<Box<Follower>>, Fault> {
         let may_fill =
@@ -114,13 +114,13 @@ impl Follower {
     pub(crate) fn check_request(
         &self,
         space: &dyn Keyspace,
-        (name, request): (&str, &[u8]),
+        (method, request): (&str, &[u8]),
     ) -> Result<(), Failure> {
         let Some(own) = self.own.filter(|_| self.is_switching) else { return Ok(()) };
-        match own.holds_request(Layout::stored(space, &self.fill.module)?, name, request) {
+        match own.holds_request(Layout::stored(space, &self.fill.module)?, method, request) {
             true => Ok(()),
             false => Err(Failure::Refused(deploying(
-                "the leader's build lacks a field of this request, or would cut its value",
+                "one build lacks a field of this request, or would cut its value",
             ))),
         }
     }
@@ -219,9 +219,12 @@ impl Follower {
         space: &mut dyn KeyspaceMut,
     ) -> Result<(), Failure> {
         let deriver = Deriver { fill: &self.fill, code, tenant: self.tenant };
+        // One build of a deployment can move a row whose key stays the same for the other build.
+        let mut by_other_key = BTreeMap::new();
         for (key, before) in &self.written {
             let Some(row) = before else { continue };
             let source = self.source_of(key).expect("only such rows are noted");
+            by_other_key.extend(deriver.key_of_other_build(source, row).map(|other| (other, row)));
             let rows = self.fill.tables_from(source).flat_map(|table| deriver.derive(table, row));
             for (owned, _) in rows.flat_map(|row| row.owned) {
                 space.delete(&owned)?;
@@ -232,7 +235,11 @@ impl Follower {
                 continue;
             }
             if let Some(row) = space.get(key)? {
-                deriver.add(space, (key, &row), before.as_deref())?;
+                let other =
+                    self.source_of(key).and_then(|source| deriver.key_of_other_build(source, &row));
+                let before =
+                    other.and_then(|it| by_other_key.get(&it).copied()).or(before.as_ref());
+                deriver.add(space, (key, &row), before.map(|it| &it[..]))?;
             }
         }
         Ok(())

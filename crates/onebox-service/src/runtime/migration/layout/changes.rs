@@ -162,10 +162,11 @@ impl LayoutChange {
             }
             for field in new.fields.iter().filter(|_| !self.is_rollback) {
                 let name = format!("{}.{}", new.name, field.name);
-                let has_had = self.next.facts.backfill(new.id, field.number).is_some();
+                let [before, value] = [(self.running, old), (self.next, new)]
+                    .map(|(of, table)| Some(&of.facts.backfill(table.id, field.number)?.encoded));
                 match (old.field(field.number), &field.backfill) {
-                    (None, None) if has_had => return Err(Misfit::SkippedBackfill(name)),
-                    (Some(old), Some(_)) if old.backfill != field.backfill => {
+                    (None, None) if value.is_some() => return Err(Misfit::SkippedBackfill(name)),
+                    (Some(_), Some(_)) if before != value => {
                         return Err(Misfit::LateBackfill(name));
                     }
                     (None | Some(_), _) => {}
@@ -196,6 +197,17 @@ impl LayoutChange {
         let mut events = self.running.schema.events.iter();
         if let Some(event) = events.find(|it| self.next.event_name(it.id).is_none()) {
             return Err(self.lack(format!("the event {}", event.name)));
+        }
+        // The wipe after a rollback removes only the fields that a deployment preserves.
+        let stays = |pair: &FieldPair<'_>| {
+            let [Some(field), None] = pair.fields else { return false };
+            !pair.messages.contains(&"")
+                && (is_in_oneof(field) || self.rows().all(|row| row != pair.messages))
+        };
+        if self.is_rollback
+            && let Some(pair) = self.pairs(self.rows()).into_iter().find(stays)
+        {
+            return Err(self.lack(format!("the added field {}", name_of(&pair))));
         }
         let events = self.events();
         let marks = [self.running, self.next].map(|it| PersonalFields::of(it.schema));
@@ -232,7 +244,15 @@ impl LayoutChange {
         let mut losses = BTreeSet::from_iter(
             self.dropped.iter().map(|it| format!("table {} is dropped", it.name)),
         );
+        let mut others = BTreeSet::from_iter(self.running.messages.names());
         for pair in self.pairs(self.rows()) {
+            others.remove(pair.messages[0]);
+            if let [Some(old), Some(new)] = pair.fields
+                && old.proto3_optional() != new.proto3_optional()
+                && kind(new) != "message"
+            {
+                losses.insert(format!("the stored defaults of {} count as absent", name_of(&pair)));
+            }
             if pair.fields[1].is_none() && !pair.messages.contains(&"") {
                 losses.insert(format!("the values of {} are lost", name_of(&pair)));
             }
@@ -242,6 +262,8 @@ impl LayoutChange {
         let methods =
             methods.filter_map(|(name, old)| Some((old, self.next.messages.methods.get(name)?)));
         let messages = methods.flat_map(|(old, new)| [0, 1].map(|at| [&old[at][..], &new[at]]));
+        // These include the messages of refusals, hooks and outside calls.
+        let messages = messages.chain(others.into_iter().map(|name| [name; 2]));
         for pair in self.pairs(messages.chain(events.iter().map(|[old, new]| [&old[..], new]))) {
             let [Some(old), Some(new)] = pair.fields else { continue };
             let [old, new] = [old, new].map(|it| format!("{} {}", kind(it), it.name()));

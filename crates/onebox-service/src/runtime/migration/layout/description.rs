@@ -32,6 +32,8 @@ pub(super) struct Facts {
     pub(super) removed_tables: Vec<u32>,
     #[prost(message, repeated, tag = "52715")]
     backfills: Vec<Backfill>,
+    #[prost(bool, tag = "52716")]
+    pub(super) is_unreleased: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -67,6 +67,10 @@ impl Messages {
         self.declared.insert(name, message.clone());
     }
 
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.declared.keys().map(String::as_str)
+    }
+
     pub(super) fn field(&self, message: &str, number: u32) -> Option<&Field> {
         self.declared.get(message)?.field.iter().find(|it| it.number() as u32 == number)
     }
