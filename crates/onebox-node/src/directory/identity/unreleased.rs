@@ -163,6 +163,9 @@ impl Build {
             })
         } else if let Some(now) = now.filter(|now| *was_removed && now.name != *name) {
             Some(format!("`{name}` ({place}) has the number of `{}`", now.name))
+        } else if old.parent() == "table" && self.edition >= Edition::E2027 {
+            // A table with another key gets another id, and the build another layout.
+            None
         } else {
             let now = self.parts.iter().find(|part| !was_removed && is_moved(part))?;
             Some(format!("`{name}` is {place} instead of {}", now.place))
@@ -285,6 +288,12 @@ mod tests {
             start(&removed, &paid("event/2/1 grams uint64 2"), Found::Yes).unwrap_err(),
             "`cents` (event/2/1) has the number of `grams`"
         );
+    }
+
+    #[test]
+    fn a_table_can_get_another_id() {
+        let next = start("table/255 notes 1 1 5", "table/254 notes 2 released", Found::Yes);
+        assert_eq!(next.unwrap(), "table/255 notes 1 1 5 removed\n");
     }
 
     #[test]
