@@ -72,7 +72,11 @@ pub(crate) fn advance(old: &LockFile, now: &mut Lock) {
     let removed = plain().map(|(id, _)| id).chain(&was.removed_tables);
     now.removed_tables.extend(removed.filter(|id| !now.tables.contains_key(id)));
     let changes_table = plain().any(|(id, table)| match now.tables.get(id) {
-        Some(new) => needs_fill([was, now], [table, new]) || is_renamed(old, *id, now),
+        Some(new) => {
+            needs_fill([was, now], [table, new])
+                || is_renamed(old, *id, now)
+                || loses_field(old, *id, now)
+        }
         None => true,
     });
     // With an unreleased layout, the build accepts new fields of events and another `apply`.
@@ -114,6 +118,18 @@ fn is_renamed(old: &LockFile, id: u32, now: &Lock) -> bool {
     let mut names =
         row.fields.keys().filter_map(|it| name(&old.built, before, it).zip(name(now, after, it)));
     before.name != after.name || names.any(|(old, new)| old != new)
+}
+
+/// Returns true if a row has lost or regained a field of the release. Two builds would write other rows.
+fn loses_field(old: &LockFile, id: u32, now: &Lock) -> bool {
+    let Some(release) = &old.release else { return false };
+    let lacks = |(lock, table): (&Lock, &LockedTable), (other, whole): (&Lock, &LockedTable)| {
+        has_field([lock, other], [&table.row, &whole.row], &|kept, _| kept.is_none())
+    };
+    let [before, after] = [&old.built, now].map(|lock| (lock, &lock.tables[&id]));
+    let released = release.tables.values().find(|it| it.declared_id == after.1.declared_id);
+    let is_narrower = |table| released.is_some_and(|it| lacks(table, (release, it)));
+    (lacks(after, before) && is_narrower(after)) || (lacks(before, after) && is_narrower(before))
 }
 
 /// Returns true if an integer has another type. One of the two builds would misread its values.
