@@ -89,6 +89,20 @@ const READERS: &[(&str, &[Edit])] = &[
     ),
 ];
 
+/// The branch of a team that has undone `language`, and has reverted its commit.
+const REVERTED: &[(&str, &[Edit])] = &[
+    ("first", &[]),
+    (
+        "reverted",
+        &[
+            ("string title = 2;", "@ uint32 rating = 3;"),
+            ("Written { id, title }", "Written { id, title, rating: 1 }"),
+            ("int64 rank = 7;", "reserved 7;"),
+            ("rank: 5 - i64::from(id),", ""),
+        ],
+    ),
+];
+
 /// The first build moves a row with each request. The last one only corrects a `backfill`.
 const CLUBS: &[(&str, &[Edit])] = &[
     (
@@ -117,7 +131,9 @@ const MOVE: &str = "let club = rows.members().by_id(self.id).next().map_or(0, |i
     rows.put(";
 
 fn main() -> Result<(), Box<dyn Error>> {
-    for (service, builds) in [("notes", NOTES), ("readers", READERS), ("readers", CLUBS)] {
+    for (service, builds) in
+        [("notes", NOTES), ("notes", REVERTED), ("readers", READERS), ("readers", CLUBS)]
+    {
         let (proto, code) = (format!("{service}.proto"), format!("src/{service}.rs"));
         println!("cargo::rerun-if-changed={proto}\ncargo::rerun-if-changed={code}");
         let mut texts = [fs::read_to_string(&proto)?, fs::read_to_string(code)?];

@@ -1,11 +1,9 @@
 //! Reads the layout of a Rust service from an archived checkpoint, without an import.
 
 use onebox_replica::archive::{Archive, CheckpointName};
-use onebox_service::keyspace::{self, PLATFORM_TABLE};
 use onebox_service::migration::layout;
 use onebox_service::migration::progress::PartitionProgress;
-use onebox_service::row_numbers::PARTITION_MIGRATION;
-use onebox_service::{Fault, Service, TenantId, Time};
+use onebox_service::{Fault, Service, Time};
 use onebox_store::Disk;
 use prost::Message;
 
@@ -17,7 +15,7 @@ pub(crate) fn layout_since(
     disk: &dyn Disk,
 ) -> Result<Option<Time>, Fault> {
     let Some(own) = layout::id_of(service) else { return Ok(Some(Time(0))) };
-    let key = keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, PARTITION_MIGRATION, &());
+    let key = PartitionProgress::key();
     let (manifest, mut progress) = (archive.manifest(name)?, None);
     for part in 0..manifest.parts.len() {
         let rows = archive.rows(&disk.keys(), &manifest, part)?.rows;

@@ -21,6 +21,7 @@ use onebox_replica::archive::prune_mark::PruneMark;
 use onebox_replica::archive::{self, Archive, CheckpointName};
 use onebox_replica::protocol::peer::SnapshotChunk;
 use onebox_service::{Fault, FaultKind, Format, Time};
+use onebox_store::LogIndex;
 use prost::Message;
 
 use self::retention::Selection;
@@ -98,6 +99,7 @@ impl Pruning {
                 "the checkpoint that replaces the dropped originals is missing; put it back";
             return Err(archive.fault("prune", detail));
         }
+        needed.extend(first_of_layouts(&archive, listed.clone(), options.before)?);
         let checkpoints = Selection::of(listed, &needed, options);
         Ok(Pruning { archive, options, streams, checkpoints })
     }
@@ -167,6 +169,28 @@ impl Pruning {
         self.archive.adopt_mark(mark);
         Ok(())
     }
+}
+
+/// Lists the first checkpoint of each deployment. Its Rust build cannot start at an earlier one, and the
+/// previous build cannot pass the end of that deployment.
+fn first_of_layouts(
+    archive: &Archive,
+    mut listed: Vec<CheckpointName>,
+    before: Time,
+) -> Result<Vec<LogIndex>, Fault> {
+    listed.sort_by_key(|name| name.index);
+    let (mut firsts, mut since) = (Vec::new(), 0);
+    for name in listed.into_iter().filter(|name| name.time <= before) {
+        match own_manifest(archive, name) {
+            Ok(manifest) if manifest.layout_since != since => {
+                since = manifest.layout_since;
+                firsts.push(name.index);
+            }
+            Err(fault) if fault.kind != FaultKind::Corruption => return Err(fault),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(firsts)
 }
 
 fn overtaken(archive: &Archive) -> Fault {

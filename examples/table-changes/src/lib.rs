@@ -39,6 +39,6 @@ macro_rules! builds {
 
 builds!(
     first: Notes, language: Notes, renamed: Notes, indexed: Notes, unique: Notes, keyed: Notes,
-    wider: Notes, dropped: Notes, readers: Readers, readers_keyed: Readers, clubs: Readers,
-    clubs_level: Readers, clubs_corrected: Readers
+    wider: Notes, dropped: Notes, reverted: Notes, readers: Readers, readers_keyed: Readers,
+    clubs: Readers, clubs_level: Readers, clubs_corrected: Readers
 );

@@ -124,6 +124,9 @@ pub struct Manifest {
     /// [`ArchiveEnd::bytes`] after the chunk with the last entry of the checkpoint.
     #[prost(uint64, tag = "4")]
     pub(crate) entries_bytes: u64,
+    /// Identifies the last deployment of a Rust build that the rows are ready for, or is 0.
+    #[prost(fixed64, tag = "5")]
+    pub layout_since: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

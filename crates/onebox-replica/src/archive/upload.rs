@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use onebox_service::Fault;
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::mutant::mutant;
 use onebox_store::keys::Keys;
 use onebox_store::log::LogEntry;
@@ -158,6 +159,11 @@ impl CheckpointUpload {
             let head = SnapshotChunk { rows: Vec::new(), ..rows.clone() };
             self.manifest = Manifest { head, ..Manifest::default() };
             self.check = RowsCheck::default();
+        }
+        let key = PartitionProgress::key();
+        if let Some(row) = rows.rows.iter().find(|row| row.key == key) {
+            let progress = PartitionProgress::decode(&row.value[..]).unwrap_or_default();
+            self.manifest.layout_since = progress.latest_layout_since();
         }
         let content = encrypt_rows(keys, rows.clone())?.encode_to_vec();
         let part = self.manifest.parts.len();

@@ -74,6 +74,9 @@ pub struct MigrationCommand {
     /// Makes the command one about the deployment of a Rust build.
     #[prost(message, optional, boxed, tag = "13")]
     pub deployment: Option<Box<DeploymentCommand>>,
+    /// For `Start` of a fill: the replay need not reproduce backfilled or converted values.
+    #[prost(bool, tag = "14")]
+    pub accepts_loss: bool,
 }
 
 /// The fields of a command about a deployment.

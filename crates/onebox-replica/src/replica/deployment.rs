@@ -38,7 +38,7 @@ impl Replica {
         known.is_superseded = running.is_some_and(|(fill, it)| {
             it.has_next_led
                 && it.next != known.own_layout
-                && !(it.added.is_empty() && fill.exportable.is_empty())
+                && !(it.added.is_empty() && fill.outdated_tables().next().is_none())
         });
         let ready_at = running.map(|(_, it)| it.ready_at);
         if ready_at != known.ready.map(|it| it.0) {

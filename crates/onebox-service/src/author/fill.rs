@@ -43,6 +43,21 @@ pub struct Fill {
     /// Present for a Rust service. `module` is then the hash of the description of a build.
     #[prost(message, optional, boxed, tag = "11")]
     pub deployment: Option<Box<Deployment>>,
+    /// The tables that a replay must reproduce in part.
+    #[prost(message, repeated, tag = "12")]
+    pub compared: Vec<ComparedTable>,
+}
+
+/// A table that keeps values from a `backfill` or a conversion. No event has them, so a replay reads the
+/// right ones only if `apply` writes them for the old events, too.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ComparedTable {
+    /// The id in the next module.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// The names of these fields, by number.
+    #[prost(btree_map = "uint32, string", tag = "2")]
+    pub fields: BTreeMap<u32, String>,
 }
 
 /// The part of a fill that lets two Rust builds serve, while the nodes restart one at a time.
@@ -140,6 +155,14 @@ impl Fill {
     /// Returns true if the keys of an index, or the rows for index 0, exist only for the next module.
     pub fn owns(&self, table: u32, index: u32) -> bool {
         self.tables.iter().any(|it| it.has(table, index))
+    }
+
+    /// Returns the tables in which the next build of a deployment leaves outdated values, because it drops
+    /// them or one of their fields.
+    pub fn outdated_tables(&self) -> impl Iterator<Item = u32> {
+        let back = self.deployment.iter().filter(|_| !self.is_rollback).flat_map(|it| &it.back);
+        let narrower = back.filter(|it| !it.fields.is_empty()).map(|it| it.target);
+        self.exportable.keys().copied().chain(narrower)
     }
 
     /// Returns the tables that follow from the rows of one.

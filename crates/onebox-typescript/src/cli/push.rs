@@ -111,9 +111,11 @@ impl fmt::Display for PushError {
 pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
     let path = project::location()?.join(project::LOCK);
     let before = std::fs::read(&path).ok();
-    let result = super::open().map_err(PushError::Failed).and_then(|it| push(&it, flags));
+    let mut is_sent = false;
+    let project = super::open().map_err(PushError::Failed);
+    let result = project.and_then(|it| push(&it, flags, &mut is_sent));
     let has_no_effect = match &result {
-        Ok(()) | Err(PushError::Failed(_) | PushError::Unfinished(_)) => flags.dry_run,
+        Ok(()) | Err(PushError::Failed(_) | PushError::Unfinished(_)) => !is_sent,
         Err(
             PushError::Losses(_)
             | PushError::Duplicates(_)
@@ -130,7 +132,7 @@ pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
     result
 }
 
-fn push(project: &Project, flags: &Flags) -> Result<(), PushError> {
+fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), PushError> {
     let Flags { cluster, migration, .. } = flags;
     let next = &project.version;
     if !flags.unchecked {
@@ -169,8 +171,10 @@ fn push(project: &Project, flags: &Flags) -> Result<(), PushError> {
     if let Some((base, fill)) = fill {
         check_code(project, (active.as_deref(), flags))?;
         confirm(flags)?;
+        *is_sent = true;
         fill_and_activate(&admin, (base, next, fill), flags)?;
     } else {
+        *is_sent = true;
         let loaded = versions::store(&admin, &next.code, &flags.name)?;
         let version = (&next.id.to_string()[..], &loaded);
         versions::activate(&admin, version, &flags.tenants, flags.waivers())?;

@@ -71,7 +71,8 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
         );
         PushError::Failed(format!("{why}\n{advice}"))
     };
-    let why = match fills.run(serving, &fill, flags.waivers().order()) {
+    let accept_loss = flags.accept_loss && !fill.compared.is_empty();
+    let why = match fills.run(serving, &fill, Waivers { accept_loss, ..flags.waivers() }.order()) {
         Ok(FillEnd::Over) => {
             let done = format!("rolled back {top}; version {module} is active");
             versions::await_switch(admin, &module.to_string(), &done)?;

@@ -71,7 +71,7 @@ pub(crate) fn renamed(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
 pub(crate) fn lost(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
     let mut lost = Vec::new();
     let fates = fates(was, now);
-    // A split moves the values of a removed field to another table.
+    // A split can move the values of a removed field to another table. Only its author knows which.
     let is_split = |table: &Table| {
         fates.iter().any(|it| matches!(it, Fate::Converted { source: Some(it), .. } if it.info.id == table.info.id))
     };
@@ -82,8 +82,12 @@ pub(crate) fn lost(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
             }
             Fate::Kept([old, new]) => {
                 lost.extend(other_table(old, new));
-                lost.extend(old.fields_beyond(new).filter(|_| !is_split(old)).map(|field| {
-                    format!("the values of {}.{} are deleted", old.info.name, field.public_name)
+                let unless = if is_split(old) { ", unless `convert` copies them" } else { "" };
+                lost.extend(old.fields_beyond(new).map(|field| {
+                    format!(
+                        "the values of {}.{} are deleted{unless}",
+                        old.info.name, field.public_name
+                    )
                 }));
             }
             Fate::Replayed(Some(old), new) => {

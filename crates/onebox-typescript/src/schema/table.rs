@@ -237,6 +237,11 @@ impl Table {
         self.layout.row.fields_beyond(&other.layout.row)
     }
 
+    /// Returns true if a `backfill` or a conversion has written values that no event has.
+    pub(crate) fn has_values_without_events(&self) -> bool {
+        self.past.converted_as.is_some() || !self.past.backfilled.is_empty()
+    }
+
     pub(crate) fn outline(&self) -> TableOutline {
         let fields = self.layout.row.fields.iter().map(|field| FieldOutline {
             number: field.number,

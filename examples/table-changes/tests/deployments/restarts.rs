@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::mpsc::{self, TryRecvError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use onebox_harness::http::{Request, RetryingClient};
+use onebox_service::{Time, Timestamp};
 use serde_json::json;
 use test_harness::{Server, await_condition, number_from, succeed};
 
@@ -131,6 +132,8 @@ fn a_deployment_can_be_refused_cancelled_and_undone() {
         nodes.run("first", "migrate cancel").unwrap_err().contains("--accept-loss")
     });
     nodes.run("first", "migrate cancel --accept-loss").unwrap();
+    let reused = "rating in Written has the number that the events of an undone build use for `bool is_german`";
+    nodes.check_refused("reverted", "migrate prepare --accept-loss", reused);
 
     nodes.run("keyed", "migrate prepare").unwrap();
     nodes.roll("keyed");
@@ -141,6 +144,52 @@ fn a_deployment_can_be_refused_cancelled_and_undone() {
     nodes.run("first", "migrate prepare --back --accept-loss").unwrap();
     nodes.roll("first");
     assert_eq!(nodes.rows(0, "SELECT title, stars FROM notes"), "[[anders,6],[other,5],[later,5]]");
+    nodes.check_refused("reverted", "migrate prepare --accept-loss", reused);
+}
+
+#[test]
+fn the_previous_build_decides_nothing_on_a_removed_field() {
+    let mut nodes = Nodes::start("deployments-removed", "first", "1");
+    let status = |nodes: &Nodes| nodes.write(0, &json!({ "id": 1, "title": "any" })).status;
+    nodes.check_refused("reverted", "migrate prepare", "the values of Note.rank are lost");
+    nodes.run("reverted", "migrate prepare --accept-loss").unwrap();
+    nodes.restart(2, "reverted");
+    nodes.lead(2);
+    assert_eq!(status(&nodes), 200);
+    nodes.restart(2, "first");
+    await_condition("the loss is named", || {
+        nodes.run("first", "migrate cancel").unwrap_err().contains("--accept-loss")
+    });
+    assert_eq!(status(&nodes), 503);
+    nodes.run("first", "migrate cancel --accept-loss").unwrap();
+    assert_eq!(status(&nodes), 200);
+}
+
+#[test]
+fn a_pruned_archive_restores_the_moments_after_a_deployment() {
+    let mut nodes = Nodes::start("deployments-pruned", "first", "1");
+    let (archive, data) = (nodes.0.folder.url("archive"), nodes.0.folder.join("restored"));
+    let write_and_back_up = |nodes: &Nodes, build, id: u32| {
+        assert_eq!(nodes.write(0, &json!({ "id": id, "title": id.to_string() })).status, 200);
+        nodes.run(build, &format!("backup --to {archive}")).unwrap();
+    };
+    let now = || {
+        let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros();
+        Timestamp::from(Time(micros as u64)).to_string()
+    };
+    write_and_back_up(&nodes, "first", 1);
+    nodes.run("keyed", "migrate prepare").unwrap();
+    nodes.roll("keyed");
+    nodes.write(0, &json!({ "id": 2, "title": "any" }));
+    let moment = now();
+    (3..6).for_each(|id| write_and_back_up(&nodes, "keyed", id));
+    let prune = ["archive", "prune", "--yes", "--from", &archive, "--before", &now()];
+    let plan = succeed(binary("keyed").args(prune));
+    assert!(plan.contains(": deletes ") && !plan.contains("deletes 0 of"), "{plan}");
+    let restore = ["restore", "--from", &archive, "--until", &moment, "--data"];
+    succeed(binary("keyed").args(restore).arg(&data));
+    let node = Server::serve(binary("keyed"), data).until_ready();
+    assert_eq!(node.connect().succeed(&sql("SELECT id FROM notes"))["rows"], json!([[1], [2]]));
 }
 
 #[test]

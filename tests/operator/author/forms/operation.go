@@ -65,7 +65,8 @@ func (a *author) push(f *form) {
 		name += " (risky)"
 	}
 	a.check = "edits"
-	a.platform.Arrange(Circumstances{f.losesData && a.has(unreleased), a.drawDisturbance()})
+	acceptsLoss := a.has(unreleased) && (f.losesData || a.missesFilledValues(next))
+	a.platform.Arrange(Circumstances{acceptsLoss, a.drawDisturbance()})
 	refusal, err := a.deploy(f.name, next)
 	a.require(err)
 	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(refusal),

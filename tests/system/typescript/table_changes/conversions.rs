@@ -95,6 +95,8 @@ fn a_converted_personal_value_stays_with_its_person() {
         "apply(",
         "convert(Name, (old) => ({ id: old.id + 5, name: old.title })); apply(",
     );
+    check_error(push(), "the values of notes.title are deleted, unless `convert` copies them");
+    let push = || project.run_at(&server, "push --unchecked --accept-loss");
     check_error(push(), "the conversion to table names fails on the row (1)");
     project.edit(CODE, "old.id + 5, name: old.title", "old.id, name: 'clear'");
     check_error(push(), "the conversion to table names fails on the row (1)");

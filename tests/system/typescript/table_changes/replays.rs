@@ -1,6 +1,10 @@
-//! The verb `replay` on a log with changes of tables.
+//! Replays of a log with changes of tables: by a push, and by the verb `replay`.
 
-use super::{CODE, NOTES, PROTO, notes, write};
+use std::fs;
+
+use serde_json::json;
+
+use super::{CODE, COUNTS, LANGUAGE, NOTES, PROTO, notes, sql, write};
 use crate::turn;
 use crate::typescript::check_error;
 
@@ -25,4 +29,39 @@ fn a_replay_takes_the_rows_of_earlier_code_from_the_log() {
 
     project.edit(CODE, "stars: 5", "stars: 4");
     check_error(replay(), "Write: other rows (2)");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_replay_must_reproduce_backfilled_values() {
+    let (_turn, project) = (turn(), notes("replayed-backfill"));
+    let server = project.serve(&["--data", "data"], &[]);
+    let run = |words: &str| project.run_at(&server, &format!("{words} --unchecked"));
+    let counts = || server.connect().succeed(&sql("SELECT writes FROM counts"))["rows"].clone();
+    server.connect().succeed(&write(1, 0, "first"));
+    project.edit(PROTO, "stars = 4;", LANGUAGE);
+    run("push").unwrap();
+
+    let lock = fs::read(project.path("schema.lock")).unwrap();
+    project.edit(PROTO, "message Note {", COUNTS);
+    check_error(run("push"), "no code uses it");
+    assert_eq!(fs::read(project.path("schema.lock")).unwrap(), lock);
+    let count = "rows.counts.put({ id, writes: rows.notes.get(id)!.language.length }); rows.tags";
+    project.edit(CODE, "  rows.tags", count);
+    project.edit(CODE, "stars: 5", "stars: 5, language: ''");
+    let difference = "the replay gives notes.language another value than the stored row (1) has";
+    check_error(run("push"), difference);
+    run("push --accept-loss").unwrap();
+    assert_eq!(counts(), json!([[0]]));
+
+    project.edit(CODE, "language: ''", "language: 'en'");
+    project.edit(PROTO, "id: 3 name", "id: 4 name");
+    run("push").unwrap();
+    assert_eq!(counts(), json!([[2]]));
+    check_error(run("rollback"), difference);
+
+    project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
+    run("push --accept-loss").unwrap();
+    let export = project.run_at(&server, "export --dropped notes --out old.sqlite").unwrap();
+    assert!(export.contains(" 1 row"), "{export}");
 }

@@ -126,12 +126,22 @@ pub(super) fn execute(
         }
         (Verb::Cancel, Some(deployment)) => {
             check_cancellation(leader, &row, deployment, fields.accepts_loss)?;
-            fills::cancelled(row)
+            let state = &leader.entry().writer.state;
+            let [running, next] = stored_layouts(state, &row)?;
+            let mut new = fills::cancelled(row.clone());
+            if deployment.has_next_led {
+                running.note_abandoned(next, &mut new.abandoned_fields);
+            }
+            new
         }
         (Verb::Finish, Some(deployment))
             if row.wants_new && awaited(leader, deployment).is_none() =>
         {
-            finished(&row, deployment, leader.entry().writer.open.time)
+            let writer = leader.entry().writer;
+            let [running, next] = stored_layouts(&writer.state, &row)?;
+            let mut new = finished(&row, deployment, writer.open.time);
+            next.note_abandoned(running, &mut new.abandoned_fields);
+            new
         }
         (Verb::Finish, _) if row.layout == fields.next => return Ok(()),
         (Verb::Finish, _) => {
@@ -162,6 +172,7 @@ fn start(
     };
     let layouts = [own_layout(entry)?, next];
     let change = LayoutChange::between(layouts, version::active(state)?, command.is_rollback);
+    let change = next.check_abandoned(&row.abandoned_fields).and(change);
     let change = change.or_else(|misfit| refused(misfit.to_string()))?;
     if let Some(loss) = change.losses().first().filter(|_| !fields.accepts_loss) {
         return refused(format!("{loss}; to accept this, add --accept-loss"));
@@ -210,11 +221,12 @@ fn check_cancellation(
         ));
     }
     let has_own_data = fill.tables.iter().any(|it| !it.fields.is_empty())
-        || !(deployment.added.is_empty() && fill.exportable.is_empty());
+        || !deployment.added.is_empty()
+        || fill.outdated_tables().next().is_some();
     if deployment.has_next_led && has_own_data && !accepts_loss {
         return refused(
-            "the next build has served, so its new fields and tables would be lost, and a table that it \
-             drops lacks its writes; to accept this, add --accept-loss",
+            "the next build has served, so its new fields and tables would be lost, and the tables and \
+             fields that it drops lack its writes; to accept this, add --accept-loss",
         );
     }
     Ok(())
@@ -263,6 +275,15 @@ fn own_layout(entry: &EntryContext<'_>) -> Result<&'static Layout, CommandError>
     let service = &*entry.writer.service;
     let own = layout::id_of(service).and_then(|_| Layout::of(service.schema()));
     own.map_or_else(|| refused("the leader runs no Rust build; use `onebox push`"), Ok)
+}
+
+/// Returns the running and the next layout of the deployment in a row.
+fn stored_layouts(
+    state: &dyn Keyspace,
+    row: &PartitionProgress,
+) -> Result<[&'static Layout; 2], Fault> {
+    let (fill, deployment) = row.running_fill().zip(row.deployment()).expect("a deployment runs");
+    Ok([Layout::stored(state, &deployment.base)?, Layout::stored(state, &fill.module)?])
 }
 
 fn edited(mut row: PartitionProgress, edit: impl FnMut(&mut Deployment)) -> PartitionProgress {

@@ -63,7 +63,8 @@ pub(super) fn execute(
             Some(_) if verb == Verb::Start && !serves(entry, &command.base)? => {
                 return refused("another version has become active; check `onebox versions`");
             }
-            Some(fill) if verb == Verb::Start => {
+            Some(mut fill) if verb == Verb::Start => {
+                fill.compared.retain(|_| !command.accepts_loss);
                 begin(entry, &row, with_order(fill), command.rows_per_second)?
             }
             Some(_) => {

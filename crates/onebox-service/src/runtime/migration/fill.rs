@@ -21,7 +21,8 @@ pub(crate) use self::follower::Follower;
 pub use self::steps::check_complete;
 pub(super) use self::steps::{discard_next, fill_next, wipe_next};
 pub use crate::author::fill::{
-    Deployment, DroppedTable, EXPORTABLE_FOR, Fill, FilledTable, RowConverter, SwitchOrder,
+    ComparedTable, Deployment, DroppedTable, EXPORTABLE_FOR, Fill, FilledTable, RowConverter,
+    SwitchOrder,
 };
 
 impl DroppedTable {

@@ -11,6 +11,7 @@
 //! Invariants: from *ready* to the end, both layouts have all rows, each row has the fields of both, and
 //! the log has the rows of each request. A request whose values the other build cannot hold is refused.
 
+mod abandoned;
 mod changes;
 mod description;
 mod messages;
@@ -19,6 +20,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
 
+pub use self::abandoned::AbandonedField;
 pub use self::changes::{LayoutChange, Misfit};
 use self::description::Facts;
 use self::messages::Messages;
@@ -86,15 +88,22 @@ pub fn check_fits(schema: &'static Schema, own: u64, row: &PartitionProgress) ->
     Err(Fault::new(FaultKind::Version, USE_TABLES, "the tables", detail))
 }
 
-/// Checks that a starting node has the tables that a running deployment expects of its layout.
+/// Checks the parts of a starting build that the id of its layout does not cover.
 ///
 /// # Errors
-/// The build was edited after its preparation, or a row cannot be read.
+/// The build was edited after its preparation, it misreads the events of an undone build, or a row cannot
+/// be read.
 pub fn check_prepared(
     schema: &'static Schema,
     space: &dyn Keyspace,
     row: &PartitionProgress,
 ) -> Result<(), Fault> {
+    if !row.abandoned_fields.is_empty()
+        && let Some(Err(misfit)) =
+            Layout::of(schema).map(|it| it.check_abandoned(&row.abandoned_fields))
+    {
+        return Err(Fault::new(FaultKind::Version, "read", "the events", misfit.to_string()));
+    }
     let Some((fill, deployment)) = row.running_fill().zip(row.deployment()) else { return Ok(()) };
     let prepared = Layout::stored(space, &fill.module)?;
     if Layout::of(schema).is_none_or(|own| own.id != deployment.next || own.stores_like(prepared)) {

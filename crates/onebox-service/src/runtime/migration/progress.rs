@@ -7,6 +7,7 @@ use prost::{Enumeration, Message};
 
 use super::Obstacle;
 use super::fill::{Deployment, DroppedTable, Fill};
+use super::layout::AbandonedField;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{PARTITION_MIGRATION, TENANT_MIGRATION};
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
@@ -62,6 +63,9 @@ pub struct PartitionProgress {
     /// The log time from which a build with that layout can apply all entries.
     #[prost(fixed64, tag = "11")]
     pub layout_since: u64,
+    /// The fields of events that undone Rust builds have written.
+    #[prost(message, repeated, tag = "12")]
+    pub abandoned_fields: Vec<AbandonedField>,
 }
 
 /// The phases of a tenant.
@@ -143,8 +147,13 @@ impl PartitionProgress {
         Ok(read(space, TenantId::PLATFORM, PARTITION_MIGRATION)?.unwrap_or_default())
     }
 
+    /// Returns the key of the row.
+    pub fn key() -> Vec<u8> {
+        key(TenantId::PLATFORM, PARTITION_MIGRATION)
+    }
+
     pub(super) fn write(&self, space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
-        let key = key(TenantId::PLATFORM, PARTITION_MIGRATION);
+        let key = PartitionProgress::key();
         match self.stage() {
             Stage::Idle if self.ended() == PartitionProgress::default() => space.delete(&key),
             Stage::Idle | Stage::Running | Stage::Cancelling | Stage::Finished => {
@@ -160,6 +169,7 @@ impl PartitionProgress {
             dropped: self.dropped.clone(),
             layout: self.layout,
             layout_since: self.layout_since,
+            abandoned_fields: self.abandoned_fields.clone(),
             ..PartitionProgress::default()
         }
     }
@@ -195,6 +205,11 @@ impl PartitionProgress {
     pub fn fits_since(&self, layout: u64) -> Option<u64> {
         let ready = self.deployment().filter(|it| self.wants_new && it.next == layout);
         ready.map(|it| it.ready_at).or((self.layout == layout).then_some(self.layout_since))
+    }
+
+    /// Returns the log time since which the tables fit the latest build that can use them.
+    pub fn latest_layout_since(&self) -> u64 {
+        self.deployment().filter(|_| self.wants_new).map_or(self.layout_since, |it| it.ready_at)
     }
 
     /// Like [`TenantProgress::read`]. A tenant that is younger than a fill is ready from the start.

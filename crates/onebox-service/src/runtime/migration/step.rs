@@ -37,6 +37,7 @@ pub struct Step {
 
 /// The kinds of steps. All but the first belong to a tenant.
 #[derive(Clone, PartialEq, Oneof)]
+#[expect(clippy::large_enum_variant, reason = "only one step exists at a time")]
 pub enum Action {
     /// Replaces the row of the partition.
     #[prost(message, tag = "1")]

@@ -1,7 +1,7 @@
 //! `migrate prepare`: fills the tables of this Rust build in a cluster that runs another one. The
 //! cluster ends the deployment by itself, after the restart of the last node.
 //!
-//! Invariant: the command succeeds only if each node can restart with this build.
+//! Invariant: the command succeeds only if the tables of each node fit this build.
 
 use std::fmt;
 use std::io::IsTerminal;
@@ -100,6 +100,8 @@ pub(super) fn prepare(
     let own = layout::id_of(&*context.service).and_then(|_| Layout::of(context.schema()));
     let own = own.ok_or("a TypeScript service changes its tables with `onebox push`".to_owned())?;
     let listings = fills.list()?;
+    let mut abandoned = listings.iter().map(|it| &it.partition.abandoned_fields);
+    abandoned.try_for_each(|fields| own.check_abandoned(fields)).map_err(|it| it.to_string())?;
     let Some(other) = listings.iter().position(|it| it.partition.layout != own.id) else {
         let is_deploying = listings.iter().any(|it| it.partition.deployment().is_some());
         let rest = if is_deploying {

@@ -82,7 +82,13 @@ impl Fills {
         order: SwitchOrder,
     ) -> Result<FillEnd, FillError> {
         let (module, is_rollback, base) = (fill.module.clone(), fill.is_rollback, base.0.to_vec());
-        let start = MigrationCommand { module, is_rollback, base, ..Verb::Start.into() };
+        let start = MigrationCommand {
+            module,
+            is_rollback,
+            base,
+            accepts_loss: order.accepts_loss,
+            ..Verb::Start.into()
+        };
         let partitions = self.await_deletions(fill.replays)?;
         for partition in 0..partitions {
             let order = (partition == 0).then_some(order);

@@ -64,10 +64,11 @@ fn work(listings: &[Listing]) -> Option<Step> {
         let is_working =
             |it: &&Phase| matches!(it, Phase::Converting | Phase::Restoring | Phase::Filling);
         let (all, working) = (phases.len() as u64, phases.iter().filter(is_working).count() as u64);
+        let is_fill = listings.iter().any(|it| it.partition.fill.is_some());
         return Some(Step::of(
             all - working,
             all,
-            format!("{} rows converted", grouped(converted)),
+            format!("{} rows {}", grouped(converted), if is_fill { "read" } else { "converted" }),
         ));
     }
     let text = format!("{} of {} events replayed", grouped(replayed), grouped(events));

@@ -32,7 +32,7 @@ pub(crate) struct Follower {
     fill: Fill,
     /// The layout of this build in a deployment.
     own: Option<&'static Layout>,
-    /// The tables that lack the writes of the next build, because it drops them.
+    /// See [`Fill::outdated_tables`].
     outdated: Vec<u32>,
     tenant: TenantId,
     progress: TenantProgress,
@@ -79,7 +79,7 @@ impl Follower {
                 std::mem::swap(&mut fill.tables, &mut deployment.back);
             }
             Some((deployment, _)) if deployment.has_next_led => {
-                outdated.extend(fill.exportable.keys())
+                outdated.extend(partition.fill.iter().flat_map(Fill::outdated_tables))
             }
             Some(_) | None => {}
         }
@@ -259,7 +259,7 @@ impl Watched<'_> {
         let is_in = |table: &u32| keyspace::split(key).is_some_and(|key| key.table == *table);
         if self.follower.outdated.iter().any(is_in) {
             abort_with(deploying(
-                "the leader's build reads a table that the next build no longer writes",
+                "the leader's build reads a table that the next build no longer writes in full",
             ));
         }
     }

@@ -44,6 +44,13 @@ pub enum Misfit {
     LateBackfill(String),
     /// The cluster has never received the `backfill` of this field.
     SkippedBackfill(String),
+    /// A field has the number of one that an undone build has stored in events.
+    Abandoned {
+        /// The field of this build, and its event.
+        field: String,
+        /// The type and the name in the undone build.
+        former: String,
+    },
 }
 
 impl fmt::Display for Misfit {
@@ -79,6 +86,11 @@ impl fmt::Display for Misfit {
                 f,
                 "the field {field} has had the option `backfill`, which this cluster has never received; \
                  restore the option; if you have abandoned it, take schema.lock from the deployed commit"
+            ),
+            Misfit::Abandoned { field, former } => write!(
+                f,
+                "the field {field} has the number that the events of an undone build use for `{former}`; \
+                 take schema.lock from the deployed commit, and choose another number"
             ),
         }
     }

@@ -71,8 +71,12 @@ impl Messages {
         self.declared.keys().map(String::as_str)
     }
 
+    pub(super) fn fields(&self, message: &str) -> &[Field] {
+        self.declared.get(message).map_or(&[], |it| &it.field)
+    }
+
     pub(super) fn field(&self, message: &str, number: u32) -> Option<&Field> {
-        self.declared.get(message)?.field.iter().find(|it| it.number() as u32 == number)
+        self.fields(message).iter().find(|it| it.number() as u32 == number)
     }
 
     pub(super) fn reserves(&self, message: &str, number: u32) -> bool {
@@ -193,7 +197,7 @@ pub(super) fn is_in_oneof(field: &Field) -> bool {
     field.oneof_index.is_some() && !field.proto3_optional()
 }
 
-fn type_of(field: &Field) -> &str {
+pub(super) fn type_of(field: &Field) -> &str {
     field.type_name().trim_start_matches('.')
 }
 
