@@ -20,6 +20,7 @@ use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
 use onebox_replica::{PeerMessage, absent_tenant, tenant};
 use onebox_service::delivery::{CommittedEvent, EventsPage, SealedEvent};
+use onebox_service::migration::layout;
 use onebox_service::personal::may_be_sealed;
 use onebox_service::timer::PLATFORM_EVENT_ID_MIN;
 use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
@@ -535,6 +536,13 @@ fn decode(
     keys: &Keys,
     entries: &[RaftEntry],
 ) -> Result<Vec<FeedEvent>, String> {
+    let replacement =
+        handle.published_view().map(|it| layout::replacement(&**handle.service(), &it));
+    let replacement = replacement.transpose().map_err(|fault| fault.to_string())?.flatten();
+    let format = |id, data: &[u8]| {
+        let is_whole = replacement.is_none_or(|[own, next]| own.shows_event(next, id, data));
+        format(id, data).filter(|_| is_whole)
+    };
     let mut events = Vec::new();
     for raw in entries {
         if raw.kind != u32::from(KIND_DATA) || raw.data.is_empty() {

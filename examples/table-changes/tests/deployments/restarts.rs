@@ -111,6 +111,11 @@ fn a_deployment_can_be_refused_cancelled_and_undone() {
     nodes.lead(2);
     let german = json!({ "id": 1, "title": "gleich", "isGerman": true });
     assert_eq!((nodes.write(2, &german).status, status(&nodes, 0, 3, "!wide")), (200, 503));
+    let events = |node| nodes.0.server(node).connect().request(&Request::get("/onebox/v1/events"));
+    assert!(events(2).to_string().contains("isGerman"), "{}", events(2));
+    await_condition("the previous build refuses the event", || {
+        events(0).to_string().contains("cannot decode an event")
+    });
     nodes.lead(0);
     assert_eq!((nodes.write(2, &german).status, status(&nodes, 0, 3, "other")), (503, 503));
     assert_eq!(status(&nodes, 0, 1, "anders"), 200);

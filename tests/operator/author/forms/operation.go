@@ -65,8 +65,7 @@ func (a *author) push(f *form) {
 		name += " (risky)"
 	}
 	a.check = "edits"
-	acceptsLoss := a.has(unreleased) && (f.losesData || a.missesFilledValues(next))
-	a.platform.Arrange(Circumstances{acceptsLoss, a.drawDisturbance()})
+	a.platform.Arrange(Circumstances{f.losesData && a.has(unreleased), a.drawDisturbance()})
 	refusal, err := a.deploy(f.name, next)
 	a.require(err)
 	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(refusal),

@@ -72,8 +72,6 @@ type table struct {
 	NamesFields bool
 	// CountID is the id of a table that counts the deletions from the events, or 0.
 	CountID int
-	// HasFilledValues is true after a backfill or a conversion, whose values apply does not write.
-	HasFilledValues bool
 	// Conversion is the function of from_rows. The copy of a program for an edit lacks it.
 	Conversion string `json:"-"`
 	Parts      *parts

@@ -64,12 +64,6 @@ func (p *program) replayedIDs() []int {
 	return append(each(p.Tables, func(t *table) int { return t.CountID }), p.Persons.ReplayID)
 }
 
-// missesFilledValues is true if the push of a program replays events that cannot give all stored values.
-func (a *author) missesFilledValues(next *program) bool {
-	return !slices.Equal(a.program.replayedIDs(), next.replayedIDs()) &&
-		slices.ContainsFunc(next.Tables, func(t *table) bool { return t.HasFilledValues })
-}
-
 func planned(edit func(*author, *table) bool) func(*author, *program) bool {
 	return func(a *author, next *program) bool {
 		if c := &next.Persons; a.has(persons) && a.oneIn(3) {
@@ -125,7 +119,7 @@ func backfill(a *author, t *table) bool {
 	value := pick(a, f.kind().values, func(value any) bool { return value != "a\x00" })
 	f.Listing = a.drawListing(t)
 	f.Names[inRow].Backfill = fmt.Sprintf(` backfill: "%v"`, value)
-	t.Fields, t.HasFilledValues = append(t.Fields, f), true
+	t.Fields = append(t.Fields, f)
 	for _, r := range a.rows[t.name()] {
 		r[f.Number] = value
 	}
@@ -140,7 +134,7 @@ func convertRows(a *author, t *table) bool {
 	source := pick(a, t.Fields, existsIn(inRow))
 	f := newField(a.newNumber(), source.Type, inRow)
 	f.Listing = a.drawListing(t)
-	t.Fields, t.HasFilledValues = append(t.Fields, f), true
+	t.Fields = append(t.Fields, f)
 	t.ID = either(t.ID == 0, t.Number, a.newNumber())
 	t.Conversion = fmt.Sprintf("(old) => ({ ...old, %s: old.%s })", f.column(), source.column())
 	t.copyRows()

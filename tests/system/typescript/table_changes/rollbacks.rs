@@ -51,15 +51,14 @@ fn a_rollback_keeps_the_later_writes_and_leaves_no_value_behind() {
     );
     let plan = run("push --unchecked --dry-run").unwrap();
     assert!(plan.contains("can be undone until a duplicate of (id) in notes"), "{plan}");
-    check_error(run("push --unchecked"), "the replay gives notes.language another value");
-    run("push --unchecked --accept-loss").unwrap();
+    run("push --unchecked").unwrap();
     send(write(4, 0, "third"));
     run("rollback --accept-loss").unwrap();
     assert_eq!(send(write(4, 0, "fourth"))["previousTitle"], "third");
     let titles = json!([["first0"], ["first1"], ["first2"], ["second"], ["fourth"]]);
     assert_eq!(send(sql("SELECT title FROM notes ORDER BY id"))["rows"], titles);
 
-    run("push --unchecked --accept-loss").unwrap();
+    run("push --unchecked").unwrap();
     assert_eq!(send(sql("SELECT count(*) FROM notes WHERE language = 'en'"))["rows"], json!([[5]]));
     send(write(4, 0, "again"));
     let refusal = run("rollback --accept-loss").unwrap_err();

@@ -21,8 +21,7 @@ pub(crate) use self::follower::Follower;
 pub use self::steps::check_complete;
 pub(super) use self::steps::{discard_next, fill_next, wipe_next};
 pub use crate::author::fill::{
-    ComparedTable, Deployment, DroppedTable, EXPORTABLE_FOR, Fill, FilledTable, RowConverter,
-    SwitchOrder,
+    Deployment, DroppedTable, EXPORTABLE_FOR, Fill, FilledTable, RowConverter, SwitchOrder,
 };
 
 impl DroppedTable {

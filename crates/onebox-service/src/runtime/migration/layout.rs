@@ -114,6 +114,25 @@ pub fn check_prepared(
     Err(Fault::new(FaultKind::Version, USE_TABLES, "the tables", detail))
 }
 
+/// Returns the layouts of this build and of the next one, if a deployment is replacing this build.
+///
+/// # Errors
+/// A row cannot be read.
+pub fn replacement(
+    service: &dyn Service,
+    space: &dyn Keyspace,
+) -> Result<Option<[&'static Layout; 2]>, Fault> {
+    if !space.may_be_deploying() {
+        return Ok(None);
+    }
+    let row = PartitionProgress::read(space)?;
+    let Some((fill, deployment)) = row.running_fill().zip(row.deployment()) else {
+        return Ok(None);
+    };
+    let own = Layout::of(service.schema()).filter(|own| own.id != deployment.next);
+    own.map(|own| Ok([own, Layout::stored(space, &fill.module)?])).transpose()
+}
+
 static LOADED: Mutex<BTreeMap<ModuleId, &'static Layout>> = Mutex::new(BTreeMap::new());
 
 impl Layout {
@@ -238,14 +257,23 @@ impl Layout {
 
     /// Returns true if this build has an event of another one, and would cut none of its values.
     pub(super) fn holds_event(&self, writer: &Layout, id: EventId, event: &[u8]) -> bool {
+        self.reads_event(writer, (id, event), messages::Unknown::Ignored)
+    }
+
+    /// Returns true if a subscriber would receive all values of an event from this build.
+    pub fn shows_event(&self, writer: &Layout, id: EventId, event: &[u8]) -> bool {
+        self.reads_event(writer, (id, event), messages::Unknown::Lost)
+    }
+
+    fn reads_event(
+        &self,
+        writer: &Layout,
+        (id, event): (EventId, &[u8]),
+        unknown: messages::Unknown,
+    ) -> bool {
         let Some(written) = writer.event_name(id) else { return true };
         self.event_name(id).is_some_and(|own| {
-            self.messages.holds(
-                writer.messages,
-                [&own, &written],
-                event,
-                messages::Unknown::Ignored,
-            )
+            self.messages.holds(writer.messages, [&own, &written], event, unknown)
         })
     }
 

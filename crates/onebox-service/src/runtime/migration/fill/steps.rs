@@ -3,8 +3,7 @@
 use std::ops::{ControlFlow, Range};
 
 use super::derived::{Deriver, with_fields};
-use super::{ComparedTable, Fill, FilledTable};
-use crate::author::personal::encoding::select;
+use super::{Fill, FilledTable};
 use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::code::MigrationCode;
 use crate::runtime::migration::progress::{Phase, TenantProgress};
@@ -21,17 +20,11 @@ pub(in crate::runtime::migration) fn fill_next(
     quantum: Quantum,
 ) -> Result<usize, Failure> {
     let deriver = Deriver { fill, code, tenant };
-    let mut sources = Vec::from_iter(fill.tables.iter().map(|table| (table.source, None)));
-    sources.extend(fill.compared.iter().map(|table| (SCRATCH_TABLES | table.id, Some(table))));
-    sources.sort_by_key(|(source, _)| *source);
-    for (source, compared) in sources {
-        let Range { start, end } = rows_of(tenant, source);
+    for table in &fill.tables {
+        let Range { start, end } = rows_of(tenant, table.source);
         let page = Page::read(&*space, (&progress.position).max(&start), &end, quantum)?;
         for (key, row) in &page.rows {
-            match compared {
-                Some(table) => compare(table, code, &*space, (key, row))?,
-                None => deriver.add(space, (key, row), None)?,
-            }
+            deriver.add(space, (key, row), None)?;
         }
         if !page.rows.is_empty() {
             progress.position = page.next.unwrap_or(end);
@@ -41,31 +34,6 @@ pub(in crate::runtime::migration) fn fill_next(
     }
     progress.enter(Phase::Ready);
     Ok(0)
-}
-
-/// Compares a replayed row with the stored one. The scratch tables come last in the pass, so that row has
-/// its next key and its new fields by now.
-fn compare(
-    table: &ComparedTable,
-    code: &MigrationCode<'_>,
-    space: &dyn Keyspace,
-    (key, replayed): (&[u8], &[u8]),
-) -> Result<(), Failure> {
-    let key = keyspace::split(key).expect("it is a key");
-    let stored = space.get(&keyspace::join(key.tenant, table.id, 0, key.fields))?;
-    let differs = |number: u32| {
-        stored
-            .as_ref()
-            .is_some_and(|stored| select(stored, &[number]) != select(replayed, &[number]))
-    };
-    let Some((_, field)) = table.fields.iter().find(|it| differs(*it.0)) else { return Ok(()) };
-    Err(Failure::Bug(format!(
-        "the replay gives {}.{field} another value than the stored row {} has from a `backfill` or a \
-         conversion; let apply write that value for the old events, or add --accept-loss if no replayed \
-         table depends on it",
-        code.table(table.id).name,
-        keyspace::describe_fields(key.fields)
-    )))
 }
 
 /// Deletes the next keys of a fill, or removes its fields from the next rows. Returns 0 at the end.

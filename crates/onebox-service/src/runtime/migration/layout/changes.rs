@@ -256,6 +256,15 @@ impl LayoutChange {
         let mut losses = BTreeSet::from_iter(
             self.dropped.iter().map(|it| format!("table {} is dropped", it.name)),
         );
+        // A cluster that has skipped a drop cannot tell it from a rename, if a later table has the id.
+        for [old, new] in &self.kept {
+            if old.id != new.id && old.name != new.name && !self.is_rollback {
+                losses.insert(format!(
+                    "table {} takes over the rows of table {}; if it should begin empty, give it an unused id",
+                    new.name, old.name
+                ));
+            }
+        }
         let mut others = BTreeSet::from_iter(self.running.messages.names());
         for pair in self.pairs(self.rows()) {
             others.remove(pair.messages[0]);
