@@ -76,7 +76,7 @@ impl AdminApi {
         let (module, is_rollback) = (fill.module.clone(), fill.is_rollback);
         let fills = Fills { partitions: &self.partitions, module, is_rollback };
         let count = self.partitions.all().count();
-        let result = match fills.state(order.accepts_loss).await {
+        let result = match fills.state(order.trusts_replay).await {
             Ok(None | Some(FillState::Working)) => Ok(()),
             Ok(Some(FillState::Ready)) => self.switch_as_ordered(fill, order).await,
             Ok(Some(FillState::Failed)) => {

@@ -57,7 +57,7 @@ pub(crate) async fn end_deployment(partitions: &Partitions, next: u64) -> Outcom
 impl Fills<'_> {
     /// Returns the state of the whole fill, or `None` if it has ended. Begins it in the partitions that
     /// lack it.
-    pub(crate) async fn state(&self, accepts_loss: bool) -> Outcome<Option<FillState>> {
+    pub(crate) async fn state(&self, trusts_replay: bool) -> Outcome<Option<FillState>> {
         let (mut worst, mut missing) = (FillState::Ready, Vec::new());
         for handle in self.partitions.all().skip(1) {
             match self.state_of(handle).await? {
@@ -74,7 +74,7 @@ impl Fills<'_> {
             }
             let registry = pushes::command(self.partitions.first(), Default::default()).await?;
             let base = registry.serving_module().map(|it| it.hash.clone()).unwrap_or_default();
-            self.send(handle, MigrationCommand { base, accepts_loss, ..Verb::Start.into() })
+            self.send(handle, MigrationCommand { base, trusts_replay, ..Verb::Start.into() })
                 .await?;
             // A partition that has switched already needs no fill.
             worst = worst.max(self.state_of(handle).await?.unwrap_or(FillState::Ready));

@@ -74,9 +74,9 @@ pub struct MigrationCommand {
     /// Makes the command one about the deployment of a Rust build.
     #[prost(message, optional, boxed, tag = "13")]
     pub deployment: Option<Box<DeploymentCommand>>,
-    /// For `Start` of a fill: the replay need not reproduce backfilled or converted values.
+    /// For `Start` of a fill: the replay may read backfilled or converted tables.
     #[prost(bool, tag = "14")]
-    pub accepts_loss: bool,
+    pub trusts_replay: bool,
 }
 
 /// The fields of a command about a deployment.

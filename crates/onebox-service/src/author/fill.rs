@@ -43,21 +43,10 @@ pub struct Fill {
     /// Present for a Rust service. `module` is then the hash of the description of a build.
     #[prost(message, optional, boxed, tag = "11")]
     pub deployment: Option<Box<Deployment>>,
-    /// The tables that a replay must reproduce in part.
-    #[prost(message, repeated, tag = "12")]
-    pub compared: Vec<ComparedTable>,
-}
-
-/// A table that keeps values from a `backfill` or a conversion. No event has them, so a replay reads the
-/// right ones only if `apply` writes them for the old events, too.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct ComparedTable {
-    /// The id in the next module.
-    #[prost(uint32, tag = "1")]
-    pub id: u32,
-    /// The names of these fields, by number.
-    #[prost(btree_map = "uint32, string", tag = "2")]
-    pub fields: BTreeMap<u32, String>,
+    /// The tables that keep values from a `backfill` or a conversion. No event has these values, so the
+    /// replay fails if it reads such a table in order to write a filled one.
+    #[prost(uint32, repeated, tag = "12")]
+    pub guarded: Vec<u32>,
 }
 
 /// The part of a fill that lets two Rust builds serve, while the nodes restart one at a time.
@@ -95,6 +84,9 @@ pub struct SwitchOrder {
     /// A tenant or a check has failed. The fill waits for another command.
     #[prost(bool, tag = "3")]
     pub is_stopped: bool,
+    /// The replay may read the [guarded](Fill::guarded) tables.
+    #[prost(bool, tag = "4")]
+    pub trusts_replay: bool,
 }
 
 /// A table that no active module has, and whose rows may still exist.

@@ -73,6 +73,9 @@ pub trait Read {
     fn lend_older_entries(&self) -> Option<OlderEntries<'_>> {
         None
     }
+    /// Tells a replay that the code of a script sees or writes rows of a table.
+    #[doc(hidden)]
+    fn note_table(&self, _table: u32, _is_written: bool) {}
 }
 
 /// The state that [`Tx`], [`Reader`] and [`Rows`] share.
@@ -91,6 +94,8 @@ pub(crate) struct Access {
     pub(crate) personal: Option<PersonalAccess>,
     /// Unique indexes accept duplicates: see `table/duplicates.rs`.
     pub(crate) keeps_duplicates: bool,
+    /// The arguments of [`Read::note_table`], if a replay needs them.
+    pub(crate) noted_tables: Option<RefCell<Vec<(u32, bool)>>>,
 
     /// The number of further keys that `noted_keys` accepts.
     notes_left: Cell<usize>,
@@ -122,6 +127,7 @@ impl Access {
             }),
             personal: None,
             keeps_duplicates: false,
+            noted_tables: None,
             notes_left: Cell::new(0),
             noted_keys: RefCell::default(),
         }
@@ -748,6 +754,11 @@ macro_rules! read_through {
             fn scan_backward(&$self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
                 let source: (&dyn Keyspace, _) = ($keyspace, RowUser::$user);
                 $self.access.scan(source, Direction::Backward, (from, to), each);
+            }
+            fn note_table(&self, table: u32, is_written: bool) {
+                if let Some(noted) = &self.access.noted_tables {
+                    noted.borrow_mut().push((table, is_written));
+                }
             }
             fn lend_keyspace(&$self) -> Option<&dyn Keyspace> {
                 RowUser::$user.has_clear_values().then(|| $self.keyspace())

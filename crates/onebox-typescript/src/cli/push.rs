@@ -36,6 +36,10 @@ pub(super) struct Flags {
     /// field, and timers that lose their key or method
     #[arg(long)]
     accept_loss: bool,
+    /// Lets a replay read tables with backfilled or converted values, which it lacks unless `apply` writes
+    /// them
+    #[arg(long)]
+    trust_replay: bool,
     /// Only prints the changes of the tables, and fails if the schema would be refused
     #[arg(long)]
     dry_run: bool,
@@ -239,7 +243,11 @@ fn fill_and_activate(
     let (mut fills, id) = (flags.cluster.fills(Arc::clone(next) as _)?, next.id.to_string());
     let activate = |list| versions::activate(admin, (&id, &list), &[], flags.waivers());
     let fill = Fill { module: next.id.0.to_vec(), ..fill };
-    let why = match fills.run(base, &fill, flags.waivers().order()) {
+    let why = match fills.run(
+        base,
+        &fill,
+        flags.waivers().order(flags.trust_replay || flags.migration.dev),
+    ) {
         Ok(FillEnd::Over) => {
             return versions::await_switch(admin, &id, &format!("version {id} is active"));
         }

@@ -23,6 +23,10 @@ pub(super) struct Flags {
     /// Accepts that the rows lose the values of the fields that the push has added
     #[arg(long)]
     accept_loss: bool,
+    /// Lets a replay read tables with backfilled or converted values, which it lacks unless `apply` writes
+    /// them
+    #[arg(long)]
+    trust_replay: bool,
     #[command(flatten)]
     cluster: Cluster,
 }
@@ -71,8 +75,7 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
         );
         PushError::Failed(format!("{why}\n{advice}"))
     };
-    let accept_loss = flags.accept_loss && !fill.compared.is_empty();
-    let why = match fills.run(serving, &fill, Waivers { accept_loss, ..flags.waivers() }.order()) {
+    let why = match fills.run(serving, &fill, flags.waivers().order(flags.trust_replay)) {
         Ok(FillEnd::Over) => {
             let done = format!("rolled back {top}; version {module} is active");
             versions::await_switch(admin, &module.to_string(), &done)?;

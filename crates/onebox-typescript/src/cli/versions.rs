@@ -30,11 +30,12 @@ pub(super) struct Waivers {
 }
 
 impl Waivers {
-    pub(super) fn order(self) -> SwitchOrder {
+    pub(super) fn order(self, trusts_replay: bool) -> SwitchOrder {
         SwitchOrder {
             accepts_loss: self.accept_loss,
             may_park_runs: self.unchecked,
             is_stopped: false,
+            trusts_replay,
         }
     }
 }

@@ -31,7 +31,10 @@ impl Session {
     ) -> Result<Js<'m>, Stopped> {
         let (machine, (table, index)) = (self.machine(), self.index(arguments)?);
         let row = match operation {
-            Operation::Get => untyped::get(read, table.info, index, &self.whole_key(arguments)?),
+            Operation::Get => {
+                read.note_table(table.info.id, false);
+                untyped::get(read, table.info, index, &self.whole_key(arguments)?)
+            }
             Operation::Next => {
                 let (number, mut scans) = (self.unsigned(&arguments[2])?, self.scans.borrow_mut());
                 let Some(scan) =

@@ -1,17 +1,16 @@
 //! Pairs the tables of two schemas, and derives the fill that a push needs.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use onebox_schema::load::TablePast;
 use onebox_service::migration::SCRATCH_TABLES;
-use onebox_service::migration::fill::{ComparedTable, Fill, FilledTable};
+use onebox_service::migration::fill::{Fill, FilledTable};
 use onebox_service::migration::pushes::has_migrated_tables;
 
 use super::LoadedSchema;
 use super::change::has_new_mark;
 use super::table::Table;
-use crate::message::shape::{Field, Kind, camel_case};
+use crate::message::shape::{Field, camel_case};
 
 /// The relation of a table to those of the other schema.
 #[derive(Clone, Copy)]
@@ -198,7 +197,7 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
     fill.tables.sort_by_key(|table| table.source);
     for fate in fates.iter().filter(|_| fill.replays) {
         if let Fate::Kept([_, new]) | Fate::Converted { new, .. } = fate {
-            fill.compared.extend(compared(new));
+            fill.guarded.extend(new.has_values_without_events().then_some(new.info.id));
         }
     }
     if fill == Fill::default() {
@@ -213,17 +212,6 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
     } else {
         Ok(Some(fill))
     }
-}
-
-/// Returns the fields of a table whose stored values need not follow from the events. Omits those that
-/// can be sealed, because equal values then have different bytes.
-pub(super) fn compared(table: &Table) -> Option<ComparedTable> {
-    let fields = table.layout.row.fields.iter().filter(|it| {
-        (table.past.converted_as.is_some() || table.past.backfilled.contains(&it.number))
-            && !(it.is_personal || matches!(it.kind, Kind::Message(_)))
-    });
-    let fields = BTreeMap::from_iter(fields.map(|it| (it.number, it.public_name.clone())));
-    (!fields.is_empty()).then_some(ComparedTable { id: table.info.id, fields })
 }
 
 /// Checks that each option that gives a table its first values acts exactly once.

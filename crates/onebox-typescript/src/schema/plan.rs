@@ -4,7 +4,7 @@ use onebox::generic_server::{Survey, TablePlan};
 use onebox_service::EventId;
 use onebox_service::pushed::ServiceChange;
 
-use super::fill::{Fate, compared, fates};
+use super::fill::{Fate, fates};
 use super::table::Table;
 use super::{LoadedSchema, way_back};
 
@@ -20,9 +20,9 @@ pub(crate) fn changes(
     for fate in fates {
         match fate {
             Fate::Kept([old, new]) => {
-                if replays && compared(new).is_some() {
+                if replays && new.has_values_without_events() {
                     let text =
-                        "keeps its backfilled or converted values, which the replay must reproduce";
+                        "keeps its backfilled or converted values, which the replay must not read";
                     plan.add(&new.outline(), text);
                 }
                 plan.add_kept([&old.outline(), &new.outline()], survey);

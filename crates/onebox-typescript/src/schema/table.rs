@@ -239,7 +239,9 @@ impl Table {
 
     /// Returns true if a `backfill` or a conversion has written values that no event has.
     pub(crate) fn has_values_without_events(&self) -> bool {
-        self.past.converted_as.is_some() || !self.past.backfilled.is_empty()
+        let mut fields = self.layout.row.fields.iter();
+        self.past.converted_as.is_some()
+            || fields.any(|it| self.past.backfilled.contains(&it.number))
     }
 
     pub(crate) fn outline(&self) -> TableOutline {

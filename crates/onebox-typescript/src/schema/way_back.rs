@@ -8,7 +8,7 @@ use onebox_service::migration::pushes::has_migrated_tables;
 
 use super::LoadedSchema;
 use super::change::{has_field, has_new_mark, is_extended};
-use super::fill::{Fate, add_replay, compared, copy, fates};
+use super::fill::{Fate, add_replay, copy, fates};
 use super::table::Table;
 use crate::message::shape::{Field, Kind, Label, Shape};
 
@@ -85,7 +85,7 @@ pub(crate) fn fill(was: &LoadedSchema, now: &LoadedSchema) -> Result<Fill, &'sta
                 return Err(old.info.name);
             }
         };
-        fill.compared.extend(compared(old));
+        fill.guarded.extend(old.has_values_without_events().then_some(old.info.id));
         let fields = new.fields_beyond(old).map(|field| (field.number, Vec::new())).collect();
         let table = FilledTable { fields, ..copy(new.info.id, old) };
         let known_indexes = old.info.indexes.len();
@@ -97,7 +97,7 @@ pub(crate) fn fill(was: &LoadedSchema, now: &LoadedSchema) -> Result<Fill, &'sta
         }
     }
     fill.tables.sort_by_key(|table| table.source);
-    fill.compared.retain(|_| fill.replays);
+    fill.guarded.retain(|_| fill.replays);
     Ok(fill)
 }
 

@@ -33,7 +33,7 @@ fn a_replay_takes_the_rows_of_earlier_code_from_the_log() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_replay_must_reproduce_backfilled_values() {
+fn a_replay_reads_backfilled_tables_only_with_a_flag() {
     let (_turn, project) = (turn(), notes("replayed-backfill"));
     let server = project.serve(&["--data", "data"], &[]);
     let run = |words: &str| project.run_at(&server, &format!("{words} --unchecked"));
@@ -49,16 +49,22 @@ fn a_replay_must_reproduce_backfilled_values() {
     let count = "rows.counts.put({ id, writes: rows.notes.get(id)!.language.length }); rows.tags";
     project.edit(CODE, "  rows.tags", count);
     project.edit(CODE, "stars: 5", "stars: 5, language: ''");
-    let difference = "the replay gives notes.language another value than the stored row (1) has";
-    check_error(run("push"), difference);
-    run("push --accept-loss").unwrap();
+    let difference = "it reads table notes to write table counts";
+    check_error(run("push --accept-loss"), difference);
+    run("push --trust-replay").unwrap();
     assert_eq!(counts(), json!([[0]]));
 
     project.edit(CODE, "language: ''", "language: 'en'");
     project.edit(PROTO, "id: 3 name", "id: 4 name");
-    run("push").unwrap();
+    run("push --trust-replay").unwrap();
     assert_eq!(counts(), json!([[2]]));
     check_error(run("rollback"), difference);
+    run("rollback --trust-replay").unwrap();
+    assert_eq!(counts(), json!([[0]]));
+
+    project.edit(CODE, "rows.notes.get(id)!.language.length", "7");
+    run("push").unwrap();
+    assert_eq!(counts(), json!([[7]]));
 
     project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
     run("push --accept-loss").unwrap();

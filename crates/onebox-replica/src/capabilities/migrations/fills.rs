@@ -64,7 +64,7 @@ pub(super) fn execute(
                 return refused("another version has become active; check `onebox versions`");
             }
             Some(mut fill) if verb == Verb::Start => {
-                fill.compared.retain(|_| !command.accepts_loss);
+                fill.guarded.retain(|_| !command.trusts_replay);
                 begin(entry, &row, with_order(fill), command.rows_per_second)?
             }
             Some(_) => {

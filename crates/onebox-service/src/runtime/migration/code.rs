@@ -2,7 +2,7 @@
 
 use super::fill::{Fill, FilledTable, RowConverter};
 use super::layout::Layout;
-use super::{Kind, Migration};
+use super::{Kind, Migration, SCRATCH_TABLES};
 use crate::author::lifetime::{CompiledConversion, NewRows, Origin};
 use crate::author::personal::rows::PersonalAccess;
 use crate::author::table::Entry;
@@ -22,6 +22,8 @@ pub(super) struct MigrationCode<'s> {
     tenant: TenantId,
     /// A fill replays events only into scratch tables, and then copies some of them.
     pub(super) is_of_fill: bool,
+    /// The [guarded](Fill::guarded) tables, and those that the replay fills.
+    replay_guard: Option<[Vec<u32>; 2]>,
     /// The conversions of a fill, and the personal fields of their sources.
     converter: Option<(RowConverter, Option<&'static PersonalFields>)>,
 }
@@ -43,6 +45,7 @@ impl<'s> MigrationCode<'s> {
             personal,
             tenant,
             is_of_fill: false,
+            replay_guard: None,
             converter: None,
         })
     }
@@ -65,6 +68,7 @@ impl<'s> MigrationCode<'s> {
                 personal: PersonalFields::of(schema),
                 tenant,
                 is_of_fill: true,
+                replay_guard: None,
                 converter: None,
             });
         }
@@ -86,6 +90,10 @@ impl<'s> MigrationCode<'s> {
             personal: next.personal_fields(),
             tenant,
             is_of_fill: true,
+            replay_guard: (!fill.guarded.is_empty()).then(|| {
+                let replayed = fill.tables.iter().filter(|it| it.source >= SCRATCH_TABLES);
+                [fill.guarded.clone(), replayed.map(|it| it.target).collect()]
+            }),
             converter,
         })
     }
@@ -93,6 +101,25 @@ impl<'s> MigrationCode<'s> {
     /// Returns true if the standby version uses a scratch copy of a table.
     pub(super) fn is_shared(&self, id: u32) -> bool {
         self.is_of_fill || self.migration.is_shared(id)
+    }
+
+    pub(super) fn guards_replay(&self) -> bool {
+        self.replay_guard.is_some()
+    }
+
+    /// Checks the tables that the `apply` of one event has read and written.
+    pub(super) fn check_replay(&self, noted: &[(u32, bool)]) -> Result<(), String> {
+        let Some([guarded, replayed]) = &self.replay_guard else { return Ok(()) };
+        let read = guarded.iter().find(|id| noted.contains(&(**id, false)));
+        let written = replayed.iter().find(|id| noted.contains(&(**id, true)));
+        let Some((read, written)) = read.zip(written) else { return Ok(()) };
+        Err(format!(
+            "it reads table {} to write table {}, and no event has the values that a `backfill` or a \
+             conversion has stored there; if apply writes these values for the old events, too, or does \
+             not use them, add --trust-replay",
+            self.table(*read).name,
+            self.table(*written).name
+        ))
     }
 
     /// Returns the rules of a request or a step, for the messages of this code.

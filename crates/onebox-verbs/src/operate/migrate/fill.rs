@@ -86,7 +86,7 @@ impl Fills {
             module,
             is_rollback,
             base,
-            accepts_loss: order.accepts_loss,
+            trusts_replay: order.trusts_replay,
             ..Verb::Start.into()
         };
         let partitions = self.await_deletions(fill.replays)?;
