@@ -121,6 +121,8 @@ const CLUBS: &[(&str, &[Edit])] = &[
             (r#"["id", "club"]"#, r#"["id"]"#),
             ("club = 3;", r#"@ uint32 level = 4 [(onebox.field).backfill = "1"];"#),
             (MOVE, "rows.put("),
+            ("uint32 number", "uint64 number"),
+            ("id as u32", "id"),
             ("club })", "club: 0, level: 9 })"),
         ],
     ),

@@ -111,10 +111,13 @@ fn run(
         ((it.schema(), it.personal_fields()), it.schema().info(own))
     })?;
     let follower = Follower::of(service, keyspace, context.tenant)?;
-    follower.iter().try_for_each(|it| it.check_request(keyspace, (info.name, request)))?;
+    let builds = follower.as_ref().map_or(Ok(None), |it| it.builds(keyspace))?;
+    builds.iter().try_for_each(|it| it.check_request(info.name, request))?;
     write(service, active, follower, keyspace, context, recorded, |tx| {
         before(tx);
-        run_feature(service, (method, info), request, tx)
+        let response = run_feature(service, (method, info), request, tx)?;
+        builds.iter().try_for_each(|it| it.check_response(info.name, &response))?;
+        Ok(response)
     })
 }
 
@@ -339,17 +342,23 @@ fn answer_query(
         let result = guarded(|| {
             check_again(service, keyspace, method, (context.caller, request))?
                 .map_err(Failure::Refused)?;
+            let mut builds = None;
             if keyspace.may_be_deploying()
                 && let Some(follower) = Follower::of(service, keyspace, context.tenant)?
             {
-                follower.check_request(keyspace, (info.name, request))?;
+                builds = follower.builds(keyspace)?;
             }
+            builds.iter().try_for_each(|it| it.check_request(info.name, request))?;
             // The step `read` of a feature cannot refuse.
             let rules = rules.filter(|_| arrival == Arrival::New && info.read_only);
             let admitted = rules.map_or(Ok(None), |rules| rules.admit(request, context.now));
             is_affected_by_rules = !matches!(admitted, Ok(None));
             let cleared = admitted.map_err(|broken| Failure::Refused(broken.refusal()))?;
-            run_query(service, (method, info), cleared.as_deref().unwrap_or(request), reader)
+            let response =
+                run_query(service, (method, info), cleared.as_deref().unwrap_or(request), reader)?;
+            let mut own_response = builds.iter().filter(|_| info.read_only);
+            own_response.try_for_each(|it| it.check_response(info.name, &response))?;
+            Ok(response)
         });
         let access = reader.access();
         let has_read_time = access.has_read_time();

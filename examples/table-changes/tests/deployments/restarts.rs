@@ -200,7 +200,7 @@ fn a_pruned_archive_restores_the_moments_after_a_deployment() {
 #[test]
 fn only_the_prepared_build_starts_and_a_moved_row_keeps_its_fields() {
     let mut nodes = Nodes::start("deployments-clubs", "clubs", "1");
-    nodes.run("clubs_level", "migrate prepare").unwrap();
+    nodes.run("clubs_level", "migrate prepare --accept-loss").unwrap();
     nodes.check_refused("clubs_corrected", "migrate prepare", "another build is prepared");
     nodes.0.take(2).stop();
     let (_, log) = Server::launch(nodes.0.node_command(2, binary("clubs_corrected"))).exit();
@@ -210,8 +210,18 @@ fn only_the_prepared_build_starts_and_a_moved_row_keeps_its_fields() {
         nodes.lead(leader);
         nodes.0.server(0).connect().succeed(&Request::post("/join", &json!({ "id": id })));
     }
+    let send = |request: Request| nodes.0.server(0).connect().request(&request);
+    let run = nodes.0.server(0).connect().succeed(&Request::post("/rests", &json!({})));
+    await_condition("the previous build refuses the run", || {
+        nodes.run("clubs", "timers").unwrap().contains("may have written the journal")
+    });
     nodes.lead(2);
+    assert_eq!(send(Request::post("/join", &json!({ "id": 1_u64 << 32 }))).status, 503);
     assert_eq!(nodes.rows(2, "SELECT id, club, level FROM members"), "[[1,1,9],[2,1,1]]");
+    await_condition("the next build ends the run", || {
+        let get = Request::get(format!("/rests/{}", run["run"].as_str().unwrap()));
+        nodes.0.server(2).connect().succeed(&get)["done"] == true
+    });
 }
 
 #[test]

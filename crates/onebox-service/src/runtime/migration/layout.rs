@@ -279,10 +279,21 @@ impl Layout {
 
     /// Returns true if this build would see all values of a request from the gateway of another one.
     pub(super) fn holds_request(&self, gateway: &Layout, method: &str, request: &[u8]) -> bool {
-        let service = self.schema.service.rsplit('.').next().unwrap_or_default();
-        let key = [service, method].map(str::to_owned);
-        let names = [self, gateway].map(|it| it.messages.methods.get(&key).map_or("", |it| &it[0]));
+        let names = [self, gateway].map(|it| it.messages_of(method)[0]);
         self.messages.holds(gateway.messages, names, request, messages::Unknown::Lost)
+    }
+
+    /// Returns true if the gateway of this build would cut no value of a response.
+    pub(super) fn holds_response(&self, leader: &Layout, method: &str, response: &[u8]) -> bool {
+        let names = [self, leader].map(|it| it.messages_of(method)[1]);
+        self.messages.holds(leader.messages, names, response, messages::Unknown::Ignored)
+    }
+
+    /// Returns the names of the request and the response, which are empty for an unknown method.
+    fn messages_of(&self, method: &str) -> [&str; 2] {
+        let service = self.schema.service.rsplit('.').next().unwrap_or_default();
+        let names = self.messages.methods.get(&[service, method].map(str::to_owned));
+        names.map_or([""; 2], |names| names.each_ref().map(String::as_str))
     }
 }
 

@@ -14,6 +14,7 @@ use crate::runtime::migration::layout::Layout;
 use crate::runtime::migration::progress::{PartitionProgress, Phase, TenantProgress};
 use crate::runtime::migration::{Obstacle, rebuild};
 use crate::runtime::personal::Respelling;
+use crate::runtime::workflow::Wake;
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, EachRow};
 use crate::storage::token_map::TokenSource;
@@ -32,6 +33,8 @@ pub(crate) struct Follower {
     fill: Fill,
     /// The layout of this build in a deployment.
     own: Option<&'static Layout>,
+    /// This is the previous build, and the next one has led.
+    is_behind: bool,
     /// See [`Fill::outdated_tables`].
     outdated: Vec<u32>,
     tenant: TenantId,
@@ -72,20 +75,20 @@ impl Follower {
             matches!(it.phase(), Phase::Filling | Phase::Ready) && it.problem.is_none()
         };
         let own = fill.deployment.as_ref().and_then(|_| Layout::of(service.schema()));
-        let (mut fill, mut outdated) = (fill.clone(), Vec::new());
+        let (mut fill, mut is_behind) = (fill.clone(), false);
         match fill.deployment.as_mut().zip(own) {
             Some((deployment, own)) if own.id == deployment.next => {
                 std::mem::swap(&mut fill.module, &mut deployment.base);
                 std::mem::swap(&mut fill.tables, &mut deployment.back);
             }
-            Some((deployment, _)) if deployment.has_next_led => {
-                outdated.extend(partition.fill.iter().flat_map(Fill::outdated_tables))
-            }
-            Some(_) | None => {}
+            Some((deployment, _)) => is_behind = deployment.has_next_led,
+            None => {}
         }
+        let outdated = fill.outdated_tables().filter(|_| is_behind).collect();
         Ok(partition.of_tenant(space, tenant)?.filter(follows).map(|progress| Follower {
             fill,
             own,
+            is_behind,
             outdated,
             tenant,
             progress,
@@ -110,19 +113,11 @@ impl Follower {
         self.is_switching && self.fill.is_rollback && self.own.is_none()
     }
 
-    /// Refuses a request from a gateway of the next build, if this one would lose a part of it.
-    pub(crate) fn check_request(
-        &self,
-        space: &dyn Keyspace,
-        (method, request): (&str, &[u8]),
-    ) -> Result<(), Failure> {
-        let Some(own) = self.own.filter(|_| self.is_switching) else { return Ok(()) };
-        match own.holds_request(Layout::stored(space, &self.fill.module)?, method, request) {
-            true => Ok(()),
-            false => Err(Failure::Refused(deploying(
-                "one build lacks a field of this request, or would cut its value",
-            ))),
-        }
+    /// Returns `None` unless both builds of a deployment can serve.
+    pub(crate) fn builds(&self, space: &dyn Keyspace) -> Result<Option<Builds>, Fault> {
+        let Some(own) = self.own.filter(|_| self.is_switching) else { return Ok(None) };
+        let other = Layout::stored(space, &self.fill.module)?;
+        Ok(Some(Builds { own, other, is_behind: self.is_behind }))
     }
 
     /// Returns the refusal of a request that would leave its partition behind in the switch.
@@ -243,6 +238,37 @@ impl Follower {
             }
         }
         Ok(())
+    }
+}
+
+/// The two builds of a deployment. The gateway of a request can have either one.
+pub(crate) struct Builds {
+    own: &'static Layout,
+    other: &'static Layout,
+    is_behind: bool,
+}
+
+impl Builds {
+    /// Refuses a request of which this build would lose a part. The journal of a run has values without a
+    /// declared type, so only the next build may continue it.
+    pub(crate) fn check_request(&self, method: &str, request: &[u8]) -> Result<(), Failure> {
+        let problem = if self.is_behind && Wake::of(request).is_some() {
+            "the next build may have written the journal of this run"
+        } else if !self.own.holds_request(self.other, method, request) {
+            "one build lacks a field of this request, or would cut its value"
+        } else {
+            return Ok(());
+        };
+        Err(Failure::Refused(deploying(problem)))
+    }
+
+    pub(crate) fn check_response(&self, method: &str, response: &[u8]) -> Result<(), Failure> {
+        match self.other.holds_response(self.own, method, response) {
+            true => Ok(()),
+            false => {
+                Err(Failure::Refused(deploying("one build would cut a value of the response")))
+            }
+        }
     }
 }
 
