@@ -44,7 +44,7 @@ pub struct Fill {
     #[prost(message, optional, boxed, tag = "11")]
     pub deployment: Option<Box<Deployment>>,
     /// The tables that keep values from a `backfill` or a conversion. No event has these values, so the
-    /// replay fails if it reads such a table in order to write a filled one.
+    /// replay fails if it reads such a table.
     #[prost(uint32, repeated, tag = "12")]
     pub guarded: Vec<u32>,
 }

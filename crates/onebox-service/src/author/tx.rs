@@ -73,9 +73,9 @@ pub trait Read {
     fn lend_older_entries(&self) -> Option<OlderEntries<'_>> {
         None
     }
-    /// Tells a replay that the code of a script sees or writes rows of a table.
+    /// Tells a replay that the code of a script sees rows of a table.
     #[doc(hidden)]
-    fn note_table(&self, _table: u32, _is_written: bool) {}
+    fn note_table(&self, _table: u32) {}
 }
 
 /// The state that [`Tx`], [`Reader`] and [`Rows`] share.
@@ -95,7 +95,7 @@ pub(crate) struct Access {
     /// Unique indexes accept duplicates: see `table/duplicates.rs`.
     pub(crate) keeps_duplicates: bool,
     /// The arguments of [`Read::note_table`], if a replay needs them.
-    pub(crate) noted_tables: Option<RefCell<Vec<(u32, bool)>>>,
+    pub(crate) noted_tables: Option<RefCell<Vec<u32>>>,
 
     /// The number of further keys that `noted_keys` accepts.
     notes_left: Cell<usize>,
@@ -755,9 +755,9 @@ macro_rules! read_through {
                 let source: (&dyn Keyspace, _) = ($keyspace, RowUser::$user);
                 $self.access.scan(source, Direction::Backward, (from, to), each);
             }
-            fn note_table(&self, table: u32, is_written: bool) {
+            fn note_table(&self, table: u32) {
                 if let Some(noted) = &self.access.noted_tables {
-                    noted.borrow_mut().push((table, is_written));
+                    noted.borrow_mut().push(table);
                 }
             }
             fn lend_keyspace(&$self) -> Option<&dyn Keyspace> {

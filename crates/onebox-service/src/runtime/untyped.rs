@@ -44,7 +44,6 @@ pub fn get(read: &dyn Read, table: &TableInfo, index: u32, fields: &[u8]) -> Opt
 pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
     let (info, primary) = (table.info(), &keys[0]);
     info.lifetime.check_write(info.name, rows);
-    rows.note_table(info.id, true);
     if let Some(absent) = table.absent_key(row) {
         absent.check(info.name, rows);
     }
@@ -60,7 +59,6 @@ pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
 pub fn delete(rows: &mut Rows<'_>, table: &dyn Table, primary: &[u8]) {
     let info = table.info();
     info.lifetime.check_write(info.name, rows);
-    rows.note_table(info.id, true);
     if !info.indexes.is_empty() {
         let Some(stale) = stored_entries(rows, table, primary) else { return };
         indexes(info).replace_entries(rows, primary, stale, Vec::new());
@@ -121,7 +119,7 @@ impl Scan {
         direction: Direction,
     ) -> Scan {
         table.info().lifetime.check_read(table.info().name, read);
-        read.note_table(table.info().id, false);
+        read.note_table(table.info().id);
         let prefix = keyspace::join(read.tenant(), table.info().id, index, prefix);
         let (from, to) = keys_of_range(range, |value| {
             [&prefix[..], value.map_or(&[][..], Vec::as_slice)].concat()

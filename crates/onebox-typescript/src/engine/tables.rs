@@ -32,7 +32,7 @@ impl Session {
         let (machine, (table, index)) = (self.machine(), self.index(arguments)?);
         let row = match operation {
             Operation::Get => {
-                read.note_table(table.info.id, false);
+                read.note_table(table.info.id);
                 untyped::get(read, table.info, index, &self.whole_key(arguments)?)
             }
             Operation::Next => {

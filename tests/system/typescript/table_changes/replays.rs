@@ -49,7 +49,7 @@ fn a_replay_reads_backfilled_tables_only_with_a_flag() {
     let count = "rows.counts.put({ id, writes: rows.notes.get(id)!.language.length }); rows.tags";
     project.edit(CODE, "  rows.tags", count);
     project.edit(CODE, "stars: 5", "stars: 5, language: ''");
-    let difference = "it reads table notes to write table counts";
+    let difference = "it reads table notes, and no event has the values";
     check_error(run("push --accept-loss"), difference);
     run("push --trust-replay").unwrap();
     assert_eq!(counts(), json!([[0]]));

@@ -2,7 +2,7 @@
 
 use super::fill::{Fill, FilledTable, RowConverter};
 use super::layout::Layout;
-use super::{Kind, Migration, SCRATCH_TABLES};
+use super::{Kind, Migration};
 use crate::author::lifetime::{CompiledConversion, NewRows, Origin};
 use crate::author::personal::rows::PersonalAccess;
 use crate::author::table::Entry;
@@ -22,8 +22,8 @@ pub(super) struct MigrationCode<'s> {
     tenant: TenantId,
     /// A fill replays events only into scratch tables, and then copies some of them.
     pub(super) is_of_fill: bool,
-    /// The [guarded](Fill::guarded) tables, and those that the replay fills.
-    replay_guard: Option<[Vec<u32>; 2]>,
+    /// See [`Fill::guarded`].
+    pub(super) guarded: Vec<u32>,
     /// The conversions of a fill, and the personal fields of their sources.
     converter: Option<(RowConverter, Option<&'static PersonalFields>)>,
 }
@@ -45,7 +45,7 @@ impl<'s> MigrationCode<'s> {
             personal,
             tenant,
             is_of_fill: false,
-            replay_guard: None,
+            guarded: Vec::new(),
             converter: None,
         })
     }
@@ -68,7 +68,7 @@ impl<'s> MigrationCode<'s> {
                 personal: PersonalFields::of(schema),
                 tenant,
                 is_of_fill: true,
-                replay_guard: None,
+                guarded: Vec::new(),
                 converter: None,
             });
         }
@@ -90,10 +90,7 @@ impl<'s> MigrationCode<'s> {
             personal: next.personal_fields(),
             tenant,
             is_of_fill: true,
-            replay_guard: (!fill.guarded.is_empty()).then(|| {
-                let replayed = fill.tables.iter().filter(|it| it.source >= SCRATCH_TABLES);
-                [fill.guarded.clone(), replayed.map(|it| it.target).collect()]
-            }),
+            guarded: fill.guarded.clone(),
             converter,
         })
     }
@@ -103,22 +100,15 @@ impl<'s> MigrationCode<'s> {
         self.is_of_fill || self.migration.is_shared(id)
     }
 
-    pub(super) fn guards_replay(&self) -> bool {
-        self.replay_guard.is_some()
-    }
-
-    /// Checks the tables that the `apply` of one event has read and written.
-    pub(super) fn check_replay(&self, noted: &[(u32, bool)]) -> Result<(), String> {
-        let Some([guarded, replayed]) = &self.replay_guard else { return Ok(()) };
-        let read = guarded.iter().find(|id| noted.contains(&(**id, false)));
-        let written = replayed.iter().find(|id| noted.contains(&(**id, true)));
-        let Some((read, written)) = read.zip(written) else { return Ok(()) };
+    /// Checks the tables that the `apply` of one event has read. A missing value can also prevent a write,
+    /// so the written tables prove nothing.
+    pub(super) fn check_replay(&self, read: &[u32]) -> Result<(), String> {
+        let Some(table) = self.guarded.iter().find(|id| read.contains(id)) else { return Ok(()) };
         Err(format!(
-            "it reads table {} to write table {}, and no event has the values that a `backfill` or a \
-             conversion has stored there; if apply writes these values for the old events, too, or does \
-             not use them, add --trust-replay",
-            self.table(*read).name,
-            self.table(*written).name
+            "it reads table {}, and no event has the values that a `backfill` or a conversion has stored \
+             there; if apply writes these values for the old events, too, or does not use them, add \
+             --trust-replay",
+            self.table(*table).name
         ))
     }
 

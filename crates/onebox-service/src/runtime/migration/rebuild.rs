@@ -118,7 +118,7 @@ pub(super) fn apply<'e>(
         let guard = code.guard().map(|it| PersonalAccess { respelling: respelling.clone(), ..it });
         access.personal = guard.inspect(|guard| guard.accept_event(id, bytes));
         access.keeps_duplicates = code.is_of_fill;
-        access.noted_tables = code.guards_replay().then(Default::default);
+        access.noted_tables = (!code.guarded.is_empty()).then(Default::default);
         let mut ids = Ids::default();
         let rows = &mut Rows::new(&mut space, &access, &mut ids);
         guarded(|| code.apply(id, bytes, rows).map_err(Failure::Bug))
