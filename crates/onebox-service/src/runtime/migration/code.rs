@@ -9,7 +9,7 @@ use crate::author::table::Entry;
 use crate::runtime::personal::{self, PersonalFields, Respelling};
 use crate::runtime::untyped;
 use crate::storage::version;
-use crate::{EventId, Fault, Keyspace, Rows, Service, TableInfo, TableScript, TenantId};
+use crate::{EventId, Failure, Fault, Keyspace, Rows, Service, TableInfo, TableScript, TenantId};
 
 /// A migration with the code that serves one tenant.
 pub(super) struct MigrationCode<'s> {
@@ -102,14 +102,14 @@ impl<'s> MigrationCode<'s> {
 
     /// Checks the tables that the `apply` of one event has read. A missing value can also prevent a write,
     /// so the written tables prove nothing.
-    pub(super) fn check_replay(&self, read: &[u32]) -> Result<(), String> {
+    pub(super) fn check_replay(&self, read: &[u32]) -> Result<(), Failure> {
         let Some(table) = self.guarded.iter().find(|id| read.contains(id)) else { return Ok(()) };
-        Err(format!(
+        Err(Failure::Bug(format!(
             "it reads table {}, and no event has the values that a `backfill` or a conversion has stored \
              there; if apply writes these values for the old events, too, or does not use them, add \
              --trust-replay",
             self.table(*table).name
-        ))
+        )))
     }
 
     /// Returns the rules of a request or a step, for the messages of this code.

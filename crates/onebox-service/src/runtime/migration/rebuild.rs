@@ -124,7 +124,7 @@ pub(super) fn apply<'e>(
         guarded(|| code.apply(id, bytes, rows).map_err(Failure::Bug))
             .map_err(|failure| (id, failure))?;
         let noted = access.noted_tables.take().unwrap_or_default().into_inner();
-        code.check_replay(&noted).map_err(|why| (id, Failure::Bug(why)))?;
+        code.check_replay(&noted).map_err(|failure| (id, failure))?;
     }
     Ok(())
 }
