@@ -148,7 +148,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             let folder = PathBuf::from(env::var("OUT_DIR")?).join(name);
             fs::create_dir_all(&folder)?;
             fs::write(folder.join(&proto), &texts[0])?;
-            fs::write(folder.join("code.rs"), &texts[1])?;
+            // An included file cannot have a module header.
+            fs::write(folder.join("code.rs"), texts[1].replace("//!", "//"))?;
             let compiled = onebox_schema::compile(&folder.join(&proto), &[], lock.as_deref())?;
             fs::write(folder.join("schema.rs"), compiled.rust)?;
             fs::write(

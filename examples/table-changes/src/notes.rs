@@ -1,4 +1,4 @@
-// The code of the first build. build.rs edits it for the others.
+//! The code of the first build. build.rs edits it for the others.
 
 impl Feature for Write {
     fn run(tx: &mut Tx<'_>, request: WriteRequest) -> Outcome<WriteResponse> {

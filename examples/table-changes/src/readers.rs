@@ -1,4 +1,4 @@
-// The code of the first build with persons. build.rs edits it for the other one.
+//! The code of the first build with persons. build.rs edits it for the other one.
 
 impl Feature for Join {
     fn run(tx: &mut Tx<'_>, JoinRequest { id, email }: JoinRequest) -> Outcome<JoinResponse> {
