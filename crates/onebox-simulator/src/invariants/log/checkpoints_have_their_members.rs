@@ -1,8 +1,13 @@
 //! A checkpoint or snapshot has the members that the log has at its entry.
+//!
+//! A replica that rebuilds its checkpoint from the history knows no members before the restart of its
+//! log. Until that entry, the checkpoint has the members of the restart, and is never sent.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use onebox_replica::Membership;
+use onebox_store::log::{self, LogOptions};
 use onebox_store::state::SnapshotSource;
 use onebox_store::{Disk, LogIndex};
 
@@ -31,9 +36,21 @@ impl Memberships {
     }
 
     /// Checks the checkpoint on a disk, if it has one.
-    pub(crate) fn check_disk(&self, disk: &dyn Disk) -> Result<(), Violation> {
-        let Ok(Some(rows)) = SnapshotSource::open(disk) else { return Ok(()) };
+    pub(crate) fn check_disk(
+        &self,
+        disk: &Arc<dyn Disk>,
+        options: LogOptions,
+    ) -> Result<(), Violation> {
+        let Ok(Some(rows)) = SnapshotSource::open(&**disk) else { return Ok(()) };
         let metadata = rows.metadata();
-        self.check(metadata.applied.index, &metadata.membership.unwrap_or_default())
+        let members = metadata.membership.unwrap_or_default();
+        self.check(metadata.applied.index, &members).or_else(|violation| {
+            let restart =
+                log::open_offline(disk, options).ok().flatten().map(|it| it.restarted_after);
+            match restart.filter(|restart| *restart > metadata.applied.index) {
+                Some(restart) => self.check(restart, &members),
+                None => Err(violation),
+            }
+        })
     }
 }

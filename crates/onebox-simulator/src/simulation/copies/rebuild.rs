@@ -133,7 +133,7 @@ impl Simulation {
         {
             let disk =
                 copy.disk_of(number, plan).map_err(|fault| (INVARIANT, fault.to_string()))?;
-            partition.checker.memberships.check_disk(&*disk)?;
+            partition.checker.memberships.check_disk(&disk, plan.log_options(original.node))?;
         }
         for file in copy.disk.files().iter().filter(|file| file.ends_with("checkpoint.redb")) {
             copy.disk.remove(file).map_err(|fault| (INVARIANT, fault.to_string()))?;

@@ -146,7 +146,7 @@ impl Lost<'_> {
             (machine.disk, machine.keyring) = (disk.clone(), keyring.clone());
             let Ok(disk) = machine.disk_of(self.partition, self.plan) else { continue };
             if !self.damaged.contains(node) {
-                self.checker.memberships.check_disk(&*disk)?;
+                self.checker.memberships.check_disk(&disk, self.plan.log_options(*node))?;
             }
             let survivor = Survivor::open(&disk, self.plan.log_options(*node));
             survivors.extend(survivor.ok().and_then(|it| self.verified(it, *node)));
