@@ -103,6 +103,37 @@ const REVERTED: &[(&str, &[Edit])] = &[
     ),
 ];
 
+/// A new table takes the id of a dropped one.
+const REUSED: &[(&str, &[Edit])] = &[
+    ("first", &[]),
+    (
+        "untagged",
+        &[
+            (r#"option (onebox.table) = { id: 2 name: "tags" key: ["id"] };"#, ""),
+            ("rows.put(&Tag { id });", ""),
+        ],
+    ),
+    (
+        "starred",
+        &[(
+            "message Tag {",
+            r#"message Star { option (onebox.table) = { id: 2 name: "stars" key: ["id"] };"#,
+        )],
+    ),
+];
+
+/// One edit gives a table another name and another key.
+const LABELED: &[(&str, &[Edit])] = &[
+    ("first", &[]),
+    (
+        "labeled",
+        &[
+            (r#""tags" key: ["id"] };"#, r#""labels" key: ["kind", "id"] }; uint32 kind = 2;"#),
+            ("Tag { id }", "Tag { id, kind: 0 }"),
+        ],
+    ),
+];
+
 /// The first build moves a row with each request. The last one only corrects a `backfill`.
 const CLUBS: &[(&str, &[Edit])] = &[
     (
@@ -133,9 +164,14 @@ const MOVE: &str = "let club = rows.members().by_id(self.id).next().map_or(0, |i
     rows.put(";
 
 fn main() -> Result<(), Box<dyn Error>> {
-    for (service, builds) in
-        [("notes", NOTES), ("notes", REVERTED), ("readers", READERS), ("readers", CLUBS)]
-    {
+    for (service, builds) in [
+        ("notes", NOTES),
+        ("notes", REVERTED),
+        ("notes", REUSED),
+        ("notes", LABELED),
+        ("readers", READERS),
+        ("readers", CLUBS),
+    ] {
         let (proto, code) = (format!("{service}.proto"), format!("src/{service}.rs"));
         println!("cargo::rerun-if-changed={proto}\ncargo::rerun-if-changed={code}");
         let mut texts = [fs::read_to_string(&proto)?, fs::read_to_string(code)?];

@@ -39,6 +39,7 @@ macro_rules! builds {
 
 builds!(
     first: Notes, language: Notes, renamed: Notes, indexed: Notes, unique: Notes, keyed: Notes,
-    wider: Notes, dropped: Notes, reverted: Notes, readers: Readers, readers_keyed: Readers,
-    clubs: Readers, clubs_level: Readers, clubs_corrected: Readers
+    wider: Notes, dropped: Notes, reverted: Notes, untagged: Notes, starred: Notes, labeled: Notes,
+    readers: Readers, readers_keyed: Readers, clubs: Readers, clubs_level: Readers,
+    clubs_corrected: Readers
 );

@@ -27,6 +27,16 @@ struct Facts {
     backfills: Vec<Backfill>,
     #[prost(bool, tag = "52716")]
     is_unreleased: bool,
+    #[prost(message, repeated, tag = "52717")]
+    former_names: Vec<FormerName>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct FormerName {
+    #[prost(uint32, tag = "1")]
+    table: u32,
+    #[prost(string, tag = "2")]
+    name: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -51,7 +61,12 @@ pub(crate) fn encoded(file: &LockFile, model: &Model) -> Vec<u8> {
         facts
             .declared_ids
             .extend((table.id != table.declared_id).then_some((table.id, table.declared_id)));
-        for &field in &lock.tables[&table.id].past.backfilled {
+        let past = &lock.tables[&table.id].past;
+        let names = past.former_names.iter().filter(|(field, _)| *field == 0);
+        facts
+            .former_names
+            .extend(names.map(|(_, name)| FormerName { table: table.id, name: name.clone() }));
+        for &field in &past.backfilled {
             let declared = table.backfills.get(&field);
             facts.backfills.push(Backfill {
                 table: table.id,

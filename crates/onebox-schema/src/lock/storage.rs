@@ -101,9 +101,10 @@ pub(crate) fn keep_past(was: &Lock, now: &mut Lock, rules: Rules) {
         past.converted_as = old.past.converted_as.or(past.converted_as);
         past.backfilled.extend(&old.past.backfilled);
         past.former_names.clone_from(&old.past.former_names);
+        let is_renamed = rules.has_fills() && old.name != table.name;
+        past.former_names.extend(is_renamed.then(|| (0, old.name.clone())));
         let rows = was.messages.get(&old.row).zip(now.messages.get(&table.row));
         let Some((old_row, row)) = rows.filter(|_| rules == Rules::Planned) else { continue };
-        past.former_names.extend((old.name != table.name).then(|| (0, old.name.clone())));
         for (number, field) in &old_row.fields {
             if row.fields.get(number).is_some_and(|it| it.name != field.name) {
                 past.former_names.insert((*number, field.name.clone()));

@@ -112,7 +112,8 @@ impl Build {
     ) -> Result<Vec<Listed>, String> {
         let mut next = Vec::new();
         for old in listed {
-            let change = self.change(old);
+            let is_reused = self.reuses_table(listed, &old.part);
+            let change = self.change(old).filter(|_| !is_reused);
             let found = (change.is_some() || self.lacks_event(old)).then(|| search(old));
             match (change, found) {
                 (Some(change), Some(Found::Yes | Found::Unknown)) => return Err(change),
@@ -122,7 +123,7 @@ impl Build {
                 _ => {}
             }
             next.extend(match self.part(&old.part.place) {
-                None if found == Some(Found::No) => None,
+                None if is_reused || found == Some(Found::No) => None,
                 None => Some(Listed { was_removed: true, ..old.clone() }),
                 Some(part) => part.version.min(old.part.version).map(|version| Listed {
                     part: Part { version: Some(version), ..part.clone() },
@@ -144,6 +145,16 @@ impl Build {
 
     fn part(&self, place: &str) -> Option<&Part> {
         self.parts.iter().find(|part| part.place == place)
+    }
+
+    /// Returns true if a part belongs to a table whose id this build uses again. The deployment that
+    /// has undone the table has also deleted its rows, and the reverted lock has forgotten its id.
+    fn reuses_table(&self, listed: &[Listed], part: &Part) -> bool {
+        let table = Vec::from_iter(part.place.split('/').take(2)).join("/");
+        self.edition >= Edition::E2027
+            && table.starts_with("table/")
+            && self.part(&table).is_some()
+            && listed.iter().any(|it| it.was_removed && it.part.place == table)
     }
 
     /// Describes the old form of a part, if this build would misread it. Another name alone is a

@@ -40,6 +40,13 @@ pub enum Misfit {
     Migration(u32),
     /// Only one of the builds has this personal field.
     Mark(String),
+    /// A new table has the id of a dropped one, which the cluster still has.
+    ReusedId {
+        /// The name of the new table.
+        table: &'static str,
+        /// The name of the dropped one.
+        dropped: &'static str,
+    },
     /// The stored rows have this field already.
     LateBackfill(String),
     /// The cluster has never received the `backfill` of this field.
@@ -76,6 +83,11 @@ impl fmt::Display for Misfit {
             Misfit::Mark(field) => write!(
                 f,
                 "only one of the builds has the personal field {field}; deploy that change without the others"
+            ),
+            Misfit::ReusedId { table, dropped } => write!(
+                f,
+                "table {table} has the id of table {dropped}, which this project has never renamed, and \
+                 which the cluster still has; give the new table an unused id"
             ),
             Misfit::LateBackfill(field) => write!(
                 f,
@@ -169,6 +181,16 @@ impl LayoutChange {
         }
         for [old, new] in &self.kept {
             let [fewer, more] = if self.is_rollback { [new, old] } else { [old, new] };
+            let later = if self.is_rollback { self.running } else { self.next };
+            if old.id != new.id
+                && old.name != new.name
+                && !later.facts.was_named(more.id, fewer.name)
+            {
+                return Err(match self.is_rollback {
+                    true => self.lack(format!("the drop of table {}", new.name)),
+                    false => Misfit::ReusedId { table: new.name, dropped: old.name },
+                });
+            }
             if old.id == new.id && !more.keys.starts_with(&fewer.keys) {
                 return Err(self.lack(format!("an index of table {}", old.name)));
             }
@@ -256,15 +278,6 @@ impl LayoutChange {
         let mut losses = BTreeSet::from_iter(
             self.dropped.iter().map(|it| format!("table {} is dropped", it.name)),
         );
-        // A cluster that has skipped a drop cannot tell it from a rename, if a later table has the id.
-        for [old, new] in &self.kept {
-            if old.id != new.id && old.name != new.name && !self.is_rollback {
-                losses.insert(format!(
-                    "table {} takes over the rows of table {}; if it should begin empty, give it an unused id",
-                    new.name, old.name
-                ));
-            }
-        }
         let mut others = BTreeSet::from_iter(self.running.messages.names());
         for pair in self.pairs(self.rows()) {
             others.remove(pair.messages[0]);

@@ -34,6 +34,16 @@ pub(super) struct Facts {
     backfills: Vec<Backfill>,
     #[prost(bool, tag = "52716")]
     pub(super) is_unreleased: bool,
+    #[prost(message, repeated, tag = "52717")]
+    former_names: Vec<FormerName>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct FormerName {
+    #[prost(uint32, tag = "1")]
+    table: u32,
+    #[prost(string, tag = "2")]
+    name: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -105,6 +115,10 @@ struct Index {
 impl Facts {
     pub(super) fn declared_id(&self, table: u32) -> u32 {
         self.declared_ids.get(&table).copied().unwrap_or(table)
+    }
+
+    pub(super) fn was_named(&self, table: u32, name: &str) -> bool {
+        self.former_names.iter().any(|it| it.table == table && it.name == name)
     }
 
     pub(super) fn backfill(&self, table: u32, field: u32) -> Option<&Backfill> {
