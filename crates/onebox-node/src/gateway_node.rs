@@ -14,6 +14,7 @@ use std::time::Duration;
 use onebox_gateway::{Page, Pending, Tls, erased};
 use onebox_replica::{PeerId, succession};
 use onebox_service::Service;
+use onebox_service::migration::layout;
 
 use crate::access::client_ids::ClientIds;
 use crate::admin_api::relay::Relay;
@@ -170,6 +171,9 @@ impl ClusterSearch<'_> {
             erased::spawn(Arc::clone(handle).run_request_ticks());
             erased::spawn(leader_watch::run(Arc::clone(handle), Arc::clone(&watched)));
         };
+        // A leader must first confirm a build with changed tables.
+        let is_changed = layout::id_of(&**self.service).is_some_and(|it| it != 0);
+        partitions.all().for_each(|it| it.set_other_build(is_changed));
         partitions.all().for_each(&start);
         erased::spawn(Arc::clone(partitions.first()).fetch_facts_while_down(Arc::clone(&peers)));
         erased::spawn(async move {

@@ -290,6 +290,7 @@ impl Replica {
             }
             Input::Peer(message) => self.receive(clock, message),
             Input::SlowRequest(request) => self.add_slow_request(clock, request),
+            Input::GatewayLayout(layout) => self.note_gateway(layout),
             Input::ChangeMembership(token, change) => self.change_membership(token, change),
             Input::TransferLeadership(token, to) => self.transfer_leadership(token, to),
             Input::Command(token, command) => {
@@ -403,6 +404,7 @@ impl Replica {
             | Input::DiskFree { .. }
             | Input::Peer(_)
             | Input::SlowRequest(_)
+            | Input::GatewayLayout(_)
             | Input::Drain => {}
         }
     }

@@ -38,16 +38,19 @@ pub(super) async fn run(handle: Arc<PartitionHandle>, peers: Arc<Peers>) {
             Err(Some(leader)) if leader != node => node = leader,
             Ok(_) | Err(_) => node = peers.next_connected(node),
         }
-        let ready = Instant::now() < ready_until;
-        let reason = if ready {
-            "ready: this is a gateway node".to_owned()
+        let (has_leader, build) = (Instant::now() < ready_until, handle.check_build());
+        let ready = has_leader && build.is_ok();
+        let reason = if has_leader {
+            build.map_or_else(|it| it.message, |()| "ready: this is a gateway node".to_owned())
         } else {
             handle.set_reachable_leader(None);
             let nodes: Vec<u64> = peers.known().iter().map(|peer| peer.node).collect();
             format!("no leader{}", handle.unreachable_voters(&nodes))
         };
-        if !ready && handle.health().ready {
-            tracing::warn!(partition = handle.partition, awaits = "leader", "not ready: {reason}");
+        let before = handle.health();
+        if !ready && (before.ready || (has_leader && before.reason != reason)) {
+            let awaits = if has_leader { "version" } else { "leader" };
+            tracing::warn!(partition = handle.partition, awaits, "not ready: {reason}");
         }
         handle.set_health(Health { ready, reason });
         sleep(STATUS_INTERVAL).await;

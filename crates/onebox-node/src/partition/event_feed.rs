@@ -376,8 +376,7 @@ impl EventFeed {
             return Err(Refusal::platform(Code::Unavailable, message));
         };
         let keys = handle.keys()?;
-        let decoded = decode(handle, format, &keys, &chunk.entries);
-        let events = decoded.map_err(|what| Refusal::platform(Code::Internal, what))?;
+        let events = decode(handle, format, &keys, &chunk.entries)?;
         let bytes = size_of::<Part>() + events.iter().map(FeedEvent::bytes).sum::<usize>();
         let part = Arc::new(Part { last, events, bytes, is_given_up: false });
         lock(&self.parts).add(entry, Arc::clone(&part));
@@ -535,10 +534,10 @@ fn decode(
     format: &EventFormat,
     keys: &Keys,
     entries: &[RaftEntry],
-) -> Result<Vec<FeedEvent>, String> {
+) -> Result<Vec<FeedEvent>, Refusal> {
     let replacement =
         handle.published_view().map(|it| layout::replacement(&**handle.service(), &it));
-    let replacement = replacement.transpose().map_err(|fault| fault.to_string())?.flatten();
+    let replacement = replacement.transpose().map_err(unreadable)?.flatten();
     let format = |id, data: &[u8]| {
         let is_whole = replacement.is_none_or(|[own, next]| own.shows_event(next, id, data));
         format(id, data).filter(|_| is_whole)
@@ -548,7 +547,9 @@ fn decode(
         if raw.kind != u32::from(KIND_DATA) || raw.data.is_empty() {
             continue;
         }
-        let invalid = |what| format!("log entry {}: {what}", raw.index);
+        let refusal =
+            |code, what| Refusal::platform(code, format!("log entry {}: {what}", raw.index));
+        let invalid = |what| refusal(Code::Internal, what);
         let data = decrypt_entry(keys, &raw.data).map_err(invalid)?;
         let entry = Entry::decode(&data).map_err(invalid)?;
         for record in entry.records() {
@@ -562,11 +563,12 @@ fn decode(
                     if event.id.0 >= PLATFORM_EVENT_ID_MIN {
                         continue;
                     }
-                    return Err(invalid(format!(
+                    let what = format!(
                         "this node cannot decode an event with the id {}; use a node with the newest \
                          version of the service",
                         event.id.0
-                    )));
+                    );
+                    return Err(refusal(Code::Unavailable, what));
                 };
                 events.push(FeedEvent {
                     entry: LogIndex(raw.index),

@@ -150,6 +150,8 @@ pub(crate) struct PartitionHandle {
     /// 0 for none. See [`outage`] for this field and the next one.
     reachable_leader: AtomicU64,
     has_facts: AtomicBool,
+    /// The last status of the leader lacks the layout of this build.
+    has_other_build: AtomicBool,
     /// Set on a node with the setting `replicas`. See [`remote`] for this field and the next three.
     placed_keyring: OnceLock<Keyring>,
     is_remote: AtomicBool,
@@ -243,6 +245,7 @@ impl PartitionHandle {
             remote: Mutex::default(),
             reachable_leader: AtomicU64::new(0),
             has_facts: AtomicBool::new(false),
+            has_other_build: AtomicBool::new(false),
             placed_keyring: OnceLock::new(),
             is_remote: AtomicBool::new(false),
             is_vacant: AtomicBool::new(false),

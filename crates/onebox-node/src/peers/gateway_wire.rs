@@ -26,6 +26,9 @@ pub struct LeaderStatusRequest {
     /// Requests the API keys, added partitions and ended timelines that the receiver has last seen.
     #[prost(bool, tag = "4")]
     pub(crate) accepts_any_node: bool,
+    /// The layout of a gateway node with a Rust build.
+    #[prost(fixed64, optional, tag = "5")]
+    pub(crate) layout: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -68,6 +71,9 @@ pub(crate) struct LeaderStatus {
     /// The length of the list of the keys of erased persons.
     #[prost(uint64, tag = "14")]
     pub(crate) obsolete_keys: u64,
+    /// The layouts of the Rust builds that may forward calls. A leader that sends none has the layout 0.
+    #[prost(fixed64, repeated, tag = "15")]
+    pub(crate) layouts: Vec<u64>,
 }
 
 /// A read of a tenant's events. Any data node accepts this request.

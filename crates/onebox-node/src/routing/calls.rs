@@ -99,6 +99,9 @@ fn stays(handle: &PartitionHandle, consistency: &Consistency) -> bool {
 
 /// Sends a call to a partition.
 fn send(handle: &Arc<PartitionHandle>, call: Call) -> Pending<Answer> {
+    if let Err(refusal) = handle.check_build() {
+        return Box::pin(std::future::ready(refused_locally(handle, refusal)));
+    }
     let running = RunningCalls::begin(handle, std::slice::from_ref(&call));
     let Call { method, tenant, key, caller, body, consistency, deadline, trace: _ } = call;
     if !handle.service().schema().info(method).read_only {

@@ -107,6 +107,16 @@ fn distribute(
 
 fn send_to(handle: &Arc<PartitionHandle>, calls: Vec<Call>) -> Pending<Vec<BatchAnswer>> {
     let Some(first) = calls.first() else { return Box::pin(std::future::ready(Vec::new())) };
+    if let Err(refusal) = handle.check_build() {
+        let position = Arc::from(handle.position());
+        let refused = |_| BatchAnswer {
+            request_id: String::new(),
+            position: Arc::clone(&position),
+            outcome: Err(refusal.clone()),
+            repeated: false,
+        };
+        return Box::pin(std::future::ready(calls.iter().map(refused).collect()));
+    }
     let (mut running, timeout) = (RunningCalls::begin(handle, &calls), first.deadline);
     let commands = calls.into_iter().map(|Call { tenant, method, body, key, caller, .. }| {
         Command::Call { tenant, method, body: body.into(), key, caller }

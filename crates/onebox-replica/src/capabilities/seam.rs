@@ -387,6 +387,8 @@ pub(crate) trait LeaderContext {
     fn check_version_support(&self, version: u32) -> Result<(), String>;
     /// Returns each member, with the recent report of its build.
     fn builds(&self) -> Vec<(PeerId, Option<BuildReport>)>;
+    /// Returns true if a gateway node has recently reported this layout, which is not that of the leader.
+    fn has_gateway(&self, layout: u64) -> bool;
     /// Returns true if a restore can begin at a state with both layouts of a deployment. Otherwise
     /// requests the upload of such a checkpoint.
     fn archive_both_layouts(&mut self) -> bool;

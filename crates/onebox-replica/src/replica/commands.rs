@@ -214,6 +214,10 @@ impl LeaderContext for Turn<'_> {
         self.replica.builds()
     }
 
+    fn has_gateway(&self, layout: u64) -> bool {
+        self.replica.has_gateway(layout)
+    }
+
     fn archive_both_layouts(&mut self) -> bool {
         self.replica.archive_both_layouts()
     }

@@ -1,6 +1,8 @@
 //! The part of each replica in the deployment of a Rust build: it flushes a checkpoint with both
 //! layouts, and reports that checkpoint and its own layout to its peers.
 
+use std::collections::BTreeMap;
+
 use onebox_service::migration::layout;
 use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::{Fault, Service};
@@ -9,6 +11,7 @@ use onebox_store::LogIndex;
 use super::Replica;
 use crate::PeerId;
 use crate::health::versions::BuildReport;
+use crate::limits::VERSION_REPORT_TICKS_MAX;
 
 /// The deployment in the published state.
 pub(super) struct PublishedDeployment {
@@ -18,12 +21,19 @@ pub(super) struct PublishedDeployment {
     /// The next build has led, and only one of the builds writes some tables. Each change between the
     /// two would leave gaps in these tables.
     pub(super) is_superseded: bool,
+    /// The tick of the last report, for each other layout of a gateway node.
+    gateways: BTreeMap<u64, u64>,
 }
 
 impl PublishedDeployment {
     pub(super) fn new(service: &dyn Service) -> PublishedDeployment {
         let own_layout = layout::id_of(service).unwrap_or(0);
-        PublishedDeployment { own_layout, ready: None, is_superseded: false }
+        PublishedDeployment {
+            own_layout,
+            ready: None,
+            is_superseded: false,
+            gateways: BTreeMap::new(),
+        }
     }
 }
 
@@ -68,6 +78,16 @@ impl Replica {
             false => self.peers.versions.build_of(peer, self.ticks),
         };
         self.consensus.membership().peers().into_iter().map(|peer| (peer, report(peer))).collect()
+    }
+
+    pub(super) fn note_gateway(&mut self, layout: u64) {
+        self.deployment.gateways.retain(|_, at| self.ticks - *at <= VERSION_REPORT_TICKS_MAX);
+        self.deployment.gateways.insert(layout, self.ticks);
+    }
+
+    pub(super) fn has_gateway(&self, layout: u64) -> bool {
+        let reported_at = self.deployment.gateways.get(&layout);
+        reported_at.is_some_and(|at| self.ticks - at <= VERSION_REPORT_TICKS_MAX)
     }
 
     pub(super) fn archive_both_layouts(&mut self) -> bool {

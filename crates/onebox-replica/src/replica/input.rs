@@ -44,6 +44,8 @@ pub enum Input {
     Peer(Box<PeerMessage>),
     /// A request that runs too long on this node or another one.
     SlowRequest(SlowRequest),
+    /// The layout of a running gateway node, if it differs from that of this build. Sent regularly.
+    GatewayLayout(u64),
     /// Changes the members. Only the leader accepts it.
     ChangeMembership(Token, MembershipChange),
     /// Transfers leadership to a voter. Only the leader accepts it.

@@ -137,7 +137,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             if migration.is_none()
                 && operator.listings.iter().all(|it| it.partition.stage() == Stage::Idle) =>
         {
-            return Err("no migration or deployment is running; `migrate prepare --back` undoes one that has ended".to_owned());
+            return Err(match context.service.logs_rows() {
+                true => "no migration is running; `onebox rollback` cancels a fill, or undoes a push",
+                false => "no migration or deployment is running; `migrate prepare --back` undoes one that has ended",
+            }
+            .to_owned());
         }
         _ if migration.is_none() => {
             return Err(format!(

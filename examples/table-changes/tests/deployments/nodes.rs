@@ -54,6 +54,10 @@ impl Nodes {
     /// Restarts all nodes, and waits for the end of the deployment.
     pub(crate) fn roll(&mut self, build: &str) {
         (0..3).for_each(|node| self.restart(node, build));
+        self.await_end(build);
+    }
+
+    pub(crate) fn await_end(&self, build: &str) {
         await_condition("the deployment ends", || {
             self.run(build, "migrate status").is_ok_and(|it| !it.contains("deployment"))
         });

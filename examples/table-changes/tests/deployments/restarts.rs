@@ -114,7 +114,8 @@ fn a_deployment_can_be_refused_cancelled_and_undone() {
     let events = |node| nodes.0.server(node).connect().request(&Request::get("/onebox/v1/events"));
     assert!(events(2).to_string().contains("isGerman"), "{}", events(2));
     await_condition("the previous build refuses the event", || {
-        events(0).to_string().contains("cannot decode an event")
+        let reply = events(0);
+        reply.status == 503 && reply.to_string().contains("cannot decode an event")
     });
     nodes.lead(0);
     assert_eq!((nodes.write(2, &german).status, status(&nodes, 0, 3, "other")), (503, 503));
@@ -168,6 +169,67 @@ fn the_previous_build_decides_nothing_on_a_removed_field() {
     assert_eq!(status(&nodes), 503);
     nodes.run("first", "migrate cancel --accept-loss").unwrap();
     assert_eq!(status(&nodes), 200);
+}
+
+#[test]
+fn a_gateway_node_forwards_calls_only_while_the_tables_fit_its_build() {
+    let mut nodes = Nodes::start("deployments-gateways", "first", "1");
+    let gateway = |nodes: &Nodes, build| Server::gateway(binary(build), nodes.0.server(0));
+    let (old, new) = (gateway(&nodes, "first").until_ready(), gateway(&nodes, "language"));
+    let write = |at: &Server, note| at.connect().request(&Request::post("/write", &note));
+    let check_refuses = |gateway: &Server| {
+        gateway.await_line("do not fit the build of this node");
+        let reply = write(gateway, json!({ "id": 9, "title": "lost" }));
+        assert!(reply.status == 503 && reply.to_string().contains("migrate prepare"), "{reply}");
+        assert!(!gateway.is_ready());
+    };
+    check_refuses(&new);
+
+    nodes.run("language", "migrate prepare").unwrap();
+    new.await_ready();
+    assert_eq!(write(&new, json!({ "id": 1, "title": "plain" })).status, 200);
+    nodes.check_refused("first", "migrate cancel", "a gateway node has the next build");
+    nodes.restart(2, "language");
+    nodes.lead(2);
+    assert_eq!(write(&new, json!({ "id": 2, "title": "neu", "isGerman": true })).status, 200);
+    for gateway in [&old, &new] {
+        let events = || gateway.connect().succeed(&Request::get("/onebox/v1/events"));
+        await_condition("the event arrives", || events()["events"][1].is_object());
+        assert_eq!(events()["events"][1]["data"]["isGerman"], true);
+    }
+
+    (0..2).for_each(|node| nodes.restart(node, "language"));
+    await_condition("the deployment waits", || {
+        nodes.run("language", "migrate status").is_ok_and(|it| it.contains("the gateway nodes"))
+    });
+    assert_eq!(write(&old, json!({ "id": 3, "title": "old" })).status, 200);
+    old.stop();
+    nodes.await_end("language");
+    check_refuses(&gateway(&nodes, "first"));
+    assert_eq!(nodes.rows(0, "SELECT id, language FROM notes"), "[[1,en],[2,de],[3,en]]");
+}
+
+#[test]
+fn only_a_renamed_table_takes_over_stored_rows() {
+    let mut nodes = Nodes::start("deployments-reused", "first", "1");
+    assert_eq!(nodes.write(0, &json!({ "id": 1, "title": "any" })).status, 200);
+    nodes.check_refused(
+        "starred",
+        "migrate prepare --accept-loss",
+        "stars has the id of table tags",
+    );
+    nodes.run("labeled", "migrate prepare").unwrap();
+    nodes.roll("labeled");
+    assert_eq!(nodes.rows(0, "SELECT id FROM labels"), "[[1]]");
+    nodes.run("first", "migrate prepare --back --accept-loss").unwrap();
+    nodes.roll("first");
+
+    // The lock of this branch gives `stars` the stored id that `labels` has had.
+    nodes.run("untagged", "migrate prepare --accept-loss").unwrap();
+    nodes.roll("untagged");
+    nodes.run("starred", "migrate prepare").unwrap();
+    nodes.roll("starred");
+    assert_eq!(nodes.rows(0, "SELECT count(*) FROM stars"), "[[0]]");
 }
 
 #[test]

@@ -47,9 +47,8 @@ impl PartitionHandle {
             let api_keys_version = self.newest_api_keys().0;
             let request = LeaderStatusRequest {
                 api_keys_version,
-                destroyed_keys_hash: None,
                 open_partitions: u32::MAX,
-                accepts_any_node: false,
+                ..LeaderStatusRequest::default()
             };
             match self.request_leader_status(node, request).await {
                 Ok(status) if status.api_keys_version > api_keys_version => {

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use onebox_gateway::Health;
 use onebox_replica::capabilities::api_keys::ApiKey;
-use onebox_replica::{EndedTimeline, EndedTimelines, TimelineId};
-use onebox_service::Time;
+use onebox_replica::{EndedTimeline, EndedTimelines, Input, TimelineId};
 use onebox_service::attempt::Reply;
+use onebox_service::migration::layout;
+use onebox_service::{Code, Outcome, Refusal, Time};
 use onebox_store::LogIndex;
 use prost::Message;
 use tokio::sync::oneshot;
@@ -51,12 +52,21 @@ impl PartitionHandle {
         if request.accepts_any_node {
             return self.last_known_facts(request);
         }
+        if let Some(other) = request.layout.filter(|it| Some(*it) != layout::id_of(&*self.service))
+        {
+            // If the inbox is full, the next request takes its place.
+            let _ = self.submit(Input::GatewayLayout(other));
+        }
         let (Some(status), Some(peers)) = (self.status(), self.peers.get()) else {
             return Reply::NotLeader(self.overview().leader);
         };
         if !status.replica.is_leader || !self.health().ready {
             return Reply::NotLeader(status.replica.leader.map(|leader| leader.0));
         }
+        let Some(Ok(layouts)) = self.published_view().map(|it| layout::served(&*self.service, &it))
+        else {
+            return Reply::NotLeader(None);
+        };
         let has_newer_keys = status.api_keys_version > request.api_keys_version;
         let ended = status.ended_timelines.iter().map(|ended| (ended.id.0, ended.last.0));
         let (keyring, destroyed) = self.destroyed_keys();
@@ -65,6 +75,7 @@ impl PartitionHandle {
         let is_for_gateway = request.destroyed_keys_hash.is_none();
         let growth = self.growth.borrow().clone();
         done(LeaderStatus {
+            layouts,
             growth: Some(growth).filter(|it| it.partitions() > request.open_partitions),
             members: status.members.encode(),
             applied: status.replica.applied.0,
@@ -86,6 +97,10 @@ impl PartitionHandle {
     pub(crate) fn follow_leader(&self, leader: u64, status: LeaderStatus) {
         self.set_log_time_estimate(Time(status.log_time), self.uptime());
         self.set_remote_nodes(leader);
+        let served = if status.layouts.is_empty() { &[0] } else { &status.layouts[..] };
+        self.set_other_build(
+            layout::id_of(&*self.service).is_some_and(|own| !served.contains(&own)),
+        );
         let mut remote = lock(&self.remote);
         remote.update_api_keys(status.api_keys_version, status.api_keys);
         let ended = |(id, last)| EndedTimeline { id: TimelineId(id), last: LogIndex(last) };
@@ -97,6 +112,26 @@ impl PartitionHandle {
         if previous_term != status.term {
             self.retry_at_leader(leader);
         }
+    }
+
+    pub(crate) fn set_other_build(&self, has_other_build: bool) {
+        self.has_other_build.store(has_other_build, Ordering::Release);
+    }
+
+    /// Refuses a call unless the leader checks the messages of this build. It could lose the fields of
+    /// another one, or send values that this one would cut.
+    pub(crate) fn check_build(&self) -> Outcome<()> {
+        if !self.has_other_build.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let message = match lock(&self.remote).term {
+            0 => "this node has not reached a leader yet; retry, or use another node",
+            _ => {
+                "the tables of the cluster do not fit the build of this node; restart it with the running \
+                 build, or run `migrate prepare` with this one"
+            }
+        };
+        Err(Refusal::platform(Code::Unavailable, message))
     }
 
     /// Lets the client select among all known nodes. `first` gets the stale reads.
@@ -116,6 +151,7 @@ impl PartitionHandle {
             destroyed_keys_hash,
             open_partitions,
             accepts_any_node: false,
+            layout: layout::id_of(&*self.service).filter(|_| self.is_on_gateway_node()),
         };
         let mut status = self.request_leader_status(node, request).await?;
         self.learn_growth(status.growth.take().unwrap_or_default());

@@ -60,6 +60,7 @@ impl PartitionHandle {
         }
         if !is_remote {
             self.update_nodes(&self.overview().members);
+            self.set_other_build(false);
         }
         *lock(&self.stuck) = Default::default();
         self.events.clear_caches();

@@ -100,7 +100,7 @@ pub(super) fn describe(
     }
     if let Some(deployment) = deployment.filter(|_| listing.partition.wants_new) {
         listing.is_prepared = unprepared_member(leader, deployment).is_none();
-        listing.awaited = awaited(leader, deployment).unwrap_or_default();
+        listing.awaited = awaited(leader, listing.partition.layout, deployment).unwrap_or_default();
     }
     Ok(())
 }
@@ -135,7 +135,7 @@ pub(super) fn execute(
             new
         }
         (Verb::Finish, Some(deployment))
-            if row.wants_new && awaited(leader, deployment).is_none() =>
+            if row.wants_new && awaited(leader, row.layout, deployment).is_none() =>
         {
             let writer = leader.entry().writer;
             let [running, next] = stored_layouts(&writer.state, &row)?;
@@ -219,6 +219,10 @@ fn check_cancellation(
         return refused(format!(
             "node {node} has not reported its build; start it with the previous one, or remove it"
         ));
+    } else if leader.has_gateway(deployment.next) {
+        return refused(
+            "a gateway node has the next build; first restart it with the previous one",
+        );
     }
     let has_own_data = fill.tables.iter().any(|it| !it.fields.is_empty())
         || !deployment.added.is_empty()
@@ -246,7 +250,11 @@ fn finished(row: &PartitionProgress, deployment: &Deployment, now: Time) -> Part
 }
 
 /// Describes the first condition for the end that does not hold.
-fn awaited(leader: &mut impl LeaderContext, deployment: &Deployment) -> Option<String> {
+fn awaited(
+    leader: &mut impl LeaderContext,
+    previous: u64,
+    deployment: &Deployment,
+) -> Option<String> {
     unprepared_member(leader, deployment).or_else(|| {
         let mut old = leader.builds();
         old.retain(|(_, report)| report.is_none_or(|it| it.layout != deployment.next));
@@ -256,6 +264,9 @@ fn awaited(leader: &mut impl LeaderContext, deployment: &Deployment) -> Option<S
         match Vec::from_iter(old.iter().map(|(node, _)| node.to_string())).join(", ") {
             nodes if !nodes.is_empty() => {
                 Some(format!("the restart of these nodes with the next build: {nodes}"))
+            }
+            _ if leader.has_gateway(previous) => {
+                Some("the restart of the gateway nodes with the next build".to_owned())
             }
             _ => (!leader.archive_both_layouts()).then(|| "a checkpoint in the archive".to_owned()),
         }

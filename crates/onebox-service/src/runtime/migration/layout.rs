@@ -114,6 +114,20 @@ pub fn check_prepared(
     Err(Fault::new(FaultKind::Version, USE_TABLES, "the tables", detail))
 }
 
+/// Returns the layouts of the builds that may forward requests to a leader with this state.
+///
+/// # Errors
+/// A row cannot be read.
+pub fn served(service: &dyn Service, space: &dyn Keyspace) -> Result<Vec<u64>, Fault> {
+    let mut layouts = Vec::from_iter(id_of(service));
+    if !layouts.is_empty() && space.may_be_deploying() {
+        let row = PartitionProgress::read(space)?;
+        let ready = row.deployment().filter(|_| row.wants_new);
+        layouts.extend(ready.into_iter().flat_map(|it| [row.layout, it.next]));
+    }
+    Ok(layouts)
+}
+
 /// Returns the layouts of this build and of the next one, if a deployment is replacing this build.
 ///
 /// # Errors
