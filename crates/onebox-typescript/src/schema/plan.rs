@@ -30,6 +30,10 @@ pub(crate) fn changes(
                     let text = "is converted already; its `from_rows` and `convert` have no further effect";
                     plan.add(&new.outline(), text);
                 }
+                if new.is_from_events {
+                    let text = "is replayed already; to repeat that with this `apply`, give it an unused id";
+                    plan.add(&new.outline(), text);
+                }
             }
             Fate::Replayed(old, new) => {
                 let verb = if old.is_some() { "filled again" } else { "new; filled" };

@@ -115,8 +115,9 @@ impl TablePlan {
             .unsearched
             .iter()
             .map(|it| format!("  only the fill searches {it} for duplicates"));
+        let losses = self.losses.iter().map(|it| format!("  loss: {it}"));
         let rollback = format!("  the {noun} {}", self.rollback);
-        Vec::from_iter(lines.chain(unsearched).chain([rollback])).join("\n")
+        Vec::from_iter(lines.chain(unsearched).chain(losses).chain([rollback])).join("\n")
     }
 
     /// Returns the output of `--json`.

@@ -77,7 +77,8 @@ fn work(listings: &[Listing]) -> Option<Step> {
 
 pub(super) fn progress(listings: &[Listing]) -> Step {
     let phases = by_phase(listings).into_iter();
-    let phases = phases.map(|(phase, names)| format!("{}: {}", describe(phase), names.len()));
+    let phases =
+        phases.map(|(phase, names)| format!("tenants with {}: {}", describe(phase), names.len()));
     let is_disk_low = listings.iter().any(|listing| listing.is_disk_low);
     let waits = is_disk_low.then(|| "waiting for disk space".to_owned());
     let (share, work) = work(listings).map_or((None, None), |it| (it.share, Some(it.text)));
