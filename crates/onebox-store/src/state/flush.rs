@@ -65,6 +65,8 @@ pub struct FlushJob {
     /// The flushes do not keep up with the writer.
     pub(crate) is_late: bool,
     pub(crate) reserve: DiskReserve,
+    /// All regions with several layers should be merged.
+    pub(crate) has_many_dead_rows: bool,
 }
 
 impl FlushJob {
@@ -87,6 +89,9 @@ impl FlushJob {
         let is_appended = |key: &[u8]| self.rows.is_appended(key);
         let rows = self.rows.sorted();
         let mut plan = compaction::plan(&self.checkpoint, &rows, &is_appended, merge_bytes_max)?;
+        // A flush without rows means that the partition is idle.
+        let sweeps_all = self.has_many_dead_rows && (rows.is_empty() || self.reserve.is_missing);
+        compaction::sweep(&self.checkpoint, &mut plan, sweeps_all, merge_bytes_max);
         let flush_bytes = plan.iter().map(Compaction::bytes).sum::<u64>();
         let needed = SPACE_PER_BYTE_MAX * flush_bytes
             + REGION_RESERVE_BYTES * plan.len() as u64

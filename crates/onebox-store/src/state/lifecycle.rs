@@ -19,6 +19,9 @@ use super::memtable::{KeyHasher, Memtable};
 use super::runs::{MergeJob, Merged, RunStack};
 use super::{CheckpointMetadata, State, StatePosition, View};
 
+/// With enough space on the disk, a checkpoint with fewer regions keeps its dead rows.
+const SWEPT_REGIONS_MIN: u64 = 64;
+
 /// The memtable before the active one.
 pub(super) struct PreviousMemtable {
     pub(super) number: u64,
@@ -90,8 +93,8 @@ impl State {
     /// Returns whether the active memtable should be flushed.
     #[must_use]
     pub fn flush_due(&self) -> bool {
-        let requested =
-            self.flush_requested && (self.has_unflushed_entries() || self.needs_upkeep());
+        let requested = self.flush_requested
+            && (self.has_unflushed_entries() || self.needs_upkeep() || self.needs_sweep());
         requested || self.is_active_full()
     }
 
@@ -100,6 +103,30 @@ impl State {
     pub fn needs_upkeep(&self) -> bool {
         self.checkpoint.storage().has_space_to_release(self.reserve.is_missing)
             || conversion::is_unfinished(&self.checkpoint)
+    }
+
+    /// Returns true if even a flush without rows would remove deleted or replaced ones, as far as the disk
+    /// has room for their merges.
+    #[must_use]
+    pub fn needs_sweep(&self) -> bool {
+        !self.checkpoint.storage().is_legacy()
+            && (self.checkpoint.directory().has_postponed || self.has_many_dead_rows())
+    }
+
+    /// A sweep of all regions begins when newer layers of a large checkpoint hide half as many rows as are
+    /// live. It ends at a sixteenth, where it also begins on a nearly full disk.
+    fn has_many_dead_rows(&self) -> bool {
+        let (directory, live) = (self.checkpoint.directory(), self.checkpoint.metadata().rows);
+        let dead = directory.rows.saturating_sub(live);
+        let is_large = directory.bytes > SWEPT_REGIONS_MIN * self.checkpoint.region_bytes() as u64;
+        let is_eager = self.had_many_dead_rows || self.reserve.is_missing;
+        directory.has_unmerged && ((is_large && dead > live / 2) || (is_eager && dead > live / 16))
+    }
+
+    /// Returns the bytes by which deletions and updates have shortened rows since the last flush began.
+    #[must_use]
+    pub fn freed_bytes(&self) -> u64 {
+        self.freed_bytes
     }
 
     /// Sets the reserve for the following flushes and scrubs.
@@ -146,6 +173,8 @@ impl State {
         if self.open.is_empty() {
             self.rotate_if_due();
         }
+        let has_many_dead_rows = self.has_many_dead_rows();
+        self.had_many_dead_rows = has_many_dead_rows;
         let previous = self.previous.as_mut()?;
         match &mut previous.phase {
             Phase::Closing { .. } | Phase::Frozen { flushing: true, .. } => None,
@@ -158,6 +187,7 @@ impl State {
                     metadata: metadata.clone(),
                     is_late: previous.is_late,
                     reserve: self.reserve,
+                    has_many_dead_rows,
                 })
             }
         }
@@ -227,7 +257,7 @@ impl State {
         let rows = std::mem::replace(&mut self.active, next);
         let number = self.active_number;
         self.active_number += 1;
-        self.flush_requested = false;
+        (self.flush_requested, self.freed_bytes) = (false, 0);
         let phase = Phase::Closing { in_flight: self.in_flight.len() };
         self.previous = Some(PreviousMemtable {
             number,

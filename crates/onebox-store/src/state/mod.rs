@@ -157,6 +157,10 @@ pub struct State {
     log_hash: LogHash,
     view: View,
     flush_requested: bool,
+    /// See [`State::freed_bytes`]. An undo does not lower it.
+    freed_bytes: u64,
+    /// A sweep of all regions has become due, and has not ended.
+    had_many_dead_rows: bool,
     reserve: DiskReserve,
     /// The active memtable was full when the last flush ended.
     is_flush_late: bool,
@@ -219,6 +223,8 @@ impl State {
             membership: metadata.membership.clone(),
             log_hash: metadata.log_hash,
             flush_requested: false,
+            freed_bytes: 0,
+            had_many_dead_rows: false,
             reserve: DiskReserve::default(),
             is_flush_late: false,
             replaying: false,

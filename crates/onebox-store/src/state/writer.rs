@@ -270,6 +270,7 @@ impl State {
     ) {
         let size = |bytes: Option<usize>| bytes.map_or(0, |bytes| (key.len() + bytes) as i64);
         let growth = size(value.map(<[u8]>::len)) - size(before.map(|(bytes, _)| bytes));
+        self.freed_bytes += growth.min(0).unsigned_abs();
         if growth != 0
             && usage::is_counted(key)
             && (value.is_some() || !mutant("deleted rows stay counted"))

@@ -71,6 +71,36 @@ fn the_space_of_deleted_rows_returns_after_their_last_reader() {
 }
 
 #[test]
+fn dead_rows_return_their_space_without_further_writes() {
+    // The disk has room for a fraction of the merges. Shorter values cause no merge at all.
+    for (value, free) in [(None, 24 << 20), (Some(vec![1]), 1 << 30)] {
+        let disk = fixture::disk_in(Format::V5);
+        let used = || {
+            let file = disk.read_file("checkpoint.redb").expect("exists");
+            file.chunks(4_096).filter(|sector| **sector != [0; 4_096]).count()
+        };
+        let mut state = open(&disk, 1 << 20);
+        let keys = (0..4_000_u64).map(|number| keyspace::key(TenantId(1), 1, 0, &number));
+        flush(&mut state, &keys.clone().map(|key| (key, Some(vec![7; 2_000]))).collect());
+        let full = used();
+        disk.set_capacity(u64::MAX - disk.free_bytes().unwrap() + free);
+        fixture::commit(&mut state, &keys.map(|key| (key, value.clone())).collect(), 2);
+        assert!(state.freed_bytes() > 7_000_000);
+        fixture::flush_all(&mut state).unwrap();
+        assert!(state.needs_sweep() && used() > full / 2, "{} of {full}", used());
+        for _ in 0..30 {
+            fixture::flush_all(&mut state).unwrap();
+        }
+        assert!(!state.needs_sweep());
+        // The file keeps some free sectors for new rows.
+        state.set_reserve(DiskReserve { bytes: 0, is_missing: true });
+        state.release_space().unwrap();
+        assert!(used() < full / 5, "{} of {full}", used());
+        assert_eq!(fixture::scrub(state.scrub_job(), 1_000), Ok(value.map_or(0, |_| 4_000)));
+    }
+}
+
+#[test]
 fn a_scrub_reaches_the_last_row_during_many_flushes() {
     for format in fixture::FORMATS {
         let mut state = open(&fixture::disk_in(format), 1 << 20);

@@ -15,11 +15,12 @@ use std::sync::Arc;
 use onebox_service::Fault;
 use onebox_service::keyspace::{split, split_last_number};
 use onebox_service::mutant::mutant;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::CheckpointReader;
 use super::block::rows_of;
-use super::layer::{BLOCK_BYTES_MAX, Layer, LayerWriter, SCANNED_BLOCK_BYTES_MAX};
+use super::layer::{
+    BLOCK_BYTES_MAX, Layer, LayerWriter, SCANNED_BLOCK_BYTES_MAX, has_many_tombstones, threshold,
+};
 use super::regions::{Region, RegionIndex};
 use crate::keys::owner_of;
 
@@ -35,13 +36,13 @@ const MERGE_APPENDED_AT_PERCENT: Range<u64> = 400..900;
 /// A layer is always merged if this many layers of its size fit into a region.
 const SMALL_LAYERS_PER_REGION: u64 = 512;
 
-/// All layers of a region are merged if it has fewer rows per tombstone. Scans must skip tombstones.
-const ROWS_PER_TOMBSTONE_MIN: Range<u64> = 16..64;
-
 /// The merges of a flush rewrite about so many times its own bytes at most, and so many regions.
 /// The regions with the fewest layers wait for a later flush.
 const MERGED_PER_NEW_BYTE_MAX: u64 = 10;
 const MERGED_REGIONS_MIN: u64 = 32;
+
+/// A flush sweeps only as long as all its merges rewrite fewer regions than this.
+const SWEPT_REGIONS_MAX: u64 = 64;
 
 /// The change of one region.
 pub(crate) struct Compaction<'a> {
@@ -109,6 +110,45 @@ pub(crate) fn plan<'a>(
     Ok(plan)
 }
 
+/// Adds merges of regions without new rows, because no later write may ever reach them. These are the
+/// regions with many tombstones, and with `sweeps_all` each one with several layers.
+pub(crate) fn sweep<'a>(
+    checkpoint: &'a CheckpointReader,
+    plan: &mut Vec<Compaction<'a>>,
+    sweeps_all: bool,
+    merge_bytes_max: u64,
+) {
+    let directory = checkpoint.directory();
+    if checkpoint.storage().is_legacy() || !(sweeps_all || directory.has_postponed) {
+        return;
+    }
+    let merged = plan.iter().map(|it| it.bytes() - it.row_bytes).sum();
+    let bytes_max = merge_bytes_max.min(SWEPT_REGIONS_MAX * checkpoint.region_bytes() as u64);
+    let mut room = bytes_max.saturating_sub(merged);
+    let mut due =
+        Vec::from_iter(directory.regions.iter().enumerate().filter(|(position, region)| {
+            (region.is_postponed() || (sweeps_all && region.layers.len() > 1))
+                && plan.binary_search_by_key(position, |it| it.position).is_err()
+        }));
+    due.sort_by_key(|(_, region)| !region.is_postponed());
+    for (position, region) in due {
+        let compaction = Compaction {
+            position,
+            region: Some(region),
+            rows: Cow::Borrowed(&[]),
+            row_bytes: 0,
+            kept: 0,
+            is_appended: region.cached_index().is_none(),
+            is_urgent: false,
+        };
+        if let Some(rest) = room.checked_sub(compaction.bytes()) {
+            room = rest;
+            plan.push(compaction);
+        }
+    }
+    plan.sort_by_key(|it| it.position);
+}
+
 /// Bounds the duration and the space of a flush.
 fn postpone_merges(plan: &mut [Compaction<'_>], region_bytes: u64, bytes_max: u64) {
     let new_bytes = plan.iter().map(|compaction| compaction.row_bytes).sum::<u64>();
@@ -147,13 +187,6 @@ fn are_appended(rows: &[Row<'_>], is_appended: &dyn Fn(&[u8]) -> bool) -> bool {
     [0, rows.len() / 2, rows.len() - 1].iter().all(|position| is_appended(rows[*position].0))
 }
 
-fn has_many_tombstones(layers: &[Layer], new: u64) -> bool {
-    let Some(oldest) = layers.first() else { return false };
-    let tombstones = new + layers.iter().map(|layer| layer.tombstones).sum::<u64>();
-    tombstones * threshold(oldest, ROWS_PER_TOMBSTONE_MIN)
-        > layers.iter().map(|layer| layer.rows).sum()
-}
-
 fn layers_to_keep(
     layers: &[Layer],
     (mut newer_bytes, is_appended): (u64, bool),
@@ -176,15 +209,15 @@ fn layers_to_keep(
     kept
 }
 
-/// Selects a value for a layer. With equal thresholds, one flush would rewrite all regions of a
-/// table that changes evenly.
-fn threshold(layer: &Layer, range: Range<u64>) -> u64 {
-    range.start + xxh3_64(&layer.blocks.start.to_le_bytes()) % (range.end - range.start)
-}
-
 impl Compaction<'_> {
     fn layers(&self) -> &[Layer] {
         self.region.map_or(&[], |region| &region.layers)
+    }
+
+    /// Returns the first new key. A sweep has none, and returns that of its region.
+    fn first_key(&self) -> &[u8] {
+        let of_region = self.region.map_or(&[][..], |region| &region.first_key);
+        self.rows.first().map_or(of_region, |(key, _)| key)
     }
 
     /// Returns the layers that this compaction replaces.
@@ -206,7 +239,7 @@ impl Compaction<'_> {
         out: &mut LayerWriter<'_>,
     ) -> Result<Vec<NewRegion>, Fault> {
         let merged = self.merged_layers();
-        let blocks = merged.iter().map(|layer| checkpoint.all_blocks(layer, self.rows[0].0));
+        let blocks = merged.iter().map(|layer| checkpoint.all_blocks(layer, self.first_key()));
         let blocks = blocks.collect::<Result<Vec<_>, _>>()?;
 
         let mut rows = Cow::Borrowed(&self.rows[..]);
@@ -271,7 +304,7 @@ impl Compaction<'_> {
     /// Rows that are numbered within a parent are usually scanned. Other rows are looked up, for
     /// which small blocks are faster.
     fn block_bytes(&self) -> usize {
-        let parent = split_last_number(self.rows[0].0).and_then(|(prefix, _)| split(prefix));
+        let parent = split_last_number(self.first_key()).and_then(|(prefix, _)| split(prefix));
         let is_scanned = self.is_appended && parent.is_some_and(|it| !it.fields.is_empty());
         if is_scanned { SCANNED_BLOCK_BYTES_MAX } else { BLOCK_BYTES_MAX }
     }

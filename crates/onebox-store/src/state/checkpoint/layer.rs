@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use onebox_service::Fault;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::block::{Block, Layout, rows_of, seal};
 use super::free_space::Extent;
@@ -23,6 +24,9 @@ pub(crate) const SCANNED_BLOCK_BYTES_MAX: usize = 16_200;
 
 const LAYER_BYTES_TYPICAL: usize = 2 << 20;
 
+/// All layers of a region are merged if it has fewer rows per tombstone. Scans must skip tombstones.
+const ROWS_PER_TOMBSTONE_MIN: Range<u64> = 16..64;
+
 /// The description of a layer.
 #[derive(Clone, Default)]
 pub(crate) struct Layer {
@@ -34,6 +38,20 @@ pub(crate) struct Layer {
     pub(crate) tombstones: u64,
     /// `None` in the legacy layout.
     pub(crate) place: Option<Arc<Place>>,
+}
+
+/// Tests the layers of a region, together with so many new tombstones.
+pub(crate) fn has_many_tombstones(layers: &[Layer], new: u64) -> bool {
+    let Some(oldest) = layers.first() else { return false };
+    let tombstones = new + layers.iter().map(|layer| layer.tombstones).sum::<u64>();
+    tombstones * threshold(oldest, ROWS_PER_TOMBSTONE_MIN)
+        > layers.iter().map(|layer| layer.rows).sum()
+}
+
+/// Selects a value for a layer. With equal thresholds, one flush would rewrite all regions of a
+/// table that changes evenly.
+pub(crate) fn threshold(layer: &Layer, range: Range<u64>) -> u64 {
+    range.start + xxh3_64(&layer.blocks.start.to_le_bytes()) % (range.end - range.start)
 }
 
 /// The bytes of a layer in the file: data blocks, ends of series, index block, pages of the filter.

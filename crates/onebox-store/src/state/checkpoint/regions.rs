@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::layer::{Layer, LayerIndex};
+use super::layer::{Layer, LayerIndex, has_many_tombstones};
 use crate::state::row_buffer::RowBuffer;
 
 /// A full cache loads so many bytes of an index for each read that the index would have spared.
@@ -32,13 +32,22 @@ pub(crate) struct Directory {
     pub(crate) next_block: u64,
     /// The bytes of the rows in all layers.
     pub(crate) bytes: u64,
+    /// Their number, including tombstones and the rows that newer layers hide.
+    pub(crate) rows: u64,
+    /// A region has several layers.
+    pub(crate) has_unmerged: bool,
+    /// A flush has postponed the merge of a region with many tombstones.
+    pub(crate) has_postponed: bool,
 }
 
 impl Directory {
     pub(crate) fn new(regions: Vec<Arc<Region>>, next_block: u64) -> Directory {
         let first_keys = regions.iter().map(|region| (&region.first_key[..], None)).collect();
         let bytes = regions.iter().flat_map(|it| &it.layers).map(|layer| layer.bytes).sum();
-        Directory { regions, first_keys, next_block, bytes }
+        let rows = regions.iter().flat_map(|it| &it.layers).map(|layer| layer.rows).sum();
+        let has_unmerged = regions.iter().any(|it| it.layers.len() > 1);
+        let has_postponed = regions.iter().any(|it| it.is_postponed());
+        Directory { regions, first_keys, next_block, bytes, rows, has_unmerged, has_postponed }
     }
 
     /// Returns the position of the region of a key, or 0 if there are no regions.
@@ -80,6 +89,11 @@ impl Region {
             was_used: false.into(),
             reads_without_index: 0.into(),
         })
+    }
+
+    /// Returns true if the region has so many tombstones that only a lack of space has kept them.
+    pub(crate) fn is_postponed(&self) -> bool {
+        self.layers.len() > 1 && has_many_tombstones(&self.layers, 0)
     }
 
     /// Returns the approximate size of the index.
