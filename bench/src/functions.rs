@@ -146,7 +146,7 @@ impl Partition {
     }
 
     fn execute(&mut self, attempt: &Attempt) -> Reply {
-        match self.executor.execute(attempt, false) {
+        match self.executor.execute(attempt, onebox_replica::Room::Enough) {
             Ok(ExecutionOutcome::TookEffect(reply)) => reply,
             failure => panic!("a request of the benchmark has failed: {failure:?}"),
         }

@@ -41,6 +41,8 @@ pub struct Arrival<'a> {
     pub method: MethodId,
     /// The time at which the caller stops waiting.
     pub deadline: u64,
+    /// The time that the links and the disks need for the call, as the nodes have measured it; 0 if unknown.
+    pub distance: u64,
 }
 
 /// Calls of different kinds never wait for each other.
@@ -113,6 +115,7 @@ impl<W> Admission<W> {
             CallKind::Parallel | CallKind::Local => Queue::new(WINDOW_MIN + self.processors),
         });
         *busy += usize::from(!queue.is_busy());
+        queue.set_distance(now, call.distance);
         self.last_number += 1;
         if queue.has_room() {
             queue.start(now, self.last_number);

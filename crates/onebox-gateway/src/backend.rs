@@ -43,6 +43,11 @@ pub trait Backend: Send + Sync + 'static {
         (!matches!(consistency, Consistency::AtLeast(_))).then_some(0)
     }
 
+    /// Returns the time that the links and the disks need for a call to the leader of a partition.
+    fn distance(&self, _partition: u32) -> Duration {
+        Duration::ZERO
+    }
+
     /// Counts a call that the gateway has refused, because its partition is overloaded.
     fn count_shed(&self, _partition: u32) {}
 

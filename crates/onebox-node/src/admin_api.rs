@@ -231,7 +231,7 @@ impl AdminApi {
             self.plan(),
             self.all_stuck_work(request)
         );
-        let (program, at) = (self.schema().name, self.address());
+        let (program, at) = (crate::program::name_of(&**self.partitions.service()), self.address());
         let mut problems = problems::find(&cluster, program, &at);
         let views = self.views();
         let stored = self.read(move || {

@@ -47,6 +47,7 @@ pub mod outgoing_http;
 pub mod partition;
 pub mod partitions;
 pub mod peers;
+mod program;
 #[cfg(test)]
 mod property_checks;
 pub mod routing;

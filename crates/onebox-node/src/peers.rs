@@ -20,6 +20,7 @@ pub(crate) mod probe;
 mod rediscovery;
 mod registry;
 mod relay;
+pub(crate) mod round_trips;
 mod server;
 pub(crate) mod survey;
 pub(crate) mod tls;
@@ -120,6 +121,7 @@ pub(crate) struct Peers {
     registry: Mutex<PeerRegistry>,
     /// The outboxes of the nodes with a connection.
     outboxes: Mutex<HashMap<u64, Outbox>>,
+    pub(crate) round_trips: round_trips::RoundTrips,
     observers: Observers,
     outdated: OutdatedClients,
     relay_channels: RelayChannels,
@@ -151,6 +153,7 @@ impl Peers {
             registry: Mutex::new(registry),
             outboxes: Mutex::default(),
             cut: Mutex::default(),
+            round_trips: Default::default(),
             observers: Observers::default(),
             outdated: OutdatedClients::default(),
             relay_channels: RelayChannels::default(),

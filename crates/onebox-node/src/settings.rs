@@ -106,6 +106,8 @@ declare_settings! {
         host: String = String::new(),
         /// name of the availability zone; with replicas, each partition spreads over the zones
         zone: String = String::new(),
+        /// the zone whose nodes lead, unless they are slow or down; the same on all nodes
+        leader_zone: String = String::new(),
         /// number of nodes that hold each partition, equal on all nodes; 0 for every node
         replicas: usize = 0,
         /// partitions with another number of replicas, like 2=5,7=5; equal on all nodes
@@ -341,6 +343,7 @@ impl Settings {
             clock_leap_max: self.clock_leap_days_max.saturating_mul(DAY_MICROS),
             body_bytes_max: self.gateway.body_bytes_max,
             requires_keyring: self.requires_keyring(),
+            prefers_to_lead: !self.zone.is_empty() && self.zone == self.leader_zone,
             ..Limits::default()
         }
     }

@@ -4,6 +4,7 @@
 
 pub(crate) mod ack_policy;
 pub(crate) mod clock_skew;
+pub(crate) mod commit_times;
 pub(crate) mod confirmation;
 pub mod disk_space;
 pub(crate) mod divergence;

@@ -49,6 +49,8 @@ pub struct Limits {
     pub index_fill_bytes_max: u32,
     /// Code of edition 2027 with personal fields needs a keyring. False for development and tests.
     pub requires_keyring: bool,
+    /// The node is in the zone that the operator prefers for leaders.
+    pub prefers_to_lead: bool,
     /// Requests in the queue: the full streams of three nodes fit, with room for plain requests.
     /// Further requests are rejected as overload.
     pub queue_requests_max: usize,
@@ -358,6 +360,7 @@ impl Default for Limits {
             index_fill_rows_max: 1024,
             index_fill_bytes_max: MIB as u32,
             requires_keyring: false,
+            prefers_to_lead: false,
             queue_requests_max: 64 * KIB,
             queue_bytes_max: 64 * MIB,
             reads_waiting_max: 16 * KIB,

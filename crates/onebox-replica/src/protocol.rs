@@ -5,5 +5,7 @@ pub(crate) mod clock;
 pub mod membership;
 pub(crate) mod notice;
 pub mod peer;
+pub mod recent_times;
+pub mod room;
 pub(crate) mod slow_requests;
 pub(crate) mod stop_reason;

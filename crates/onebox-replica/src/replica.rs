@@ -31,11 +31,14 @@ mod read;
 pub mod reader_queue;
 mod readiness;
 pub(crate) mod reads;
+mod room;
+mod successors;
 mod token_loading;
 mod transfers;
 pub mod turn;
 mod write;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use onebox_service::attempt::Reply;
@@ -58,8 +61,8 @@ use crate::archive::archiver::Archiver;
 use crate::archive::reader::ArchiveReader;
 use crate::archive::{ArchiveConfig, ArchiveStatus};
 use crate::capabilities;
-use crate::consensus::Consensus;
 use crate::consensus::durability::{Durability, UncleanFile};
+use crate::consensus::{CommittedEntry, Consensus};
 use crate::executor::Executor;
 use crate::health::ack_policy::AckPolicy;
 use crate::health::confirmation::Confirmations;
@@ -130,6 +133,8 @@ pub struct Replica {
     disk_space: DiskSpace,
     sync_stall: SyncStall,
     lag: Lag,
+    /// Committed entries that wait for a flush, because their rows would exceed `dirty_bytes_max`.
+    unapplied: VecDeque<CommittedEntry>,
     /// The node is shutting down: it accepts no new writes and finishes the accepted ones.
     draining: bool,
     /// The tick from which the keys of erased tenants may be destroyed.
@@ -180,8 +185,12 @@ pub struct Status {
     pub queued: usize,
     /// Bytes of rows that are not in the checkpoint yet.
     pub dirty_bytes: usize,
-    /// Whether writes are rejected for lack of disk space.
+    /// Whether this node's disk is nearly full.
     pub disk_low: bool,
+    /// Whether this replica would reject writes, because its disk or those of a majority lack space.
+    pub lacks_room: bool,
+    /// The microseconds that a write takes at the leader without a backlog; 0 if unknown.
+    pub commit_micros: u64,
     /// Whether a scrub or a read has found a corrupt entry.
     pub has_damaged_entries: bool,
     /// If the disk hangs: the microseconds since it began to sync the current log frame.
@@ -288,6 +297,11 @@ impl Replica {
                 let notice = self.disk_space.update(bytes, self.limits.disk_free_min);
                 self.effects.notices.extend(notice);
             }
+            Input::Delays(delays) => self.peers.commit_times.measure(
+                &delays,
+                self.consensus.id(),
+                self.consensus.membership(),
+            ),
             Input::Peer(message) => self.receive(clock, message),
             Input::SlowRequest(request) => self.add_slow_request(clock, request),
             Input::GatewayLayout(layout) => self.note_gateway(layout),
@@ -374,6 +388,7 @@ impl Replica {
         self.continue_history_upkeep();
 
         self.resign_if_unfit();
+        self.yield_to_better_leader(clock);
         self.expire_reads(clock);
         self.continue_jobs();
         self.persist_end_marker();
@@ -402,6 +417,7 @@ impl Replica {
             | Input::StorageFailed(_)
             | Input::Tick
             | Input::DiskFree { .. }
+            | Input::Delays(_)
             | Input::Peer(_)
             | Input::SlowRequest(_)
             | Input::GatewayLayout(_)
@@ -473,11 +489,6 @@ impl Replica {
         self.jobs.tokens.is_warming_up() && !self.lacks_keyring
     }
 
-    /// Returns true if writes are rejected for lack of disk space.
-    fn is_disk_low(&self) -> bool {
-        self.disk_space.is_low() || self.jobs.is_flush_postponed()
-    }
-
     /// A state from the archive names the members before this replica was added. Unlike a removed
     /// member, such a replica has never received an entry.
     fn is_joining(&self) -> bool {
@@ -498,6 +509,8 @@ impl Replica {
             queued: self.leader().map_or(0, |leader| leader.queue.len()),
             dirty_bytes: self.executor.writer.state.dirty_bytes(),
             disk_low: self.is_disk_low(),
+            lacks_room: self.lacks_room(),
+            commit_micros: self.commit_micros_of_leader(),
             has_damaged_entries: self.jobs.has_damaged_entries() || damaged > 0,
             sync_stall: self.sync_stall.duration(),
             is_leader: self.is_leader(),

@@ -126,7 +126,7 @@ impl Sandbox {
             RequestId { session: SessionId(0), sequence: Sequence(0), not_after: Time(u64::MAX) };
         let open = Attempt { id, acknowledged_below: Sequence(0), command: Command::OpenSession };
         let ExecutionOutcome::TookEffect(Reply::Opened(session)) =
-            sandbox.executor.execute(&open, false)?
+            sandbox.executor.execute(&open, onebox_replica::Room::Enough)?
         else {
             panic!("opening a session on an empty state cannot fail");
         };
@@ -684,7 +684,10 @@ impl Sandbox {
 
     fn execute(&mut self, sequence: u64, command: Command) -> Result<ExecutionOutcome, Fault> {
         let id = self.request_id(sequence);
-        self.executor.execute(&Attempt { id, acknowledged_below: Sequence(0), command }, false)
+        self.executor.execute(
+            &Attempt { id, acknowledged_below: Sequence(0), command },
+            onebox_replica::Room::Enough,
+        )
     }
 
     fn request_id(&self, sequence: u64) -> RequestId {

@@ -9,3 +9,4 @@ pub(crate) mod one_url;
 pub(crate) mod partitions;
 mod placement;
 pub(crate) mod shop;
+mod sick_nodes;

@@ -3,8 +3,14 @@
 /// The time that admitted calls should take under overload, unless a single call needs longer.
 pub const LATENCY_TARGET_MIN: u64 = 150_000;
 
-/// The same target for the slowest calls.
+/// The same target for the slowest calls, unless their distance explains more.
 pub const LATENCY_TARGET_MAX: u64 = 600_000;
+
+/// A greater distance counts as this one.
+pub const DISTANCE_MAX: u64 = 1_000_000;
+
+/// A time is close to a distance within a quarter of it, plus this time.
+pub const DISTANCE_MARGIN: u64 = 10_000;
 
 /// Calls in flight with which a queue begins, while their cost is unknown.
 pub const WINDOW_FIRST: usize = 16;

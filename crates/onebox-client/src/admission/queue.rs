@@ -58,6 +58,10 @@ impl<W> Queue<W> {
         !self.in_flight.is_empty()
     }
 
+    pub(super) fn set_distance(&mut self, now: u64, distance: u64) {
+        self.window.set_distance(now, distance);
+    }
+
     pub(super) fn has_room(&self) -> bool {
         if mutant("all calls are admitted") {
             return true;
@@ -133,7 +137,7 @@ impl<W> Queue<W> {
                 decisions.push((call.waiter, Decision::Shed));
             }
         }
-        let is_standing = self.longest_wait(now) > WAIT_MAX;
+        let is_standing = self.longest_wait(now) > WAIT_MAX && !self.window.is_opening();
         self.standing_since = is_standing.then(|| self.standing_since.unwrap_or(now));
     }
 

@@ -17,10 +17,18 @@ struct Model {
     tenants: usize,
     /// The writer begins at this time.
     outage_ms: u64,
+    /// After four seconds, the writer pauses for two round trips, and continues at this distance.
+    later_distance: Option<u64>,
 }
 
-const USUAL: Model =
-    Model { cost: 2 * MS, distance: MS, patience_ms: 1_000, tenants: 1, outage_ms: 0 };
+const USUAL: Model = Model {
+    cost: 2 * MS,
+    distance: MS,
+    patience_ms: 1_000,
+    tenants: 1,
+    outage_ms: 0,
+    later_distance: None,
+};
 
 #[derive(Default)]
 struct Results {
@@ -39,7 +47,7 @@ impl Results {
 }
 
 fn arrival(tenant: &str, partition: u32, deadline: u64) -> Arrival<'_> {
-    Arrival { partition, kind: CallKind::Write, tenant, method: MethodId(0), deadline }
+    Arrival { partition, kind: CallKind::Write, tenant, method: MethodId(0), deadline, distance: 0 }
 }
 
 /// `load` returns the number of calls that arrive in a millisecond.
@@ -51,14 +59,18 @@ fn run(model: Model, load: impl Fn(u64) -> u64) -> Results {
     let (mut number, mut writer_free_at) = (0, model.outage_ms * MS);
     for ms in 0..12_000 {
         let (now, mut decisions) = (ms * MS, Vec::new());
+        let distance = model.later_distance.filter(|_| ms >= 4_000).unwrap_or(model.distance);
+        if ms == 4_000 && model.later_distance.is_some() {
+            writer_free_at = writer_free_at.max(now) + 2 * distance;
+        }
         for _ in 0..load(ms) {
             number += 1;
             let (tenant, mut waits) = ((number % model.tenants).to_string(), false);
-            let ticket =
-                nodes[number % 3].arrive(now, arrival(&tenant, 0, now + 10_000 * MS), || {
-                    waits = true;
-                    number
-                });
+            let call = Arrival { distance, ..arrival(&tenant, 0, now + 10_000 * MS) };
+            let ticket = nodes[number % 3].arrive(now, call, || {
+                waits = true;
+                number
+            });
             open.insert(number, (ms, ticket));
             decisions.extend((!waits).then_some((number, Decision::Admitted)));
         }
@@ -86,7 +98,7 @@ fn run(model: Model, load: impl Fn(u64) -> u64) -> Results {
             } else if let Some((_, ticket)) = open.get(&number) {
                 sent.insert(number, *ticket);
                 writer_free_at = writer_free_at.max(now) + model.cost;
-                responses.push_back((writer_free_at + model.distance, number));
+                responses.push_back((writer_free_at + distance, number));
             }
         }
     }
@@ -111,6 +123,17 @@ fn a_surge_keeps_the_peak_rate_and_leaves_no_backlog() {
             let usual = (model.cost + model.distance) / MS;
             assert_eq!(results.count(10_000..11_000, usual), 10, "model {number} at rate {rate}");
         }
+    }
+}
+
+#[test]
+fn a_longer_way_to_the_leader_is_no_overload() {
+    for (before, after) in [(2, 160), (80, 160), (80, 240), (2, 320), (160, 620)] {
+        let (distance, later_distance) = (before * MS, Some(after * MS));
+        let model = Model { cost: 300, distance, later_distance, patience_ms: 10_000, ..USUAL };
+        let results = run(model, |_| 1);
+        assert_eq!(results.shed, 0, "from {before} to {after} ms");
+        assert_eq!(results.count(9_000..11_000, after + 10), 2_000, "from {before} to {after} ms");
     }
 }
 

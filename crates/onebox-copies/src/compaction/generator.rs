@@ -49,7 +49,7 @@ impl Generator {
         let id = RequestId { session: SessionId(0), sequence: Sequence(0), not_after: now };
         let open = Attempt { id, acknowledged_below: Sequence(0), command: Command::OpenSession };
         let ExecutionOutcome::TookEffect(Reply::Opened(session)) =
-            executor.execute(&open, false)?
+            executor.execute(&open, onebox_replica::Room::Enough)?
         else {
             panic!("an empty state has room for a session");
         };

@@ -73,8 +73,20 @@ impl<'g> Place<'g> {
         };
         let queues = &gateway.call_queues;
         let kind = kind_of(gateway, method, consistency);
-        let arrival =
-            Arrival { partition, kind, tenant, method, deadline: queues.micros(deadline) };
+        let distance = match kind {
+            CallKind::Write | CallKind::Parallel => {
+                gateway.backend.distance(partition).as_micros() as u64
+            }
+            CallKind::Local => 0,
+        };
+        let arrival = Arrival {
+            partition,
+            kind,
+            tenant,
+            method,
+            deadline: queues.micros(deadline),
+            distance,
+        };
         let mut decided = None;
         let waiter = || {
             let (waiter, decision) = oneshot::channel();

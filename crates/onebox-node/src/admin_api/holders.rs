@@ -57,7 +57,11 @@ impl AdminApi {
             named => named.contains(&it.partition),
         });
         let stuck = Vec::from_iter(handles.map(|it| lock(&it.stuck).clone()));
-        problems::of_census(&stuck, self.schema().name, &self.address())
+        problems::of_census(
+            &stuck,
+            crate::program::name_of(&**self.partitions.service()),
+            &self.address(),
+        )
     }
 
     /// Returns those problems of all partitions.

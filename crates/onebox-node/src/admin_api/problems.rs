@@ -6,7 +6,9 @@ use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 use onebox_service::migration::fill::Fill;
 
 use super::actions::is_fit;
-use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX, SYNC_MICROS_MAX};
+use super::limits::{
+    CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX, LINK_MARGIN_MICROS, SYNC_MICROS_MAX,
+};
 use super::report::{Cluster, Member};
 use crate::partition::keyring_defect::KeyringDefect;
 use crate::partitions::node_report::Replica;
@@ -28,6 +30,7 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
         };
         problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
     }
+    problems.extend(of_slow_links(cluster, &command));
     for (partition, defect) in &cluster.verdict().defects {
         // The verdict lists all partitions. One problem of each kind is enough for the advice.
         if let Some(problem) = of_defect(*partition, defect, &command)
@@ -205,6 +208,43 @@ fn of_link(title: String, command: Command<'_>) -> Problem {
     new("linkDown", title, advice, &command("cluster status"))
 }
 
+/// Names a node instead of its links, if all of them are slow.
+fn of_slow_links(cluster: &Cluster, command: Command<'_>) -> Vec<Problem> {
+    let slow = |from: &Member, to: &Member| {
+        let link = from.report.as_ref()?.round_trips.get(&to.id)?;
+        let [now, usual] = [link.now, link.usual].map(|micros| micros / 1_000);
+        (link.now > 2 * link.usual + LINK_MARGIN_MICROS)
+            .then(|| format!("a round trip takes {now} ms instead of {usual}"))
+    };
+    let link = |one: &Member, other: &Member| slow(one, other).or_else(|| slow(other, one));
+    let network = |member: &Member| {
+        let others = cluster.members.iter().filter(|other| other.id != member.id);
+        let links: Vec<String> = Option::from_iter(others.map(|other| link(member, other)))?;
+        links.into_iter().nth(1)
+    };
+    let advice = "Leaders move to the nodes with the fastest majority. Check the network and its other users. \
+                  Then compare the nodes:";
+    let mut problems = Vec::new();
+    for member in &cluster.members {
+        let titles = match network(member) {
+            Some(times) => vec![format!("The network of {} is slow: {times}", member.address)],
+            None => Vec::from_iter(cluster.members.iter().filter_map(|other| {
+                let times = link(member, other)
+                    .filter(|_| other.id > member.id && network(other).is_none())?;
+                Some(format!(
+                    "The link between {} and {} is slow: {times}",
+                    member.address, other.address
+                ))
+            })),
+        };
+        let problem = |title| new("linkSlow", title, advice, &command("cluster status"));
+        problems.extend(
+            titles.into_iter().map(|it| Problem { node: member.id.clone(), ..problem(it) }),
+        );
+    }
+    problems
+}
+
 fn of_member(
     cluster: &Cluster,
     member: &Member,
@@ -309,8 +349,8 @@ fn of_disk(
                     node, and run:";
         ("diskDamaged", "has damaged entries".to_owned())
     } else if member.replicas().any(|replica| replica.is_disk_full) {
-        remedy.0 = "The node accepts no writes as a leader. Free space outside of its data \
-                    directory, or start a node with a larger disk, and run:";
+        remedy.0 = "Writes need a majority with space. Enlarge the volume, delete rows, or set up an \
+                    archive. Or start a node with a larger disk, and run:";
         ("diskFull", "is nearly full".to_owned())
     } else if sync(member) > SYNC_MICROS_MAX {
         let leads = cluster.partitions.iter().any(|it| it.leader.as_ref() == Some(&member.id));
@@ -335,6 +375,7 @@ fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peers::round_trips::RoundTrip;
 
     #[track_caller]
     fn check(change: fn(&mut Cluster), expected: &[&str]) -> Vec<Problem> {
@@ -386,6 +427,23 @@ mod tests {
         check(
             |it| it.members[1..].iter_mut().for_each(|other| other.clock_ahead_micros = 2_000_000),
             &["The clock of a is 2.0 s behind"],
+        );
+    }
+
+    #[test]
+    fn a_slow_link_is_named_and_a_long_one_is_not() {
+        fn set(cluster: &mut Cluster, [from, to]: [usize; 2], now: u64, usual: u64) {
+            let (id, link) = (cluster.members[to].id.clone(), RoundTrip { now, usual });
+            cluster.members[from].report.as_mut().unwrap().round_trips.insert(id, link);
+        }
+        check(|it| set(it, [0, 1], 170_000, 160_000), &[]);
+        check(
+            |it| set(it, [1, 0], 300_000, 1_000),
+            &["The link between a and b is slow: a round trip takes 300 ms instead of 1"],
+        );
+        check(
+            |it| [0, 2].into_iter().for_each(|other| set(it, [other, 1], 300_000, 1_000)),
+            &["The network of b is slow: a round trip takes 300 ms instead of 1"],
         );
     }
 

@@ -17,6 +17,7 @@ mod batches;
 mod calls;
 mod client_effects;
 mod commands;
+mod distance;
 mod leader_status;
 mod outage;
 mod peer_requests;
@@ -92,6 +93,8 @@ pub(crate) struct ReadRequest {
 pub(crate) struct PartitionStatus {
     pub(crate) replica: Status,
     pub(crate) members: Membership,
+    /// On a leader, the voters that are slow or outside of the preferred zone.
+    pub(crate) unwanted_leaders: Vec<PeerId>,
     /// The low half of the state digest.
     pub(crate) digest: u64,
     /// Whether timers are paused, as after a restore.
@@ -150,6 +153,8 @@ pub(crate) struct PartitionHandle {
     /// 0 for none. See [`outage`] for this field and the next one.
     reachable_leader: AtomicU64,
     has_facts: AtomicBool,
+    /// In microseconds. See [`distance`].
+    distance: AtomicU64,
     /// The last status of the leader lacks the layout of this build.
     has_other_build: AtomicBool,
     /// Set on a node with the setting `replicas`. See [`remote`] for this field and the next three.
@@ -245,6 +250,7 @@ impl PartitionHandle {
             remote: Mutex::default(),
             reachable_leader: AtomicU64::new(0),
             has_facts: AtomicBool::new(false),
+            distance: AtomicU64::new(0),
             has_other_build: AtomicBool::new(false),
             placed_keyring: OnceLock::new(),
             is_remote: AtomicBool::new(false),

@@ -160,6 +160,7 @@ pub(crate) fn start(parts: PartitionParts) {
         clocks,
         threads,
         ticks: 0,
+        has_lacked_space: false,
         serving: None,
         span,
         api_keys: (0, Arc::from([])),

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_replica::PeerId;
 use tokio::time::Instant;
 
 use crate::partition::handle::PartitionHandle;
@@ -82,6 +83,7 @@ impl Partitions {
 struct PartitionLeader {
     partition: u32,
     node: u64,
+    /// Only the leader omits the slow ones, and those outside of the preferred zone.
     voters: Vec<u64>,
 }
 
@@ -89,11 +91,10 @@ impl PartitionLeader {
     /// Returns `None` if the leader is unknown or a membership change is in progress.
     fn of(handle: &PartitionHandle) -> Option<PartitionLeader> {
         let status = Some(handle.overview()).filter(|status| !status.members.is_joint())?;
-        Some(PartitionLeader {
-            partition: handle.partition,
-            node: status.leader?,
-            voters: status.members.voters,
-        })
+        let unwanted = handle.status().map_or_else(Vec::new, |it| it.unwanted_leaders);
+        let mut voters = status.members.voters;
+        voters.retain(|voter| !unwanted.contains(&PeerId(*voter)));
+        Some(PartitionLeader { partition: handle.partition, node: status.leader?, voters })
     }
 }
 

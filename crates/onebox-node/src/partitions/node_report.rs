@@ -17,6 +17,7 @@ use crate::partition::recent_load::LoadReport;
 use crate::partitions::Partitions;
 use crate::partitions::placement::Offer;
 use crate::peers::Peers;
+use crate::peers::round_trips::RoundTrip;
 use crate::peers::wire::RequestBody;
 
 /// The condition of a node, as the node itself reports it.
@@ -30,6 +31,8 @@ pub(crate) struct Report {
     pub(crate) clock_micros: u64,
     /// The nodes to which this node has a connection, and this node.
     pub(crate) connected: Vec<String>,
+    /// The links to the other ones of these nodes.
+    pub(crate) round_trips: BTreeMap<String, RoundTrip>,
     /// One for each partition.
     pub(crate) replicas: Vec<Replica>,
     /// The state of the compilation of each stored module.
@@ -79,6 +82,12 @@ impl Report {
             uptime_micros: partitions.first().uptime(),
             clock_micros: wall_clock(),
             connected: connected.map(|peer| name(peer.node)).collect(),
+            round_trips: peers
+                .round_trips
+                .open()
+                .into_iter()
+                .map(|(node, it)| (name(node), it))
+                .collect(),
             replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
             modules: lock(&partitions.module_states).clone(),
             placement: partitions.placement.get().map(|it| it.offer()),

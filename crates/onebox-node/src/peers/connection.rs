@@ -96,7 +96,9 @@ pub(super) async fn keep_connected(peers: Arc<Peers>, node: u64, reachable: Arc<
                 () = tokio::time::sleep(wait) => (Input::Tick, None),
             };
             let was_open = dialer.is_open();
-            match dialer.step(clocks.uptime(), input, fastrand::u64(..)) {
+            let action = dialer.step(clocks.uptime(), input, fastrand::u64(..));
+            peers.round_trips.set(node, dialer.round_trip());
+            match action {
                 Some(Action::Dial) => break,
                 // If the outbox is full, the ping times out.
                 Some(Action::Ping) => _ = peers.send(node, Packet::of(Body::Ping(()))),

@@ -74,6 +74,9 @@ pub(crate) struct LeaderStatus {
     /// The layouts of the Rust builds that may forward calls. A leader that sends none has the layout 0.
     #[prost(fixed64, repeated, tag = "15")]
     pub(crate) layouts: Vec<u64>,
+    /// The time of a write at the leader without a backlog; 0 if unknown.
+    #[prost(uint64, tag = "16")]
+    pub(crate) commit_micros: u64,
 }
 
 /// A read of a tenant's events. Any data node accepts this request.

@@ -138,6 +138,10 @@ impl Backend for NodeBackend {
             .then_some(handle.partition)
     }
 
+    fn distance(&self, partition: u32) -> Duration {
+        self.partitions.get(partition).map_or(Duration::ZERO, |handle| handle.distance())
+    }
+
     fn count_shed(&self, partition: u32) {
         if let Some(handle) = self.partitions.get(partition) {
             lock(&handle.recent_load).count_shed(handle.uptime());

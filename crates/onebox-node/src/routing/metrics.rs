@@ -39,9 +39,11 @@ const STATUS_GAUGES: [StatusGauge; 13] = [
         status.committed.0.saturating_sub(status.applied.0)
     }),
     ("queue_requests", "Requests that wait for execution", |status| status.queued as u64),
-    ("writes_refused", "1 if writes are refused because the disk is nearly full", |status| {
-        u64::from(status.disk_low)
-    }),
+    (
+        "writes_refused",
+        "1 if writes are refused because the disk is nearly full, or those of a majority are",
+        |status| u64::from(status.lacks_room),
+    ),
     ("person_erasures", "Committed erasures of persons that destroy a key", |status| {
         status.obsolete_keys
     }),
@@ -125,6 +127,12 @@ impl Collector for NodeMetrics {
             for (labels, status) in &statuses {
                 metric.encode_family(labels)?.encode_gauge(&value(status))?;
             }
+        }
+        let about = "Time that the links and the disk of the leader need for a write; 0 if unknown";
+        let mut metric =
+            encoder.encode_descriptor("commit_time_seconds", about, None, MetricType::Gauge)?;
+        for (labels, status) in &statuses {
+            metric.encode_family(labels)?.encode_gauge(&(status.commit_micros as f64 / 1e6))?;
         }
         self.encode_health(&mut encoder)?;
         for (name, about) in census::gauges() {

@@ -32,6 +32,11 @@ impl Settings {
                 "zone is {zone:?}; it must have at most {HOST_CHARS_MAX} characters and no spaces"
             ));
         }
+        if !self.leader_zone.is_empty() && zone.is_empty() {
+            return Err(
+                "leader_zone is set, but this node has no zone; set zone on each node".to_owned()
+            );
+        }
         let mut counts = vec![None; partitions as usize];
         for item in onebox_input::list(partition_replicas) {
             let refuse = |why: &str| Err(format!("partition_replicas contains {item:?}; {why}"));

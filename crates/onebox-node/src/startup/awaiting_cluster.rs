@@ -180,7 +180,7 @@ impl AwaitingCluster<'_> {
 
     /// Explains why the node is not ready, and what to do.
     fn reason(&self, probes: &[Probe]) -> String {
-        let name = self.service.schema().name;
+        let name = crate::program::name_of(&**self.service);
         let with_data = probes.iter().find(|probe| peer_state(probe) == PeerState::HasData);
         let at = with_data.map_or(self.address, |(peer, _)| peer);
         let create = format!("run '{name} cluster init --at {at}'");

@@ -22,6 +22,7 @@ use onebox_store::{Disk, LogIndex};
 use tokio::sync::mpsc;
 
 use crate::access::client_ids::ClientIds;
+use crate::directory::corrupt_checkpoint::FILE as CORRUPT_CHECKPOINT;
 use crate::directory::folder::Folder;
 use crate::directory::identity;
 use crate::directory::keyring::Keyring;
@@ -439,8 +440,6 @@ fn is_damaged_checkpoint(fault: &Fault) -> bool {
 }
 
 const CHECKPOINT: &str = "checkpoint.redb";
-/// The last corrupt checkpoint, kept for analysis.
-const CORRUPT_CHECKPOINT: &str = "checkpoint.corrupt";
 /// The shortest time between two rebuilds of the checkpoint.
 const REBUILD_INTERVAL_SECONDS: i64 = 30;
 

@@ -106,9 +106,19 @@ struct Target {
     time: Time,
 }
 
+/// The ways in which the archive relieves nearly full disks.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Shortage {
+    /// This node keeps no archived history.
+    pub(crate) is_disk_low: bool,
+    /// While writes are refused: the bytes of entries after which a checkpoint is due, however large.
+    pub(crate) checkpoint_bytes: Option<u64>,
+}
+
 /// Schedules the steps.
 pub(crate) struct Archiver {
     pub(crate) config: ArchiveConfig,
+    pub(crate) shortage: Shortage,
     status: ArchiveStatus,
     /// `None` while a job has the worker.
     worker: Option<Worker>,
@@ -137,6 +147,7 @@ impl Archiver {
         let (status, worker) = (ArchiveStatus::default(), Some(Worker::default()));
         Archiver {
             config,
+            shortage: Shortage::default(),
             status,
             worker,
             next_at: 0,
@@ -251,6 +262,7 @@ impl Archiver {
             keep_from,
             must_exist,
             required: self.required,
+            shortage: self.shortage,
         };
         Some(Box::new(job))
     }
@@ -391,6 +403,7 @@ pub struct ArchiveJob {
     /// The log states that the archive has begun.
     must_exist: bool,
     required: LogIndex,
+    shortage: Shortage,
 }
 
 /// The result of an [`ArchiveJob`].
@@ -547,6 +560,7 @@ impl ArchiveJob {
         let Worker { end, manifest, checkpoint, .. } = &mut self.worker;
         let due_at = manifest.as_ref().map_or(0, |manifest| {
             let distance = self.config.checkpoint_bytes.max(manifest.rows_bytes);
+            let distance = distance.min(self.shortage.checkpoint_bytes.unwrap_or(u64::MAX));
             manifest.entries_bytes.saturating_add(distance)
         });
         let is_due =
@@ -558,7 +572,8 @@ impl ArchiveJob {
     }
 
     fn find_trim(&mut self) -> Result<Option<HistoryTrim>, Fault> {
-        let (history, kept) = (self.reader.history(), self.config.history_bytes);
+        let kept = if self.shortage.is_disk_low { 0 } else { self.config.history_bytes };
+        let history = self.reader.history();
         if mutant("history trimmed before its upload") {
             return history.oldest_file(self.keep_from, kept);
         }

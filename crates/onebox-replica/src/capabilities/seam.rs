@@ -335,9 +335,7 @@ impl EntryContext<'_> {
             return Some(outcome::refuse(Code::Unavailable, super::timelines::FENCED));
         }
         if disk_is_low {
-            let message = "the disk is nearly full: writes are refused until space is free again; \
-                           reads are served";
-            return Some(outcome::refuse(Code::ResourceExhausted, message));
+            return Some(outcome::no_room());
         }
         (attempt.id.not_after < self.writer.open.time).then(outcome::deadline_exceeded)
     }
@@ -369,12 +367,14 @@ pub(crate) trait LeaderContext {
 
     /// Returns true if this replica accepts new writes.
     fn accepts_writes(&self) -> bool;
-    /// Returns true while the disk is nearly full.
+    /// Returns true while the disk of this leader is nearly full, or those of a majority are.
     fn is_disk_low(&self) -> bool;
     /// Returns true while requests wait for a flush, or for held responses.
     fn must_pause_execution(&self) -> bool;
     /// Returns true if this turn can execute and seal a step of background work.
     fn can_take_background_step(&self) -> bool;
+    /// The same for a step that frees space, which may use the reserve of a nearly full disk.
+    fn can_take_freeing_step(&self) -> bool;
     /// Returns true if this leader is the only voter, and has no unfinished requests.
     fn is_alone_and_idle(&self) -> bool;
     /// Returns the number of a tenant's requests that wait for execution.

@@ -12,6 +12,10 @@ use crate::limits::{
     DIAL_BACKOFF_MAX, DIAL_BACKOFF_MIN, DIAL_TIMEOUT, PING_INTERVAL, PING_TIMEOUT_MAX,
     PING_TIMEOUT_MIN,
 };
+use crate::protocol::recent_times::RecentTimes;
+
+/// A pong is surprising beyond twice the known round trip plus these microseconds.
+const SURPRISE_MARGIN: u64 = 20_000;
 
 /// An event of the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +61,7 @@ pub struct Dialer {
     deadline: u64,
     failures: u32,
     ping_timeout: u64,
+    round_trips: Option<RecentTimes<3>>,
 }
 
 impl Dialer {
@@ -67,6 +72,7 @@ impl Dialer {
             deadline: now + DIAL_TIMEOUT,
             failures: 0,
             ping_timeout: PING_TIMEOUT_MIN,
+            round_trips: None,
         }
     }
 
@@ -80,6 +86,11 @@ impl Dialer {
         matches!(self.state, State::Open | State::Pinged { .. })
     }
 
+    /// Returns the shortest time of the last pings, while the connection is open.
+    pub fn round_trip(&self) -> Option<u64> {
+        self.round_trips.filter(|_| self.is_open()).map(|it| it.least())
+    }
+
     /// Handles an input. `random` is any random number.
     pub fn step(&mut self, now: u64, input: Input, random: u64) -> Option<Action> {
         match (input, self.state) {
@@ -91,10 +102,14 @@ impl Dialer {
                 self.enter(State::Open, now + PING_INTERVAL);
             }
             (Input::Pong, State::Pinged { at }) => {
+                let times = self.round_trips.get_or_insert(RecentTimes::of(now - at));
+                times.add(now - at);
+                let is_surprising = now - at > 2 * times.least() + SURPRISE_MARGIN;
                 if now - at < PING_TIMEOUT_MIN {
                     self.ping_timeout = PING_TIMEOUT_MIN;
                 }
-                self.enter(State::Open, now + PING_INTERVAL);
+                // Admission takes a slower link for a backlog, until further pings have confirmed it.
+                self.enter(State::Open, if is_surprising { now + 1 } else { now + PING_INTERVAL });
             }
             (Input::Closed, _) => self.back_off(now, random),
             (Input::Tick | Input::Dialed | Input::Established | Input::Pong, _) => {}
@@ -195,6 +210,19 @@ mod tests {
         check(&[PeerConnected], Some(Action::Dial), 2_000);
         check(&[Dialed, PeerConnected], None, 2_000);
         check(&[Dialed, Established, PeerConnected], Some(Action::Ping), 3_000);
+    }
+
+    #[test]
+    fn a_longer_round_trip_is_confirmed_at_once() {
+        let mut dialer = Dialer::dialing(0);
+        [Dialed, Established].into_iter().for_each(|input| _ = dialer.step(0, input, 0));
+        let results = [1, 300, 1, 300, 300, 300].map(|ms| {
+            let pong = dialer.deadline() + ms * 1_000;
+            dialer.step(dialer.deadline(), Tick, 0);
+            dialer.step(pong, Pong, 0);
+            (dialer.round_trip().unwrap() / 1_000, (dialer.deadline() - pong) / 1_000)
+        });
+        assert_eq!(results, [(1, 1_000), (1, 0), (1, 1_000), (1, 0), (1, 0), (300, 1_000)]);
     }
 
     #[test]

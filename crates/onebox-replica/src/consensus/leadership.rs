@@ -278,6 +278,15 @@ impl Consensus {
         self.is_active(peer) && !self.rejoins.contains(peer)
     }
 
+    /// Returns this replica, if it votes, and the other voters that can be part of a quorum.
+    pub(crate) fn reachable_voters(&self) -> impl Iterator<Item = PeerId> {
+        self.membership
+            .voters
+            .iter()
+            .filter(|voter| self.is_reachable(**voter))
+            .map(|it| PeerId(*it))
+    }
+
     /// Returns true if all voters sent a message within the minimum election timeout.
     pub(crate) fn are_all_voters_reachable(&self) -> bool {
         self.membership.voters.iter().all(|voter| self.is_reachable(*voter))

@@ -7,21 +7,19 @@ use onebox_service::{Code, EventId, Fault, Sealed, TenantId};
 use super::Executor;
 use crate::capabilities::deliveries::execution::execute_delivery;
 use crate::log::entry::{NewRecord, RecordKind};
+use crate::protocol::room::Room;
 use crate::requests::{KnownRequest, REFUSED, WITHDRAWN};
 use crate::writer::outcome::{ExecutionOutcome, deadline_exceeded, done, refuse};
 use crate::writer::records::platform_record;
 
 impl Executor {
-    /// Executes an attempt into the open entry. With `disk_is_low`, requests that would write are
-    /// refused.
+    /// Executes an attempt into the open entry. Without enough `room`, requests that would write are
+    /// refused. The reserve admits a call that frees more bytes than it logs.
     ///
     /// # Errors
     /// The fault of reading a row. The replica must stop.
-    pub fn execute(
-        &mut self,
-        attempt: &Attempt,
-        disk_is_low: bool,
-    ) -> Result<ExecutionOutcome, Fault> {
+    pub fn execute(&mut self, attempt: &Attempt, room: Room) -> Result<ExecutionOutcome, Fault> {
+        let disk_is_low = room != Room::Enough;
         self.writer.assert_entry_has_begun();
         if attempt.command != Command::OpenSession
             && let Some(reply) = self.reply_to_known_request(attempt)?
@@ -31,7 +29,7 @@ impl Executor {
         match &attempt.command {
             Command::Call { tenant, method, body, key, caller } => {
                 let call = (&tenant[..], *method, &body[..], key.as_deref(), caller);
-                self.call(attempt, call, disk_is_low)
+                self.call(attempt, call, room)
             }
             Command::Delivery { tenant, body } => {
                 execute_delivery(&mut self.entry(), attempt, (tenant, body), disk_is_low)

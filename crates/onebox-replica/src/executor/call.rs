@@ -20,11 +20,14 @@ use crate::capabilities::migrations::steps::compare_versions;
 use crate::capabilities::quotas;
 use crate::log::entry::{NewRecord, RecordKind};
 use crate::log::refusal_message::RefusalMessage;
+use crate::protocol::room::Room;
 use crate::requests::REFUSED;
 use crate::requests::idempotency_keys::KnownKey;
 use crate::requests::import_marks::{KnownRow, Mark};
 use crate::tenants::directory;
-use crate::writer::outcome::{ExecutionOutcome, done, refuse, refuse_for, unconfirmed_reply};
+use crate::writer::outcome::{
+    ExecutionOutcome, done, no_room, refuse, refuse_for, unconfirmed_reply,
+};
 use crate::writer::records::platform_record;
 use crate::writer::reexecution::WRONG_RESPONSE_SUFFIX;
 use crate::writer::samples::Unlogged;
@@ -38,7 +41,7 @@ impl Executor {
         &mut self,
         attempt: &Attempt,
         (tenant_name, method, body, key, caller): Call<'_>,
-        disk_is_low: bool,
+        room: Room,
     ) -> Result<ExecutionOutcome, Fault> {
         let Some(tenant) = directory::tenant(&self.writer.state, tenant_name)? else {
             let refusal = directory::absent_tenant(&self.writer.state, tenant_name)?;
@@ -62,7 +65,7 @@ impl Executor {
         let mut check = |fingerprint| match (row, key) {
             (Some(row), _) => {
                 let mark = Mark { tenant, row, caller: &caller.name, fingerprint };
-                self.check_mark(mark, tenant_name, (attempt, disk_is_low))
+                self.check_mark(mark, tenant_name, (attempt, room != Room::Enough))
             }
             (None, Some(key)) if is_webhook => self.check_webhook((tenant, tenant_name), key),
             (None, Some(key)) => {
@@ -85,7 +88,7 @@ impl Executor {
         if let Some(reply) = self.writer.slow_requests.reply_to(tenant_name, method_name, body) {
             return Ok(ExecutionOutcome::NoEffect(reply));
         }
-        if let Some(refusal) = self.entry().check_admission(attempt, disk_is_low) {
+        if let Some(refusal) = self.entry().check_admission(attempt, room == Room::Exhausted) {
             return Ok(refusal);
         }
         if let Err(refusal) =
@@ -107,6 +110,7 @@ impl Executor {
         });
         let cleared = match (admitted, key_of_refusals) {
             (Ok(cleared), _) => cleared,
+            (Err(_), _) if room != Room::Enough => return Ok(no_room()),
             (Err(broken), Some(key)) if broken.depends_on_time => {
                 return self.refuse_key(
                     attempt,
@@ -166,6 +170,12 @@ impl Executor {
             );
         }
         let outcome = match result {
+            _ if room != Room::Enough
+                && (result.is_err() || !self.frees_space(body, &recorded)) =>
+            {
+                self.writer.state.rollback_to(savepoint);
+                no_room()
+            }
             // This refusal is not sampled, because a replay has no quotas. It is not stored under
             // the idempotency key, because a retry should succeed once the tenant has room.
             Ok(_)
@@ -258,6 +268,12 @@ impl Executor {
         };
         self.writer.open.recorded = recorded;
         Ok(outcome)
+    }
+
+    /// Returns true if the call that has just run has freed more bytes of rows than it would log.
+    fn frees_space(&self, request: &[u8], recorded: &RecordedEvents) -> bool {
+        let logged = request.len() + recorded.iter().map(|(_, event)| event.len()).sum::<usize>();
+        self.writer.open.counted - self.writer.state.growth() > logged as i64
     }
 
     /// Removes the values of erased persons from an outcome that was stored before their mark.

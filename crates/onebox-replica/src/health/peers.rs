@@ -10,12 +10,14 @@ use onebox_store::log::WritePosition;
 
 use super::ack_policy::AppliedIndexes;
 use super::clock_skew::ClockSkew;
+use super::commit_times::CommitTimes;
 use super::divergence::DivergedPeers;
 use super::flush_gate::FlushGate;
 use super::versions::PeerVersions;
 use crate::protocol::clock::Clock;
 use crate::protocol::membership::{Membership, PeerId};
 use crate::protocol::peer::PeerMessage;
+use crate::protocol::room::Room;
 
 /// The floor and the write position of a peer. Together, they never go back.
 pub(crate) type Written = (LogIndex, WritePosition);
@@ -28,6 +30,9 @@ pub(crate) struct Peers {
     pub(crate) applied: AppliedIndexes,
     pub(crate) diverged: DivergedPeers,
     pub(crate) flush_gate: FlushGate,
+    pub(crate) commit_times: CommitTimes,
+    /// The peers that lack space.
+    pub(crate) rooms: BTreeMap<PeerId, Room>,
     write_positions: BTreeMap<PeerId, Written>,
     /// Peers whose last message declined leadership, see [`PeerMessage::declines_leadership`].
     unfit_to_lead: BTreeSet<PeerId>,
@@ -56,6 +61,11 @@ impl Peers {
             from,
             (LogIndex(message.floor), WritePosition(message.write_position)),
         );
+        self.commit_times.record(message);
+        match message.room() {
+            Room::Enough => self.rooms.remove(&from),
+            room @ (Room::Reserve | Room::Exhausted) => self.rooms.insert(from, room),
+        };
         if message.declines_leadership {
             self.unfit_to_lead.insert(from);
         } else {
@@ -68,6 +78,8 @@ impl Peers {
         self.versions.retain(members);
         self.clocks.retain(members);
         self.applied.retain(members);
+        self.commit_times.retain(members);
+        self.rooms.retain(|peer, _| members.contains(*peer));
         self.write_positions.retain(|peer, _| members.contains(*peer));
         self.unfit_to_lead.retain(|peer| members.contains(*peer));
     }

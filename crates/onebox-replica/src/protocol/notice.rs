@@ -48,6 +48,20 @@ pub enum Notice {
         /// Free bytes.
         free: u64,
     },
+    /// This leader transfers its leadership, because writes would be much faster with another one.
+    LeaderSlow {
+        /// The successor.
+        to: PeerId,
+        /// The microseconds of a write with this leader.
+        own: u64,
+        /// The same with the successor.
+        other: u64,
+    },
+    /// This leader transfers its leadership into the preferred zone.
+    LeaderOutsideZone {
+        /// The successor.
+        to: PeerId,
+    },
     /// A sync of the log takes longer than `sync_stall_max`. This replica gives up its leadership
     /// if another one can lead.
     SyncStalled {

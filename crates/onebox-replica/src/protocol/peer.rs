@@ -11,6 +11,7 @@ use onebox_store::state::StateDigest;
 use onebox_store::{LogHash, LogIndex, Term};
 
 use crate::protocol::membership::PeerId;
+use crate::protocol::room::Room;
 
 /// One message from a replica to another replica of the same partition.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -67,6 +68,15 @@ pub struct PeerMessage {
     /// The `ready_at` of the running deployment, once the sender's checkpoint has it.
     #[prost(fixed64, tag = "26")]
     pub flushed_deployment: u64,
+    /// The [`Room`] on the sender's disk. That of a leader also covers a majority of the voters.
+    #[prost(enumeration = "Room", tag = "27")]
+    pub room: i32,
+    /// The microseconds that a write would take with the sender as the leader; 0 if unknown.
+    #[prost(uint64, tag = "28")]
+    pub commit_micros: u64,
+    /// The sender is in the zone that the operator prefers for leaders.
+    #[prost(bool, tag = "29")]
+    pub prefers_to_lead: bool,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub body: Option<PeerBody>,
@@ -92,6 +102,9 @@ impl PeerMessage {
             generation: 0,
             layout: 0,
             flushed_deployment: 0,
+            room: Room::Enough as i32,
+            commit_micros: 0,
+            prefers_to_lead: false,
             body: Some(body),
         })
     }

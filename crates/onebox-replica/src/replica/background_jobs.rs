@@ -31,6 +31,10 @@ const IDLE_TICKS: u64 = 100;
 /// An idle partition flushes if that frees at least so many bytes. Smaller flushes would only add
 /// layers to the checkpoint.
 const IDLE_FLUSH_BYTES_MIN: usize = 4 << 20;
+/// Ticks between two flushes that only free space: one second.
+const FREEING_FLUSH_TICKS: u64 = 20;
+/// On a nearly full disk, deletions are flushed once they free this fraction of `disk_free_min`.
+const FREED_DIVISOR: u64 = 16;
 /// During a flush, writes go at most so fast that they would reach `dirty_bytes_max` in this time.
 const ROOM_LASTS_MICROS: u64 = 500_000;
 /// The writes of a tick may always use so many bytes of the room below that limit.
@@ -81,6 +85,8 @@ struct Flushes {
     dirty_bytes_paced: Option<usize>,
     /// The uptime of the last tick.
     paced_at: u64,
+    /// The first tick for the next flush that only frees space.
+    freeing_at: u64,
 }
 
 /// The move of entries from the log to the history.
@@ -177,6 +183,33 @@ impl BackgroundJobs {
     /// Returns true if the last scrub of the log found corruption.
     pub(crate) fn is_log_corrupt(&self) -> bool {
         self.log_scrub.found_corruption
+    }
+
+    /// Requests a flush that returns the space of deleted rows. On a nearly full disk, each flush of a quiet
+    /// partition also lets the log become shorter.
+    pub(crate) fn request_freeing_flush(
+        &mut self,
+        state: &mut State,
+        is_disk_low: bool,
+        limits: &Limits,
+        ticks: u64,
+    ) {
+        if self.flush.running || ticks < self.flush.freeing_at {
+            return;
+        }
+        let quiet = self.flush.written_at.map_or(0, |written_at| ticks - written_at);
+        let is_due = if is_disk_low {
+            let has_work = state.dirty_bytes() > 0 || state.needs_sweep() || state.needs_upkeep();
+            state.freed_bytes() > limits.disk_free_min / FREED_DIVISOR
+                || (quiet >= FREEING_FLUSH_TICKS && has_work)
+        } else {
+            quiet >= IDLE_TICKS
+                && (state.freed_bytes() >= IDLE_FLUSH_BYTES_MIN as u64 || state.needs_sweep())
+        };
+        if is_due {
+            self.flush.freeing_at = ticks + FREEING_FLUSH_TICKS;
+            state.request_flush();
+        }
     }
 
     /// Returns the job that writes a memtable to the checkpoint, if a flush is due.
@@ -315,24 +348,27 @@ impl BackgroundJobs {
         }
         shortening.searched_at = now;
         let (copied, _) = consensus.reader().history().end();
-        let segments = removable_segments(flushed, needed_after, consensus, limits);
+        let mut segments = removable_segments(flushed, needed_after, consensus, limits);
         if buggify("segments stay a while", 4) {
             return None;
         }
-        let are_copied = consensus.reader().sealed_below(copied).len() >= segments.len();
+        let copied_segments = consensus.reader().sealed_below(copied).len();
+        let are_copied = copied_segments >= segments.len();
+        // Each segment goes before the next copy. Otherwise the disk would need room for the log twice.
+        segments.truncate(copied_segments);
+        let is_only_copy = consensus.reader().overlaps_gap();
+        if !shortening.removing && !segments.is_empty() && !is_only_copy {
+            shortening.removing = true;
+            consensus.reader().retire(&segments);
+            return Some(Job::RemoveSegments(segments));
+        }
         if flushed > copied && (!are_copied || shortening.requested > copied) {
             shortening.copying = true;
             let (hash, has_peers) = (state.checkpoint_log_hash(), !consensus.is_sole_voter());
             let job = HistoryCopy::new(consensus.reader(), flushed, hash, has_peers);
             return Some(Job::CopyToHistory(Box::new(job)));
         }
-        let is_only_copy = consensus.reader().overlaps_gap();
-        if shortening.removing || segments.is_empty() || !are_copied || is_only_copy {
-            return None;
-        }
-        shortening.removing = true;
-        consensus.reader().retire(&segments);
-        Some(Job::RemoveSegments(segments))
+        None
     }
 
     /// Records that entries were copied, and the corruption that was found in the log.

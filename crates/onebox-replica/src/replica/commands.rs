@@ -92,7 +92,7 @@ impl Replica {
                 Reason::FormatInactive.refusal(why),
             ))));
         }
-        if policy.needs_disk_space && self.is_disk_low() {
+        if policy.needs_disk_space && self.lacks_room() {
             let message = "the disk is nearly full; free some space, and repeat the command";
             return immediate(Reply::refused(Code::ResourceExhausted, message));
         }
@@ -177,11 +177,15 @@ impl LeaderContext for Turn<'_> {
     }
 
     fn is_disk_low(&self) -> bool {
-        self.replica.is_disk_low()
+        self.replica.lacks_room()
     }
 
     fn must_pause_execution(&self) -> bool {
         self.replica.must_pause_execution()
+    }
+
+    fn can_take_freeing_step(&self) -> bool {
+        self.replica.can_take_freeing_step()
     }
 
     fn can_take_background_step(&self) -> bool {

@@ -6,6 +6,7 @@ use onebox_store::log::Appended;
 
 use super::job::JobDone;
 use crate::capabilities::PartitionCommand;
+use crate::health::commit_times::Delays;
 use crate::protocol::caller::{Read, Token};
 use crate::protocol::membership::{MembershipChange, PeerId};
 use crate::protocol::peer::PeerMessage;
@@ -40,6 +41,8 @@ pub enum Input {
         /// Free bytes.
         bytes: u64,
     },
+    /// The times of syncs and round trips. Sent regularly.
+    Delays(Delays),
     /// A message from a peer.
     Peer(Box<PeerMessage>),
     /// A request that runs too long on this node or another one.

@@ -14,6 +14,7 @@ use onebox_store::LogIndex;
 use super::admission::Queue;
 use super::reads::{HeldResponse, LinearizableReads};
 use crate::consensus::leadership_transfer::LeadershipTransfer;
+use crate::health::commit_times::Patience;
 use crate::protocol::caller::Token;
 
 /// From this number of callers in an entry on, a saved sync is worth a wait for that entry's commit.
@@ -27,6 +28,7 @@ pub(crate) struct Leader {
     pub(crate) queue_held_until: u64,
     pub(crate) reads: LinearizableReads,
     pub(crate) transfer: LeadershipTransfer,
+    pub(crate) patience: Patience,
     /// Responses to send once the open entry is acknowledged.
     open_replies: Vec<(Token, Reply)>,
     in_flight: VecDeque<SealedEntry>,
@@ -57,6 +59,7 @@ impl Leader {
         Leader {
             queue: Queue::default(),
             queue_held_until: 0,
+            patience: Patience::default(),
             reads: LinearizableReads::default(),
             transfer: LeadershipTransfer::default(),
             open_replies: Vec::new(),

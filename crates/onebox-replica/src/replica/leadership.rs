@@ -116,11 +116,16 @@ impl Replica {
     }
 
     /// Returns the peer that can take over from this leader: the current target if it still can,
-    /// otherwise the one with the most entries.
+    /// otherwise the one with the most entries, and rather a fast one.
     pub(super) fn successor(&self) -> Option<PeerId> {
         let target = self.leader()?.transfer.target();
+        let unwanted = self.unwanted_leaders();
         self.consensus
             .best_successor(|peer| Some(peer) == target && self.can_lead(peer))
+            .or_else(|| {
+                self.consensus
+                    .best_successor(|peer| self.can_lead(peer) && !unwanted.contains(&peer))
+            })
             .or_else(|| self.consensus.best_successor(|peer| self.can_lead(peer)))
     }
 

@@ -7,9 +7,10 @@ use onebox_store::state::DiskReserve;
 
 use super::job::{Job, JobDone};
 use super::{Replica, Role};
+use crate::archive::archiver::Shortage;
 use crate::consensus::durability::{Durability, UncleanFile};
 use crate::consensus::generations::Generation;
-use crate::limits::MEMORY_QUORUM_VOTERS_MIN;
+use crate::limits::{Limits, MEMORY_QUORUM_VOTERS_MIN};
 use crate::protocol::notice::Notice;
 use crate::protocol::peer::PeerBody;
 use crate::protocol::stop_reason::StopReason;
@@ -36,6 +37,7 @@ impl Replica {
         let (jobs, due) = (&mut self.jobs, &mut self.effects.jobs);
         let (state, limits, ticks) = (&mut self.executor.writer.state, &self.limits, self.ticks);
         state.set_reserve(DiskReserve { bytes: limits.disk_free_min, is_missing: is_disk_low });
+        jobs.request_freeing_flush(state, is_disk_low, limits, ticks);
         due.extend(jobs.flush(state, flushable, limits, ticks));
         due.extend(jobs.merge(state));
         due.extend(jobs.survey(state));
@@ -45,7 +47,11 @@ impl Replica {
         // A new node receives the entries after the end of the archive from the leader's log.
         let archiver = self.archiver.as_ref().filter(|_| queue.is_some() && !is_disk_low);
         let needed_after = (needed_after, archiver.map(|archiver| archiver.status().end.index));
-        due.extend(jobs.shorten_log(state, needed_after, &mut self.consensus, limits, ticks));
+        // A peer that needs more segments of a nearly full disk fetches a snapshot.
+        let short =
+            Limits { log_segments_kept_max: 1, log_segments_kept_by_followers: 1, ..*limits };
+        let kept = if is_disk_low { &short } else { limits };
+        due.extend(jobs.shorten_log(state, needed_after, &mut self.consensus, kept, ticks));
         due.extend(jobs.prefetch(queue, &self.executor, &self.view, limits));
         let is_replaying = matches!(self.role, Role::Replaying { .. });
         let state = &self.executor.writer.state;
@@ -56,7 +62,10 @@ impl Replica {
         };
         let uploads = self.is_leader() && !self.executor.memory.erasures.is_checkpoint_partial();
         let upload_until = uploads.then_some(committed);
+        // The history up to an archived checkpoint can be removed.
+        let checkpoint_bytes = self.lacks_room().then_some(self.limits.disk_free_min / 8);
         if let Some(archiver) = &mut self.archiver {
+            archiver.shortage = Shortage { is_disk_low, checkpoint_bytes };
             let (state, reader) = (&mut self.executor.writer.state, self.consensus.reader());
             self.effects
                 .jobs

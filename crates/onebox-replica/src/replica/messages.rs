@@ -53,10 +53,13 @@ impl Replica {
             self.confirmations.receive(&message, self.consensus.membership());
         }
         let from = PeerId(message.from);
+        let has_room = self.has_room_for_entries(&message);
         let received = match message.body {
             Some(PeerBody::Raft(message)) => {
                 let is_append = message.kind == RaftMessageKind::Append as i32;
-                if is_append && !self.can_take_entries() {
+                // A new leader needs its empty entry to serve reads.
+                let lacks_room = !has_room && message.entries.iter().any(|it| !it.data.is_empty());
+                if is_append && (lacks_room || !self.can_take_entries()) {
                     // The leader sends the dropped entries again.
                     return;
                 }
@@ -176,7 +179,10 @@ impl Replica {
             || self.consensus.is_rejoining()
             || matches!(self.role, Role::AwaitingSnapshot(_))
             || self.peers.clocks.is_skewed();
+        let (room, commit_micros) = (self.room(), self.reported_commit_micros(clock));
         for message in messages {
+            (message.room, message.commit_micros) = (room as i32, commit_micros);
+            message.prefers_to_lead = self.limits.prefers_to_lead;
             message.sent_at = clock.wall.0;
             message.keyring = self.executor.writer.state.keys().id();
             message.service_version_max = newest_version;

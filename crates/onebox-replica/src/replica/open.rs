@@ -270,6 +270,7 @@ impl Replica {
             disk_space: DiskSpace::default(),
             sync_stall: SyncStall::default(),
             lag: Lag::default(),
+            unapplied: Default::default(),
             draining: false,
             destroy_keys_at: 0,
             keyring_failures: 0,

@@ -15,6 +15,7 @@ use crate::capabilities::recovery;
 use crate::capabilities::timelines::FENCED;
 use crate::protocol::caller::{Consistency, Read, Token};
 use crate::protocol::clock::Clock;
+use crate::protocol::room::Room;
 use crate::tenants::directory::erased_refusal;
 use crate::writer::outcome::ExecutionOutcome;
 use crate::writer::samples::Sampler;
@@ -165,14 +166,14 @@ impl Replica {
         if status != RequestStatus::Pending || self.log_time(clock) <= id.not_after {
             return Ok(status);
         }
-        if self.is_disk_low() || self.executor.open_bytes() >= self.limits.entry_bytes_max {
+        if self.lacks_room() || self.executor.open_bytes() >= self.limits.entry_bytes_max {
             // The open entry or the disk has no space for the withdrawal. The caller can repeat the
             // query.
             return Ok(status);
         }
         self.begin_entry(clock)?;
         let withdraw = Attempt { id, acknowledged_below: Sequence(0), command: Command::Withdraw };
-        Ok(match self.executor.execute(&withdraw, false)? {
+        Ok(match self.executor.execute(&withdraw, Room::Enough)? {
             ExecutionOutcome::TookEffect(_) => RequestStatus::NoEffect,
             ExecutionOutcome::NoEffect(_) | ExecutionOutcome::Bug { .. } => status,
         })

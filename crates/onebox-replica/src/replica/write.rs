@@ -36,6 +36,7 @@ use crate::log::encryption::decrypt_entry;
 use crate::protocol::caller::Token;
 use crate::protocol::clock::Clock;
 use crate::protocol::notice::Notice;
+use crate::protocol::room::Room;
 use crate::protocol::slow_requests::SlowRequest;
 use crate::protocol::stop_reason::StopReason;
 use crate::tenants::fair_queue::{Class, Queued, Size};
@@ -189,8 +190,13 @@ impl Replica {
 
     /// Returns true if this turn can execute and seal a step of background work.
     pub(super) fn can_take_background_step(&self) -> bool {
+        !self.lacks_room() && self.can_take_freeing_step()
+    }
+
+    /// The same for a step that frees space.
+    pub(super) fn can_take_freeing_step(&self) -> bool {
         self.accepts_writes()
-            && !self.is_disk_low()
+            && self.room() != Room::Exhausted
             && !self.must_pause_execution()
             && self.has_room_for_entry()
             && !self.executor.is_partial()
@@ -213,9 +219,8 @@ impl Replica {
         if let Some(observer) = &mut self.observer {
             observer.begin();
         }
-        let is_disk_low = self.is_disk_low();
-        let ended =
-            self.begin_entry(clock).and_then(|()| self.executor.execute(attempt, is_disk_low));
+        let room = self.room();
+        let ended = self.begin_entry(clock).and_then(|()| self.executor.execute(attempt, room));
         let ended = ended.and_then(|outcome| {
             let is_repeated =
                 matches!(outcome, ExecutionOutcome::NoEffect(Reply::Done { repeated: true, .. }));
@@ -435,16 +440,26 @@ impl Replica {
             // The result of the running flush starts another turn, which continues.
             return Ok(());
         }
-        while let Some(output) = self.consensus.next_output().map_err(StopReason::Fault)? {
-            if let Some((request, index)) = output.read_index
-                && let Role::Leader(leader) = &mut self.role
-            {
-                leader.reads.confirm(request, index);
+        loop {
+            // A follower takes no entries while it waits for a flush. A replay has all of them already.
+            let output = match self.is_replaying() && !self.unapplied.is_empty() {
+                true => None,
+                false => self.consensus.next_output().map_err(StopReason::Fault)?,
+            };
+            if let Some(output) = output {
+                if let Some((request, index)) = output.read_index
+                    && let Role::Leader(leader) = &mut self.role
+                {
+                    leader.reads.confirm(request, index);
+                }
+                if output.role_changed {
+                    self.lose_leadership();
+                }
+                self.unapplied.extend(output.committed);
+            } else if !self.can_commit_next() {
+                return Ok(());
             }
-            if output.role_changed {
-                self.lose_leadership();
-            }
-            let bytes = self.commit_entries(output.committed)?;
+            let bytes = self.commit_entries()?;
             let applied = self.consensus.applied_index();
             if let Role::Leader(leader) = &mut self.role {
                 leader.reads.applied(applied);
@@ -456,16 +471,31 @@ impl Replica {
                 return Ok(());
             }
         }
-        Ok(())
+    }
+
+    /// Returns false if no entry waits, or if the next one must wait for a flush. Small events can write
+    /// many rows, so the size of the entries is no bound. On a full disk, no flush would end the wait, and
+    /// the replica could never lead.
+    fn can_commit_next(&self) -> bool {
+        let must_wait =
+            self.has_too_many_dirty_rows() && !self.is_leader() && !self.jobs.is_flush_postponed();
+        let writes_rows = |next: &CommittedEntry| matches!(next.payload, CommittedPayload::Data(_));
+        self.unapplied.front().is_some_and(|next| !must_wait || !writes_rows(next))
     }
 
     /// Commits entries and publishes the result. Returns the size of the entries in bytes.
-    fn commit_entries(&mut self, entries: Vec<CommittedEntry>) -> Result<usize, StopReason> {
+    fn commit_entries(&mut self) -> Result<usize, StopReason> {
         let (mut bytes, mut last) = (0, None);
-        for entry in entries {
+        if matches!(self.role, Role::AwaitingSnapshot(_)) {
+            self.unapplied.clear();
+        }
+        while self.can_commit_next()
+            && let Some(entry) = self.unapplied.pop_front()
+        {
             let index = entry.index;
             bytes += self.commit_entry(entry)?;
             if matches!(self.role, Role::AwaitingSnapshot(_)) {
+                self.unapplied.clear();
                 break;
             }
             last = Some(index);

@@ -37,6 +37,12 @@ pub(crate) fn deadline_exceeded() -> ExecutionOutcome {
     )
 }
 
+pub(crate) fn no_room() -> ExecutionOutcome {
+    let message = "the disk is nearly full, on the leader or on most nodes: writes are refused until space is \
+                   free again; reads are served";
+    refuse(Code::ResourceExhausted, message)
+}
+
 pub(crate) fn done(response: Vec<u8>, repeated: bool) -> Reply {
     Reply::Done { response, repeated }
 }

@@ -11,6 +11,7 @@ mod pipeline;
 mod readiness;
 mod recovery;
 mod samples;
+mod sick_nodes;
 mod snapshot_window;
 mod token_loading;
 

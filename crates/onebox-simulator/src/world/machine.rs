@@ -165,6 +165,7 @@ pub(crate) struct RunningReplica {
     /// `None` while code takes no time.
     pub(crate) processor: Option<Processor>,
     pub(crate) watchers: Watchers,
+    pub(crate) sync_times: onebox_replica::SyncTimes,
 }
 
 impl RunningReplica {
@@ -193,6 +194,7 @@ impl RunningReplica {
             long_turn: None,
             processor: None,
             watchers: Watchers::default(),
+            sync_times: onebox_replica::SyncTimes::default(),
             dispatcher: Dispatcher::new(&**service, plan.dispatcher, has_default),
         })
     }

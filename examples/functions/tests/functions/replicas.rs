@@ -121,7 +121,7 @@ impl Replicas {
         let (ExecutionOutcome::TookEffect(reply)
         | ExecutionOutcome::NoEffect(reply)
         | ExecutionOutcome::Bug { reply, .. }) =
-            self.entry(|leader| leader.execute(&attempt, false).unwrap());
+            self.entry(|leader| leader.execute(&attempt, onebox_replica::Room::Enough).unwrap());
         reply
     }
 

@@ -362,14 +362,16 @@ impl Writer {
             not_after: Time(u64::MAX),
         };
         let acknowledged_below = Sequence(self.sequence.saturating_sub(UNACKNOWLEDGED));
-        self.executor.execute(&Attempt { id, acknowledged_below, command }, false).expect(IN_MEMORY)
+        self.executor
+            .execute(&Attempt { id, acknowledged_below, command }, onebox_replica::Room::Enough)
+            .expect(IN_MEMORY)
     }
 
     fn open_session(&mut self) -> SessionId {
         let id =
             RequestId { session: SessionId(0), sequence: Sequence(0), not_after: Time(u64::MAX) };
         let open = Attempt { id, acknowledged_below: Sequence(0), command: Command::OpenSession };
-        match self.executor.execute(&open, false).expect(IN_MEMORY) {
+        match self.executor.execute(&open, onebox_replica::Room::Enough).expect(IN_MEMORY) {
             ExecutionOutcome::TookEffect(Reply::Opened(session)) => session,
             other => panic!("unexpected outcome of opening a session: {other:?}"),
         }

@@ -76,6 +76,7 @@ impl PartitionHandle {
         let growth = self.growth.borrow().clone();
         done(LeaderStatus {
             layouts,
+            commit_micros: status.replica.commit_micros,
             growth: Some(growth).filter(|it| it.partitions() > request.open_partitions),
             members: status.members.encode(),
             applied: status.replica.applied.0,
@@ -97,6 +98,7 @@ impl PartitionHandle {
     pub(crate) fn follow_leader(&self, leader: u64, status: LeaderStatus) {
         self.set_log_time_estimate(Time(status.log_time), self.uptime());
         self.set_remote_nodes(leader);
+        self.set_distance(leader, status.commit_micros);
         let served = if status.layouts.is_empty() { &[0] } else { &status.layouts[..] };
         self.set_other_build(
             layout::id_of(&*self.service).is_some_and(|own| !served.contains(&own)),

@@ -53,6 +53,9 @@ impl PartitionHandle {
             self.retry_at_leader(leader);
         }
         if !self.is_remote() {
+            if let Some(leader) = status.replica.leader {
+                self.set_distance(leader.0, status.replica.commit_micros);
+            }
             let is_active = status.replica.is_leader || status.replica.has_active_leader;
             self.set_reachable_leader(status.replica.leader.filter(|_| is_active).map(|it| it.0));
         }

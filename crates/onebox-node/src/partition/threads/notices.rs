@@ -47,10 +47,23 @@ pub(super) fn log(
              retrying every second"
         ),
         Notice::DiskLow { free, min } => {
-            tracing::warn!(free, min, "the disk is nearly full: writes are refused, reads continue")
+            tracing::warn!(
+                free,
+                min,
+                "the disk is nearly full: writes are refused unless a majority has space"
+            )
         }
         Notice::DiskSpaceRecovered { free } => {
             tracing::info!(free, "the disk has enough free space again: writes are accepted")
+        }
+        Notice::LeaderSlow { to, own, other } => tracing::warn!(
+            node = %to,
+            write_ms = own / 1_000,
+            write_ms_there = other / 1_000,
+            "transferring leadership: the disk or the links of this node are slow"
+        ),
+        Notice::LeaderOutsideZone { to } => {
+            tracing::info!(node = %to, "transferring leadership into the leader_zone")
         }
         Notice::SyncStalled { micros } => {
             let seconds = micros as f64 / 1e6;

@@ -12,12 +12,13 @@ use onebox_store::{Disk, Term};
 
 use super::PartitionReport;
 use super::effect_host::EffectHost;
+use crate::directory::corrupt_checkpoint;
 use crate::machine::clocks::Clocks;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionStatus;
 use crate::partition::keyring_defect::{KeyringDefect, missing_keyring, warn_of_public_keys};
 
-/// Ticks between two checks of the free disk space.
+/// Ticks between two checks of the free disk space and the delays.
 const DISK_FREE_TICKS: u64 = 4;
 /// Ticks between two log messages about the progress of a node that is not ready.
 const PROGRESS_TICKS: u64 = 40;
@@ -32,6 +33,8 @@ pub(crate) struct ReplicaHost {
     pub(super) clocks: Clocks,
     pub(super) threads: Arc<ThreadTimes>,
     pub(super) ticks: u64,
+    /// The disk has been nearly full since this replica was opened.
+    pub(super) has_lacked_space: bool,
     /// The leader that accepts requests, and its term, as of the last turn.
     pub(super) serving: Option<(PeerId, Term)>,
     pub(super) span: tracing::Span,
@@ -100,6 +103,7 @@ impl ReplicaHost {
                 Ok(bytes) => inputs.push(Input::DiskFree { bytes }),
                 Err(fault) => tracing::warn!(%fault, "cannot determine the free disk space"),
             }
+            inputs.push(Input::Delays(self.effects.handle.delays()));
         }
         self.update_status(false);
         inputs
@@ -107,6 +111,9 @@ impl ReplicaHost {
 
     fn update_status(&mut self, leader_began_serving: bool) {
         let replica = self.replica.status();
+        if replica.disk_low && !std::mem::replace(&mut self.has_lacked_space, true) {
+            corrupt_checkpoint::discard(Arc::clone(&self.disk));
+        }
         let members = self.replica.membership().clone();
         let health = self.health(&replica, &members);
         let is_reported = replica.sync_stall.is_some();
@@ -144,6 +151,7 @@ impl ReplicaHost {
         let status = PartitionStatus {
             is_fenced: self.replica.readiness(&replica) == Readiness::Fenced,
             keyring_defect: KeyringDefect::find(&replica, view),
+            unwanted_leaders: self.replica.unwanted_leaders(),
             replica,
             members,
             digest,
@@ -166,6 +174,9 @@ impl ReplicaHost {
         let reason = match readiness {
             Readiness::Leading if status.disk_low => {
                 "ready for reads; writes are refused because the disk is nearly full".to_owned()
+            }
+            Readiness::Leading if status.lacks_room => {
+                "ready for reads; writes are refused because the disks of most nodes are nearly full".to_owned()
             }
             Readiness::Leading if members.voters.len() < 2 => "ready".to_owned(),
             Readiness::Leading => "ready: this node is the leader".to_owned(),

@@ -71,7 +71,7 @@ impl MessageRecord for RemovedRange {
 /// all tenants.
 pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let ticks = leader.ticks();
-    if ticks < leader.entry().memory.removals.step_at || !leader.can_take_background_step() {
+    if ticks < leader.entry().memory.removals.step_at || !leader.can_take_freeing_step() {
         return Ok(());
     }
     let EntryContext { writer, memory } = leader.entry();

@@ -126,7 +126,7 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let EntryContext { writer, memory } = leader.entry();
     if ticks < memory.obsolete_keys.step_at
         || writer.state.person_keys().is_none()
-        || !leader.can_take_background_step()
+        || !leader.can_take_freeing_step()
     {
         return Ok(());
     }

@@ -98,6 +98,10 @@ impl Connections {
         self.repair_time
     }
 
+    pub(crate) fn round_trip(&self, (from, to): Link) -> Option<u64> {
+        self.links[from][to].dialer.round_trip()
+    }
+
     fn of(&mut self, (from, to): Link) -> &mut Connection {
         &mut self.links[from][to]
     }

@@ -145,6 +145,10 @@ impl Simulation {
             tenant: "",
             method: MethodId(0),
             deadline: self.now + self.plan.request_timeout,
+            distance: self
+                .leader(0)
+                .and_then(|it| self.machines[it.machine].running(0))
+                .map_or(0, |it| it.replica.status().commit_micros),
         };
         let mut waits = false;
         let ticket = self.surge.admissions[gateway].arrive(self.now, arrival, || {

@@ -1,7 +1,7 @@
 //! Runs the turns of replicas, and performs their effects: log frames, jobs, queries and messages.
 
 use onebox_replica::replica::LEADER_MEMORY_FAILS;
-use onebox_replica::{Durability, Input, Job, JobDone, Query};
+use onebox_replica::{Delays, Durability, Input, Job, JobDone, Query};
 use onebox_service::attempt::Reply;
 use onebox_service::execute::{self, Context};
 use onebox_service::{Code, Failure, buggify};
@@ -18,7 +18,7 @@ use crate::world::machine::{ReplicaId, RunningReplica};
 use crate::world::processor::{Costs, Processor};
 use crate::world::turn_effects::TurnEffects;
 
-/// Ticks between two reports of the free disk space to the replicas.
+/// Ticks between two reports of the free disk space and the delays to the replicas.
 const DISK_FREE_TICKS: u64 = 4;
 
 /// Ticks between two searches of a dispatcher for new work.
@@ -59,6 +59,10 @@ impl Simulation {
         if let Some(until) = self.paused_until(machine) {
             return self.at(until, Event::Tick(machine, incarnation));
         }
+        let round_trips =
+            Vec::from_iter(self.machines.iter().enumerate().filter_map(|(number, peer)| {
+                Some((peer.id(), self.connections.round_trip((machine, number))?))
+            }));
         let ticking = &mut self.machines[machine];
         let process = ticking.process.as_mut().expect("the process is running");
         process.ticks += 1;
@@ -73,6 +77,10 @@ impl Simulation {
                 running.inbox.push(Input::Tick);
             }
             running.inbox.extend(free.map(|bytes| Input::DiskFree { bytes }));
+            if reports_free {
+                let (sync, round_trips) = (running.sync_times.least(), round_trips.clone());
+                running.inbox.push(Input::Delays(Delays { sync, round_trips }));
+            }
         }
         self.at(self.now + self.plan.tick, Event::Tick(machine, incarnation));
         for replica in self.replicas_of(machine) {
@@ -186,9 +194,10 @@ impl Simulation {
             {
                 return self.violated(invariant, message);
             }
-            let when = self.now + self.draw_disk_delay(machine, self.plan.sync_delay);
+            let delay = self.draw_disk_delay(machine, self.plan.sync_delay);
             self.running_mut(replica).begin_frame(frame);
-            self.at(when, Event::Persist(replica, incarnation));
+            self.running_mut(replica).sync_times.add(delay);
+            self.at(self.now + delay, Event::Persist(replica, incarnation));
         }
         if let Err((invariant, message)) = self.check_applied(replica, effects) {
             return self.violated(invariant, message);
