@@ -37,7 +37,8 @@ fn a_leader_leaves_its_slow_disk_and_no_write_fails() {
 #[test]
 fn writes_are_refused_while_most_disks_are_full() {
     let _turn = turn();
-    let (cluster, mut count) = (three_nodes_with("full-majority", &[("ONEBOX_CHAOS", "true")]), 0);
+    let (mut cluster, mut count) =
+        (three_nodes_with("full-majority", &[("ONEBOX_CHAOS", "true")]), 0);
     let leader = cluster.leading();
     let [one, other] = [1, 2].map(|it| (leader + it) % 3);
     impair(&cluster, one, "fullDisk", "600");
@@ -47,7 +48,9 @@ fn writes_are_refused_while_most_disks_are_full() {
     await_gauge(cluster.server(leader), "writes_refused", 1);
     assert_eq!(write(&cluster, &mut count), 429);
     cluster.server(one).connect().succeed(&Request::get("/v1/products"));
-    impair(&cluster, one, "fullDisk", "1");
+    // A restart ends the fault.
+    cluster.take(one).stop();
+    cluster.start_node(one);
     await_condition("writes return", || write(&cluster, &mut count) == 200);
 }
 

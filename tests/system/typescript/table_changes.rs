@@ -191,7 +191,8 @@ fn each_change_takes_one_push_under_load() {
             let words =
                 printed.split(' ').map(|it| if !it.is_empty() && is_amount(it) { "N" } else { it });
             let printed = Vec::from_iter(words).join(" ");
-            assert!(output.status.success() && printed.contains(line), "{line}: {printed}");
+            let has_line = words_of(&printed).contains(&words_of(line));
+            assert!(output.status.success() && has_line, "{line}: {printed}");
             eprintln!("{line}: {:.1} s", began.elapsed().as_secs_f64());
             if [2, 3, 4].contains(&number) {
                 project.run_at(nodes.server(0), "rollback").unwrap();
@@ -316,9 +317,14 @@ fn a_refused_change_leaves_no_trace() {
     STEPS[6].0.iter().for_each(|(file, old, new)| project.edit(file, old, new));
     check_error(push(""), "the rows of table tags are deleted");
     let plan: Value = push("--dry-run --json --accept-loss").unwrap().parse().unwrap();
+    let spent = "is replayed already; to repeat that with this `apply`, give it an unused id";
     assert_eq!(
         plan["changes"],
-        json!([{ "subject": "tags", "change": "dropped; 200 rows can be exported for 7 days" }])
+        json!([
+            { "subject": "counts", "change": spent },
+            { "subject": "notes", "change": spent },
+            { "subject": "tags", "change": "dropped; 200 rows can be exported for 7 days" },
+        ])
     );
     assert_eq!(
         plan["rollback"],
@@ -384,4 +390,9 @@ fn a_removed_field_needs_a_flag_and_its_preview_leaves_the_lock() {
     assert_eq!(lock(), deployed);
     project.run_at(&server, "push --unchecked --accept-loss").unwrap();
     assert_ne!(lock(), deployed);
+}
+
+/// The width of the plan's first column depends on its other lines.
+fn words_of(line: &str) -> String {
+    Vec::from_iter(line.split_whitespace()).join(" ")
 }

@@ -389,6 +389,8 @@ pub(crate) trait LeaderContext {
     fn builds(&self) -> Vec<(PeerId, Option<BuildReport>)>;
     /// Returns true if a gateway node has recently reported this layout, which is not that of the leader.
     fn has_gateway(&self, layout: u64) -> bool;
+    /// Returns true once this replica has led for so long that each gateway node has found it.
+    fn knows_gateways(&self) -> bool;
     /// Returns true if a restore can begin at a state with both layouts of a deployment. Otherwise
     /// requests the upload of such a checkpoint.
     fn archive_both_layouts(&mut self) -> bool;

@@ -1,11 +1,7 @@
 //! Detects that the disk is nearly full. Writes resume only when more space than the minimum is
 //! free. Otherwise they could be rejected and accepted in turn.
-//!
-//! The upper half of the minimum is a reserve for the work that frees space. The lower half is for
-//! flushes and for the next segment of the log, without which the replica would stop.
 
 use crate::protocol::notice::Notice;
-use crate::protocol::room::Room;
 
 /// After a rejection, writes resume when the free space is at least the minimum plus the minimum
 /// divided by this number. Otherwise leadership would go back and forth between two nodes with
@@ -15,16 +11,18 @@ const RESUME_MARGIN_DIVISOR: u64 = 8;
 /// The result of the last check of the free disk space.
 #[derive(Debug, Default)]
 pub struct DiskSpace {
-    room: Room,
+    low: bool,
+    free: u64,
 }
 
 impl DiskSpace {
     pub fn is_low(&self) -> bool {
-        self.room != Room::Enough
+        self.low
     }
 
-    pub(crate) fn room(&self) -> Room {
-        self.room
+    /// Returns true if the disk is nearly full, and has fewer free bytes than these.
+    pub(crate) fn is_below(&self, bytes: u64) -> bool {
+        self.low && self.free < bytes
     }
 
     /// Records the free bytes, given the minimum for writes. Returns a notice on a change.
@@ -32,11 +30,7 @@ impl DiskSpace {
         let was_low = self.is_low();
         let margin = if was_low { min / RESUME_MARGIN_DIVISOR } else { 0 };
         let low = free < min.saturating_add(margin);
-        self.room = match low {
-            true if free < min / 2 => Room::Exhausted,
-            true => Room::Reserve,
-            false => Room::Enough,
-        };
+        (self.low, self.free) = (low, free);
         (was_low != low).then_some(if low {
             Notice::DiskLow { free, min }
         } else {

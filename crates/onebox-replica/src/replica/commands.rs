@@ -218,6 +218,10 @@ impl LeaderContext for Turn<'_> {
         self.replica.builds()
     }
 
+    fn knows_gateways(&self) -> bool {
+        self.replica.knows_gateways()
+    }
+
     fn has_gateway(&self, layout: u64) -> bool {
         self.replica.has_gateway(layout)
     }

@@ -23,6 +23,8 @@ pub(super) struct PublishedDeployment {
     pub(super) is_superseded: bool,
     /// The tick of the last report, for each other layout of a gateway node.
     gateways: BTreeMap<u64, u64>,
+    /// The last tick at which this replica did not lead. Gateway nodes report only to the leader.
+    followed_at: u64,
 }
 
 impl PublishedDeployment {
@@ -33,6 +35,7 @@ impl PublishedDeployment {
             ready: None,
             is_superseded: false,
             gateways: BTreeMap::new(),
+            followed_at: 0,
         }
     }
 }
@@ -40,6 +43,9 @@ impl PublishedDeployment {
 impl Replica {
     /// Called once per tick.
     pub(super) fn follow_deployment(&mut self) -> Result<(), Fault> {
+        if !self.is_leader() {
+            self.deployment.followed_at = self.ticks;
+        }
         if !self.executor.memory.migrations.deployment.has_met_one || !self.has_readable_state() {
             return Ok(());
         }
@@ -83,6 +89,10 @@ impl Replica {
     pub(super) fn note_gateway(&mut self, layout: u64) {
         self.deployment.gateways.retain(|_, at| self.ticks - *at <= VERSION_REPORT_TICKS_MAX);
         self.deployment.gateways.insert(layout, self.ticks);
+    }
+
+    pub(super) fn knows_gateways(&self) -> bool {
+        self.ticks - self.deployment.followed_at > VERSION_REPORT_TICKS_MAX
     }
 
     pub(super) fn has_gateway(&self, layout: u64) -> bool {

@@ -10,8 +10,8 @@ use crate::protocol::membership::PeerId;
 use crate::protocol::peer::PeerMessage;
 use crate::protocol::room::Room;
 
-/// A follower that lacks more of the committed entries is not needed for the majority.
-const NEEDED_BEHIND_MAX: u64 = 64;
+/// So many committed entries may have been in flight when the leader began to refuse writes.
+const NEAR_BEHIND_MAX: u64 = 64;
 
 impl Replica {
     /// Returns true if this node's disk is nearly full.
@@ -23,7 +23,7 @@ impl Replica {
     pub(super) fn room(&self) -> Room {
         // A deletion frees nothing before the postponed flush has succeeded.
         let own =
-            if self.jobs.is_flush_postponed() { Room::Exhausted } else { self.disk_space.room() };
+            if self.jobs.is_flush_postponed() { Room::Exhausted } else { self.room_on_disk() };
         if self.peers.rooms.is_empty() || self.consensus.leader() != Some(self.consensus.id()) {
             return own;
         }
@@ -37,11 +37,24 @@ impl Replica {
         self.room() != Room::Enough
     }
 
-    /// Returns false if the entries of a leader could fill the disk. A leader without room only logs
-    /// sessions and commands, and could respond to nobody without their commit.
+    /// The upper half of `disk_free_min` is the reserve. The rest is for flushes and for the next segment of
+    /// the log, without which the replica would stop.
+    pub(super) fn room_on_disk(&self) -> Room {
+        let kept = (self.limits.disk_free_min / 2).max(self.jobs.segment_bytes() * 9 / 8);
+        match self.disk_space.is_low() {
+            true if self.disk_space.is_below(kept) => Room::Exhausted,
+            true => Room::Reserve,
+            false => Room::Enough,
+        }
+    }
+
+    /// Returns false if the entries of a leader could fill the disk. A leader without room only logs sessions
+    /// and commands. It serves nothing before a majority has its log, so a follower then gives its last space.
     pub(super) fn has_room_for_entries(&self, from_leader: &PeerMessage) -> bool {
-        let needed = LogIndex(from_leader.applied_index.saturating_sub(NEEDED_BEHIND_MAX));
-        self.disk_space.room() != Room::Exhausted
-            || (from_leader.room() == Room::Exhausted && self.consensus.last_index() >= needed)
+        let near = LogIndex(from_leader.applied_index.saturating_sub(NEAR_BEHIND_MAX));
+        let can_catch_up = self.consensus.last_index() >= near
+            || !self.disk_space.is_below(2 * self.jobs.segment_bytes());
+        self.room_on_disk() != Room::Exhausted
+            || (from_leader.room() == Room::Exhausted && can_catch_up)
     }
 }

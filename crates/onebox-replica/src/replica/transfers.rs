@@ -12,6 +12,7 @@ use crate::protocol::peer::{
     EntriesRequest, HistoryBlock, HistoryRequest, LogPosition, PeerBody, SnapshotChunk,
     SnapshotRequest, SnapshotRequired,
 };
+use crate::protocol::room::Room;
 use crate::protocol::stop_reason::StopReason;
 use crate::transfer::entries_transfer::EntriesRead;
 use crate::transfer::history_transfer::HistoryWritten;
@@ -76,6 +77,13 @@ impl Replica {
     pub(super) fn request_snapshot_chunk(&mut self) {
         let source = self.snapshot_source().filter(|source| *source != self.consensus.id());
         let diverged_at = self.diverged_at();
+        // A full disk would stop this replica. One with a lost or a diverged state has a deadline, and tries.
+        if self.room_on_disk() == Room::Exhausted
+            && diverged_at.is_none()
+            && self.lost_checkpoint.is_none()
+        {
+            return;
+        }
         let request = self.snapshot_receiver.next_request(source, diverged_at, self.ticks);
         if let Some((to, request)) = request {
             self.send(to, PeerBody::SnapshotRequest(request));

@@ -100,7 +100,9 @@ fn erase_at_random(format: Format) {
             *disk.free_bytes.lock().unwrap() = u64::MAX;
             disk.tree.lock().unwrap().destroy(0, erased);
             for round in 0..4 {
-                if round == 2 || rng.bool() {
+                // The next flush sweeps the unreadable rows.
+                let is_first = round == 0 && tenants.len() == 4;
+                if is_first || round == 2 || rng.bool() {
                     drop(state);
                     state = open();
                     has_unreadable_rows |= state.snapshot().has_unreadable_rows(erased).unwrap();

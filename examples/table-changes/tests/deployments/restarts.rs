@@ -199,9 +199,12 @@ fn a_gateway_node_forwards_calls_only_while_the_tables_fit_its_build() {
     }
 
     (0..2).for_each(|node| nodes.restart(node, "language"));
-    await_condition("the deployment waits", || {
-        nodes.run("language", "migrate status").is_ok_and(|it| it.contains("the gateway nodes"))
-    });
+    for leader in [2, 1, 0] {
+        nodes.lead(leader);
+        await_condition("the deployment waits", || {
+            nodes.run("language", "migrate status").is_ok_and(|it| it.contains("the gateway nodes"))
+        });
+    }
     assert_eq!(write(&old, json!({ "id": 3, "title": "old" })).status, 200);
     old.stop();
     nodes.await_end("language");

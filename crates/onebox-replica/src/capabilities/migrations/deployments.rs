@@ -268,6 +268,7 @@ fn awaited(
             _ if leader.has_gateway(previous) => {
                 Some("the restart of the gateway nodes with the next build".to_owned())
             }
+            _ if !leader.knows_gateways() => Some("the reports to a new leader".to_owned()),
             _ => (!leader.archive_both_layouts()).then(|| "a checkpoint in the archive".to_owned()),
         }
     })

@@ -80,6 +80,38 @@ fn a_full_follower_takes_no_entries_and_returns_by_itself() {
 }
 
 #[test]
+fn a_full_follower_that_is_needed_catches_up_and_fetches_no_snapshot_otherwise() {
+    for needs_snapshot in [false, true] {
+        let limits = Limits {
+            log_segments_kept_max: if needs_snapshot { 1 } else { 100 },
+            ..Limits::default()
+        };
+        let (mut cluster, leader) = Cluster::new(limits, AckPolicy::Committed);
+        let (session, [full, other]) =
+            (cluster.session(leader), [1, 2].map(|it| (leader + it) % 3));
+        cluster.set_free([(leader, 200), (full, 40), (other, 200)]);
+        for sequence in 1..=100 {
+            cluster.harnesses[leader].send(set(
+                session,
+                sequence,
+                &sequence.to_string(),
+                &[7; 2_000],
+            ));
+            cluster.pass(1);
+        }
+        let status = cluster.harnesses[full].replica.status();
+        assert_eq!(status.snapshot_progress, needs_snapshot.then_some((0, 0)));
+        if !needs_snapshot {
+            let lost = cluster.ids[other].0;
+            (0..100)
+                .for_each(|_| cluster.tick(&mut |to, message| to != other && message.from != lost));
+            let [caught_up, own] = [full, leader].map(|it| cluster.harnesses[it].replica.digests());
+            assert_eq!(caught_up, own);
+        }
+    }
+}
+
+#[test]
 fn a_returning_follower_keeps_its_limit_of_dirty_rows() {
     let limits =
         Limits { dirty_bytes_max: 64 << 10, log_segments_kept_max: 100, ..Limits::default() };
