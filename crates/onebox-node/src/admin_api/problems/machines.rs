@@ -1,0 +1,86 @@
+//! The problems of slow or full machines.
+
+use onebox_admin::Problem;
+
+use super::{Command, largest, new};
+use crate::admin_api::actions::is_fit;
+use crate::admin_api::limits::{LINK_MARGIN_MICROS, SYNC_MICROS_MAX};
+use crate::admin_api::report::{Cluster, Member};
+
+/// Names a node instead of its links, if all of them are slow.
+pub(super) fn of_slow_links(cluster: &Cluster, command: Command<'_>) -> Vec<Problem> {
+    let slow = |from: &Member, to: &Member| {
+        let link = from.report.as_ref()?.round_trips.get(&to.id)?;
+        let [now, usual] = [link.now, link.usual].map(|micros| micros / 1_000);
+        (link.now > 2 * link.usual + LINK_MARGIN_MICROS)
+            .then(|| format!("a round trip takes {now} ms instead of {usual}"))
+    };
+    let link = |one: &Member, other: &Member| slow(one, other).or_else(|| slow(other, one));
+    let network = |member: &Member| {
+        let others = cluster.members.iter().filter(|other| other.id != member.id);
+        let links: Vec<String> = Option::from_iter(others.map(|other| link(member, other)))?;
+        links.into_iter().nth(1)
+    };
+    let advice = "Leaders move to the nodes with the fastest majority. Check the network and its other users. \
+                  Then compare the nodes:";
+    let mut problems = Vec::new();
+    for member in &cluster.members {
+        let titles = match network(member) {
+            Some(times) => vec![format!("The network of {} is slow: {times}", member.address)],
+            None => Vec::from_iter(cluster.members.iter().filter_map(|other| {
+                let times = link(member, other)
+                    .filter(|_| other.id > member.id && network(other).is_none())?;
+                Some(format!(
+                    "The link between {} and {} is slow: {times}",
+                    member.address, other.address
+                ))
+            })),
+        };
+        let problem = |title| new("linkSlow", title, advice, &command("cluster status"));
+        problems.extend(
+            titles.into_iter().map(|it| Problem { node: member.id.clone(), ..problem(it) }),
+        );
+    }
+    problems
+}
+
+pub(super) fn of_disk(
+    cluster: &Cluster,
+    member: &Member,
+    node: &str,
+    command: Command<'_>,
+) -> Option<Problem> {
+    let sync = |member: &Member| largest(member, |replica| replica.sync_micros);
+    let replace = command(&match cluster.is_placed() {
+        true => format!("cluster remove {}", member.id),
+        false => format!("cluster replace {} NEW", member.id),
+    });
+    let mut remedy = (
+        "Check the disk and its other users. If it is faulty, start a new node, and run:",
+        replace,
+    );
+    let (kind, condition) = if let stall @ 1.. = largest(member, |replica| replica.stall_micros) {
+        ("diskHanging", format!("hangs: a sync began {} s ago", stall / 1_000_000))
+    } else if member.replicas().any(|replica| replica.has_damaged_entries) {
+        remedy.0 = "The node cannot serve some old events. Its log names the file. Start a new \
+                    node, and run:";
+        ("diskDamaged", "has damaged entries".to_owned())
+    } else if member.replicas().any(|replica| replica.is_disk_full) {
+        remedy.0 = "Writes need a majority with space. Enlarge the volume, delete rows, or set up an \
+                    archive. Or start a node with a larger disk, and run:";
+        ("diskFull", "is nearly full".to_owned())
+    } else if sync(member) > SYNC_MICROS_MAX {
+        let leads = cluster.partitions.iter().any(|it| it.leader.as_ref() == Some(&member.id));
+        let faster = cluster.members.iter().find(|other| {
+            cluster.is_voter(other) && is_fit(cluster, other) && sync(other) <= SYNC_MICROS_MAX
+        });
+        if let Some(faster) = faster.filter(|_| leads) {
+            let advice = "Every write waits for the disk of the leader. Transfer the leadership:";
+            remedy = (advice, command(&format!("cluster transfer {}", faster.id)));
+        }
+        ("diskSlow", format!("is slow: a sync takes {} ms", sync(member) / 1_000))
+    } else {
+        return None;
+    };
+    Some(new(kind, format!("The disk of {node} {condition}"), remedy.0, &remedy.1))
+}
