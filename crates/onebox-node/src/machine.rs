@@ -10,4 +10,5 @@ pub mod huge_pages;
 pub(crate) mod memory_limit;
 pub(crate) mod mutex;
 pub(crate) mod per_schema;
+pub(crate) mod processor;
 pub(crate) mod thread_times;

@@ -13,6 +13,7 @@ pub(crate) mod lag;
 pub(crate) mod log_clock;
 pub(crate) mod lost_checkpoint;
 pub(crate) mod peers;
+pub(crate) mod processor;
 pub(crate) mod state_comparison;
 pub(crate) mod sync_stall;
 pub mod verdict;

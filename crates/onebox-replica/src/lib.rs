@@ -48,6 +48,7 @@ pub use executor::{Executor, prefetch};
 pub use health::ack_policy::AckPolicy;
 pub use health::commit_times::{Delays, SyncTimes};
 pub use health::lost_checkpoint::REBUILD_CHECKPOINT;
+pub use health::processor::{Probe, ProcessorTimes};
 pub use health::verdict;
 pub use limits::Limits;
 pub use log::row_changes::{RowChange, RowChanges};

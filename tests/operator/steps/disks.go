@@ -77,7 +77,7 @@ func (w *world) startImpaired(m *cluster.Machine) {
 func (w *world) isBlamed(m *cluster.Machine) bool {
 	view, _ := w.View(m)
 	for _, problem := range view.Problems {
-		if problem.Node == view.Node && problem.Kind != "diskSlow" {
+		if problem.Node == view.Node && !strings.HasSuffix(problem.Kind, "Slow") {
 			return true
 		}
 	}

@@ -1,5 +1,9 @@
-//! Nodes whose disks stay slow or full, and a zone for the leaders.
+//! Nodes that stay slow or full, and a zone for the leaders.
 
+use std::thread;
+use std::time::Duration;
+
+use onebox_harness::Signal;
 use serde_json::json;
 use test_harness::{Cluster, await_condition};
 
@@ -32,6 +36,27 @@ fn a_leader_leaves_its_slow_disk_and_no_write_fails() {
         cluster.leading() != slow
     });
     await_problem(cluster.server(slow), "diskSlow");
+}
+
+#[test]
+fn a_leader_leaves_its_slow_processor() {
+    let _turn = turn();
+    let cluster = three_nodes_with("slow-processor", &[("ONEBOX_HEARTBEAT_MS", "200")]);
+    let slow = cluster.leading();
+    let (sick, healthy) = (cluster.server(slow), cluster.server((slow + 1) % 3));
+    thread::scope(|scope| {
+        let checks = scope.spawn(|| {
+            await_condition("another node leads", || cluster.leading() != slow);
+            await_problem(healthy, "processorSlow");
+        });
+        // As under a quota of 5 % of a processor.
+        while !checks.is_finished() {
+            sick.signal(Signal::STOP);
+            thread::sleep(Duration::from_millis(95));
+            sick.signal(Signal::CONT);
+            thread::sleep(Duration::from_millis(5));
+        }
+    });
 }
 
 #[test]

@@ -60,6 +60,7 @@ pub(super) const FORWARD_TIME_MAX: Duration = Duration::from_secs(60);
 pub(super) const REPORT_TIME_MAX: Duration = Duration::from_secs(2);
 pub(super) const LAG_ENTRIES_MAX: u64 = 1_000;
 pub(super) const SYNC_MICROS_MAX: u64 = 25_000;
+pub(super) const PROCESSOR_MICROS_MAX: u64 = 50_000;
 /// A link is slow beyond twice its usual round trip plus this time.
 pub(super) const LINK_MARGIN_MICROS: u64 = 50_000;
 pub(super) const CLOCK_SKEW_MICROS_MAX: u64 = 500_000;

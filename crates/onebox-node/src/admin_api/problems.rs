@@ -7,7 +7,7 @@ use onebox_replica::capabilities::census::{self, Findings};
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 use onebox_service::migration::fill::Fill;
 
-use self::machines::{of_disk, of_slow_links};
+use self::machines::{of_disk, of_processor, of_slow_links};
 use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX};
 use super::report::{Cluster, Member};
 use crate::partition::keyring_defect::KeyringDefect;
@@ -216,6 +216,7 @@ fn of_member(
 ) -> Vec<Problem> {
     let node = if cluster.members.len() > 1 { &member.address[..] } else { "this node" };
     let mut problems = Vec::from_iter(of_disk(cluster, member, node, command));
+    problems.extend(of_processor(member, node, command));
     let (lag, skew) = (cluster.lag(member), cluster.clock_skew(member));
     let has_leaders = cluster.partitions.iter().all(|partition| partition.leader.is_some());
     let missing = member.replicas().find(|it| it.keyring_defect == Some(KeyringDefect::Missing));
@@ -366,6 +367,13 @@ mod tests {
         check(
             |it| [0, 2].into_iter().for_each(|other| set(it, [other, 1], 300_000, 1_000)),
             &["The network of b is slow: a round trip takes 300 ms instead of 1"],
+        );
+        check(
+            |it| {
+                set(it, [0, 1], 90_000, 1_000);
+                it.members[1].report.as_mut().unwrap().processor_micros = 130_000;
+            },
+            &["The processor of b is slow: it adds 130 ms to a write"],
         );
     }
 

@@ -33,6 +33,8 @@ pub(crate) struct Report {
     pub(crate) connected: Vec<String>,
     /// The links to the other ones of these nodes.
     pub(crate) round_trips: BTreeMap<String, RoundTrip>,
+    /// The time that a slow processor adds to a write.
+    pub(crate) processor_micros: u64,
     /// One for each partition.
     pub(crate) replicas: Vec<Replica>,
     /// The state of the compilation of each stored module.
@@ -88,6 +90,7 @@ impl Report {
                 .into_iter()
                 .map(|(node, it)| (name(node), it))
                 .collect(),
+            processor_micros: crate::machine::processor::delay_micros(),
             replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
             modules: lock(&partitions.module_states).clone(),
             placement: partitions.placement.get().map(|it| it.offer()),

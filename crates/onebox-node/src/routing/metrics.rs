@@ -128,7 +128,7 @@ impl Collector for NodeMetrics {
                 metric.encode_family(labels)?.encode_gauge(&value(status))?;
             }
         }
-        let about = "Time that the links and the disk of the leader need for a write; 0 if unknown";
+        let about = "Time of a write by the links, disk and processor of the leader; 0 if unknown";
         let mut metric =
             encoder.encode_descriptor("commit_time_seconds", about, None, MetricType::Gauge)?;
         for (labels, status) in &statuses {

@@ -91,6 +91,7 @@ pub fn serve(
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
     crate::machine::held_abort::install();
     crate::machine::huge_pages::withhold();
+    crate::machine::processor::watch();
     if settings.has_spare_memory(crate::machine::memory_limit::usable_memory()) {
         onebox_allocator::keep_freed_memory();
     }

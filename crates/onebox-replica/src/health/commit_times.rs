@@ -1,9 +1,9 @@
 //! Compares the voters by their *commit time*: the time that a write would take if they led.
 //!
-//! Each replica computes its own time from its syncs and its round trips. The times do not depend on who
-//! leads, so a comparison has the same result before and after a transfer. A load can still make a leader
-//! look slow, for example by filling its link. A replica that has left therefore keeps reporting its time
-//! for a while, which ends a round of transfers at the last voter.
+//! Each replica computes its own time from its syncs, its round trips and its processor. The times do not
+//! depend on who leads, so a comparison has the same result before and after a transfer. A load can still
+//! make a leader look slow, for example by filling its link. A replica that has left therefore keeps
+//! reporting its time for a while, which ends a round of transfers at the last voter.
 
 use std::collections::BTreeMap;
 
@@ -32,6 +32,8 @@ pub type SyncTimes = RecentTimes<8>;
 pub struct Delays {
     /// The shortest of the [`SyncTimes`].
     pub sync: u64,
+    /// The [delay](crate::ProcessorTimes::delay) of a slow processor.
+    pub processor: u64,
     /// The [round trip](crate::dialer::Dialer::round_trip) to each connected node.
     pub round_trips: Vec<(PeerId, u64)>,
 }
@@ -73,7 +75,8 @@ impl CommitTimes {
         let mut round_trips = Vec::from_iter(others.map(|(_, micros)| *micros).chain([0]));
         round_trips.sort_unstable();
         let majority = round_trips.get(members.voters.len() / 2);
-        self.own = majority.map_or(0, |micros| (micros + 2 * delays.sync).max(1));
+        self.own =
+            majority.map_or(0, |micros| (micros + 2 * delays.sync + delays.processor).max(1));
     }
 
     pub(crate) fn record(&mut self, message: &PeerMessage) {

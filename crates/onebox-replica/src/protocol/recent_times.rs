@@ -1,4 +1,4 @@
-//! Tells a lasting delay from a spike: only a delay that each recent sample has had counts.
+//! Tells a lasting delay from a spike: only a delay counts that all or most recent samples have had.
 
 /// The last `N` measured times. Missing ones count as 0.
 #[derive(Debug, Clone, Copy)]
@@ -27,5 +27,9 @@ impl<const N: usize> RecentTimes<N> {
     #[must_use]
     pub fn least(&self) -> u64 {
         self.0.into_iter().min().unwrap_or(0)
+    }
+
+    pub(crate) fn median(&self) -> u64 {
+        *{ self.0 }.select_nth_unstable(N / 2).1
     }
 }

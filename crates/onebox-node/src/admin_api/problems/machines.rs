@@ -4,7 +4,7 @@ use onebox_admin::Problem;
 
 use super::{Command, largest, new};
 use crate::admin_api::actions::is_fit;
-use crate::admin_api::limits::{LINK_MARGIN_MICROS, SYNC_MICROS_MAX};
+use crate::admin_api::limits::{LINK_MARGIN_MICROS, PROCESSOR_MICROS_MAX, SYNC_MICROS_MAX};
 use crate::admin_api::report::{Cluster, Member};
 
 /// Names a node instead of its links, if all of them are slow.
@@ -15,7 +15,11 @@ pub(super) fn of_slow_links(cluster: &Cluster, command: Command<'_>) -> Vec<Prob
         (link.now > 2 * link.usual + LINK_MARGIN_MICROS)
             .then(|| format!("a round trip takes {now} ms instead of {usual}"))
     };
-    let link = |one: &Member, other: &Member| slow(one, other).or_else(|| slow(other, one));
+    let link = |one: &Member, other: &Member| {
+        // A slow processor also delays the pings.
+        let is_explained = [one, other].into_iter().any(|it| processor_delay(it).is_some());
+        slow(one, other).or_else(|| slow(other, one)).filter(|_| !is_explained)
+    };
     let network = |member: &Member| {
         let others = cluster.members.iter().filter(|other| other.id != member.id);
         let links: Vec<String> = Option::from_iter(others.map(|other| link(member, other)))?;
@@ -42,6 +46,18 @@ pub(super) fn of_slow_links(cluster: &Cluster, command: Command<'_>) -> Vec<Prob
         );
     }
     problems
+}
+
+pub(super) fn of_processor(member: &Member, node: &str, command: Command<'_>) -> Option<Problem> {
+    let millis = processor_delay(member)? / 1_000;
+    let title = format!("The processor of {node} is slow: it adds {millis} ms to a write");
+    let advice = "Leaders move to faster nodes, if there are any. Check the processor quota of the node, and \
+                  the other users of its machine. Then compare the nodes:";
+    Some(new("processorSlow", title, advice, &command("cluster status")))
+}
+
+fn processor_delay(member: &Member) -> Option<u64> {
+    Some(member.report.as_ref()?.processor_micros).filter(|it| *it > PROCESSOR_MICROS_MAX)
 }
 
 pub(super) fn of_disk(

@@ -1,4 +1,4 @@
-//! The time that links and disks need for a call. Admission must not take it for a backlog.
+//! The time that links, disks and a slow processor need for a call. Admission must not take it for a backlog.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -26,6 +26,7 @@ impl PartitionHandle {
         let links = self.peers.get().map_or_else(Vec::new, |peers| peers.round_trips.open());
         Delays {
             sync: self.recent_syncs.least_micros(),
+            processor: crate::machine::processor::delay_micros(),
             round_trips: links.into_iter().map(|(node, link)| (PeerId(node), link.now)).collect(),
         }
     }

@@ -60,7 +60,7 @@ pub(super) fn log(
             node = %to,
             write_ms = own / 1_000,
             write_ms_there = other / 1_000,
-            "transferring leadership: the disk or the links of this node are slow"
+            "transferring leadership: the disk, the links or the processor of this node are slow"
         ),
         Notice::LeaderOutsideZone { to } => {
             tracing::info!(node = %to, "transferring leadership into the leader_zone")

@@ -37,7 +37,8 @@ impl Cluster {
         for node in 0..3 {
             let others = (0..3).filter(|other| *other != node);
             let round_trips = others.map(|it| (self.ids[it], opposite_links[3 - node - it] * MS));
-            let delays = Delays { sync: syncs[node] * MS, round_trips: round_trips.collect() };
+            let delays =
+                Delays { sync: syncs[node] * MS, processor: 0, round_trips: round_trips.collect() };
             self.harnesses[node].inputs.push(Input::Delays(delays));
         }
     }

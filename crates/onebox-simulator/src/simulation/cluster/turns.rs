@@ -79,7 +79,7 @@ impl Simulation {
             running.inbox.extend(free.map(|bytes| Input::DiskFree { bytes }));
             if reports_free {
                 let (sync, round_trips) = (running.sync_times.least(), round_trips.clone());
-                running.inbox.push(Input::Delays(Delays { sync, round_trips }));
+                running.inbox.push(Input::Delays(Delays { sync, processor: 0, round_trips }));
             }
         }
         self.at(self.now + self.plan.tick, Event::Tick(machine, incarnation));
