@@ -15,4 +15,5 @@ pub mod partition_count;
 mod real_file;
 mod slices;
 pub(crate) mod small_files;
+pub(crate) mod space;
 pub(crate) mod usage;

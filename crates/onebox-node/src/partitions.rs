@@ -66,6 +66,8 @@ pub(crate) struct Partitions {
     pub(crate) forwarded_requests: ForwardedRequests,
     /// The state of the compilation of each stored module.
     pub(crate) module_states: Mutex<BTreeMap<String, String>>,
+    /// The files on the volume, while it is nearly full.
+    pub(crate) full_volume: Mutex<Option<crate::directory::space::Volume>>,
     /// Its only permit is taken while an action of the admin API drains or removes a member.
     pub(crate) member_removal: Arc<tokio::sync::Semaphore>,
 }
@@ -82,6 +84,7 @@ impl Partitions {
             placement: OnceLock::new(),
             forwarded_requests: ForwardedRequests::new(),
             module_states: Mutex::default(),
+            full_volume: Mutex::default(),
             member_removal: Arc::new(tokio::sync::Semaphore::new(1)),
             is_stopping: watch::Sender::new(false),
         })

@@ -1,4 +1,4 @@
-//! The background tasks of a node. Each performs the decisions of a pure state machine.
+//! The background tasks of a node. Most perform the decisions of a pure state machine.
 
 pub(crate) mod census;
 pub(crate) mod compiler;
@@ -8,3 +8,4 @@ pub(crate) mod mover;
 pub(crate) mod partition_opener;
 pub(crate) mod planner_host;
 pub(crate) mod replayer;
+pub(crate) mod space_survey;

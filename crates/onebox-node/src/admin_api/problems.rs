@@ -298,6 +298,7 @@ fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::directory::space::{Space, Volume};
     use crate::peers::round_trips::RoundTrip;
 
     #[track_caller]
@@ -375,6 +376,23 @@ mod tests {
             },
             &["The processor of b is slow: it adds 130 ms to a write"],
         );
+    }
+
+    #[test]
+    fn a_full_disk_lists_its_largest_parts_first() {
+        let problems = check(
+            |it| {
+                let data =
+                    Space { log: 70 << 20, history: 900 << 20, checkpoint: 300 << 20, other: 9 };
+                let volume = Volume { data, outside: 0, free: 5 << 20 };
+                it.members[1].report.as_mut().unwrap().full_volume = Some(volume);
+                it.replica_mut(1).is_disk_full = true;
+            },
+            &["The disk of b is nearly full"],
+        );
+        let parts =
+            "900 MiB of history, 300 MiB of rows, 70 MiB of log, and 5 MiB free. Set up or repair";
+        assert!(problems[0].advice.contains(parts), "{}", problems[0].advice);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use onebox_service::Time;
 use onebox_service::attempt::Reply;
 use serde::{Deserialize, Serialize};
 
+use crate::directory::space::Volume;
 use crate::machine::clocks::Clocks;
 use crate::machine::mutex::lock;
 use crate::partition::handle::{PartitionHandle, PartitionStatus};
@@ -35,6 +36,7 @@ pub(crate) struct Report {
     pub(crate) round_trips: BTreeMap<String, RoundTrip>,
     /// The time that a slow processor adds to a write.
     pub(crate) processor_micros: u64,
+    pub(crate) full_volume: Option<Volume>,
     /// One for each partition.
     pub(crate) replicas: Vec<Replica>,
     /// The state of the compilation of each stored module.
@@ -91,6 +93,7 @@ impl Report {
                 .map(|(node, it)| (name(node), it))
                 .collect(),
             processor_micros: crate::machine::processor::delay_micros(),
+            full_volume: *lock(&partitions.full_volume),
             replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
             modules: lock(&partitions.module_states).clone(),
             placement: partitions.placement.get().map(|it| it.offer()),

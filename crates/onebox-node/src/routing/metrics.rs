@@ -1,10 +1,9 @@
 //! The metrics of a node: its partitions, its disk and its part in the cluster. The gateway adds
 //! them to `/metrics`.
 
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::{fmt, fs};
 
 use onebox_admin::Plan;
 use onebox_replica::Status;
@@ -17,6 +16,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Unit;
 
 use crate::directory::partition_count::folder_of;
+use crate::directory::space::Space;
 use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::Partitions;
@@ -78,9 +78,6 @@ const ARCHIVE_GAUGES: [StatusGauge; 4] = [
         u64::from(status.archive.unwrap_or_default().failures)
     }),
 ];
-
-/// The folders and files of a partition whose sizes are reported.
-const DISK_PARTS: [&str; 3] = ["log", "history", "checkpoint.redb"];
 
 /// Reads the metrics at each request of `/metrics`.
 pub(crate) struct NodeMetrics {
@@ -177,10 +174,16 @@ impl Collector for NodeMetrics {
             encoder.encode_descriptor("disk", about, Some(&Unit::Bytes), MetricType::Gauge)?;
         for handle in &handles {
             let folder = folder_of(&self.data, handle.partition, handle.homes);
-            for part in DISK_PARTS {
+            let Space { log, history, checkpoint, other } = Space::of_partition(&folder);
+            for (part, bytes) in [
+                ("log", log),
+                ("history", history),
+                ("checkpoint.redb", checkpoint),
+                ("other", other),
+            ] {
                 let [partition] = label(handle);
                 let labels = [partition, ("part", part.to_owned())];
-                metric.encode_family(&labels)?.encode_gauge(&size_of(&folder.join(part)))?;
+                metric.encode_family(&labels)?.encode_gauge(&bytes)?;
             }
         }
         let plan = self.partitions.placement.get().and_then(|it| lock(&it.plan).clone());
@@ -213,15 +216,5 @@ impl Collector for NodeMetrics {
                 .encode_gauge(&free)?;
         }
         Ok(())
-    }
-}
-
-/// Returns the size of a file, or of all files in a folder. Files can disappear meanwhile.
-fn size_of(path: &Path) -> u64 {
-    // A checkpoint can have holes.
-    let size = |path: &Path| fs::metadata(path).map_or(0, |it| it.len().min(it.blocks() * 512));
-    match fs::read_dir(path) {
-        Ok(files) => files.filter_map(|file| Some(size(&file.ok()?.path()))).sum(),
-        Err(_) => size(path),
     }
 }

@@ -217,6 +217,8 @@ pub fn serve(
     let replicas = LocalReplicas::start(opener, opened, tasks);
     runtime.spawn(erased::task(crate::tasks::compiler::run(Arc::clone(&partitions))));
     runtime.spawn(erased::task(crate::tasks::partition_opener::run(Arc::clone(&partitions))));
+    let survey = crate::tasks::space_survey::run(Arc::clone(&partitions), settings.data.clone());
+    runtime.spawn(erased::task(survey));
     let data = settings.data.display();
     // `onebox dev` waits for this line, and selects it by its target.
     tracing::info!(target: "onebox_node::node", %address, %data, "serving {}", schema.name);

@@ -6,6 +6,10 @@ use super::{Command, largest, new};
 use crate::admin_api::actions::is_fit;
 use crate::admin_api::limits::{LINK_MARGIN_MICROS, PROCESSOR_MICROS_MAX, SYNC_MICROS_MAX};
 use crate::admin_api::report::{Cluster, Member};
+use crate::directory::space::Volume;
+
+const ENLARGE: &str = "Writes need a majority with space. Enlarge the volume. Or start a node with a larger \
+                       disk, and run:";
 
 /// Names a node instead of its links, if all of them are slow.
 pub(super) fn of_slow_links(cluster: &Cluster, command: Command<'_>) -> Vec<Problem> {
@@ -71,6 +75,7 @@ pub(super) fn of_disk(
         true => format!("cluster remove {}", member.id),
         false => format!("cluster replace {} NEW", member.id),
     });
+    let of_space = member.report.as_ref().and_then(|it| it.full_volume).map(space_advice);
     let mut remedy = (
         "Check the disk and its other users. If it is faulty, start a new node, and run:",
         replace,
@@ -82,8 +87,7 @@ pub(super) fn of_disk(
                     node, and run:";
         ("diskDamaged", "has damaged entries".to_owned())
     } else if member.replicas().any(|replica| replica.is_disk_full) {
-        remedy.0 = "Writes need a majority with space. Enlarge the volume, delete rows, or set up an \
-                    archive. Or start a node with a larger disk, and run:";
+        remedy.0 = of_space.as_deref().unwrap_or(ENLARGE);
         ("diskFull", "is nearly full".to_owned())
     } else if sync(member) > SYNC_MICROS_MAX {
         let leads = cluster.partitions.iter().any(|it| it.leader.as_ref() == Some(&member.id));
@@ -99,4 +103,20 @@ pub(super) fn of_disk(
         return None;
     };
     Some(new(kind, format!("The disk of {node} {condition}"), remedy.0, &remedy.1))
+}
+
+/// Lists the parts of a full volume, and the remedy for the largest one.
+fn space_advice(Volume { data, outside, free }: Volume) -> String {
+    let mut parts = [
+        (data.checkpoint, "rows", "Delete rows, or erase a tenant."),
+        (data.history, "history", "Set up or repair the archive, which takes over the history."),
+        (data.log, "log", "Lower log_replay_bytes_max."),
+        (data.other, "other files in the data directory", "Delete no file of the node."),
+        (outside, "files outside of the data directory", "Remove such files from the volume."),
+    ];
+    parts.sort_by_key(|(bytes, ..)| std::cmp::Reverse(*bytes));
+    let large = parts.iter().filter(|(bytes, ..)| bytes >> 20 > 0);
+    let sizes =
+        String::from_iter(large.map(|(bytes, what, _)| format!("{} MiB of {what}, ", bytes >> 20)));
+    format!("The volume has {sizes}and {} MiB free. {} {ENLARGE}", free >> 20, parts[0].2)
 }
