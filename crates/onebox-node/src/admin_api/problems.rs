@@ -31,18 +31,14 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
         problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
     }
     problems.extend(of_slow_links(cluster, &command));
-    for (partition, defect) in &cluster.verdict().defects {
-        // The verdict lists all partitions. One problem of each kind is enough for the advice.
-        if let Some(problem) = of_defect(*partition, defect, &command)
-            && problems.iter().all(|it| it.kind != problem.kind)
-        {
-            problems.push(problem);
-        }
-    }
-    let busiest = command("tenant list --busiest");
-    problems.extend(
-        (0..cluster.partitions.len()).flat_map(|it| of_load(cluster, it, &busiest, &command)),
-    );
+    let (verdict, busiest) = (cluster.verdict(), command("tenant list --busiest"));
+    let defects = verdict.defects.iter();
+    problems.extend(grouped(
+        defects.filter_map(|(it, defect)| Some((*it, of_defect(*it, defect, &command)?))),
+    ));
+    problems.extend(grouped((0..cluster.partitions.len()).flat_map(|number| {
+        of_load(cluster, number, &busiest, &command).into_iter().map(move |it| (number, it))
+    })));
     if cluster.partitions.iter().any(|partition| partition.voters.len() == 2) {
         let title = "Two voters tolerate no failure".to_owned();
         let join = format!("{program} serve --peer-listen ADDRESS --peers {at}");
@@ -55,6 +51,25 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
         problems.push(new("paused", title, advice, &command("resume")));
     }
     problems
+}
+
+/// Keeps the first problem of each kind, and names the further partitions that have one.
+fn grouped(by_partition: impl Iterator<Item = (usize, Problem)>) -> Vec<Problem> {
+    let mut groups: Vec<(Problem, Vec<String>)> = Vec::new();
+    for (partition, problem) in by_partition {
+        match groups.iter_mut().find(|(first, _)| first.kind == problem.kind) {
+            Some((_, partitions)) => partitions.push(partition.to_string()),
+            None => groups.push((problem, vec![partition.to_string()])),
+        }
+    }
+    let join = |(mut problem, mut partitions): (Problem, Vec<String>)| {
+        partitions.dedup();
+        if partitions.len() > 1 {
+            problem.title = format!("{} (also in {})", problem.title, partitions[1..].join(", "));
+        }
+        problem
+    };
+    groups.into_iter().map(join).collect()
 }
 
 /// Returns the stuck work of some partitions.
@@ -351,6 +366,21 @@ mod tests {
         check(
             |it| it.members[1..].iter_mut().for_each(|other| other.clock_ahead_micros = 2_000_000),
             &["The clock of a is 2.0 s behind"],
+        );
+    }
+
+    #[test]
+    fn a_problem_of_many_partitions_appears_once() {
+        check(
+            |it| {
+                it.replica_mut(1).load.shed = 7;
+                it.partitions = vec![it.partitions[0].clone(); 3];
+                for report in it.members.iter_mut().flat_map(|it| &mut it.report) {
+                    report.replicas = vec![report.replicas[0].clone(); 3];
+                    report.replicas[1].load.shed = 0;
+                }
+            },
+            &["Partition 0 is overloaded: 7 recent calls were refused (also in 2)"],
         );
     }
 
