@@ -4,6 +4,7 @@
 //! The folder has the two lists from which a plan is drawn: `capabilities` and `faults`.
 
 pub mod capabilities;
+pub(crate) mod conditions;
 pub mod faults;
 pub(crate) mod load;
 
@@ -16,7 +17,8 @@ use onebox_store::NodeId;
 use onebox_store::log::LogOptions;
 
 use crate::plan::capabilities::{Capability, Mix};
-use crate::plan::faults::{FAULTS, Fault, Injection, OF_STORE, SPECIAL};
+use crate::plan::conditions::Conditions;
+use crate::plan::faults::{FAULTS, Fault, Injection, LASTING, OF_STORE, SPECIAL};
 use crate::plan::load::LoadPlan;
 use crate::random::Random;
 use crate::workload::{Workload, migration_of, previous_build};
@@ -58,9 +60,17 @@ pub struct Options {
 }
 
 impl Options {
-    /// Returns true if the run has no faults. `buggify` is then off, too.
+    /// Returns true if the run has no faults besides lasting conditions. `buggify` is then off, too.
     pub(crate) fn is_without_faults(&self) -> bool {
-        self.faults.is_empty() || self.keep.as_ref().is_some_and(Vec::is_empty)
+        self.lasting().count() == self.faults.len() || self.keep.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    pub(crate) fn lasting(&self) -> impl Iterator<Item = Fault> {
+        self.faults.iter().copied().filter(|fault| LASTING.contains(fault))
+    }
+
+    pub(crate) fn has_only_conditions(&self) -> bool {
+        !self.faults.is_empty() && self.lasting().count() == self.faults.len()
     }
 
     /// Returns a capability of [`Options::with`] that the workload does not offer.
@@ -75,10 +85,10 @@ impl Options {
         Options { with, without: Mix::ALL, ..Options::of_seed(seed) }
     }
 
-    /// Returns the options for one minute with all faults but the [special](SPECIAL) ones.
+    /// Returns the options for one minute with all faults but the [special](SPECIAL) and the lasting ones.
     pub fn of_seed(seed: u64) -> Options {
         let faults = FAULTS.iter().map(|(fault, _)| *fault);
-        let faults = faults.filter(|fault| !SPECIAL.contains(fault)).collect();
+        let faults = faults.filter(|it| !SPECIAL.contains(it) && !LASTING.contains(it)).collect();
         Options {
             seed,
             micros: 60 * SECOND,
@@ -114,6 +124,7 @@ pub(crate) struct Plan {
     pub(crate) dispatcher: DispatcherConfig,
     pub(crate) mix: Mix,
     pub(crate) load: Option<LoadPlan>,
+    pub(crate) conditions: Conditions,
     /// The number of tenants with few requests.
     pub(crate) crowd: usize,
     /// The time at which the cluster is lost, until that has happened.
@@ -174,7 +185,8 @@ impl Plan {
             false => (Durability::Disk, random.choose(&[3, 3, 3, 3, 5, 1])),
             true => (Durability::Memory, random.choose(&[4, 5, 5, 5])),
         };
-        let machines = options.machines.unwrap_or(machines);
+        let machines_min = if options.has_only_conditions() { 3 } else { 1 };
+        let machines = options.machines.unwrap_or(machines.max(machines_min));
         // One machine leaves, two share a host, and a partition can have a further replica.
         let machines = machines.max(options.replicas.map_or(0, |replicas| replicas + 3));
         let limits = Limits {
@@ -266,6 +278,7 @@ impl Plan {
             },
             mix,
             load: mix.has(Capability::Load).then(|| LoadPlan::draw(options, mix)),
+            conditions: Conditions::draw(options, mix),
             crowd: if mix.has(Capability::ManyTenants) {
                 random.choose(&[100, 200, 400])
             } else {
@@ -311,7 +324,25 @@ impl Plan {
             plan.limits.index_fill_rows_max = plan.limits.index_fill_rows_max.max(16);
             plan.limits.index_fill_bytes_max = 1024;
         }
+        if plan.conditions.is_alone {
+            plan.use_usual_settings();
+        }
         plan
+    }
+
+    /// Sets the times of a node, and its sizes at a thousandth. Extreme values would cause the delays and
+    /// refusals that the run looks for.
+    fn use_usual_settings(&mut self) {
+        (self.tick, self.election_ticks, self.request_timeout) = (50_000, 5, 10 * SECOND);
+        (self.segment_bytes, self.flush_bytes) = (64 * KIB as u64, 64 * KIB);
+        self.has_short_retention = false;
+        self.limits = Limits {
+            entry_bytes_max: 16 * KIB,
+            dirty_bytes_max: 256 * KIB,
+            log_replay_bytes_max: 512 * KIB as u64,
+            disk_free_min: (640 * KIB * self.partitions) as u64,
+            ..Limits::default()
+        };
     }
 
     pub(crate) fn has(&self, capability: Capability) -> bool {

@@ -131,6 +131,7 @@ pub(crate) struct Simulation {
     pub(crate) listed: Vec<Vec<ListedTenant>>,
     pub(crate) gateways: Vec<Gateway>,
     pub(crate) surge: Surge,
+    pub(crate) lasting: injection::conditions::Lasting,
     events: BinaryHeap<Reverse<Scheduled>>,
     events_scheduled: u64,
     pub(crate) events_processed: u64,

@@ -53,6 +53,24 @@ fn check_paths(capabilities: &[Capability], paths: &[&str]) {
 }
 
 #[test]
+fn the_cluster_serves_under_lasting_conditions() {
+    for (fault, seeds, path) in [
+        (Fault::Regions, 2, "conditions: judged runs"),
+        (Fault::SickNode, 6, "conditions: judged runs"),
+        (Fault::SickCluster, 3, "conditions: judged runs"),
+        (Fault::SmallDisks, 3, "conditions: writes without room"),
+    ] {
+        let has_path = |seed| {
+            let options = Options { micros: 30_000_000, requests_per_second: 30, ..plain(seed) };
+            let report = simulate(&Options { faults: vec![fault], ..options });
+            assert_eq!(report.verdict, Verdict::Passed, "{fault}, seed {seed}");
+            report.paths.contains_key(path)
+        };
+        assert!((1..=seeds).filter(|seed| has_path(*seed)).count() > 0, "{fault} lacks {path}");
+    }
+}
+
+#[test]
 fn a_fixed_set_of_seeds_passes() {
     let reports: Vec<Report> = (1..=10).map(check_seed).collect();
     assert!(

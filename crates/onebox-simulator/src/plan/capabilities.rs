@@ -144,6 +144,9 @@ impl Mix {
         let one_in = random.choose(&ONE_IN);
         let is_drawn = |it: &Capability| random.one_in(one_in) && !options.without.has(*it);
         let mut mix = Mix::from_iter(Mix::ALL.iter().filter(is_drawn));
+        if options.has_only_conditions() {
+            mix = Mix::default();
+        }
         if options.is_without_faults() {
             mix.set(Capability::Disaster, false);
         }

@@ -112,10 +112,18 @@ pub enum Fault {
     StoreGarbledRead,
     /// Listings lack the newest objects.
     StoreStaleListing,
+    /// The machines and the gateways stand in three regions.
+    Regions,
+    /// The disk, the links or the processor of one machine become slow, and stay so.
+    SickNode,
+    /// The same happens to all machines.
+    SickCluster,
+    /// The disks fill, and then grow one after the other.
+    SmallDisks,
 }
 
 /// All faults with their names.
-pub const FAULTS: [(Fault, &str); 46] = [
+pub const FAULTS: [(Fault, &str); 50] = [
     (Fault::Kill, "kill"),
     (Fault::PowerLoss, "power-loss"),
     (Fault::PowerLossAtWork, "power-loss-at-work"),
@@ -162,10 +170,18 @@ pub const FAULTS: [(Fault, &str); 46] = [
     (Fault::StoreSlow, "store-slow"),
     (Fault::StoreGarbledRead, "store-garbled-read"),
     (Fault::StoreStaleListing, "store-stale-listing"),
+    (Fault::Regions, "regions"),
+    (Fault::SickNode, "sick-node"),
+    (Fault::SickCluster, "sick-cluster"),
+    (Fault::SmallDisks, "small-disks"),
 ];
 
 /// The faults that are injected only on request, because they are most useful alone.
 pub const SPECIAL: [Fault; 2] = [Fault::PowerLossInRecovery, Fault::ConcurrentWrites];
+
+/// The [lasting conditions](super::conditions). They are also injected only on request.
+pub(crate) const LASTING: [Fault; 4] =
+    [Fault::Regions, Fault::SickNode, Fault::SickCluster, Fault::SmallDisks];
 
 /// The faults of connections. They are drawn in addition to the others, and so overlap with them.
 const OF_CONNECTIONS: [Fault; 3] = [Fault::HalfOpen, Fault::HangingDial, Fault::SlowConnection];
@@ -232,7 +248,9 @@ pub type Counts = BTreeMap<Fault, (u64, u64)>;
 /// repeat.
 pub(crate) fn draw(seed: u64, allowed: &[Fault], machines: usize, until: u64) -> Vec<Injection> {
     let mut random = Random::stream(seed, "faults", 0);
-    let allowed = || allowed.iter().copied().filter(|fault| *fault != Fault::BrokenMinority);
+    let allowed = || {
+        allowed.iter().copied().filter(|it| *it != Fault::BrokenMinority && !LASTING.contains(it))
+    };
     let mut kinds: Vec<Fault> = allowed()
         .filter(|fault| {
             !OF_CONNECTIONS.contains(fault) && !OF_STORE.contains(fault) && !random.one_in(3)

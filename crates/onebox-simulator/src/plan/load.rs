@@ -46,6 +46,7 @@ impl LoadPlan {
             arrival_interval: cost / random.choose(&[2, 5, 10]),
             is_alone: options.with.has(Capability::Load)
                 && options.is_without_faults()
+                && options.lasting().next().is_none()
                 && options.replicas.is_none()
                 && !DISTURBING.iter().any(|it| mix.has(*it)),
         }

@@ -10,6 +10,7 @@ use onebox_service::function::registry::FunctionCommand;
 
 use crate::simulation::cluster::connections::{Link, SocketEvent};
 use crate::simulation::cluster::surge::SurgeEvent;
+use crate::simulation::injection::conditions::ConditionEvent;
 use crate::simulation::operator::event_feed::Search;
 use crate::world::callers::{Mover, Origin, ReplicaReply};
 use crate::world::gateway::ReadRequest;
@@ -36,6 +37,7 @@ pub(crate) enum Event {
     Socket(Link, u64, SocketEvent),
     BeginOperation(usize),
     Surge(SurgeEvent),
+    Condition(ConditionEvent),
     /// The client of this operation does not wait any longer.
     GiveUp(usize),
     /// The client of this operation sends it again, although it has a result.

@@ -2,8 +2,9 @@
 //!
 //! This file selects the code for each fault. Its folder has the faults of the `disk`, of the
 //! network `links` and of the `leadership`, their `preconditions`, and the `degraded` phase after
-//! the random faults. Damage of the `history` comes last.
+//! the random faults. Damage of the `history` comes last. Lasting `conditions` run beside the faults.
 
+pub(crate) mod conditions;
 pub(crate) mod degraded;
 pub(crate) mod disk;
 pub(crate) mod history;
@@ -184,7 +185,11 @@ impl Simulation {
             | Fault::Upgrade
             | Fault::Removal
             | Fault::WrongYear
-            | Fault::BrokenMinority => false,
+            | Fault::BrokenMinority
+            | Fault::Regions
+            | Fault::SickNode
+            | Fault::SickCluster
+            | Fault::SmallDisks => false,
         }
     }
 

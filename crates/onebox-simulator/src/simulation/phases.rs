@@ -45,6 +45,7 @@ impl Simulation {
         self.recover_if_majority_is_lost(new_workload);
         match self.phase {
             Phase::Faults if self.now >= self.options.micros => {
+                self.judge_latency();
                 self.end_all_faults();
                 let since = self.now;
                 self.phase = match self.break_minority() {

@@ -29,6 +29,7 @@ use crate::simulation::cluster::traffic::GATEWAY_TICK;
 use crate::simulation::copies::mirror::Mirrors;
 use crate::simulation::copies::second_site::SecondSite;
 use crate::simulation::event::{Event, Scheduled};
+use crate::simulation::injection::conditions::Lasting;
 use crate::simulation::operator::OPERATOR_INTERVAL;
 use crate::simulation::operator::deployments::Deploying;
 use crate::simulation::operator::erasures::Erasures;
@@ -169,6 +170,7 @@ impl Simulation {
                 .map(|number| Gateway::new(options.seed, number, &plan, &service))
                 .collect(),
             surge: Surge::new(seed, &plan),
+            lasting: Lasting::new(seed, plan.machines),
             plan,
             options: options.clone(),
             events: BinaryHeap::new(),
@@ -209,6 +211,7 @@ impl Simulation {
         if let Some(load) = &self.plan.load {
             self.at(load.surge.start, Event::Surge(SurgeEvent::Arrive));
         }
+        self.begin_conditions();
         self.at(OPERATOR_INTERVAL, Event::Operator);
         for index in 0..self.plan.injections.len() {
             self.at(self.plan.injections[index].at, Event::InjectFault(index));
@@ -235,6 +238,7 @@ impl Simulation {
             Event::Socket(link, socket, event) => self.handle_socket_event(link, socket, event),
             Event::BeginOperation(gateway) => self.begin_operation(gateway),
             Event::Surge(event) => self.continue_surge(event),
+            Event::Condition(event) => self.continue_conditions(event),
             Event::GiveUp(operation) => self.give_up(operation),
             Event::Repeat(operation) => self.repeat_operation(operation),
             Event::Search(search) => self.continue_search(search),

@@ -120,13 +120,14 @@ impl Simulation {
 
     /// Returns the times at which a message between two endpoints arrives: none, one or two.
     pub(crate) fn arrivals(&mut self, from: usize, to: usize) -> [Option<u64>; 2] {
+        let lasting = self.lasting_delay(from, to);
         if from.max(to) >= self.machines.len() {
-            return self.network.arrivals(self.now, from, to);
+            return self.network.arrivals(self.now, from, to).map(|at| Some(at? + lasting));
         }
         let connection = self.connections.of((from, to));
         if connection.dialer.is_open() && !connection.socket.is_silent {
             if connection.socket.accepted_by == Some(self.machines[to].incarnation) {
-                let delay = connection.delay(self.now);
+                let delay = connection.delay(self.now) + lasting;
                 return self.network.arrivals(self.now, from, to).map(|at| Some(at? + delay));
             }
             if !self.network.is_cut(from, to) {
@@ -203,7 +204,8 @@ impl Simulation {
         let is_accepted = peer.process.is_some()
             && *socket.accepted_by.get_or_insert(peer.incarnation) == peer.incarnation;
         let reply = if is_accepted { success } else { Input::Closed };
-        self.schedule_socket(link, self.now + self.plan.link_delay.0, SocketEvent::Reply(reply));
+        let delay = self.plan.link_delay.0 + self.lasting_delay(link.1, link.0);
+        self.schedule_socket(link, self.now + delay, SocketEvent::Reply(reply));
         if reply == Input::Established {
             self.step_dialer((link.1, link.0), Input::PeerConnected);
         }
@@ -237,7 +239,9 @@ impl Simulation {
     }
 
     fn send_segment(&mut self, link: Link, success: Input) {
-        let delay = self.plan.link_delay.0 + self.connections.of(link).delay(self.now);
+        let delay = self.plan.link_delay.0
+            + self.connections.of(link).delay(self.now)
+            + self.lasting_delay(link.0, link.1);
         self.schedule_socket(link, self.now + delay, SocketEvent::Request(success));
     }
 

@@ -27,6 +27,7 @@ impl Simulation {
                     return self.violated(invariant, message);
                 }
                 self.check_election_has_cause(partition);
+                self.judge_new_leader(partition);
                 self.announce_leader(replica);
                 if self.now < self.leaders_fail_until && !self.omits(Fault::FailingLeaders) {
                     let operations = self.machines[machine].random.below(12);

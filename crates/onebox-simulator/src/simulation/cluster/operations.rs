@@ -100,7 +100,9 @@ impl Simulation {
             false => self.tenants.draw(random),
         };
         // On a node, the usual callers of a tenant wait in the same queues as those of its surge.
-        if !is_ineffective && self.is_surging(number) {
+        // Under lasting conditions, these queues must refuse none of them.
+        let is_judged = self.judges_conditions() && number == self.tenants.residents[0];
+        if !is_ineffective && (self.is_surging(number) || is_judged) {
             return self.add_caller();
         }
         self.begin_operation_of(gateway, number);
@@ -184,6 +186,7 @@ impl Simulation {
     ) -> Result<(), Violation> {
         self.check_completion(partition, sent, &completion)?;
         let Completion { id, result, finished, .. } = completion;
+        self.judge_operation(sent.number, &result);
         if let Some(id) = id.filter(|_| result == CallResult::Unknown) {
             let delay = self.random.below(STATUS_QUERY_DELAY_MAX);
             let tenant = self.tenants.operations[sent.number].tenant;

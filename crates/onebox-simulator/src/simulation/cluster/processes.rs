@@ -169,6 +169,7 @@ impl Simulation {
         let reason = stop.as_ref().map_or_else(|| "drained".to_owned(), StopReason::to_string);
         let location = self.location(replica);
         self.trace.add(self.now, location, TraceEventKind::Stopped(reason.clone()));
+        stop.iter().for_each(|stop| self.judge_stop(stop));
         if let Some(StopReason::Fault(fault)) = &stop
             && (fault.kind == FaultKind::Corruption || self.is_unreadable(machine, fault))
         {

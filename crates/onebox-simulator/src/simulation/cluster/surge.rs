@@ -145,10 +145,7 @@ impl Simulation {
             tenant: "",
             method: MethodId(0),
             deadline: self.now + self.plan.request_timeout,
-            distance: self
-                .leader(0)
-                .and_then(|it| self.machines[it.machine].running(0))
-                .map_or(0, |it| it.replica.status().commit_micros),
+            distance: self.distance_of(gateway).unwrap_or(0),
         };
         let mut waits = false;
         let ticket = self.surge.admissions[gateway].arrive(self.now, arrival, || {
@@ -167,6 +164,13 @@ impl Simulation {
         self.wake_callers(gateway);
     }
 
+    /// Returns the round trip to the leader, plus the time of a write there.
+    fn distance_of(&self, gateway: usize) -> Option<u64> {
+        let leader = self.leader(0)?.machine;
+        let commit = self.machines[leader].running(0)?.replica.status().commit_micros;
+        Some(2 * self.lasting_delay(self.endpoint_of(gateway), leader) + commit)
+    }
+
     fn admit_caller(&mut self, number: u64) {
         let Some(caller) = self.surge.callers.get_mut(&number) else { return };
         caller.since = self.now;
@@ -176,7 +180,9 @@ impl Simulation {
             && !self.is_ineffective(gateway)
             && !self.tenants.all[tenant].history.ids.is_empty()
         {
-            self.tally.meet(Capability::Load);
+            if self.plan.load.is_some() {
+                self.tally.meet(Capability::Load);
+            }
             self.count_caller(self.now, |counts| counts.admitted += 1);
             // Reads take no time, so the caller waits for the next write of the workload.
             for _ in 0..DRAWS_MAX {
@@ -213,6 +219,7 @@ impl Simulation {
                 Decision::Admitted => self.admit_caller(number),
                 Decision::Shed => {
                     self.tally.reach("load: shed calls");
+                    self.judge_shed_call();
                     self.end_caller(number, Ending::Rejected);
                 }
             }

@@ -8,6 +8,7 @@ use onebox_service::{Code, Failure, buggify};
 use onebox_store::Disk;
 
 use crate::plan::capabilities::Capability;
+use crate::plan::conditions::Part;
 use crate::plan::faults::Fault;
 use crate::report::panics::catch;
 use crate::report::verdict::Violation;
@@ -63,6 +64,7 @@ impl Simulation {
             Vec::from_iter(self.machines.iter().enumerate().filter_map(|(number, peer)| {
                 Some((peer.id(), self.connections.round_trip((machine, number))?))
             }));
+        let processor = self.measured_processor_delay(machine);
         let ticking = &mut self.machines[machine];
         let process = ticking.process.as_mut().expect("the process is running");
         process.ticks += 1;
@@ -79,7 +81,7 @@ impl Simulation {
             running.inbox.extend(free.map(|bytes| Input::DiskFree { bytes }));
             if reports_free {
                 let (sync, round_trips) = (running.sync_times.least(), round_trips.clone());
-                running.inbox.push(Input::Delays(Delays { sync, processor: 0, round_trips }));
+                running.inbox.push(Input::Delays(Delays { sync, processor, round_trips }));
             }
         }
         self.at(self.now + self.plan.tick, Event::Tick(machine, incarnation));
@@ -194,7 +196,8 @@ impl Simulation {
             {
                 return self.violated(invariant, message);
             }
-            let delay = self.draw_disk_delay(machine, self.plan.sync_delay);
+            let delay = self.draw_disk_delay(machine, self.plan.sync_delay)
+                + self.sick_delay(machine, Part::Disk);
             self.running_mut(replica).begin_frame(frame);
             self.running_mut(replica).sync_times.add(delay);
             self.at(self.now + delay, Event::Persist(replica, incarnation));
