@@ -77,6 +77,10 @@ func (c *Cluster) NewMachine(role Role) (*Machine, error) {
 		Role:   role,
 		Listen: fmt.Sprintf("%s:%d", c.host, 10000+number),
 		Peer:   fmt.Sprintf("%s:%d", c.host, 11000+number),
+		number: number,
+	}
+	if role == Node && c.Topology.Lasting {
+		m.behindRelay = fmt.Sprintf("%s:%d", c.host, 12000+number)
 	}
 	c.created = append(c.created, m)
 	return m, cmp.Or(os.Mkdir(m.Folder, 0o755), c.Mount(m, SharedStore), c.CopyKeyring(c.Desk, m))
@@ -120,7 +124,18 @@ func (c *Cluster) Any(roles ...Role) (chosen *Machine) {
 func (c *Cluster) Start(m *Machine) error {
 	c.Report.Logf("start %s", m.Name)
 	c.Report.Count("verb " + c.arguments(m)[0])
-	return m.spawn(c.command(context.Background(), m, c.arguments(m)))
+	command := c.command(context.Background(), m, c.arguments(m))
+	if m.behindRelay == "" {
+		return m.spawn(command, func() {})
+	}
+	relay, err := c.relay(m)
+	if err != nil {
+		return err
+	}
+	if err = m.spawn(command, func() { relay.Close() }); err != nil {
+		relay.Close()
+	}
+	return err
 }
 
 // Close kills all processes.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -38,6 +39,11 @@ type Machine struct {
 
 	process  atomic.Pointer[process]
 	isFrozen atomic.Bool
+
+	number int
+	// behindRelay is the address at which a node listens, if Peer is that of its relay.
+	behindRelay string
+	linkDelay   atomic.Int64
 }
 
 type process struct {
@@ -112,13 +118,28 @@ func (m *Machine) LastLine() string {
 	return string(text[bytes.LastIndexByte(text, '\n')+1:])
 }
 
+// Memory returns the bytes that the process has allocated and touched, or 0.
+func (m *Machine) Memory() (bytes int64) {
+	text, _ := os.ReadFile(m.procFile("status"))
+	_, rest, _ := strings.Cut(string(text), "RssAnon:")
+	fmt.Sscan(rest, &bytes)
+	return bytes << 10
+}
+
+func (m *Machine) procFile(name string) string {
+	if !m.IsRunning() {
+		return ""
+	}
+	return fmt.Sprintf("/proc/%d/%s", m.process.Load().Pid, name)
+}
+
 func (m *Machine) signal(number syscall.Signal) {
 	if p := m.process.Load(); p != nil {
 		p.Signal(number)
 	}
 }
 
-func (m *Machine) spawn(command *exec.Cmd) error {
+func (m *Machine) spawn(command *exec.Cmd, afterExit func()) error {
 	if m.IsRunning() {
 		return fmt.Errorf("cannot start %s: it runs already", m.Name)
 	}
@@ -135,6 +156,7 @@ func (m *Machine) spawn(command *exec.Cmd) error {
 	m.process.Store(p)
 	go func() {
 		command.Wait()
+		afterExit()
 		close(p.exited)
 	}()
 	return nil

@@ -23,6 +23,19 @@ rebalance_interval_ms = 100
 authentication = "required"
 `
 
+// The limits of a topology with lasting conditions. Flushes and uploads are then frequent.
+const (
+	DiskFreeMin   = 640 << 20
+	DirtyBytesMax = 1 << 20
+)
+
+var smallLimits = fmt.Sprintf(`
+log_replay_bytes_max = "1MiB"
+archive_checkpoint_bytes = "256KiB"
+disk_free_min = %d
+dirty_bytes_max = %d
+`, DiskFreeMin, DirtyBytesMax)
+
 const webhookSettings = `
 [[gateway.webhooks]]
 method = "ReceivePayout"
@@ -32,6 +45,9 @@ secrets = ["whsec_b3BlcmF0b3Itb3BlcmF0b3Itb3BlcmF0b3I="]
 func (c *Cluster) settings() string {
 	t := c.Topology
 	text := fmt.Sprintf("heartbeat_ms = %d\n", cmp.Or(t.HeartbeatMs, 100)) + commonSettings
+	if t.Lasting {
+		text = smallLimits + text
+	}
 	if t.HasPayments() {
 		return fmt.Sprintf("endpoints = \"provider=%s\"\n", c.ProviderURL) + text + webhookSettings
 	}
@@ -43,7 +59,7 @@ func (c *Cluster) arguments(m *Machine) []string {
 	serve := []string{"serve", "--data", m.Data(), "--listen", m.Listen}
 	switch m.Role {
 	case Node:
-		return append(serve, "--peer-listen", m.Peer, "--peers", peers)
+		return append(serve, "--peer-listen", cmp.Or(m.behindRelay, m.Peer), "--peers", peers)
 	case Gateway:
 		return []string{"gateway", "--listen", m.Listen, "--peers", peers}
 	case Site:
@@ -65,6 +81,9 @@ func (c *Cluster) variables(m *Machine) []string {
 	}
 	if m.Role == Node {
 		variables = append(variables, fmt.Sprint("ONEBOX_REPLICAS=", c.Topology.Replicas))
+	}
+	if m.behindRelay != "" {
+		variables = append(variables, "ONEBOX_PEER_ADDRESS="+m.Peer)
 	}
 	if c.Topology.Archive && (m.Role == Node || m == c.Desk) {
 		variables = append(variables, "ONEBOX_ARCHIVE="+m.Archive())

@@ -26,6 +26,10 @@ type Topology struct {
 	Archive     bool   `json:"archive,omitempty"`
 	SecondSite  bool   `json:"second_site,omitempty"`
 	Mirror      bool   `json:"mirror,omitempty"`
+	// Lasting selects small limits, and relays between the nodes.
+	Lasting bool `json:"lasting,omitempty"`
+	// RoundTripMs is the distance between the three regions of such nodes.
+	RoundTripMs int `json:"round_trip_ms,omitempty"`
 }
 
 // DrawTopology returns the topology of a seed.

@@ -107,3 +107,13 @@ var (
 	// A replaced machine acknowledges no write that the current cluster lacks.
 	ReplacedIsFenced = declare("replaced-is-fenced")
 )
+
+// Only plans with lasting conditions run these checks.
+const (
+	// Leaders leave a node that stays slow.
+	LeadersLeaveSickNode Check = "leaders-leave-sick-node"
+	// Nodes with full volumes answer reads, and writes once a majority has room.
+	FullNodesServe Check = "full-nodes-serve"
+	// A node needs no more memory than the manual states.
+	MemoryBounded Check = "memory-bounded"
+)

@@ -24,12 +24,14 @@ type kind struct {
 	// overlaps lets the step begin while a fault lasts. Other steps wait for a healthy cluster.
 	overlaps   bool
 	isDisaster bool
+	// isLasting steps need a topology with lasting conditions.
+	isLasting bool
 }
 
 var catalog = slices.Concat(faultSteps, diskSteps, restartSteps, memberSteps, tenantSteps,
 	keySteps, versionSteps, defectSteps, workflowSteps, deliverySteps, subscriptionSteps, inputSteps,
 	repairSteps, stagingSteps, tableSteps, personSteps,
-	querySteps, pressureSteps, copySteps, successorSteps, disasterSteps, returnSteps)
+	querySteps, pressureSteps, copySteps, successorSteps, disasterSteps, returnSteps, lastingSteps)
 
 var (
 	isTypeScript = plan.Topology.IsTypeScript
@@ -43,17 +45,24 @@ func hasArchive(t plan.Topology) bool      { return t.Archive }
 func hasSite(t plan.Topology) bool         { return t.SecondSite }
 func isEncrypted(t plan.Topology) bool     { return t.Encryption }
 
-func (k kind) fits(t plan.Topology) bool { return k.needs == nil || k.needs(t) }
+func (k kind) fits(t plan.Topology) bool {
+	return (k.needs == nil || k.needs(t)) && (t.Lasting || !k.isLasting)
+}
 
 // Mix selects the plans that Draw returns.
 type Mix struct {
 	Steps     int
 	Disasters bool
+	Lasting   bool
 }
 
 // Draw returns the plan of a seed.
 func Draw(seed uint64, mix Mix) plan.Plan {
 	p := plan.Plan{Topology: plan.DrawTopology(seed)}
+	if mix.Lasting {
+		p.Topology.Lasting, p.Topology.HeartbeatMs = true, 100
+		p.Topology.RoundTripMs = plan.Pick(plan.Random(seed+1<<61), 0, 0, 20, 80)
+	}
 	var names []string
 	for _, k := range catalog {
 		if k.fits(p.Topology) && (mix.Disasters || !k.isDisaster) {
@@ -73,7 +82,7 @@ func Expected(mix Mix) report.Counts {
 	counts := report.Counts{}
 	verbs := foundingVerbs
 	for _, k := range catalog {
-		if mix.Disasters || !k.isDisaster {
+		if (mix.Disasters || !k.isDisaster) && (mix.Lasting || !k.isLasting) {
 			counts["step "+k.name] = 0
 			verbs += "," + k.verbs
 		}

@@ -156,5 +156,6 @@ func (w *world) heal() {
 func (w *world) audit() {
 	w.heal()
 	w.Report.Logf("audit")
+	w.checkMemory()
 	w.load.Audit()
 }
