@@ -67,6 +67,7 @@ pub(crate) fn answer_rate(calls: &[Call], period: Range<Instant>) -> f64 {
 pub(crate) struct Generator {
     request_of: Box<dyn Fn(u64) -> Vec<u8>>,
     next_number: Cell<u64>,
+    pub(crate) patience: Cell<Duration>,
     /// The nodes, which take turns.
     targets: RefCell<Vec<Rc<Target>>>,
 }
@@ -85,7 +86,16 @@ impl Generator {
         let targets =
             nodes.iter().map(|&address| Rc::new(Target { address, idle: RefCell::default() }));
         let targets = RefCell::new(targets.collect());
-        Rc::new(Generator { request_of: Box::new(request_of), next_number: Cell::new(0), targets })
+        Rc::new(Generator {
+            request_of: Box::new(request_of),
+            next_number: Cell::new(0),
+            patience: Cell::new(PATIENCE),
+            targets,
+        })
+    }
+
+    pub(crate) fn add_node(&self, address: SocketAddr) {
+        self.targets.borrow_mut().push(Rc::new(Target { address, idle: RefCell::default() }));
     }
 
     pub(crate) fn remove_node(&self, address: SocketAddr) {
@@ -138,7 +148,7 @@ impl Generator {
 
     async fn call(self: Rc<Self>, due: Instant) -> Call {
         let number = self.next_number.replace(self.next_number.get() + 1);
-        let outcome = self.send(number, due + PATIENCE).await;
+        let outcome = self.send(number, due + self.patience.get()).await;
         Call { number, due, ended: Instant::now(), outcome }
     }
 

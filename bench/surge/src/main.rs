@@ -7,10 +7,14 @@
 
 mod chart;
 mod cluster;
+mod endurance;
 mod generator;
 mod http;
 mod ledger;
 mod peak;
+mod regions;
+mod relay;
+mod sickness;
 mod surge;
 mod timers;
 mod usage;
@@ -34,7 +38,7 @@ struct Options {
     /// Parts to run
     #[arg(default_values = ["peak", "surge", "timers", "watches"])]
     parts: Vec<Part>,
-    /// Duration of each load [default: 3 in peak, 8 in surge, 10 in watches]
+    /// Duration of each load [default: 3 in peak, 8 in surge, 10 in watches, 3600 in endurance]
     #[arg(long, value_parser = value_parser!(u64).range(1..))]
     seconds: Option<u64>,
     /// peak: folder with another build, which takes turns with the first
@@ -49,12 +53,15 @@ struct Options {
     /// surge: multiples of the peak [default: 2,5,10, and in the plain variant also 0.5,1]
     #[arg(long, value_delimiter = ',')]
     factors: Option<Vec<f64>>,
-    /// surge: transfers in each request
+    /// surge, regions, sickness: transfers in each request
     #[arg(long, default_value_t = ledger::BATCH_TRANSFERS, value_parser = value_parser!(u64).range(1..))]
     transfers: u64,
     /// surge: file for the chart
     #[arg(long, default_value = "bench/surge.svg")]
     chart: PathBuf,
+    /// sickness: seconds in which a part gradually becomes slow
+    #[arg(long, default_value_t = 60)]
+    onset: u64,
     /// timers: number of timers
     #[arg(long, default_value_t = 10_000)]
     timers: u64,
@@ -64,7 +71,7 @@ struct Options {
     /// watches: watches of each connection; 1 selects plain live queries
     #[arg(long, default_value_t = 4, value_parser = value_parser!(u64).range(1..))]
     watches_per_connection: u64,
-    /// watches: writes per second
+    /// watches, endurance: requests per second
     #[arg(long, default_value_t = 500.0)]
     rate: f64,
 }
@@ -81,6 +88,9 @@ enum Part {
     Surge,
     Timers,
     Watches,
+    Regions,
+    Sickness,
+    Endurance,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -116,6 +126,9 @@ async fn run(options: &Options) -> Result {
             Part::Surge => surge::run(options).await?,
             Part::Timers => timers::run(options).await?,
             Part::Watches => watches::run(options).await?,
+            Part::Regions => regions::run(options).await?,
+            Part::Sickness => sickness::run(options).await?,
+            Part::Endurance => endurance::run(options).await?,
         }
     }
     Ok(())
