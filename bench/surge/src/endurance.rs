@@ -28,7 +28,7 @@ const SIZES: [(&str, &str); 3] = [
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/notes");
 const TABLE: &str = r#"key: ["id"]"#;
 const INDEXED_TABLE: &str =
-    r#"key: ["id"] indexes: { id: INDEX name: "by_topic" fields: ["topic"] }"#;
+    r#"key: ["id"] index: { fields: ["topic"] }"#;
 
 pub(crate) async fn run(options: &Options) -> Result {
     let folder = TempDir::with_prefix("onebox-surge-")?;
@@ -102,7 +102,6 @@ async fn push(
 ) -> Result<Duration> {
     let schema = fs::read_to_string(Path::new(PROJECT).join("notes.proto"))?;
     let table = if period % 2 == 1 { INDEXED_TABLE } else { TABLE };
-    let table = table.replace("INDEX", &period.to_string());
     fs::write(project.join("notes.proto"), schema.replace(TABLE, &table))?;
     let mut command = program.command(&format!("push --unchecked --yes --at {}", cluster.at));
     command.env("ONEBOX_SERVICE", project);

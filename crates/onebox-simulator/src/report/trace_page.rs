@@ -203,6 +203,10 @@ fn span_of(fault: Fault) -> Option<SpanKind> {
         | Fault::StoreSlow
         | Fault::StoreGarbledRead
         | Fault::StoreStaleListing
+        | Fault::Regions
+        | Fault::SickNode
+        | Fault::SickCluster
+        | Fault::SmallDisks
         | Fault::BrokenMinority => None,
     }
 }

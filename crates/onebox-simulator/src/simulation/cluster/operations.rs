@@ -101,7 +101,9 @@ impl Simulation {
         };
         // On a node, the usual callers of a tenant wait in the same queues as those of its surge.
         // Under lasting conditions, these queues must refuse none of them.
-        let is_judged = self.judges_conditions() && number == self.tenants.residents[0];
+        let is_judged = self.judges_conditions()
+            && number == self.tenants.residents[0]
+            && !self.tenants.all[number].history.ids.is_empty();
         if !is_ineffective && (self.is_surging(number) || is_judged) {
             return self.add_caller();
         }

@@ -169,6 +169,7 @@ impl Simulation {
             | Event::GatewayTick(_)
             | Event::Repeat(_)
             | Event::Surge(_)
+            | Event::Condition(_)
             | Event::Socket(..)
             | Event::Operator
             | Event::InjectFault(_)
