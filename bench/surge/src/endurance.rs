@@ -27,8 +27,7 @@ const SIZES: [(&str, &str); 3] = [
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/notes");
 const TABLE: &str = r#"key: ["id"]"#;
-const INDEXED_TABLE: &str =
-    r#"key: ["id"] index: { fields: ["topic"] }"#;
+const INDEXED_TABLE: &str = r#"key: ["id"] index: { fields: ["topic"] }"#;
 
 pub(crate) async fn run(options: &Options) -> Result {
     let folder = TempDir::with_prefix("onebox-surge-")?;

@@ -19,7 +19,7 @@ use crate::directory::keyring::Keyring;
 use crate::directory::real_file::RealFile;
 use crate::directory::slices::OpenSegments;
 use crate::directory::usage::Usage;
-use crate::directory::{newest_segment, small_files};
+use crate::directory::{newest_segment, small_files, space};
 
 /// The number of parent directories that [`Folder::open`] syncs, because it may have created them.
 const PARENTS_SYNCED_MAX: usize = 4;
@@ -194,7 +194,7 @@ impl Disk for Folder {
     fn free_bytes(&self) -> Result<u64, Fault> {
         let stat = rustix::fs::statvfs(&self.root)
             .map_err(|error| fault("statvfs", ".", &error.into()))?;
-        Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+        Ok(space::free_bytes(&stat))
     }
 
     fn record_newest_segment(&self, path: &str, bytes: u64) {

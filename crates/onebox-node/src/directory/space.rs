@@ -4,7 +4,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
+use rustix::fs::StatVfs;
 use serde::{Deserialize, Serialize};
+
+/// A volume that can create fewer files counts as full.
+const FREE_INODES_MIN: u64 = 64;
+
+/// The free space of a volume that reports no size, such as a tmpfs without a limit.
+const UNLIMITED_BYTES: u64 = 1 << 50;
 
 /// The bytes of a folder, by the kind of their files.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,8 +69,17 @@ impl Volume {
         space.add(data, true);
         let used = volume.f_blocks.saturating_sub(volume.f_bfree) * volume.f_frsize;
         let own = space.log + space.history + space.checkpoint + space.other;
-        let free = volume.f_bavail * volume.f_frsize;
-        Some(Volume { data: space, outside: used.saturating_sub(own), free })
+        Some(Volume { data: space, outside: used.saturating_sub(own), free: free_bytes(&volume) })
+    }
+}
+
+/// Returns the bytes that new files can take.
+pub(crate) fn free_bytes(volume: &StatVfs) -> u64 {
+    match volume.f_blocks {
+        // File systems without a fixed number of inodes report none.
+        _ if volume.f_files > 0 && volume.f_favail < FREE_INODES_MIN => 0,
+        0 => UNLIMITED_BYTES,
+        _ => volume.f_bavail.saturating_mul(volume.f_frsize),
     }
 }
 
@@ -83,6 +99,17 @@ fn size_of(path: &Path, metadata: io::Result<fs::Metadata>) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_volume_is_full_without_blocks_or_without_inodes() {
+        let free = |f_blocks, f_bavail, f_files, f_favail| {
+            let real = rustix::fs::statvfs(".").unwrap();
+            free_bytes(&StatVfs { f_blocks, f_bavail, f_files, f_favail, f_frsize: 10, ..real })
+        };
+        assert_eq!([free(9, 5, 900, 100), free(9, 5, 0, 0)], [50, 50]);
+        assert_eq!([free(9, 0, 900, 100), free(9, 5, 900, 3)], [0, 0]);
+        assert_eq!(free(0, 0, 900, 100), UNLIMITED_BYTES);
+    }
 
     #[test]
     fn each_file_counts_once() {

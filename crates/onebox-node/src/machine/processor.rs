@@ -14,6 +14,9 @@ use crate::machine::clocks::micros;
 /// The steps of one probe, which take about 20 microseconds.
 const STEPS: u32 = 8_000;
 
+/// macOS delays the timers of an idle process by up to 100 ms, to save power.
+const WAKES_ON_TIME: bool = cfg!(target_os = "linux");
+
 static DELAY: AtomicU64 = AtomicU64::new(0);
 
 /// Starts the thread, unless another service of this process has done so.
@@ -42,7 +45,7 @@ fn probe() {
         black_box(random);
         let work = began.elapsed().saturating_sub(slept);
         times.add(Probe {
-            late_micros: micros(slept.saturating_sub(sleep)),
+            late_micros: if WAKES_ON_TIME { micros(slept.saturating_sub(sleep)) } else { 0 },
             work_nanos: u64::try_from(work.as_nanos()).unwrap_or(u64::MAX),
             used_percent: 100 * used_micros().saturating_sub(used_before) / micros(slept).max(1),
         });

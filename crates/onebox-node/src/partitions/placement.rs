@@ -11,7 +11,7 @@ use onebox_service::attempt::Reply;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::identity::write_durably;
-use crate::directory::small_files;
+use crate::directory::{small_files, space};
 use crate::machine::mutex::lock;
 use crate::partitions::copy_throttle::CopyThrottle;
 use crate::peers::gateway_wire::done;
@@ -63,7 +63,7 @@ impl NodePlacement {
 
     /// Measures the free space. A new replica must not take the reserve of the others.
     pub(crate) fn check_disk(&self) {
-        let free = rustix::fs::statvfs(&self.data).map_or(0, |disk| disk.f_bavail * disk.f_frsize);
+        let free = rustix::fs::statvfs(&self.data).map_or(0, |disk| space::free_bytes(&disk));
         lock(&self.offer).is_full = free / 2 < self.disk_free_min;
     }
 

@@ -16,7 +16,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Unit;
 
 use crate::directory::partition_count::folder_of;
-use crate::directory::space::Space;
+use crate::directory::space::{self, Space};
 use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
 use crate::partitions::Partitions;
@@ -210,7 +210,7 @@ impl Collector for NodeMetrics {
                 .encode_gauge(&(value as u64))?;
         }
         if let Ok(disk) = rustix::fs::statvfs(&self.data) {
-            let (about, free) = ("Free space on the disk", disk.f_bavail * disk.f_frsize);
+            let (about, free) = ("Free space on the disk", space::free_bytes(&disk));
             encoder
                 .encode_descriptor("disk_free", about, Some(&Unit::Bytes), MetricType::Gauge)?
                 .encode_gauge(&free)?;

@@ -43,8 +43,11 @@ impl ProcessorTimes {
 
     /// Replaces the oldest probe.
     pub fn add(&mut self, probe: Probe) {
-        self.late.add(if probe.used_percent < BUSY_PERCENT_MIN { probe.late_micros } else { 0 });
-        self.work.add(probe.work_nanos);
+        let is_busy = probe.used_percent >= BUSY_PERCENT_MIN;
+        self.late.add(if is_busy { 0 } else { probe.late_micros });
+        // An idle processor may run at a tenth of its clock rate.
+        let work_max = self.usual_work.filter(|_| !is_busy).unwrap_or(u64::MAX);
+        self.work.add(probe.work_nanos.min(work_max));
         self.probes = self.probes.saturating_add(1);
         if self.probes >= PROBES {
             let work = self.work.median().max(1);
@@ -81,8 +84,9 @@ mod tests {
         let late = Probe { late_micros: 40_000, ..HEALTHY };
         assert_eq!([0, 7, 8].map(|count| delay_after(count, late)), [0, 0, 120]);
         assert_eq!(delay_after(100, Probe { used_percent: 50, ..late }), 0);
-        assert_eq!(delay_after(100, Probe { work_nanos: 60_000, ..HEALTHY }), 0);
+        assert_eq!(delay_after(100, Probe { work_nanos: 400_000, ..HEALTHY }), 0);
         let slow = Probe { work_nanos: 400_000, used_percent: 200, ..HEALTHY };
         assert_eq!(delay_after(100, slow), 95);
+        assert_eq!(delay_after(100, Probe { work_nanos: 60_000, ..slow }), 0);
     }
 }
