@@ -167,6 +167,11 @@ impl Replica {
             }
         }
         let writer = &mut self.executor.writer;
+        let counted =
+            REQUEST_COST + task.bytes() as u64 / BYTES_PER_COST + writer.cost() - counted_before;
+        if let Task::Attempt(_, Attempt { command: Command::Call { method, .. }, .. }) = task {
+            writer.time.count(*method, counted);
+        }
         writer.time.add(match task {
             Task::Attempt(_, Attempt { command: Command::Call { .. }, .. }) => Work::Request,
             Task::Attempt(..) => Work::Platform,
@@ -175,8 +180,6 @@ impl Replica {
         if task.class() != Class::Requests {
             writer.time.is_background_slow = writer.time.of_task() > TURN_MICROS_MAX / 2;
         }
-        let counted =
-            REQUEST_COST + task.bytes() as u64 / BYTES_PER_COST + writer.cost() - counted_before;
         let cost = counted.max(writer.time.of_task());
         writer.activity.count_cost(task.tenant(), cost);
         if let Role::Leader(leader) = &mut self.role {

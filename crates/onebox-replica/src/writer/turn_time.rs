@@ -2,6 +2,8 @@
 //!
 //! Invariant: a measured time decides only when work runs, and never what an entry writes.
 
+use onebox_service::MethodId;
+
 use crate::limits::TURN_MICROS_MAX;
 
 /// A kind of work whose time a [`Stopwatch`] measures.
@@ -21,6 +23,9 @@ pub enum Work {
 pub trait Stopwatch: Send {
     /// Returns the microseconds since the last call, in which the replica has done this work.
     fn lap(&mut self, work: Work) -> u64;
+
+    /// Reports the cost of the rows and steps of a call, in microseconds, before its lap ends.
+    fn count(&mut self, _method: MethodId, _cost: u64) {}
 }
 
 /// Without a stopwatch, as in specs and offline tools, work takes no time.
@@ -55,6 +60,12 @@ impl TurnTime {
     /// Counts work that has just ended.
     pub(crate) fn add(&mut self, work: Work) {
         self.used += self.stopwatch.as_mut().map_or(0, |stopwatch| stopwatch.lap(work));
+    }
+
+    pub(crate) fn count(&mut self, method: MethodId, cost: u64) {
+        if let Some(stopwatch) = &mut self.stopwatch {
+            stopwatch.count(method, cost);
+        }
     }
 
     pub(crate) fn begin_task(&mut self) {

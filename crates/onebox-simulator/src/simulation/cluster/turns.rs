@@ -139,6 +139,7 @@ impl Simulation {
                 if let Some(processor) = processor {
                     let running = self.running_mut(replica);
                     running.watchers.follow(&mut running.replica);
+                    self.report_costly_calls(&processor);
                     // The time passes after the effects, because the checkers see the state at once.
                     if let used @ 1.. = processor.end_turn() {
                         self.begin_long_turn(replica, Some(now + used));
@@ -169,6 +170,15 @@ impl Simulation {
         });
         processor.begin_turn(costs);
         Some(processor.clone())
+    }
+
+    fn report_costly_calls(&self, processor: &Processor) {
+        for (method, micros) in processor.take_costly_calls() {
+            let known = self.service.schema().methods.get(usize::from(method.0));
+            let name = known.map_or("a method of another build", |it| it.name);
+            let floor = 10_u64.pow((micros / 1_000).ilog10());
+            self.tally.reach(&format!("load: costly calls of {name}, over {floor} ms each"));
+        }
     }
 
     /// Performs the effects of a turn.
