@@ -101,7 +101,7 @@ async fn push(
 ) -> Result<Duration> {
     let schema = fs::read_to_string(Path::new(PROJECT).join("notes.proto"))?;
     let table = if period % 2 == 1 { INDEXED_TABLE } else { TABLE };
-    fs::write(project.join("notes.proto"), schema.replace(TABLE, &table))?;
+    fs::write(project.join("notes.proto"), schema.replace(TABLE, table))?;
     let mut command = program.command(&format!("push --unchecked --yes --at {}", cluster.at));
     command.env("ONEBOX_SERVICE", project);
     let start = Instant::now();
