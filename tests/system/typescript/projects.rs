@@ -127,9 +127,9 @@ fn each_node_serves_a_site_with_folders_and_a_large_picture() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_simulation_with_load_names_a_costly_feature() {
     let project = starter("costly", &[]);
-    let simulate = || project.run("simulate --seed 1 --seeds 1 --duration 1s --with load").unwrap();
+    let simulate = || project.run("simulate --seed 1 --seeds 1 --duration 3s --with load").unwrap();
     assert!(!simulate().contains("costly"));
-    let work = "for (let step = 0; step < 50_000; step++); const item";
+    let work = "for (let step = 0; step < 100_000; step++); const item";
     project.edit("src/add_item.ts", "const item", work);
     let summary = simulate();
     assert!(summary.contains("AddItem, over 10 ms each"), "{summary}");
