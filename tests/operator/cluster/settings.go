@@ -32,6 +32,7 @@ const (
 var smallLimits = fmt.Sprintf(`
 log_replay_bytes_max = "1MiB"
 archive_checkpoint_bytes = "256KiB"
+history_bytes = "1MiB"
 disk_free_min = %d
 dirty_bytes_max = %d
 `, DiskFreeMin, DirtyBytesMax)

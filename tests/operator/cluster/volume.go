@@ -4,8 +4,10 @@ package cluster
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"syscall"
 
 	"onebox/operator/report"
@@ -48,4 +50,22 @@ func (m *Machine) LeaveFree(bytes int64) error {
 	}
 	size := int64(volume.Blocks-volume.Bfree)*volume.Bsize + bytes
 	return syscall.Mount("tmpfs", m.Data(), "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", size))
+}
+
+// LargestPart returns the most bytes that a file or folder of this name takes in one partition.
+func (m *Machine) LargestPart(name string) (largest int64) {
+	parts, _ := filepath.Glob(filepath.Join(m.Data(), "partition-*", name))
+	for _, part := range append(parts, filepath.Join(m.Data(), name)) {
+		var bytes int64
+		// Files can disappear meanwhile.
+		filepath.WalkDir(part, func(path string, _ fs.DirEntry, _ error) error {
+			var file syscall.Stat_t
+			if syscall.Lstat(path, &file) == nil {
+				bytes += file.Blocks * 512
+			}
+			return nil
+		})
+		largest = max(largest, bytes)
+	}
+	return largest
 }

@@ -116,4 +116,6 @@ const (
 	FullNodesServe Check = "full-nodes-serve"
 	// A node needs no more memory than the manual states.
 	MemoryBounded Check = "memory-bounded"
+	// Log and checkpoint shrink to their stated bounds after a deletion.
+	SpaceReturns Check = "space-returns"
 )

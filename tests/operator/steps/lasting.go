@@ -21,6 +21,7 @@ var lastingSteps = []kind{
 	{name: "slow-links", run: slowLinks, weight: 6, needs: hasPeers, isLasting: true},
 	{name: "slow-disk", run: slowDisk, weight: 6, needs: hasPeers, isLasting: true},
 	{name: "fill-volumes", run: fillVolumes, weight: 10, isLasting: true},
+	{name: "bulk-load", run: bulkLoad, weight: 8, needs: isTypeScript, isLasting: true},
 }
 
 // slowProcessor lets a leader run for a twentieth of the time, as a quota does.

@@ -65,6 +65,10 @@ func eraseTenant(w *world) {
 	tenant := w.load.Name("guest")
 	w.createTenant(tenant, w.random.IntN(w.partitions()))
 	w.call(w.load.Plain(tenant).Request)
+	w.erase(tenant)
+}
+
+func (w *world) erase(tenant string) {
 	if w.Topology.Encryption {
 		w.must("tenant erase", tenant, "--yes")
 		w.await(func() error { return w.CopyKeyring(w.nodes()[0], w.Desk) })
