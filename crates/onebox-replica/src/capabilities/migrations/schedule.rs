@@ -32,7 +32,7 @@ const STEP_ROWS_MIN: u64 = 4;
 pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let (ticks, uptime) = (leader.ticks(), leader.clock().uptime);
     if !leader.entry().memory.migrations.schedule.is_due(ticks, uptime)
-        || !leader.can_take_background_step()
+        || !leader.can_take_freeing_step()
         || is_migration_held(&leader.entry())
     {
         return Ok(());
@@ -42,7 +42,10 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let mut schedule = std::mem::take(&mut leader.entry().memory.migrations.schedule);
     let dropped = partition.dropped.clone();
     if let Some(current) = schedule.current(&mut leader.entry(), partition, ticks)? {
-        if leader.log_time() < current.begins_at() {
+        // The other stages delete the rows that a migration has written or replaced.
+        let lacks_room =
+            current.partition.stage() == Stage::Running && !leader.can_take_background_step();
+        if lacks_room || leader.log_time() < current.begins_at() {
             schedule.wait(ticks);
         } else if schedule.run(&mut leader.begin_entry()?, &current, (ticks, uptime))? {
             leader.notify(Notice::MigrationEnded);

@@ -310,6 +310,23 @@ fn a_failed_conversion_can_be_cancelled_without_losing_writes() {
 }
 
 #[test]
+fn the_reserve_of_a_full_disk_pays_for_a_cancellation_and_not_for_a_conversion() {
+    let mut migrating = Migrating::start(Next::<false>, &[("a", b"1"), ("b", FAILS_IN_NEW)]);
+    migrating.run(Verb::Switch);
+    let bytes = Limits::default().disk_free_min - 1;
+    migrating.harness.inputs.push(Input::DiskFree { bytes });
+    migrating.cancel();
+
+    let mut migrating = Migrating::start(Next::<false>, &[("a", b"1")]);
+    migrating.harness.inputs.push(Input::DiskFree { bytes });
+    migrating.send(Verb::Switch.into());
+    migrating.check(Phase::Old, "none");
+    migrating.harness.inputs.push(Input::DiskFree { bytes: 2 * bytes });
+    migrating.run(Verb::Switch);
+    migrating.check(Phase::Switched, "none");
+}
+
+#[test]
 fn a_failed_restoration_keeps_the_new_tables() {
     let mut migrating = Migrating::start(Next::<false>, &[("a", b"1")]);
     migrating.run(Verb::Switch);
