@@ -29,6 +29,7 @@ impl Command for FunctionCommand {
     }
 
     fn execute(mut self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        leader.overtake_costly_work();
         if format::active(&leader.entry().writer.state)? < Format::V5 {
             self.after.clear();
         }

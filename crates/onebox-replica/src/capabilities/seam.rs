@@ -351,6 +351,9 @@ pub(crate) trait LeaderContext {
     fn queue_timer(&mut self, tenant: TenantId, name: &str);
     /// Executes no queued work for this time. Replaces an earlier hold.
     fn hold_queue(&mut self, micros: u64);
+    /// Holds the queue briefly if its last task was costly. The commands that end such work need several
+    /// turns, and each turn would otherwise wait for another such task.
+    fn overtake_costly_work(&mut self);
     /// Returns the committed rows.
     fn published(&self) -> &View;
 

@@ -26,6 +26,10 @@ use crate::protocol::notice::Notice;
 use crate::protocol::stop_reason::StopReason;
 use crate::tenants::fair_queue::Class;
 
+/// After a task of so many microseconds, `pause` and `rollback` get the writer for twice that time.
+const COSTLY_TASK_MICROS: u64 = 200_000;
+const OVERTAKING_MICROS_MAX: u64 = 5_000_000;
+
 /// A replica during one turn, as the capabilities see it.
 pub(super) struct Turn<'r> {
     pub(super) replica: &'r mut Replica,
@@ -145,6 +149,16 @@ impl LeaderContext for Turn<'_> {
     fn hold_queue(&mut self, micros: u64) {
         if let Role::Leader(leader) = &mut self.replica.role {
             leader.queue_held_until = self.clock.uptime + micros;
+        }
+    }
+
+    fn overtake_costly_work(&mut self) {
+        if let Role::Leader(leader) = &mut self.replica.role
+            && let task @ COSTLY_TASK_MICROS.. = std::mem::take(&mut leader.last_task_micros)
+            && !leader.queue.is_empty()
+        {
+            let until = self.clock.uptime + (2 * task).min(OVERTAKING_MICROS_MAX);
+            leader.queue_held_until = leader.queue_held_until.max(until);
         }
     }
 

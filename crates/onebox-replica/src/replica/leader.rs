@@ -26,6 +26,8 @@ pub(crate) struct Leader {
     pub(crate) queue: Queue,
     /// The uptime before which none of them is executed.
     pub(crate) queue_held_until: u64,
+    /// The time of the last task of the queue, until a command has overtaken the next one.
+    pub(crate) last_task_micros: u64,
     pub(crate) reads: LinearizableReads,
     pub(crate) transfer: LeadershipTransfer,
     pub(crate) patience: Patience,
@@ -59,6 +61,7 @@ impl Leader {
         Leader {
             queue: Queue::default(),
             queue_held_until: 0,
+            last_task_micros: 0,
             patience: Patience::default(),
             reads: LinearizableReads::default(),
             transfer: LeadershipTransfer::default(),

@@ -183,6 +183,7 @@ impl Replica {
         let cost = counted.max(writer.time.of_task());
         writer.activity.count_cost(task.tenant(), cost);
         if let Role::Leader(leader) = &mut self.role {
+            leader.last_task_micros = writer.time.of_task();
             leader.queue.charge(task.tenant(), task.class(), cost);
         }
         if self.is_batch_of_few_callers(task) {

@@ -147,6 +147,7 @@ impl Command for PauseOutgoing {
     }
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
+        leader.overtake_costly_work();
         leader.begin_entry()?.log(TenantId::PLATFORM, &self)?;
         Ok(Response::done(&()))
     }

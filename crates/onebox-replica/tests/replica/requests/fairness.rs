@@ -1,9 +1,10 @@
 //! Tenants share the leader by cost, and each tenant keeps the order of its requests.
 
+use onebox_replica::capabilities::timelines::PauseOutgoing;
 use onebox_replica::fair_queue::{Class, FairQueue, Queued, Size};
 use onebox_replica::limits::{DEBT_MAX, QUANTUM, READER_RESERVE_MICROS, SHARED_TURN_COST_MAX};
 use onebox_replica::reader_queue::ReaderQueue;
-use onebox_replica::{Limits, Stopwatch, Work};
+use onebox_replica::{Input, Limits, PartitionCommand, Stopwatch, Work};
 use onebox_service::TenantId;
 use onebox_service::attempt::Reply;
 
@@ -182,6 +183,26 @@ struct RequestTime(u64);
 impl Stopwatch for RequestTime {
     fn lap(&mut self, work: Work) -> u64 {
         if work == Work::Request { self.0 } else { 0 }
+    }
+}
+
+#[test]
+fn a_pause_overtakes_only_costly_requests() {
+    for (micros, expected) in [(100_000, 4), (300_000, 1)] {
+        let (mut harness, session) = with_tenants(Limits::default());
+        harness.replica.set_stopwatch(Box::new(RequestTime(micros)));
+        let writes =
+            Vec::from_iter((1..=4).map(|it| harness.send(set(session, it, "key", b"any"))));
+        harness.turn();
+        let pause = harness.token();
+        harness.inputs.push(Input::command(pause, PartitionCommand::PauseOutgoing(PauseOutgoing)));
+        harness.run_until_idle();
+        assert!(matches!(harness.reply(pause), Some(Reply::Done { .. })));
+        assert_eq!(writes.iter().filter_map(|it| harness.reply(*it)).count(), expected);
+        harness.advance_clock(SECOND);
+        harness.tick();
+        harness.run_until_idle();
+        assert_eq!(writes.iter().filter_map(|it| harness.reply(*it)).count(), 4);
     }
 }
 
