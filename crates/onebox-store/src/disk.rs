@@ -84,6 +84,12 @@ pub trait Disk: Send + Sync + Debug {
     /// Returns the disk's fault.
     fn free_bytes(&self) -> Result<u64, Fault>;
 
+    /// Sets space aside for a job that writes much. If the bytes are not free beside the claims of
+    /// other jobs on the same volume, waits until those have ended. A thread holds one claim at most.
+    fn claim(&self, _bytes: u64) -> Claim {
+        Claim::new(u64::MAX, ())
+    }
+
     /// Returns the present keys for the data on this disk. The keyring itself is elsewhere.
     fn keys(&self) -> Keys {
         Keys::default()
@@ -107,6 +113,26 @@ pub trait Disk: Send + Sync + Debug {
     /// The keyring cannot be written. The caller may retry.
     fn destroy_person_keys(&self, _addresses: &[KeyAddress]) -> Result<(), Fault> {
         Err(Fault::new(FaultKind::Keyring, "destroy", "keys", "this disk has no keyring"))
+    }
+}
+
+/// Space that is set aside until this value is dropped.
+#[must_use = "dropping it releases the space"]
+pub struct Claim {
+    free_bytes: u64,
+    _guard: Box<dyn Send>,
+}
+
+impl Claim {
+    /// Creates a claim that `guard` releases when it is dropped.
+    pub fn new(free_bytes: u64, guard: impl Send + 'static) -> Claim {
+        Claim { free_bytes, _guard: Box::new(guard) }
+    }
+
+    /// Returns the bytes that no other job had claimed. They can be fewer than the claimed ones.
+    #[must_use]
+    pub fn free_bytes(&self) -> u64 {
+        self.free_bytes
     }
 }
 

@@ -14,6 +14,6 @@ pub mod names;
 pub mod objects;
 pub mod state;
 
-pub use disk::{Disk, DiskFile, OpenMode};
+pub use disk::{Claim, Disk, DiskFile, OpenMode};
 pub use history::LogHash;
 pub use names::{LogIndex, NodeId, Term};

@@ -13,8 +13,9 @@ use onebox_service::person::KeyAddress;
 use onebox_service::{Fault, FaultKind, TenantId};
 use onebox_store::keys::Keys;
 use onebox_store::log::is_segment;
-use onebox_store::{Disk, DiskFile, OpenMode};
+use onebox_store::{Claim, Disk, DiskFile, OpenMode};
 
+use crate::directory::budget::BUDGET;
 use crate::directory::keyring::Keyring;
 use crate::directory::real_file::RealFile;
 use crate::directory::slices::OpenSegments;
@@ -195,6 +196,11 @@ impl Disk for Folder {
         let stat = rustix::fs::statvfs(&self.root)
             .map_err(|error| fault("statvfs", ".", &error.into()))?;
         Ok(space::free_bytes(&stat))
+    }
+
+    fn claim(&self, bytes: u64) -> Claim {
+        // The job's own writes report a volume that cannot be measured.
+        BUDGET.claim(bytes, || self.free_bytes().unwrap_or(u64::MAX))
     }
 
     fn record_newest_segment(&self, path: &str, bytes: u64) {

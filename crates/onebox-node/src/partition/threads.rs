@@ -157,6 +157,7 @@ pub(crate) fn start(parts: PartitionParts) {
         batch: Vec::new(),
         effects,
         disk,
+        debt: crate::directory::budget::BUDGET.debt(),
         clocks,
         threads,
         ticks: 0,

@@ -147,6 +147,10 @@ impl BackgroundJobs {
         self.flush.written_at = None;
     }
 
+    pub(crate) fn unflushed_log_bytes(&self) -> u64 {
+        self.flush.log_bytes
+    }
+
     pub(crate) fn segment_bytes(&self) -> u64 {
         self.segment_bytes
     }

@@ -36,7 +36,8 @@ pub enum Input {
     StorageFailed(Fault),
     /// A heartbeat interval has passed, by default [`TICK_MICROS`](crate::replica::TICK_MICROS).
     Tick,
-    /// The free space of the disk. Sent regularly.
+    /// The free space of the disk, less the bytes that its replicas
+    /// [owe](crate::Replica::owed_disk_bytes). Sent regularly.
     DiskFree {
         /// Free bytes.
         bytes: u64,

@@ -19,6 +19,13 @@ impl Replica {
         self.disk_space.is_low() || self.jobs.is_flush_postponed()
     }
 
+    /// Returns the space that the next flush and the next copy to the history will take. The host subtracts
+    /// that of all its replicas from the free bytes, so that they leave the reserve untouched.
+    pub fn owed_disk_bytes(&self) -> u64 {
+        let history = self.jobs.unflushed_log_bytes().min(self.jobs.segment_bytes());
+        self.executor.writer.state.dirty_bytes() as u64 + history
+    }
+
     /// Returns the room on this node's disk. That of a leader also covers a majority of the voters.
     pub(super) fn room(&self) -> Room {
         // A deletion frees nothing before the postponed flush has succeeded.

@@ -81,6 +81,7 @@ impl Replica {
         if self.room_on_disk() == Room::Exhausted
             && diverged_at.is_none()
             && self.lost_checkpoint.is_none()
+            && !self.snapshot_receiver.is_abandoned(self.ticks)
         {
             return;
         }

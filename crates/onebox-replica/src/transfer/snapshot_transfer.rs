@@ -82,6 +82,14 @@ impl SnapshotReceiver {
         self.requested_at.is_none_or(|requested| ticks - requested >= REQUEST_RETRY_TICKS)
     }
 
+    /// Returns true if the sender has discarded the snapshot of the written chunks. The next request then
+    /// begins a newer one, which frees their space.
+    pub(crate) fn is_abandoned(&self, ticks: u64) -> bool {
+        let has_expired =
+            |(_, since): (PeerId, u64)| ticks - since > KEPT_TICKS + SENDER_SILENT_TICKS;
+        self.import.is_some() && self.sender.is_some_and(has_expired)
+    }
+
     /// Returns the request for the next chunk, and the peer to send it to.
     ///
     /// The snapshots of different peers differ. A transfer therefore continues with the same

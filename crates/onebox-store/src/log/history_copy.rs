@@ -43,6 +43,7 @@ impl HistoryCopy {
     /// # Errors
     /// Returns the disk's fault, or corruption of the log if no peer has the entries.
     pub fn run(mut self, disk: &dyn Disk) -> Result<Copied, Fault> {
+        let _claim = disk.claim(self.reader.options.segment_bytes);
         match (self.write(disk), self.hash) {
             (Ok(range), _) => Ok(Copied { range, found: None }),
             (Err(fault), Some(hash)) if fault.kind == FaultKind::Corruption && self.has_peers => {

@@ -96,6 +96,8 @@ impl FlushJob {
         let needed = SPACE_PER_BYTE_MAX * flush_bytes
             + REGION_RESERVE_BYTES * plan.len() as u64
             + FLUSH_RESERVE_BYTES;
+        let claim = self.disk.claim(needed);
+        let free = free.min(claim.free_bytes());
         if free < needed {
             let detail = format!(
                 "{free} bytes are free, but flushing {} bytes of rows needs {needed}; \

@@ -12,6 +12,7 @@ use onebox_store::{Disk, Term};
 
 use super::PartitionReport;
 use super::effect_host::EffectHost;
+use crate::directory::budget::Debt;
 use crate::directory::corrupt_checkpoint;
 use crate::machine::clocks::Clocks;
 use crate::machine::thread_times::ThreadTimes;
@@ -30,6 +31,7 @@ pub(crate) struct ReplicaHost {
     pub(super) batch: Vec<Input>,
     pub(super) effects: EffectHost,
     pub(super) disk: Arc<dyn Disk>,
+    pub(super) debt: Debt,
     pub(super) clocks: Clocks,
     pub(super) threads: Arc<ThreadTimes>,
     pub(super) ticks: u64,
@@ -96,11 +98,12 @@ impl ReplicaHost {
         self.ticks += 1;
         let mut inputs = vec![Input::Tick];
         if self.ticks.is_multiple_of(DISK_FREE_TICKS) {
+            let owed = self.debt.update(self.replica.owed_disk_bytes());
             match self.disk.free_bytes() {
                 Ok(_) if self.effects.handle.disk_faults.is_full() => {
                     inputs.push(Input::DiskFree { bytes: 0 })
                 }
-                Ok(bytes) => inputs.push(Input::DiskFree { bytes }),
+                Ok(bytes) => inputs.push(Input::DiskFree { bytes: bytes.saturating_sub(owed) }),
                 Err(fault) => tracing::warn!(%fault, "cannot determine the free disk space"),
             }
             inputs.push(Input::Delays(self.effects.handle.delays()));

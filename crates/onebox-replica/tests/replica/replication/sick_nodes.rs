@@ -4,7 +4,7 @@ use onebox_replica::{AckPolicy, Delays, Input, Limits};
 use onebox_service::Code;
 use onebox_service::attempt::Reply;
 
-use super::Cluster;
+use super::{Cluster, PeerBody};
 use crate::harness::{set, was_repeated};
 
 const MS: u64 = 1_000;
@@ -110,6 +110,48 @@ fn a_full_follower_that_is_needed_catches_up_and_fetches_no_snapshot_otherwise()
             assert_eq!(caught_up, own);
         }
     }
+}
+
+#[test]
+fn a_write_owes_space_for_its_rows_and_for_the_history() {
+    let (mut cluster, leader) = Cluster::new(Limits::default(), AckPolicy::Committed);
+    let session = cluster.session(leader);
+    assert_eq!(cluster.write(session, 1, &[7; 2_000]), Ok(false));
+    let owed =
+        |cluster: &Cluster| [0, 1, 2].map(|it| cluster.harnesses[it].replica.owed_disk_bytes());
+    assert!(owed(&cluster).iter().all(|bytes| *bytes > 4_000), "{:?}", owed(&cluster));
+    cluster.set_free([(0, 90), (1, 90), (2, 90)]);
+    cluster.pass(60);
+    assert_eq!(owed(&cluster), [0; 3]);
+}
+
+#[test]
+fn a_snapshot_that_has_filled_the_disk_begins_again() {
+    let limits =
+        Limits { log_segments_kept_max: 1, snapshot_chunk_bytes: 2 << 10, ..Limits::default() };
+    let (mut cluster, leader) = Cluster::new(limits, AckPolicy::Committed);
+    let (session, [full, other]) = (cluster.session(leader), [1, 2].map(|it| (leader + it) % 3));
+    cluster.set_free([(leader, 200), (full, 40), (other, 200)]);
+    for sequence in 1..=100 {
+        cluster.harnesses[leader].send(set(session, sequence, &sequence.to_string(), &[7; 2_000]));
+        cluster.pass(1);
+    }
+    // Returns the number of snapshots that begin. Only their first chunks arrive.
+    let mut begun = |percent: u64, ticks: usize| {
+        let (bytes, mut count) = (limits.disk_free_min * percent / 100, 0);
+        cluster.harnesses[full].inputs.push(Input::DiskFree { bytes });
+        for _ in 0..ticks {
+            cluster.tick(&mut |_, message| match &message.body {
+                Some(PeerBody::SnapshotChunk(chunk)) => {
+                    count += usize::from(chunk.after_key.is_empty());
+                    chunk.after_key.is_empty()
+                }
+                _ => true,
+            });
+        }
+        count
+    };
+    assert_eq!([begun(200, 30), begun(40, 1_000), begun(40, 200)], [1, 0, 1]);
 }
 
 #[test]

@@ -71,6 +71,8 @@ impl Simulation {
         let polls = process.ticks.is_multiple_of(DISPATCHER_TICKS);
         let reports_free = process.ticks.is_multiple_of(DISK_FREE_TICKS);
         let free = if reports_free { ticking.disk.free_bytes().ok() } else { None };
+        let owed = || process.replicas.values().map(|it| it.replica.owed_disk_bytes()).sum();
+        let free = free.map(|bytes| bytes.saturating_sub(owed()));
         for running in process.replicas.values_mut() {
             // A node takes one tick after a long turn.
             if running.long_turn.is_none()
