@@ -68,6 +68,7 @@ pub(crate) struct Partitions {
     pub(crate) module_states: Mutex<BTreeMap<String, String>>,
     /// The files on the volume, while it is nearly full.
     pub(crate) full_volume: Mutex<Option<crate::directory::space::Volume>>,
+    pub(crate) zones: OnceLock<node_report::Zones>,
     /// Its only permit is taken while an action of the admin API drains or removes a member.
     pub(crate) member_removal: Arc<tokio::sync::Semaphore>,
 }
@@ -85,6 +86,7 @@ impl Partitions {
             forwarded_requests: ForwardedRequests::new(),
             module_states: Mutex::default(),
             full_volume: Mutex::default(),
+            zones: OnceLock::new(),
             member_removal: Arc::new(tokio::sync::Semaphore::new(1)),
             is_stopping: watch::Sender::new(false),
         })

@@ -7,7 +7,7 @@ use onebox_replica::capabilities::census::{self, Findings};
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 use onebox_service::migration::fill::Fill;
 
-use self::machines::{of_disk, of_processor, of_slow_links};
+use self::machines::{of_disk, of_leader_zone, of_processor, of_refused_writes, of_slow_links};
 use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX};
 use super::report::{Cluster, Member};
 use crate::partition::keyring_defect::KeyringDefect;
@@ -23,6 +23,7 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
     let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
     let command = |words: &str| format!("{program} {words} --at {at}");
     let mut problems = Vec::from_iter(of_leaders(cluster, program, &command));
+    problems.extend(of_refused_writes(cluster, &command));
     for member in &cluster.members {
         let found = match member.report {
             None => vec![of_silent_member(cluster, member, &command)],
@@ -31,6 +32,7 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
         problems.extend(found.into_iter().map(|it| Problem { node: member.id.clone(), ..it }));
     }
     problems.extend(of_slow_links(cluster, &command));
+    problems.extend(of_leader_zone(cluster, &command));
     let (verdict, busiest) = (cluster.verdict(), command("tenant list --busiest"));
     let defects = verdict.defects.iter();
     problems.extend(grouped(
@@ -314,6 +316,7 @@ fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {
 mod tests {
     use super::*;
     use crate::directory::space::{Space, Volume};
+    use crate::partitions::node_report::Zones;
     use crate::peers::round_trips::RoundTrip;
 
     #[track_caller]
@@ -414,7 +417,7 @@ mod tests {
             |it| {
                 let data =
                     Space { log: 70 << 20, history: 900 << 20, checkpoint: 300 << 20, other: 9 };
-                let volume = Volume { data, outside: 0, free: 5 << 20 };
+                let volume = Volume { data, free: 5 << 20, ..Volume::default() };
                 it.members[1].report.as_mut().unwrap().full_volume = Some(volume);
                 it.replica_mut(1).is_disk_full = true;
             },
@@ -423,6 +426,46 @@ mod tests {
         let parts =
             "900 MiB of history, 300 MiB of rows, 70 MiB of log, and 5 MiB free. Set up or repair";
         assert!(problems[0].advice.contains(parts), "{}", problems[0].advice);
+    }
+
+    #[test]
+    fn a_full_disk_gets_no_remedy_that_cannot_help() {
+        let advice = |log: u64, lacks_inodes| {
+            let mut cluster = Cluster::example();
+            let data = Space { log: log << 20, ..Space::default() };
+            let volume = Volume { data, lacks_inodes, ..Volume::default() };
+            cluster.members[1].report.as_mut().unwrap().full_volume = Some(volume);
+            (cluster.replica_mut(1).is_disk_full, cluster.replica_mut(1).is_open) = (true, true);
+            find(&cluster, "shop", "a:1").remove(0).advice
+        };
+        assert!(advice(600, false).contains("Lower log_replay_bytes_max"));
+        assert!(advice(193, false).contains("cannot become shorter"));
+        assert!(advice(600, true).starts_with("The volume has no free inodes"));
+    }
+
+    #[test]
+    fn a_full_majority_is_critical() {
+        let problems = check(
+            |it| (1..3).for_each(|node| it.replica_mut(node).is_disk_full = true),
+            &[
+                "Writes are refused: 2 of 3 voters lack disk space",
+                "The disk of b is nearly full",
+                "The disk of c is nearly full",
+            ],
+        );
+        assert!(problems[0].is_critical);
+    }
+
+    #[test]
+    fn a_leader_zone_without_a_node_is_named() {
+        fn set(cluster: &mut Cluster, of_leaders: &str) {
+            for (member, own) in cluster.members.iter_mut().zip(["far", "near", "near"]) {
+                let [own, of_leaders] = [own, of_leaders].map(str::to_owned);
+                member.report.as_mut().unwrap().zones = Zones { own, of_leaders };
+            }
+        }
+        check(|it| set(it, "near"), &[]);
+        check(|it| set(it, "Near"), &[r#"No node is in the leader_zone "Near""#]);
     }
 
     #[test]

@@ -32,6 +32,7 @@ pub(crate) struct Volume {
     /// Used by files outside of the data directory.
     pub(crate) outside: u64,
     pub(crate) free: u64,
+    pub(crate) lacks_inodes: bool,
 }
 
 impl Space {
@@ -69,18 +70,23 @@ impl Volume {
         space.add(data, true);
         let used = volume.f_blocks.saturating_sub(volume.f_bfree) * volume.f_frsize;
         let own = space.log + space.history + space.checkpoint + space.other;
-        Some(Volume { data: space, outside: used.saturating_sub(own), free: free_bytes(&volume) })
+        let (outside, lacks_inodes) = (used.saturating_sub(own), lacks_inodes(&volume));
+        Some(Volume { data: space, outside, free: free_bytes(&volume), lacks_inodes })
     }
 }
 
 /// Returns the bytes that new files can take.
 pub(crate) fn free_bytes(volume: &StatVfs) -> u64 {
     match volume.f_blocks {
-        // File systems without a fixed number of inodes report none.
-        _ if volume.f_files > 0 && volume.f_favail < FREE_INODES_MIN => 0,
+        _ if lacks_inodes(volume) => 0,
         0 => UNLIMITED_BYTES,
         _ => volume.f_bavail.saturating_mul(volume.f_frsize),
     }
+}
+
+/// File systems without a fixed number of inodes report none.
+fn lacks_inodes(volume: &StatVfs) -> bool {
+    volume.f_files > 0 && volume.f_favail < FREE_INODES_MIN
 }
 
 /// Follows no link inside of a folder, because links can form a circle.

@@ -37,6 +37,7 @@ pub(crate) struct Report {
     /// The time that a slow processor adds to a write.
     pub(crate) processor_micros: u64,
     pub(crate) full_volume: Option<Volume>,
+    pub(crate) zones: Zones,
     /// One for each partition.
     pub(crate) replicas: Vec<Replica>,
     /// The state of the compilation of each stored module.
@@ -45,6 +46,14 @@ pub(crate) struct Report {
     pub(crate) placement: Option<Offer>,
     /// An action of this node drains or removes a member.
     pub(crate) is_removing_member: bool,
+}
+
+/// The settings `zone` and `leader_zone`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Zones {
+    pub(crate) own: String,
+    pub(crate) of_leaders: String,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -94,6 +103,7 @@ impl Report {
                 .collect(),
             processor_micros: crate::machine::processor::delay_micros(),
             full_volume: *lock(&partitions.full_volume),
+            zones: partitions.zones.get().cloned().unwrap_or_default(),
             replicas: partitions.all().map(|handle| Replica::of(handle)).collect(),
             modules: lock(&partitions.module_states).clone(),
             placement: partitions.placement.get().map(|it| it.offer()),

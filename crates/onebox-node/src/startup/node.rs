@@ -151,6 +151,8 @@ pub fn serve(
     let partitions = Partitions::new(opened.iter().map(|it| Arc::clone(&it.slot.handle)).collect());
     partitions.first().expect_api_keys(opener.evidence.api_keys_version());
     partitions.set_tracer(&Tracer::start(settings, schema.name, runtime.handle())?);
+    let (own, of_leaders) = (settings.zone.clone(), settings.leader_zone.clone());
+    partitions.zones.get_or_init(|| crate::partitions::node_report::Zones { own, of_leaders });
     if opener.is_placed() {
         let placement = NodePlacement::new(settings, peer_id.0)?;
         partitions.placement.get_or_init(|| Arc::new(placement));

@@ -1,6 +1,8 @@
 //! The problems of slow or full machines.
 
-use onebox_admin::Problem;
+use std::collections::BTreeSet;
+
+use onebox_admin::{Partition, Problem};
 
 use super::{Command, largest, new};
 use crate::admin_api::actions::is_fit;
@@ -10,6 +12,40 @@ use crate::directory::space::Volume;
 
 const ENLARGE: &str = "Writes need a majority with space. Enlarge the volume. Or start a node with a larger \
                        disk, and run:";
+
+/// The open segment, the one before it and the next one, with their default size.
+const SHORTEST_LOG_BYTES: u64 = 200 << 20;
+
+/// Reports the first partition in which no majority has space.
+pub(super) fn of_refused_writes(cluster: &Cluster, command: Command<'_>) -> Option<Problem> {
+    let is_full = |id: &&String| {
+        cluster.member(id).is_some_and(|it| it.replicas().any(|replica| replica.is_disk_full))
+    };
+    let (full, voters) = cluster.partitions.iter().find_map(|Partition { voters, .. }| {
+        let full = voters.iter().filter(is_full).count();
+        (full > 0 && 2 * full >= voters.len()).then_some((full, voters.len()))
+    })?;
+    let title = format!("Writes are refused: {full} of {voters} voters lack disk space");
+    let advice = "Reads continue. The problem of each disk names its remedy. Afterwards, check:";
+    Some(Problem {
+        is_critical: true,
+        ..new("writesRefused", title, advice, &command("cluster status"))
+    })
+}
+
+/// Reports a `leader_zone` that is the zone of no node, as after a typing error.
+pub(super) fn of_leader_zone(cluster: &Cluster, command: Command<'_>) -> Option<Problem> {
+    let zones: Vec<_> =
+        Option::from_iter(cluster.members.iter().map(|it| Some(&it.report.as_ref()?.zones)))?;
+    let mut wanted = zones.iter().map(|it| &it.of_leaders).filter(|it| !it.is_empty());
+    let unknown = wanted.find(|wanted| zones.iter().all(|it| it.own != **wanted))?;
+    let known = BTreeSet::from_iter(zones.iter().map(|it| &it.own));
+    let advice = format!(
+        "The zones are {known:?}. Correct the setting on each node, and check the leaders:"
+    );
+    let title = format!("No node is in the leader_zone {unknown:?}");
+    Some(new("leaderZoneEmpty", title, &advice, &command("cluster status")))
+}
 
 /// Names a node instead of its links, if all of them are slow.
 pub(super) fn of_slow_links(cluster: &Cluster, command: Command<'_>) -> Vec<Problem> {
@@ -29,8 +65,8 @@ pub(super) fn of_slow_links(cluster: &Cluster, command: Command<'_>) -> Vec<Prob
         let links: Vec<String> = Option::from_iter(others.map(|other| link(member, other)))?;
         links.into_iter().nth(1)
     };
-    let advice = "Leaders move to the nodes with the fastest majority. Check the network and its other users. \
-                  Then compare the nodes:";
+    let advice = "Leaders move if another node commits twice as fast. Check the network and its other users. \
+                  This command shows the leaders:";
     let mut problems = Vec::new();
     for member in &cluster.members {
         let titles = match network(member) {
@@ -56,7 +92,7 @@ pub(super) fn of_processor(member: &Member, node: &str, command: Command<'_>) ->
     let millis = processor_delay(member)? / 1_000;
     let title = format!("The processor of {node} is slow: it adds {millis} ms to a write");
     let advice = "Leaders move to faster nodes, if there are any. Check the processor quota of the node, and \
-                  the other users of its machine. Then compare the nodes:";
+                  the other users of its machine. This command shows the leaders:";
     Some(new("processorSlow", title, advice, &command("cluster status")))
 }
 
@@ -75,7 +111,9 @@ pub(super) fn of_disk(
         true => format!("cluster remove {}", member.id),
         false => format!("cluster replace {} NEW", member.id),
     });
-    let of_space = member.report.as_ref().and_then(|it| it.full_volume).map(space_advice);
+    let replicas = member.replicas().filter(|it| it.is_open).count() as u64;
+    let volume = member.report.as_ref().and_then(|it| it.full_volume);
+    let of_space = volume.map(|it| space_advice(it, replicas));
     let mut remedy = (
         "Check the disk and its other users. If it is faulty, start a new node, and run:",
         replace,
@@ -106,12 +144,24 @@ pub(super) fn of_disk(
 }
 
 /// Lists the parts of a full volume, and the remedy for the largest one.
-fn space_advice(Volume { data, outside, free }: Volume) -> String {
+fn space_advice(Volume { data, outside, free, lacks_inodes }: Volume, replicas: u64) -> String {
+    if lacks_inodes {
+        return format!(
+            "The volume has no free inodes (`df -i`). Remove files of other programs. {ENLARGE}"
+        );
+    }
+    let can_shorten = data.log > replicas * SHORTEST_LOG_BYTES;
+    let of_log =
+        if can_shorten { "Lower log_replay_bytes_max." } else { "The log cannot become shorter." };
     let mut parts = [
         (data.checkpoint, "rows", "Delete rows, or erase a tenant."),
         (data.history, "history", "Set up or repair the archive, which takes over the history."),
-        (data.log, "log", "Lower log_replay_bytes_max."),
-        (data.other, "other files in the data directory", "Delete no file of the node."),
+        (data.log, "log", of_log),
+        (
+            data.other,
+            "other files in the data directory",
+            "Remove those that the node has not created.",
+        ),
         (outside, "files outside of the data directory", "Remove such files from the volume."),
     ];
     parts.sort_by_key(|(bytes, ..)| std::cmp::Reverse(*bytes));

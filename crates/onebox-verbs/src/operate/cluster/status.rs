@@ -146,6 +146,10 @@ fn to_text(first: &ClusterStatus, members: &[Member], defects: &[&Defect]) -> St
     if first.is_paused {
         text.push_str("outgoing work is paused; to resume it, run `resume`\n");
     }
+    let healths = members.iter().filter_map(|member| Some(&member.status.as_ref()?.health));
+    for limit in healths.filter_map(|health| health.strip_prefix("ready for reads; ")) {
+        text.push_str(&format!("{limit}; the console names the remedy\n"));
+    }
     let rows = members.iter().map(|Member { node, role, address, status }| {
         let [digest, entries, events] = match status {
             Some(status @ ClusterStatus { digest, applied, committed, last, .. }) => [
