@@ -2,6 +2,7 @@
 //! [`commit_times`](crate::health::commit_times) compares the voters.
 
 use super::{Replica, Role};
+use crate::health::ack_policy::AckPolicy;
 use crate::health::commit_times::{self, Candidate};
 use crate::protocol::clock::Clock;
 use crate::protocol::membership::PeerId;
@@ -68,9 +69,11 @@ impl Replica {
 
     pub(super) fn commit_micros_of_leader(&self) -> u64 {
         let times = &self.peers.commit_times;
-        match self.consensus.leader() {
+        let micros = match self.consensus.leader() {
             Some(leader) if leader == self.consensus.id() => times.own(),
             leader => leader.and_then(|it| times.of(it)).map_or(0, |it| it.micros),
-        }
+        };
+        // The other policies wait for a second round trip.
+        if self.ack_policy == AckPolicy::Committed { micros } else { micros.saturating_mul(2) }
     }
 }

@@ -206,6 +206,19 @@ fn a_slow_leader_leaves_and_stays_away() {
 }
 
 #[test]
+fn the_time_of_a_write_counts_the_round_trips_of_its_policy() {
+    let micros = [AckPolicy::Committed, AckPolicy::Applied].map(|policy| {
+        let (mut cluster, leader) = Cluster::new(Limits::default(), policy);
+        for _ in 0..100 {
+            cluster.set_delays([0; 3], [80; 3]);
+            cluster.pass(1);
+        }
+        cluster.harnesses[leader].replica.status().commit_micros
+    });
+    assert_eq!(micros, [80 * MS, 160 * MS]);
+}
+
+#[test]
 fn no_leader_moves_between_equally_slow_nodes() {
     let (mut cluster, leader) = Cluster::new(Limits::default(), AckPolicy::Committed);
     let term = cluster.harnesses[leader].replica.status().term;
