@@ -454,6 +454,14 @@ mod tests {
             ],
         );
         assert!(problems[0].is_critical);
+        check(
+            |it| (it.members[2].report, it.replica_mut(1).is_disk_full) = (None, true),
+            &[
+                "Writes are refused: 1 of 3 voters lack disk space",
+                "The disk of b is nearly full",
+                "Node c does not respond",
+            ],
+        );
     }
 
     #[test]

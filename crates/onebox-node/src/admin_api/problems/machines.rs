@@ -23,7 +23,8 @@ pub(super) fn of_refused_writes(cluster: &Cluster, command: Command<'_>) -> Opti
     };
     let (full, voters) = cluster.partitions.iter().find_map(|Partition { voters, .. }| {
         let full = voters.iter().filter(is_full).count();
-        (full > 0 && 2 * full >= voters.len()).then_some((full, voters.len()))
+        let responding = voters.iter().filter_map(|id| cluster.member(id)?.report.as_ref()).count();
+        (full > 0 && 2 * (responding - full) <= voters.len()).then_some((full, voters.len()))
     })?;
     let title = format!("Writes are refused: {full} of {voters} voters lack disk space");
     let advice = "Reads continue. The problem of each disk names its remedy. Afterwards, check:";
