@@ -309,12 +309,14 @@ impl BackgroundJobs {
     }
 
     /// Returns the job that preallocates a log segment, unless a preallocated segment exists.
-    pub(crate) fn preallocate_segment(&mut self) -> Option<Job> {
+    pub(crate) fn preallocate_segment(&mut self, limits: &Limits) -> Option<Job> {
         if self.preallocation != Preallocation::Missing {
             return None;
         }
         self.preallocation = Preallocation::Running;
-        Some(Job::PreallocateSegment { segment_bytes: self.segment_bytes })
+        // Near the minimum, the rest is for rows.
+        let free_min = limits.disk_free_min.saturating_add(limits.disk_free_min / 2);
+        Some(Job::PreallocateSegment { segment_bytes: self.segment_bytes, free_min })
     }
 
     /// Records the end of the preallocation. If it failed, the log writer creates its next segment

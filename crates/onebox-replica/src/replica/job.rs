@@ -1,7 +1,7 @@
 //! The work that a replica passes to other threads, and its results.
 
 use onebox_service::person::KeyAddress;
-use onebox_service::{Fault, TenantId};
+use onebox_service::{Fault, FaultKind, TenantId};
 use onebox_store::Disk;
 use onebox_store::history::HistoryTrim;
 use onebox_store::log::{self, Copied, HistoryCopy, LogScrub, SegmentNumber};
@@ -33,6 +33,8 @@ pub enum Job {
     PreallocateSegment {
         /// The size of the segment.
         segment_bytes: u64,
+        /// The job fails with `DiskFull` unless so many bytes stay free.
+        free_min: u64,
     },
     /// Copies committed entries to the history.
     CopyToHistory(Box<HistoryCopy>),
@@ -136,8 +138,8 @@ impl Job {
         match self {
             Job::Flush(job) => JobDone::Flush(job.run().map(Box::new)),
             Job::Merge(job) => JobDone::Merge(job.run()),
-            Job::PreallocateSegment { segment_bytes } => {
-                JobDone::PreallocateSegment(log::preallocate_segment(disk, segment_bytes))
+            Job::PreallocateSegment { segment_bytes, free_min } => {
+                JobDone::PreallocateSegment(preallocate(disk, segment_bytes, free_min))
             }
             Job::CopyToHistory(job) => JobDone::CopyToHistory(job.run(disk)),
             Job::RemoveSegments(segments) => {
@@ -173,4 +175,13 @@ impl Job {
             }
         }
     }
+}
+
+/// A spare segment only saves time, so it must not take the space that writes need.
+fn preallocate(disk: &dyn Disk, segment_bytes: u64, free_min: u64) -> Result<(), Fault> {
+    let claim = disk.claim(segment_bytes);
+    if disk.free_bytes()?.min(claim.free_bytes()) < segment_bytes.saturating_add(free_min) {
+        return Err(Fault::new(FaultKind::DiskFull, "preallocate", "log/", "the space is needed"));
+    }
+    log::preallocate_segment(disk, segment_bytes)
 }

@@ -122,7 +122,7 @@ impl Replica {
     pub(super) fn preallocate_segment(&mut self) {
         // On a nearly full disk, the remaining space is needed for the entries in flight.
         if !self.is_disk_low() {
-            self.effects.jobs.extend(self.jobs.preallocate_segment());
+            self.effects.jobs.extend(self.jobs.preallocate_segment(&self.limits));
         }
     }
 

@@ -1,10 +1,11 @@
 //! Panics in the service's code, entries that cannot be replayed, corruption, and disk faults.
 
-use onebox_replica::{Input, Limits, MembershipChange, Notice, PeerId, StopReason};
+use onebox_replica::{Input, Job, JobDone, Limits, MembershipChange, Notice, PeerId, StopReason};
 use onebox_service::attempt::Reply;
 use onebox_service::{Code, FaultKind};
-use onebox_store::LogIndex;
 use onebox_store::disk::SECTOR_BYTES;
+use onebox_store::memory::MemoryDisk;
+use onebox_store::{Disk, LogIndex};
 
 use crate::harness::{
     Harness, SECOND, assert_refused, call, response_of, set, was_repeated, with_key,
@@ -295,6 +296,18 @@ fn after_a_failed_sync_only_requests_in_sealed_entries_have_an_unknown_outcome()
         })
         .collect();
     assert_eq!(numbers, [1, 2, 3, 4], "each request took effect once");
+}
+
+#[test]
+fn a_spare_segment_leaves_the_space_for_writes() {
+    for (capacity, is_created) in [(108_191, false), (108_192, true)] {
+        let disk = MemoryDisk::new();
+        disk.make_folder("log").unwrap();
+        disk.set_capacity(capacity);
+        let done = Job::PreallocateSegment { segment_bytes: 8_192, free_min: 100_000 }.run(&disk);
+        assert_eq!(matches!(done, JobDone::PreallocateSegment(Ok(()))), is_created);
+        assert_eq!(disk.list("log").unwrap().len(), usize::from(is_created));
+    }
 }
 
 #[test]

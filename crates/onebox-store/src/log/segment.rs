@@ -69,7 +69,6 @@ pub fn preallocate_segment(disk: &dyn Disk, segment_bytes: u64) -> Result<(), Fa
         return Ok(());
     }
     let new = path_in_log(PREALLOCATED_NEW);
-    let _claim = disk.claim(segment_bytes);
     create_zeroed(disk, &new, segment_bytes)?;
     disk.rename(&new, &path_in_log(PREALLOCATED))?;
     disk.sync_folder(FOLDER)
