@@ -8,6 +8,7 @@
 use onebox_replica::dialer::{Action, Dialer, Input};
 use onebox_replica::limits::{DIAL_BACKOFF_MAX, DIAL_TIMEOUT, PING_INTERVAL, PING_TIMEOUT_MAX};
 
+use crate::plan::conditions::Part;
 use crate::plan::faults::{Fault, Injection};
 use crate::random::Random;
 use crate::report::trace::Location;
@@ -182,6 +183,11 @@ impl Simulation {
             SocketEvent::Reply(_) => (from, self.network.is_cut(to, from)),
             SocketEvent::Deadline => (from, false),
         };
+        // A quota has a fixed period, so each repetition could meet another pause.
+        let is_throttled = !is_cut && self.sick_delay(receiver, Part::Processor) > 0;
+        if let Some(until) = self.paused_until(receiver).filter(|_| is_throttled) {
+            return self.schedule_socket(link, until, event);
+        }
         if is_cut || self.paused_until(receiver).is_some() {
             return self.schedule_socket(link, self.now + RETRANSMIT_INTERVAL, event);
         }
