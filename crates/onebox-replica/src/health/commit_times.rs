@@ -51,6 +51,11 @@ pub(crate) struct Candidate {
 #[derive(Debug, Default)]
 pub(crate) struct CommitTimes {
     own: u64,
+    /// The delays of the processor in about five seconds.
+    processor: RecentTimes<25>,
+    /// The part of their highest one that `own` lacks. Under a quota the delay varies widely, and a
+    /// follower must not look faster by chance.
+    processor_spread: u64,
     /// The time at which this replica was too slow, and the uptime until which it reports that one.
     held: (u64, u64),
     peers: BTreeMap<PeerId, Candidate>,
@@ -74,6 +79,8 @@ impl CommitTimes {
             .filter(|(peer, _)| *peer != own && members.voters.contains(&peer.0));
         let mut round_trips = Vec::from_iter(others.map(|(_, micros)| *micros).chain([0]));
         round_trips.sort_unstable();
+        self.processor.add(delays.processor);
+        self.processor_spread = self.processor.most() - delays.processor;
         let majority = round_trips.get(members.voters.len() / 2);
         self.own =
             majority.map_or(0, |micros| (micros + 2 * delays.sync + delays.processor).max(1));
@@ -100,7 +107,8 @@ impl CommitTimes {
     /// Returns the time that a follower reports.
     pub(crate) fn reported(&self, uptime: u64) -> u64 {
         let (micros, until) = self.held;
-        if uptime < until { self.own.max(micros) } else { self.own }
+        let own = if self.own == 0 { 0 } else { self.own + self.processor_spread };
+        if uptime < until { own.max(micros) } else { own }
     }
 
     /// Records that this leader leaves, because it is slow.

@@ -29,6 +29,10 @@ impl<const N: usize> RecentTimes<N> {
         self.0.into_iter().min().unwrap_or(0)
     }
 
+    pub(crate) fn most(&self) -> u64 {
+        self.0.into_iter().max().unwrap_or(0)
+    }
+
     pub(crate) fn median(&self) -> u64 {
         *{ self.0 }.select_nth_unstable(N / 2).1
     }

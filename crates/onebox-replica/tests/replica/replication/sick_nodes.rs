@@ -230,6 +230,22 @@ fn no_leader_moves_between_equally_slow_nodes() {
 }
 
 #[test]
+fn a_follower_whose_processor_looks_fast_for_a_moment_gets_no_leadership() {
+    let (mut cluster, leader) = Cluster::new(Limits::default(), AckPolicy::Committed);
+    for (others, measurements) in [(200, 5), (50, 20), (200, 5)] {
+        for _ in 0..measurements {
+            for (node, processor) in only(leader, 200 * MS, others * MS).into_iter().enumerate() {
+                let round_trips = cluster.ids.iter().map(|id| (*id, MS)).collect();
+                let delays = Delays { sync: 0, processor, round_trips };
+                cluster.harnesses[node].inputs.push(Input::Delays(delays));
+            }
+            cluster.pass(4);
+        }
+        assert_eq!(cluster.leading(), leader);
+    }
+}
+
+#[test]
 fn a_load_that_makes_each_leader_slow_causes_two_transfers() {
     let (mut cluster, first) = Cluster::new(Limits::default(), AckPolicy::Committed);
     let term = cluster.harnesses[first].replica.status().term;
