@@ -152,8 +152,7 @@ impl AdminClient<'_> {
             self.confirm_partitions(address, partitions).await?;
         }
         if command == Command::Resume
-            && let (_, ClusterStatus { is_copy: true, rival: Some(rival), .. }) =
-                self.holder(address).await?
+            && let Some(rival) = self.rival(address).await?
         {
             return Err(OperationError::rejected(format!(
                 "this cluster is a copy, and timeline {rival:08x} has replaced its original; use that \
@@ -194,6 +193,20 @@ impl AdminClient<'_> {
         } else {
             Err(Refused(already_active.swap_remove(0)))
         }
+    }
+
+    /// Returns the timeline that has replaced the original of a copy.
+    async fn rival(self, address: &Address) -> Result<Option<u32>, OperationError> {
+        for _ in 0..CHANGE_QUERIES_MAX {
+            let (_, status) = self.holder(address).await?;
+            if !status.is_copy || !status.is_archive_unread {
+                return Ok(status.rival.filter(|_| status.is_copy));
+            }
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+        let message = "this cluster is a copy, and cannot see in the archive whether another one has \
+                       replaced its original; check the store, and retry";
+        Err(Unavailable(message.to_owned()))
     }
 
     async fn execute(self, address: &Address, command: Command) -> Result<(), OperationError> {

@@ -97,6 +97,8 @@ pub struct ClusterStatus {
     pub rival: Option<u32>,
     /// The setting `archive`. Releases up to 0.3.0 do not report it.
     pub archive_url: String,
+    /// Whether the node has not tried to read its archive yet, so that `rival` is unknown.
+    pub is_archive_unread: bool,
 }
 
 impl ClusterStatus {
@@ -280,6 +282,7 @@ pub fn cluster_status(address: &Address, hello: Hello, status: StatusMessage) ->
         has_expired_certificate: status.has_expired_certificate,
         rival: status.rival,
         archive_url: status.archive_url,
+        is_archive_unread: status.is_archive_unread,
         restorable_until: (status.restorable_until != 0).then_some(Time(status.restorable_until)),
     }
 }

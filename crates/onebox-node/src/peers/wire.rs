@@ -513,6 +513,9 @@ pub struct StatusMessage {
     /// The setting `archive`.
     #[prost(string, tag = "37")]
     pub(crate) archive_url: String,
+    /// The node has an archive, and has not tried to read it yet.
+    #[prost(bool, tag = "38")]
+    pub(crate) is_archive_unread: bool,
 }
 
 /// A gateway node or an observer with an older build.

@@ -123,6 +123,8 @@ pub struct ArchiveStatus {
     pub is_copy: bool,
     /// The timeline that has replaced the original of this copy.
     pub rival: Option<TimelineId>,
+    /// Whether a step has ended since the start of the process. Until then, `rival` is unknown.
+    pub has_stepped: bool,
 }
 
 /// The last committed entry at the beginning of a leader's step.
@@ -262,7 +264,12 @@ impl Archiver {
         };
         let is_resumed = self.status.is_copy && !is_copy();
         let is_due = ticks >= self.next_at || is_leader != self.was_leader || is_resumed;
-        let mut worker = self.worker.take_if(|_| is_due)?;
+        if !is_due || self.worker.is_none() {
+            return None;
+        }
+        // Without this row, a step could take lost entries in the archive for those of this log.
+        let recovered = Recovered::read(committed).ok()?;
+        let mut worker = self.worker.take()?;
         self.was_leader = is_leader;
         self.status.is_copy = is_copy();
         let upload_until = upload_until.filter(|_| !self.status.is_copy);
@@ -298,7 +305,7 @@ impl Archiver {
             upload_until,
             inherited,
             is_copy: self.status.is_copy,
-            recovered: Recovered::read(committed).unwrap_or_default(),
+            recovered,
             ended,
             format: format::active(committed).unwrap_or_default(),
             keep_from,
@@ -360,6 +367,7 @@ impl Archiver {
             restorable_until,
             is_copy,
             rival,
+            has_stepped: true,
         };
         self.is_uploading_samples = !worker.batch.samples.is_empty();
         self.fence = self.fence.or(worker.fence);

@@ -248,6 +248,7 @@ impl PartitionHandle {
             last_term: replica.last_term.0,
             is_rejoining: replica.is_rejoining,
             archived: replica.archive.map(|archive| archive.end.index.0),
+            is_archive_unread: replica.archive.is_some_and(|it| !it.has_stepped),
             rival: replica.archive.and_then(|it| it.rival).map(|it| it.0),
             archive_failures: replica.archive.unwrap_or_default().failures,
             has_damaged_entries: replica.has_damaged_entries,
