@@ -10,6 +10,7 @@ pub mod client;
 mod commands;
 mod creation;
 mod error;
+pub mod format;
 mod growth;
 mod journals;
 pub mod leader_search;

@@ -6,7 +6,6 @@
 
 pub mod archive;
 pub mod backup;
-pub mod cluster_format;
 pub mod erasure;
 mod leaders;
 pub mod legacy;

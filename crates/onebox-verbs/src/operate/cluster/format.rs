@@ -4,8 +4,8 @@
 use std::fmt::Write;
 use std::process::ExitCode;
 
+use onebox_node::admin::format::{self, FormatReport, Member, OutdatedClients};
 use onebox_service::Format;
-use onebox_tools::cluster_format::{self, FormatReport, Member, OutdatedClients};
 use serde_json::{Value, json};
 
 use super::Cluster;
@@ -59,7 +59,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Activate { force, .. } => {
             let outdated =
                 if force { OutdatedClients::Disconnected } else { OutdatedClients::Refused };
-            cluster_format::activate(operator, &report, outdated)?;
+            format::activate(operator, &report, outdated)?;
             print(&format!("format {} is active\n", Format::NEWEST))?;
             for client in &report.outdated {
                 print(&format!("{client} does not work until it is upgraded\n"))?;

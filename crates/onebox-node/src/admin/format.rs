@@ -5,8 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use onebox_node::admin::{ClusterStatus, Command, Operator};
 use onebox_service::Format;
+
+use super::{ClusterStatus, Command, Operator};
 
 /// The formats and builds of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
