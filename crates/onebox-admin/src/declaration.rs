@@ -121,7 +121,8 @@ impl Declaration {
     /// Returns true if a node that ignores tokens refuses the operation.
     #[must_use]
     pub fn needs_token(&self) -> bool {
-        matches!(self.runs_on, RunsOn::TenantLeader | RunsOn::FirstLeader | RunsOn::AllLeaders)
+        use RunsOn::{AllLeaders, FirstLeader, NamedReplica, TenantLeader};
+        matches!(self.runs_on, TenantLeader | FirstLeader | AllLeaders | NamedReplica)
             && self.role.is_empty()
             && self.admin_name().is_some_and(|name| !legacy::WITHOUT_TOKEN.contains(&name))
     }

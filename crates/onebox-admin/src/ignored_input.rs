@@ -122,7 +122,10 @@ impl Declaration {
         // The parser accepts `node` everywhere, because a node adds it when it forwards a request.
         let selects_node = matches!(
             self.runs_on,
-            RunsOn::NamedNode | RunsOn::TenantReplica | RunsOn::AllPartitions
+            RunsOn::NamedNode
+                | RunsOn::NamedReplica
+                | RunsOn::TenantReplica
+                | RunsOn::AllPartitions
         );
         unknown == "node" && !selects_node
     }

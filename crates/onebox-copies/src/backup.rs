@@ -15,18 +15,9 @@ use onebox_replica::protocol::peer::{
 };
 use onebox_replica::transfer::rows_check::RowsCheck;
 use onebox_service::mutant::mutant;
-use onebox_service::usage::UsageQuery;
 use onebox_store::LogIndex;
 
 use super::restore::EntriesCheck;
-
-/// Returns a query without a result, to which a leader responds only once a majority has confirmed
-/// it. The position of the response is not before any acknowledged write. A status would not prove
-/// that: a leader may be deposed, or may not know yet what its predecessor has committed.
-#[must_use]
-pub fn confirmation() -> UsageQuery {
-    UsageQuery { after: Some(char::MAX.to_string()), has_default_tenant: false }
-}
 
 /// Decides whether a backup reads the entries up to its rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The admin client: queries the status of a cluster and sends admin commands, through any node.
 //!
-//! An [`Address`] selects the transport: the protocol between nodes, or the admin API at a URL,
-//! which relays the same packets. The code above `client` and `observer` does not depend on it.
+//! An [`Address`] selects the transport: the protocol between nodes, or the operations of the admin
+//! API at a URL. Only `legacy` relays packets through a URL.
 
 #![allow(missing_docs, reason = "some items are public only for onebox-tools")]
 
@@ -15,21 +15,24 @@ mod growth;
 mod journals;
 pub mod leader_search;
 mod legacy;
+pub(crate) mod node_operations;
 pub mod observer;
 pub(crate) mod operations;
 pub mod personal_values;
 mod placement;
 mod ports;
-mod relay_client;
 mod removal;
+mod replica_status;
 pub mod status;
 mod tenant_commands;
+pub mod text_values;
+mod url_client;
 
 pub use onebox_replica::capabilities::timers::{TimerAction, TimerCommand, TimerList};
 pub use onebox_replica::{PartitionCommand, capabilities, verdict};
 
 pub use self::address::{Address, UrlAccess};
-pub use self::commands::{Command, SameHost};
+pub(crate) use self::commands::{Command, SameHost};
 pub use self::creation::{NewCluster, create_cluster};
 pub use self::error::OperationError;
 pub use self::journals::unfinished_runs;

@@ -15,6 +15,7 @@ mod fill_switch;
 mod functions;
 mod handlers;
 mod holders;
+mod leader_commands;
 mod limits;
 mod moves;
 mod overlay;
@@ -23,6 +24,7 @@ mod problems;
 mod recorder;
 pub(crate) mod relay;
 mod repairs;
+mod replicas;
 pub(crate) mod report;
 mod request_details;
 mod rows;
@@ -35,21 +37,20 @@ use std::sync::{Arc, Mutex};
 
 use onebox_admin::{
     ClusterOverview, Declaration, Empty, Health, MemberChange, MemberChangeAction as Action,
-    OfferedAction, Operation, QuerySql, RelayPacket, RunRepair,
+    OfferedAction, Operation, QuerySql, RunRepair,
 };
 use onebox_gateway::{AdminRequest, erased};
 use onebox_service::journal::{Entry, Run};
 use onebox_service::personal::Opener;
-use onebox_service::{Code, Fault, Outcome, Reason, Refusal, Schema, Service, TenantId, version};
+use onebox_service::{Code, Fault, Outcome, Refusal, Schema, Service, TenantId, version};
 use onebox_store::state::View;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use self::limits::{LEADER_READS_MAX, READ_TIME_MAX, READS_MAX};
+use self::limits::{READ_TIME_MAX, READS_MAX};
 use self::recorder::Recorder;
 use self::relay::Relay;
 use self::report::{Cluster, Member};
-use crate::admin::operations::Route;
 use crate::admin::{Address, Command, OperationError, Operator, health_of};
 use crate::partition::event_feed::EventFormat;
 use crate::partition::handle::published::view_of;
@@ -94,10 +95,8 @@ pub(crate) struct AdminApi {
     /// One for each partition.
     recorders: Vec<Arc<Recorder>>,
     reads: Arc<Semaphore>,
-    /// One command at a time: two drains that are safe alone can remove a majority together.
+    /// One change of a member at a time: two drains that are safe alone can remove a majority together.
     commands: Arc<Semaphore>,
-    leader_reads: Arc<Semaphore>,
-    tenant_commands: Arc<Semaphore>,
     faults: Arc<Semaphore>,
     compilations: Arc<Semaphore>,
     batch: Arc<Mutex<Option<batch::Run>>>,
@@ -136,8 +135,6 @@ impl AdminApi {
             recorders: (0..PARTITIONS_MAX).map(|_| Arc::default()).collect(),
             reads: Arc::new(Semaphore::new(READS_MAX)),
             commands: Arc::new(Semaphore::new(1)),
-            leader_reads: Arc::new(Semaphore::new(LEADER_READS_MAX)),
-            tenant_commands: Arc::new(Semaphore::new(LEADER_READS_MAX)),
             faults: Arc::new(Semaphore::new(1)),
             compilations: Arc::new(Semaphore::new(1)),
             batch: Arc::default(),
@@ -156,51 +153,15 @@ impl AdminApi {
         if let Some(response) = self.forward(operation, &request).await? {
             return Ok(response);
         }
-        let response = match (operation.name, Route::find(operation.name)) {
-            (_, Some(route)) => self.command_leaders(operation, route, request).await?,
-            // The engine writes the JSON itself, with exact numbers.
-            (QuerySql::NAME, _) => return self.query_sql(&request).await,
-            (RelayPacket::NAME, _) => return self.relay.relay(&request).await,
-            (name, None) => handlers::execute(&self, name, &request).await?,
-        };
+        if let Some(response) = self.relay.execute(operation, &request).await? {
+            return Ok(response);
+        }
+        // The engine writes the JSON itself, with exact numbers.
+        if operation.name == QuerySql::NAME {
+            return self.query_sql(&request).await;
+        }
+        let response = handlers::execute(&self, operation.name, &request).await?;
         Ok(response.to_string().into_bytes())
-    }
-
-    async fn command_leaders(
-        self: Arc<Self>,
-        operation: &Declaration,
-        route: &'static Route,
-        request: AdminRequest,
-    ) -> Outcome<Value> {
-        let AdminRequest { name, is_command, caller, tenant, parameters, .. } = request;
-        let permit = if !operation.role.is_empty() {
-            // The fields are data of a tenant, and its callers must not block an administrator.
-            let permit = Arc::clone(&self.tenant_commands).acquire_owned();
-            let permit =
-                tokio::time::timeout(READ_TIME_MAX, permit).await.ok().and_then(Result::ok);
-            let message = "too many commands of tenants wait; retry later";
-            permit.ok_or_else(|| Refusal::platform(Code::Unavailable, message))?
-        } else if is_command {
-            tracing::info!(
-                caller,
-                tenant,
-                command = name,
-                ?parameters,
-                "executing an admin command"
-            );
-            self.command_permit()?
-        } else {
-            let permit = Arc::clone(&self.leader_reads).try_acquire_owned();
-            permit
-                .map_err(|_| Reason::Overloaded.refusal("too many admin reads wait; retry later"))?
-        };
-        let task = erased::spawn_blocking(move || {
-            let (_permit, at) = (permit, Address::peer(self.address()));
-            let operator =
-                Operator { schema: self.schema(), settings: &self.settings, at, tenant: &tenant };
-            (route.execute)(&operator, &parameters)
-        });
-        task.await.map_err(internal)?
     }
 
     fn command_permit(&self) -> Outcome<OwnedSemaphorePermit> {
@@ -218,7 +179,7 @@ impl AdminApi {
     }
 
     fn schema(&self) -> &'static Schema {
-        onebox_service::pushed::published_schema(&**self.partitions.service())
+        self.relay.schema()
     }
 
     fn views(&self) -> Result<Vec<View>, Refusal> {

@@ -23,7 +23,7 @@ pub mod monitor;
 pub mod moves;
 pub mod persons;
 pub mod placement;
-pub(crate) mod quotas;
+pub mod quotas;
 pub(crate) mod random_key;
 pub mod recovery;
 pub mod repairs;

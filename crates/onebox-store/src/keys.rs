@@ -105,7 +105,15 @@ impl Keys {
     /// # Errors
     /// The ids differ.
     pub fn check_id(&self, stored: u64, object: &str) -> Result<(), Fault> {
-        let detail = match (stored, self.id()) {
+        Keys::compare_ids(stored, self.id(), object)
+    }
+
+    /// Like [`Self::check_id`], for the keyring with the id `own`.
+    ///
+    /// # Errors
+    /// The ids differ.
+    pub fn compare_ids(stored: u64, own: u64, object: &str) -> Result<(), Fault> {
+        let detail = match (stored, own) {
             (stored, own) if stored == own => return Ok(()),
             (0, _) => "its cluster has no encryption; remove the setting keyring, or use a \
                        keyring from `keyring create --persons-only`"

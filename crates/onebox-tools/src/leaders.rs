@@ -3,18 +3,19 @@
 //! Only a leader of the followed timeline counts, because other nodes may lag without noticing.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use onebox_admin::{FencePartition, PartitionFence};
 use onebox_copies::second_site::Primary;
 use onebox_gateway::erased;
 use onebox_node::Settings;
 use onebox_node::access::client_ids::timeline_of;
+use onebox_node::admin::client::AdminClient;
 use onebox_node::admin::leader_search::{Leader, find_leader};
 use onebox_node::admin::observer::ObserverConnection;
-use onebox_node::admin::status::cluster_status;
 use onebox_node::admin::{Address, ClusterStatus};
 use onebox_node::directory::identity;
-use onebox_node::peers::legacy::{AdminCommand, AdminCommandKind};
 use onebox_node::peers::network_threads::network_runtime;
 use onebox_node::peers::wire::{ReplyMessage, RequestBody};
 use onebox_replica::peer::{PeerBody, SnapshotChunk, SnapshotRequest};
@@ -47,7 +48,7 @@ struct Connections {
     schema: &'static Schema,
     /// The name of this process in the reports of the primary site, such as `mirror`.
     purpose: &'static str,
-    settings: Settings,
+    settings: Arc<Settings>,
     timeline: TimelineId,
     /// The connection to each address, or its error and the time of the next attempt.
     known: BTreeMap<Address, Result<ObserverConnection, (String, Instant)>>,
@@ -61,7 +62,7 @@ impl Leaders {
         timeline: TimelineId,
         configured: Vec<Address>,
     ) -> Result<Leaders, String> {
-        let settings = Settings { network_threads: 1, ..settings.clone() };
+        let settings = Arc::new(Settings { network_threads: 1, ..settings.clone() });
         let runtime = network_runtime(&settings)?;
         let (discovered, leaders, known) = Default::default();
         let connections = Connections { schema, purpose, settings, timeline, known };
@@ -126,18 +127,12 @@ impl Leaders {
 
 impl Connections {
     async fn status(&mut self, address: &Address, partition: u32) -> Result<ClusterStatus, String> {
-        self.request(address, async |connection| {
-            let response = connection.admin_request(partition, RequestBody::Status(())).await?;
-            match response.reply {
-                Some(ReplyMessage::Status(status)) => {
-                    let status = cluster_status(address, connection.hello.clone(), *status);
-                    // The status may be older than the last response, unlike the published entry.
-                    Ok(ClusterStatus { committed: status.committed.max(response.at), ..status })
-                }
-                other => Err(format!("the node replied {other:?}")),
-            }
-        })
-        .await
+        let (schema, settings) = (self.schema, Arc::clone(&self.settings));
+        let client = AdminClient { settings: &settings, schema, partition };
+        let status =
+            self.request(address, async |it| Ok(it.status(client, address).await?)).await?;
+        // The status may be older than the last response, unlike the published entry.
+        Ok(ClusterStatus { committed: status.committed.max(status.published), ..status })
     }
 
     /// Sends a request. A failure closes the connection.
@@ -163,7 +158,7 @@ impl Connections {
     async fn connect(&self, address: &Address) -> Result<ObserverConnection, String> {
         let open = ObserverConnection::open(self.schema, &self.settings, address, self.purpose);
         let connection = within_timeout(open).await?;
-        let timeline = identity::parse_cluster_name(&connection.hello.cluster).map(timeline_of);
+        let timeline = identity::parse_cluster_name(&connection.cluster).map(timeline_of);
         if timeline != Some(self.timeline) {
             return Err(format!("the node does not belong to timeline {}", self.timeline));
         }
@@ -199,16 +194,12 @@ impl Primary for Leaders {
     }
 
     fn fence(&mut self, partition: u32, site: PeerId) -> Result<(), String> {
-        let (kind, timeline) = (AdminCommandKind::Fence as i32, self.connections.timeline.0);
-        let command = AdminCommand { kind, node: site.0, timeline, ..AdminCommand::default() };
-        let body = RequestBody::AdminCommand(command);
         let (address, _) = self.find(partition)?;
-        match self
-            .request(&address, async |leader| leader.admin_request(partition, body).await)?
-            .reply
-        {
-            Some(ReplyMessage::Done(_)) => Ok(()),
-            other => Err(format!("{address} replied {other:?}")),
-        }
+        let Connections { schema, ref settings, timeline, .. } = self.connections;
+        let (timeline, site) = (timeline.to_string(), format!("{:x}", site.0));
+        let fence = PartitionFence { node: String::new(), partition, timeline, site };
+        let client = AdminClient { settings, schema, partition };
+        erased::block_on(&self.runtime, client.ask(&address, FencePartition, &fence))?;
+        Ok(())
     }
 }

@@ -11,7 +11,6 @@ use std::time::Instant;
 use onebox_copies::second_site::Primary;
 use onebox_copies::{Added, CompactedEvents, CompactedStream, Feeder};
 use onebox_node::access::client_ids::timeline_of;
-use onebox_node::admin::client::{AdminClient, block_on};
 use onebox_node::admin::{Address, Operator};
 use onebox_node::directory::identity;
 use onebox_node::{Keyring, Settings, archive_store};
@@ -146,9 +145,10 @@ impl MigrationClient {
     /// # Errors
     /// The node does not respond, or has more partitions.
     pub fn confirm_partitions(&self) -> Result<(), ReplayError> {
-        let client = AdminClient { settings: &self.settings, schema: self.schema, partition: 0 };
-        block_on(async { Ok(client.confirm_partitions(&self.at, self.partitions).await?) })
-            .map_err(ReplayError::Interrupted)
+        let operator = Operator::new(self.schema, &self.settings, self.at.clone());
+        operator
+            .confirm_partitions(self.partitions)
+            .map_err(|it| ReplayError::Interrupted(it.into()))
     }
 
     /// Sends a command to all partitions.

@@ -3,11 +3,11 @@
 use std::io::Write;
 use std::path::Path;
 
+use onebox_admin::{CopyKeyring, NodeName, NoteSpareKeyring, SpareKeyring};
 use onebox_node::Keyring;
 use onebox_node::admin::client::complete;
+use onebox_node::admin::text_values::bytes;
 use onebox_node::admin::{OperationError, Operator};
-use onebox_node::peers::wire::RequestBody;
-use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::erasure::spare_keyring::KeyringSummary;
 use onebox_replica::entry::RecordKind;
 
@@ -33,8 +33,10 @@ pub fn save(
     if status.format_max < format {
         return Err(OperationError::rejected(format!("the node at {at} runs an older release")));
     }
-    let response = complete(client.request(&at.pinned_to(status.node), RequestBody::Keyring(())));
-    let file = client.response_of(response.map_err(OperationError::of_read)?.response.reply)?;
+    let holder = at.pinned_to(status.node);
+    let copied = complete(client.ask(&holder, CopyKeyring, &NodeName::default()));
+    let file =
+        bytes("content", &copied.map_err(OperationError::of_read)?.content.unwrap_or_default())?;
     let folder = if let Destination::Folder(folder) = to { Some(folder) } else { None };
     let summary =
         Keyring::save(schema, settings, &file, folder).map_err(OperationError::rejected)?;
@@ -45,8 +47,12 @@ pub fn save(
         })?;
     }
     if status.format >= format && !status.is_fenced {
-        let note = PartitionCommand::NoteSpareKeyring(summary).into();
-        complete(client.response_of_leader(at, &note)).map_err(|error| {
+        let spare = SpareKeyring {
+            keyring: format!("{:016x}", summary.id),
+            destroyed: summary.destroyed,
+            master_key_hash: format!("{:016x}", summary.master_key),
+        };
+        operator.try_call(NoteSpareKeyring, spare).map_err(|error| {
             error.reworded(|why| {
                 format!("the copy is saved, but the cluster has not recorded it: {why}")
             })

@@ -127,7 +127,7 @@ impl Target {
         default: &str,
     ) -> Result<Address, String> {
         let address = self.parse(context, self.named()?.as_deref().unwrap_or(default))?;
-        let is_direct = !self.at.is_empty() && !address.is_relayed();
+        let is_direct = !self.at.is_empty() && !address.has_url();
         // A verb for TypeScript can need the token to fetch its service from the cluster.
         let is_ignored = is_direct && self.has_token_flag() && !context.service.logs_rows();
         let situation = "at a peer address or a data directory";

@@ -1,6 +1,7 @@
 //! The verbs for operators need only one URL and a token: that of a follower, of a gateway node, or
 //! of a load balancer. Without an administrator's token, they are refused.
 
+use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 use std::{fs, io, thread};
@@ -18,6 +19,7 @@ use crate::turn;
 
 const REQUIRED: (&str, &str) = ("ONEBOX_GATEWAY_AUTHENTICATION", "required");
 const PEER_LISTEN: (&str, &str) = ("ONEBOX_PEER_LISTEN", "127.0.0.1:0");
+const ADMIN: &str = "/onebox/v1/admin/";
 const RELAY: &str = "/onebox/v1/admin/relay";
 const REPORT: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/functions/modules/report.wasm");
@@ -94,14 +96,28 @@ fn start_cluster(folder: &TestFolder) -> Vec<Server> {
     Cluster::new(folder, command(&[])).with_settings(&[REQUIRED]).start().take_all().into()
 }
 
-/// Passes each connection to the next node, until the tests end.
-fn start_balancer(nodes: Vec<SocketAddr>) -> SocketAddr {
+/// Passes each connection to the next node, until the tests end. The `hidden` routes respond with 404.
+fn start_balancer(nodes: Vec<SocketAddr>, hidden: &'static [&str]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let address = listener.local_addr().expect("the listener has an address");
-    let copy = |from: &TcpStream, to: &TcpStream| {
+    let copy = move |from: &TcpStream, to: &TcpStream| {
         let (mut from, mut to) = (from.try_clone()?, to.try_clone()?);
         thread::spawn(move || {
-            let _ = io::copy(&mut from, &mut to);
+            let mut buffer = vec![0; 1 << 16];
+            while let Ok(count @ 1..) = from.read(&mut buffer) {
+                let bytes = &mut buffer[..count];
+                for start in hidden
+                    .iter()
+                    .flat_map(|it| ["GET", "POST"].map(|verb| format!("{verb} {ADMIN}{it}")))
+                {
+                    if bytes.starts_with(start.as_bytes()) {
+                        bytes[start.len() - 1] = b'0';
+                    }
+                }
+                if to.write_all(bytes).is_err() {
+                    break;
+                }
+            }
             let _ = to.shutdown(Shutdown::Both);
         });
         io::Result::Ok(())
@@ -123,13 +139,10 @@ fn check_verbs(operator: &Operator<'_>, name: &str) {
     operator.check("cluster format activate", "is active already");
     operator.check("pause", "is paused");
     operator.check("resume", "is not paused");
-    operator.succeed("timers");
-    operator.succeed("migrate status");
     operator.check("tenant list", "default");
     operator.check("tenant move default", "partition 0");
     operator.succeed("function list");
     operator.check(&format!("function run {REPORT}"), "product,sku");
-    operator.check("log", &sku(PRODUCTS - 1));
     operator.check(&format!("export --out {name}.sqlite"), "wrote");
     operator.check(&format!("backup --to {name}.backup"), "wrote");
     operator.succeed(&format!("restore --from {name}.backup --verify-only"));
@@ -159,12 +172,24 @@ fn the_verbs_work_through_a_follower_a_gateway_node_and_a_load_balancer() {
     connection.succeed(&operator.post("/onebox/v1/tenants", &json!({ "name": "acme" })));
 
     check_verbs(&operator, "follower");
+    operator.succeed("timers");
+    operator.succeed("migrate status");
+    operator.check("log", &sku(PRODUCTS - 1));
     nodes[1].await_line("relaying an admin command");
     let gateway = start_gateway(&nodes[0], &[REQUIRED]);
     check_verbs(&operator.at(gateway.address()), "gateway");
-    let balancer = start_balancer(nodes.iter().map(Server::address).collect());
-    check_verbs(&operator.at(balancer), "balancer");
-    operator.at(balancer).succeed("tenant erase acme --yes --rows-only");
+    let addresses = Vec::from_iter(nodes.iter().map(Server::address));
+    // Earlier releases have only the relay.
+    let earlier = operator.at(start_balancer(addresses.clone(), &["replica", "copy-"]));
+    earlier.check_refused("cluster add 1", "is not connected");
+    check_verbs(&earlier, "earlier");
+    // From here on, each verb must use the operations of the contract.
+    let operator = operator.at(start_balancer(addresses, &["relay"]));
+    operator.check_refused("migrate status", "404");
+    check_verbs(&operator, "balancer");
+    operator.succeed("person erase 7 --yes --rows-only --skip-search");
+    operator.check("person status 7", "erased at");
+    operator.succeed("tenant erase acme --yes --rows-only");
     let write = operator.post("/v1/products", &json!({ "skus": ["x"] }));
     let erased = connection.request(&write.with("Onebox-Tenant", "acme"));
     assert!(erased.status >= 400 && erased.to_string().contains("erased"), "{erased}");
@@ -177,6 +202,7 @@ fn the_verbs_work_through_a_follower_a_gateway_node_and_a_load_balancer() {
     }
     let promote = format!("cluster promote {third}");
     await_condition("the node is promoted", || operator.run(&promote).is_ok());
+    let operator = operator.at(start_balancer(vec![gateway.address()], &["relay"]));
     operator.succeed(&format!("cluster drain {third}"));
     assert_eq!(nodes.remove(2).exit().0, Some(0));
     operator.check("cluster status", "unreachable");
@@ -270,7 +296,8 @@ fn a_second_site_follows_and_fences_a_single_node_through_its_url() {
     let archive = folder.url("archive");
     let settings = [REQUIRED, ("ONEBOX_ARCHIVE", &archive), ("ONEBOX_ARCHIVE_INTERVAL_MS", "100")];
     let primary = Server::start(&folder.join("node-0"), &settings);
-    let operator = Operator::of(&folder, &primary);
+    let without_relay = start_balancer(vec![primary.address()], &["relay"]);
+    let operator = Operator::of(&folder, &primary).at(without_relay);
     let verify = format!("archive verify --from {archive}");
     await_condition("the archive has begun", || operator.run(&verify).is_ok());
     let (url, token) = (&operator.url, &operator.token);

@@ -17,9 +17,9 @@ pub struct Address(pub(super) Route);
 pub(super) enum Route {
     /// The protocol between nodes, at a peer address or an admin socket.
     Direct(String),
-    /// The admin API at a URL, which relays to `node`. Without a node, each request may reach
+    /// The admin API at a URL, for `node`. Without a node, each request may reach
     /// another one, because the URL may belong to a load balancer.
-    Relayed { url: Arc<str>, access: Arc<UrlAccess>, node: Option<u64> },
+    Url { url: Arc<str>, access: Arc<UrlAccess>, node: Option<u64> },
 }
 
 /// The headers of the requests to a URL. Other addresses do not use them.
@@ -41,7 +41,7 @@ impl Address {
         if Address::is_url(at) {
             check_url(at)?;
             let (url, access) = (at.trim_end_matches('/').into(), Arc::new(access.clone()));
-            Ok(Address(Route::Relayed { url, access, node: None }))
+            Ok(Address(Route::Url { url, access, node: None }))
         } else if Path::new(at).is_dir() {
             Ok(Address::peer(admin_socket::address(Path::new(at))))
         } else if at.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) {
@@ -74,22 +74,22 @@ impl Address {
             Route::Direct(_) if !member.address.starts_with(admin_socket::SCHEME) => {
                 Address::peer(&member.address)
             }
-            Route::Direct(_) | Route::Relayed { .. } => self.pinned_to(member.node),
+            Route::Direct(_) | Route::Url { .. } => self.pinned_to(member.node),
         }
     }
 
     /// Returns an address that always reaches `node`, which has responded at this address.
     pub fn pinned_to(&self, node: u64) -> Address {
         let mut pinned = self.clone();
-        if let Route::Relayed { node: receiver, .. } = &mut pinned.0 {
+        if let Route::Url { node: receiver, .. } = &mut pinned.0 {
             *receiver = Some(node);
         }
         pinned
     }
 
     /// Returns true for a URL, which is the only address that receives a token.
-    pub fn is_relayed(&self) -> bool {
-        matches!(self.0, Route::Relayed { .. })
+    pub fn has_url(&self) -> bool {
+        matches!(self.0, Route::Url { .. })
     }
 }
 
@@ -111,8 +111,8 @@ impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Route::Direct(address) => f.write_str(address),
-            Route::Relayed { url, node: None, .. } => f.write_str(url),
-            Route::Relayed { url, node: Some(node), .. } => write!(f, "{url} (node {node:x})"),
+            Route::Url { url, node: None, .. } => f.write_str(url),
+            Route::Url { url, node: Some(node), .. } => write!(f, "{url} (node {node:x})"),
         }
     }
 }

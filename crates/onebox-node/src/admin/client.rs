@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use onebox_admin::{GetReplica, ReplicaQuery};
 use onebox_gateway::erased;
-use onebox_service::Schema;
+use onebox_service::{Format, Schema};
 use prost::Message;
 
-use crate::admin::address::{Address, Route};
+use crate::admin::address::Address;
 use crate::admin::error::OperationError::{self, Unavailable, Unconfirmed};
 use crate::admin::leader_search::{Leader, NoLeader, find_leader};
-use crate::admin::relay_client::RelayClient;
+use crate::admin::legacy;
 use crate::admin::status::{ClusterStatus, cluster_status};
+use crate::admin::url_client::UrlClient;
 use crate::peers::tls::Security;
 use crate::peers::wire::{Hello, PeerRequest, ReplyMessage, RequestBody};
 use crate::peers::{self, AdminResponse, RequestError};
@@ -72,13 +74,7 @@ impl AdminClient<'_> {
 
     /// Returns the encoded response in a reply.
     pub fn response_of(self, reply: Option<ReplyMessage>) -> Result<Vec<u8>, OperationError> {
-        match reply {
-            Some(ReplyMessage::Done(done)) => Ok(done.response),
-            Some(ReplyMessage::Refused(it)) => {
-                Err(OperationError::Refused(it.refusal(self.schema)))
-            }
-            other => Err(Unconfirmed(format!("a node sent an unexpected reply: {other:?}"))),
-        }
+        response_of(self.schema, reply)
     }
 
     /// Returns the leader, or `None` while there is none.
@@ -125,17 +121,32 @@ impl AdminClient<'_> {
     }
 
     pub async fn status(self, address: &Address) -> Result<ClusterStatus, OperationError> {
+        if let Some(status) = self.status_at_url(address).await? {
+            return Ok(status);
+        }
         let response = self.request(address, RequestBody::Status(())).await;
-        let AdminResponse { hello, response } = response.map_err(OperationError::of_read)?;
-        Err(Unavailable(match response.reply {
-            Some(ReplyMessage::Status(status)) => {
-                return Ok(cluster_status(address, hello, *status));
-            }
-            Some(ReplyMessage::Refused(refusal)) => format!("{address}: {}", refusal.message),
-            Some(_) | None => format!("the node at {address} did not return a status"),
-        }))
+        let status = cluster_status(response.map_err(OperationError::of_read)?, address.has_url());
+        status.map_err(|why| Unavailable(format!("{address}: {}", why.message)))
     }
 
+    /// Returns `None` unless the address is a URL whose node has the operation.
+    pub(super) async fn status_at_url(
+        self,
+        address: &Address,
+    ) -> Result<Option<ClusterStatus>, OperationError> {
+        let Some(client) = UrlClient::of(address) else { return Ok(None) };
+        let query = ReplicaQuery {
+            partition: self.partition,
+            service: self.schema.service.to_owned(),
+            format: Format::NEWEST.0,
+            node: String::new(),
+        };
+        let status = within_timeout(client.call(GetReplica, "", &query)).await;
+        let status = status.and_then(|it| it.map(ClusterStatus::try_from).transpose());
+        status.map_err(|why| Unavailable(format!("{address}: {why}")))
+    }
+
+    /// Sends a packet. At a URL, only what has no operation on that node may use this.
     pub async fn request(
         self,
         address: &Address,
@@ -143,18 +154,13 @@ impl AdminClient<'_> {
     ) -> Result<AdminResponse, OperationError> {
         let hello = Hello::without_cluster(self.schema.service);
         let request = PeerRequest { number: 1, partition: self.partition, body: Some(body) };
-        let response = tokio::time::timeout(RESPONSE_TIMEOUT, async {
-            match &address.0 {
-                Route::Direct(address) => self.request_directly(address, hello, request).await,
-                Route::Relayed { url, access, node } => {
-                    let client = RelayClient::new(url, access, hello);
-                    client.request(*node, request).await.map_err(Unconfirmed)
-                }
+        let response = within_timeout(async {
+            match UrlClient::of(address) {
+                Some(client) => legacy::relay::request(&client, &hello, request).await,
+                None => self.request_directly(&address.to_string(), hello, request).await,
             }
         });
-        let seconds = RESPONSE_TIMEOUT.as_secs();
-        let late = |_| Unconfirmed(format!("no response from {address} after {seconds} s"));
-        response.await.map_err(late)?.map_err(|it| it.reworded(|why| format!("{address}: {why}")))
+        response.await.map_err(|it| it.at(address))
     }
 
     async fn request_directly(
@@ -173,6 +179,13 @@ impl AdminClient<'_> {
     }
 }
 
+async fn within_timeout<T>(
+    exchange: impl Future<Output = Result<T, OperationError>>,
+) -> Result<T, OperationError> {
+    let late = |_| Unconfirmed(format!("no response after {} s", RESPONSE_TIMEOUT.as_secs()));
+    tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await.map_err(late)?
+}
+
 /// Remembers whether an attempt or a step of an operation may have taken effect.
 #[derive(Default)]
 pub(super) struct Doubt(pub(super) bool);
@@ -184,6 +197,22 @@ impl Doubt {
 
     pub(super) fn add_to(&self, error: OperationError) -> OperationError {
         if self.0 { error.after_effect() } else { error }
+    }
+}
+
+/// Returns the encoded response in a reply.
+pub(crate) fn response_of(
+    schema: &Schema,
+    reply: Option<ReplyMessage>,
+) -> Result<Vec<u8>, OperationError> {
+    match reply {
+        Some(ReplyMessage::Done(done)) => Ok(done.response),
+        Some(ReplyMessage::Refused(it)) => Err(OperationError::Refused(it.refusal(schema))),
+        Some(ReplyMessage::Retry(why)) => Err(Unavailable(format!("{why}; repeat the command"))),
+        Some(ReplyMessage::NotLeader(_) | ReplyMessage::Overloaded(())) => Err(Unavailable(
+            "the node does not serve the request now; repeat the command".to_owned(),
+        )),
+        other => Err(Unconfirmed(format!("a node sent an unexpected reply: {other:?}"))),
     }
 }
 

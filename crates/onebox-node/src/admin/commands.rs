@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use onebox_admin::{DrainNode, DrainedNode};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines::PauseOutgoing;
 use onebox_replica::entry::RecordKind;
@@ -14,7 +15,6 @@ use crate::admin::client::{
 use crate::admin::error::OperationError::{self, Refused, Unavailable, Unconfirmed};
 use crate::admin::status::ClusterStatus;
 use crate::admin::{Address, Operator};
-use crate::peers::AdminResponse;
 use crate::peers::legacy::{AdminCommand, AdminCommandKind};
 use crate::peers::placement_wire::SetLeaving;
 use crate::peers::wire::{ReplyMessage, RequestBody};
@@ -33,7 +33,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An admin command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Command {
+pub(crate) enum Command {
     /// Adds a node as a learner. The node may be new, or may have been removed before.
     Add(u64),
     /// Removes a node from the members.
@@ -50,13 +50,13 @@ pub enum Command {
     Resume,
     /// Pauses outgoing work.
     Pause,
-    /// Activates a format. `onebox_tools::cluster_format::activate` checks all nodes first.
+    /// Activates a format. The operation `ActivateFormat` checks all nodes first.
     ActivateFormat(Format),
 }
 
 /// Decides whether a node may become a voter although another voter is on the same host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SameHost {
+pub(crate) enum SameHost {
     /// The node may become a voter.
     Allowed,
     /// The leader rejects the promotion, and the node stays a learner.
@@ -79,7 +79,7 @@ impl Command {
         }
     }
 
-    fn request(self) -> RequestBody {
+    pub(super) fn request(self) -> RequestBody {
         let (kind, node) = match self {
             Command::Add(node) => (AdminCommandKind::AddLearner, node),
             Command::Remove(node) => (AdminCommandKind::Remove, node),
@@ -116,28 +116,45 @@ impl Command {
 
 impl Operator<'_> {
     /// Executes an admin command in all partitions, and waits until it is complete.
-    ///
-    /// # Errors
-    /// The command was refused, or it is not complete.
-    pub fn command_all(&self, command: Command) -> Result<(), OperationError> {
-        let first = self.client();
-        let at = &self.at;
+    pub(crate) fn command_all(&self, command: Command) -> Result<(), OperationError> {
+        let (first, at) = (self.client(), &self.at);
         complete(async {
             match (command, first.status(at).await?.is_placed) {
                 (Command::Drain(node), _) => first.drain(at, node).await,
-                (Command::Remove(node), true) => first.remove_placed(at, node, &mut |_| {}).await,
+                (Command::Remove(node), true) => first.begin_departure(at, node).await.map(drop),
                 (Command::Add(node), true) => {
                     first.set_leaving(at, SetLeaving { node, is_leaving: false }).await
                 }
                 (Command::Promote(..) | Command::Transfer(_), true) => {
                     Err(OperationError::rejected(
                         "with the setting replicas, the cluster selects its voters and leaders; see \
-                     `cluster plan`",
+                         `cluster plan`",
                     ))
                 }
-                _ => first.execute_in_all(at, command).await,
+                (
+                    Command::Add(_)
+                    | Command::Remove(_)
+                    | Command::Promote(..)
+                    | Command::Transfer(_),
+                    false,
+                )
+                | (
+                    Command::Activate
+                    | Command::Resume
+                    | Command::Pause
+                    | Command::ActivateFormat(_),
+                    _,
+                ) => first.execute_in_all(at, command).await,
             }
         })
+    }
+
+    /// Stops a node gracefully, and waits until it no longer responds.
+    ///
+    /// # Errors
+    /// The node is unknown, or has not stopped.
+    pub fn drain(&self, node: u64) -> Result<(), OperationError> {
+        complete(self.client().drain(&self.at, node))
     }
 }
 
@@ -296,18 +313,16 @@ impl AdminClient<'_> {
         let unknown = || format!("node {node:x} is not in the peer registry; check the status");
         let known = status.known_node(node).ok_or_else(|| OperationError::rejected(unknown()))?;
         let address = &address.of_member(known);
-        let body = Command::Drain(node).request();
-        let AdminResponse { hello, response } = self
-            .request(address, body)
-            .await
-            .map_err(|it| it.reworded(|why| format!("{why}; the node may have stopped already")))?;
-        if hello.node != node {
+        let stopped = |it: OperationError| {
+            it.reworded(|why| format!("{why}; the node may have stopped already"))
+        };
+        let found = self.status(address).await.map_err(stopped)?.node;
+        if found != node {
             return Err(OperationError::rejected(format!(
-                "node {node:x} no longer runs at {address}; node {:x} runs there",
-                hello.node
+                "node {node:x} no longer runs at {address}; node {found:x} runs there"
             )));
         }
-        self.response_of(response.reply)?;
+        self.ask(address, DrainNode, &DrainedNode { node: format!("{node:x}") }).await?;
         let until = tokio::time::Instant::now() + DRAIN_TIMEOUT;
         let mut failures = 0;
         while tokio::time::Instant::now() < until && failures < STOPPED_AFTER_FAILURES {

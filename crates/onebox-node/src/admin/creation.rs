@@ -28,7 +28,7 @@ pub fn create_cluster(
     NewCluster { partitions, force }: NewCluster,
 ) -> Result<ClusterStatus, String> {
     let address = &operator.at;
-    if address.is_relayed() {
+    if address.has_url() {
         return Err("a node without a cluster has no API keys and no admin API; name its peer \
                     address, like 10.0.0.1:7400, with --at"
             .to_owned());

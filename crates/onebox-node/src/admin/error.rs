@@ -48,6 +48,16 @@ impl OperationError {
         self
     }
 
+    /// Names the address, unless its node has decided.
+    pub(super) fn at(self, address: &super::Address) -> OperationError {
+        match self {
+            OperationError::Refused(_) => self,
+            OperationError::Unavailable(_) | OperationError::Unconfirmed(_) => {
+                self.reworded(|why| format!("{address}: {why}"))
+            }
+        }
+    }
+
     pub(crate) fn into_refusal(self) -> Refusal {
         match self {
             OperationError::Refused(refusal) => refusal,

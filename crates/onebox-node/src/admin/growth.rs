@@ -1,12 +1,13 @@
 //! Adds partitions to a cluster, and confirms their number.
 
+use onebox_admin::{CountPartitions, Empty};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
 use onebox_service::{Code, Format};
 
-use crate::admin::Address;
 use crate::admin::client::{AdminClient, complete, decode};
 use crate::admin::error::{OperationError, refuse};
+use crate::admin::{Address, Operator};
 
 /// Adds partitions until the cluster has `total`. Returns the number of partitions that accept
 /// tenants; repeat the call until that is `total`.
@@ -43,21 +44,42 @@ impl AdminClient<'_> {
         decode(&response)
     }
 
+    /// Asks the first leader for the number of partitions.
+    pub(super) async fn count_partitions(self, at: &Address) -> Result<u32, OperationError> {
+        let first = AdminClient { partition: 0, ..self };
+        let status = first.status(at).await?;
+        if status.format < Format::V4 {
+            return Ok(status.homes);
+        }
+        let growth = first.grow(at, GrowthCommand::default()).await;
+        Ok(growth.map_err(OperationError::of_read)?.partitions().max(status.homes))
+    }
+
+    /// Like [`Operator::confirm_partitions`], within an operation.
+    pub(super) async fn confirm_partitions(
+        self,
+        at: &Address,
+        known: u32,
+    ) -> Result<(), OperationError> {
+        check_count(self.count_partitions(at).await?, known)
+    }
+}
+
+impl Operator<'_> {
     /// Fails if the cluster has more than the `known` partitions. The node that has reported that
     /// number may lag, or partitions were added since.
-    pub async fn confirm_partitions(self, at: &Address, known: u32) -> Result<(), OperationError> {
-        let first = AdminClient { partition: 0, ..self };
-        if first.status(at).await?.format >= Format::V4
-            && first
-                .grow(at, GrowthCommand::default())
-                .await
-                .map_err(OperationError::of_read)?
-                .partitions()
-                > known
-        {
-            let message = "the cluster has added partitions meanwhile; repeat the command";
-            return Err(OperationError::Unavailable(message.to_owned()));
-        }
-        Ok(())
+    ///
+    /// # Errors
+    /// It has more, or the first partition has no leader.
+    pub fn confirm_partitions(&self, known: u32) -> Result<(), OperationError> {
+        check_count(self.try_call(CountPartitions, Empty {})?.total, known)
     }
+}
+
+fn check_count(total: u32, known: u32) -> Result<(), OperationError> {
+    if total > known {
+        let message = "the cluster has added partitions meanwhile; repeat the command";
+        return Err(OperationError::Unavailable(message.to_owned()));
+    }
+    Ok(())
 }

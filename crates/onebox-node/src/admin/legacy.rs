@@ -1,11 +1,14 @@
-//! Recognizes leaders of release 0.2.0. They reply to an unknown command like a busy leader, so its
-//! sender would retry in vain.
+//! Works with the nodes of earlier releases, which lack operations.
+
+pub(super) mod relay;
 
 use onebox_service::{Code, Format, Refusal};
 
 use super::client::complete;
 use super::{OperationError, Operator};
 
+/// Recognizes leaders of release 0.2.0. They reply to an unknown command like a busy leader, so its
+/// sender would retry in vain.
 pub(super) fn require_upgraded_leaders(operator: &Operator<'_>) -> Result<(), OperationError> {
     complete(async {
         let status = operator.client().status(&operator.at).await?;

@@ -1,24 +1,38 @@
-//! The operations that consist of commands to leaders. Each is written once: a node executes it for
-//! its route, and a verb executes it in its own process. The verb therefore works at each kind of
-//! address, and with nodes of a release that lacks the route.
+//! The operations that consist of commands to leaders. Each is written once: the node at a URL executes
+//! it for its route. At any other address, and if that node lacks the route, the verb executes it.
 
 mod api_keys;
 mod cluster;
+mod copies;
 mod imports;
+mod members;
 mod outside_calls;
+mod persons;
+mod tenant_erasure;
 mod work;
 
 use onebox_admin::{Operation, TextFields};
 use onebox_service::{Code, Outcome, Refusal, Schema};
 use serde_json::{Value, json};
 
-use super::client::AdminClient;
+use super::client::{AdminClient, complete};
+use super::error::refuse;
+use super::url_client::UrlClient;
 use super::{Address, OperationError};
 use crate::settings::Settings;
 
 /// The operations of each capability.
-const ROUTES: &[&[Route]] =
-    &[api_keys::ROUTES, cluster::ROUTES, imports::ROUTES, outside_calls::ROUTES, work::ROUTES];
+const ROUTES: &[&[Route]] = &[
+    api_keys::ROUTES,
+    cluster::ROUTES,
+    copies::ROUTES,
+    imports::ROUTES,
+    members::ROUTES,
+    outside_calls::ROUTES,
+    persons::ROUTES,
+    tenant_erasure::ROUTES,
+    work::ROUTES,
+];
 
 /// Executes operations on a cluster.
 pub struct Operator<'o> {
@@ -78,9 +92,33 @@ impl<'o> Operator<'o> {
     ///
     /// # Errors
     /// Those of [`Execute`].
-    pub fn call<O: Execute>(&self, _: O, request: O::Request) -> Result<O::Response, String> {
-        O::check(&request)?;
-        Ok(O::execute(self, request)?)
+    pub fn call<O: Execute>(
+        &self,
+        operation: O,
+        request: O::Request,
+    ) -> Result<O::Response, String> {
+        Ok(self.try_call(operation, request)?)
+    }
+
+    /// Like [`Self::call`], with the kind of a failure.
+    ///
+    /// # Errors
+    /// Those of [`Execute`].
+    pub fn try_call<O: Execute>(
+        &self,
+        operation: O,
+        request: O::Request,
+    ) -> Result<O::Response, OperationError> {
+        O::check(&request).or_else(|error| refuse(Code::InvalidArgument, error))?;
+        let at_url = async {
+            // The status also shows that the URL belongs to this service.
+            let status = self.client().status_at_url(&self.at).await?;
+            let Some(client) = status.and_then(|_| UrlClient::of(&self.at)) else {
+                return Ok(None);
+            };
+            client.call(operation, self.tenant, &request).await.map_err(|it| it.at(&self.at))
+        };
+        complete(at_url)?.map_or_else(|| O::execute(self, request), Ok)
     }
 
     /// Returns the client of the first partition.

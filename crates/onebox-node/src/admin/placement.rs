@@ -1,13 +1,13 @@
 //! Reads the plan of a cluster with the setting `replicas`, and lets its nodes leave and return.
 
-use onebox_admin::Plan;
+use onebox_admin::{Departure, Empty, GetPlan, Plan};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::placement::roster::{Roster, RosterChange};
 use onebox_service::Format;
 
 use crate::admin::client::{AdminClient, LEADER_RETRY_INTERVAL, decode};
 use crate::admin::error::OperationError::{self, Unavailable, Unconfirmed};
-use crate::admin::{Address, Command};
+use crate::admin::{Address, Command, Operator};
 use crate::peers::placement_wire::SetLeaving;
 use crate::peers::wire::RequestBody;
 
@@ -46,13 +46,12 @@ impl AdminClient<'_> {
         self.response_of(response.response.reply).map(drop)
     }
 
-    /// Waits until a running node has given its replicas away. Removes those of any other node at once.
-    pub(super) async fn remove_placed(
+    /// Lets a running node give its replicas away. Removes those of any other node at once.
+    pub(super) async fn begin_departure(
         self,
         at: &Address,
         node: u64,
-        progress: &mut dyn FnMut(usize),
-    ) -> Result<(), OperationError> {
+    ) -> Result<Departure, OperationError> {
         let (id, status) = (format!("{node:x}"), self.status(at).await?);
         if !status.is_connected(node) {
             let nodes = self.plan(at).await?.nodes;
@@ -61,19 +60,32 @@ impl AdminClient<'_> {
                 let before = self.roster(at, removal).await?.unwrap_or_default();
                 let is_known = status.known_node(node).is_some();
                 return if is_known || before.nodes.contains_key(&node) {
-                    Ok(())
+                    Ok(Departure::default())
                 } else {
                     Err(unknown(node))
                 };
             }
             self.execute_in_all(at, Command::Remove(node)).await?;
-            return self.roster(at, removal).await.map(drop).map_err(OperationError::after_effect);
+            self.roster(at, removal).await.map_err(OperationError::after_effect)?;
+            return Ok(Departure::default());
         }
         self.set_leaving(at, SetLeaving { node, is_leaving: true }).await?;
+        Ok(Departure { is_leaving: true })
+    }
+}
+
+impl Operator<'_> {
+    /// Waits until a leaving node has no replicas. `progress` receives their number.
+    pub(super) fn await_departure(
+        &self,
+        node: u64,
+        progress: &mut dyn FnMut(usize),
+    ) -> Result<(), OperationError> {
+        let (id, status) = (format!("{node:x}"), self.status(0).map_err(Unconfirmed)?);
         let mut blocked = 0;
         loop {
             let Plan { nodes, obstacles, .. } =
-                self.plan(at).await.map_err(OperationError::after_effect)?;
+                self.try_call(GetPlan, Empty {}).map_err(OperationError::after_effect)?;
             let Some(own) = nodes.iter().find(|it| it.id == id) else { return Ok(()) };
             // A partition without a leader may have members that the plan lacks.
             let is_whole =
@@ -93,7 +105,7 @@ impl AdminClient<'_> {
                 )));
             }
             progress(own.partitions.len());
-            tokio::time::sleep(LEADER_RETRY_INTERVAL).await;
+            std::thread::sleep(LEADER_RETRY_INTERVAL);
         }
     }
 }

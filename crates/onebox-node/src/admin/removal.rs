@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use onebox_admin::{Departure, MemberRemoval, RemoveMember};
 use onebox_replica::PeerId;
 use onebox_replica::loss::{Facts, LossPlan, PartitionFacts, Verb};
 
@@ -46,11 +47,25 @@ impl Operator<'_> {
             std::thread::sleep(LEADER_RETRY_INTERVAL);
         };
         progress(RemovalStep::Planned(&plan));
-        if !complete(self.client().status(&self.at))?.is_placed {
-            return self.command_all(Command::Remove(node));
+        let removal = MemberRemoval { member: format!("{node:x}"), allow_data_loss: accepts_loss };
+        if self.try_call(RemoveMember, removal)?.is_leaving {
+            self.await_departure(node, &mut |left| progress(RemovalStep::Moving(left)))?;
         }
-        let progress = &mut |left| progress(RemovalStep::Moving(left));
-        complete(self.client().remove_placed(&self.at, node, progress))
+        Ok(())
+    }
+
+    /// Removes a node if the plan allows that now.
+    pub(super) fn begin_removal(
+        &self,
+        node: u64,
+        accepts_loss: bool,
+    ) -> Result<Departure, OperationError> {
+        let facts = Facts { accepts_loss, ..complete(self.removal_facts(node))? };
+        facts.plan().map_err(OperationError::rejected)?;
+        if complete(self.client().status(&self.at))?.is_placed {
+            return complete(self.client().begin_departure(&self.at, node));
+        }
+        self.command_all(Command::Remove(node)).map(|()| Departure::default())
     }
 
     async fn removal_facts(&self, node: u64) -> Result<Facts, OperationError> {

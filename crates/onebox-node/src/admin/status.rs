@@ -2,14 +2,14 @@
 
 use onebox_admin::Health;
 use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
-use onebox_service::{Format, Time, Timestamp, released_texts};
+use onebox_service::{Code, Format, Refusal, Time, Timestamp, released_texts};
 use onebox_store::{LogHash, LogIndex};
 
+use crate::admin::Operator;
 use crate::admin::client::complete;
-use crate::admin::{Address, Operator};
 use crate::directory::partition_count::PartitionCount;
-use crate::peers;
-use crate::peers::wire::{Hello, KnownNode, StatusMessage};
+use crate::peers::wire::{Hello, KnownNode, ReplyMessage, StatusMessage};
+use crate::peers::{self, AdminResponse};
 
 /// The status of one partition of a cluster, as one node reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -26,6 +26,8 @@ pub struct ClusterStatus {
     pub applied: u64,
     /// The index of the last entry that the node knows to be committed.
     pub committed: u64,
+    /// The index of the last entry that a response can reflect. It can be newer than `committed`.
+    pub published: u64,
     /// The index of the last entry in the node's log.
     pub last: u64,
     /// The voters.
@@ -234,14 +236,32 @@ pub fn health_of(verdict: &Verdict) -> Health {
     }
 }
 
-pub fn cluster_status(address: &Address, hello: Hello, status: StatusMessage) -> ClusterStatus {
+/// Converts the response to a status query. `is_relayed` is true if a node has passed it on.
+pub(crate) fn cluster_status(
+    AdminResponse { hello, response }: AdminResponse,
+    is_relayed: bool,
+) -> Result<ClusterStatus, Refusal> {
+    match response.reply {
+        Some(ReplyMessage::Status(status)) => {
+            Ok(ClusterStatus { published: response.at, ..convert(hello, *status, is_relayed) })
+        }
+        Some(ReplyMessage::Refused(it)) => {
+            Err(Refusal::platform(Code::FailedPrecondition, it.message))
+        }
+        Some(_) | None => {
+            Err(Refusal::platform(Code::Unavailable, "the node did not return a status"))
+        }
+    }
+}
+
+fn convert(hello: Hello, status: StatusMessage, is_relayed: bool) -> ClusterStatus {
     let outdated = status.outdated.into_iter();
     // Only the nodes of format 1 send the name of their cluster without its key. A relay removes
     // the key.
-    let has_format_1 =
-        !address.is_relayed() && !hello.cluster.is_empty() && hello.cluster_key.is_empty();
+    let has_format_1 = !is_relayed && !hello.cluster.is_empty() && hello.cluster_key.is_empty();
     let format = |field| if has_format_1 { Format(1) } else { Format::from_field(field) };
     ClusterStatus {
+        published: 0,
         release: peers::release_of(&hello),
         format_max: format(hello.format_max),
         format: format(status.format),

@@ -28,7 +28,9 @@ impl AdminApi {
         // A request that names this node has been forwarded already.
         let named = match operation.runs_on {
             NamedNode | TenantReplica | AllPartitions => relay::named_node(request)?,
-            ThisNode | AnyNode | TenantLeader | FirstLeader | AllLeaders => return Ok(None),
+            ThisNode | AnyNode | NamedReplica | TenantLeader | FirstLeader | AllLeaders => {
+                return Ok(None);
+            }
         };
         if named.is_some_and(|node| node != self.peers.local_node()) {
             return self.relay.pass_on(operation, request.clone()).await.map(Some);

@@ -6,6 +6,8 @@ use std::time::Duration;
 pub(super) const READS_MAX: usize = 2;
 /// Threads that wait for the response of a leader to a read.
 pub(super) const LEADER_READS_MAX: usize = 8;
+/// Threads that wait for the responses of leaders to a command.
+pub(super) const LEADER_COMMANDS_MAX: usize = 16;
 /// The time of a read, including the wait for a thread.
 pub(super) const READ_TIME_MAX: Duration = Duration::from_secs(5);
 /// Rows, timers or requests in one response.

@@ -1,6 +1,5 @@
-//! The operations that reach other nodes, so that the command line needs only one URL. `relay`
-//! carries a packet of the admin client; FORMAT.md specifies it. Other operations are forwarded
-//! whole. Data nodes and gateway nodes both use this module.
+//! The operations that reach other nodes, so that the command line needs only one URL. Those
+//! that need no state of a node run here, and others are forwarded whole. Data nodes and gateway nodes both use this module.
 //!
 //! Invariant: no state lasts longer than a request, so a load balancer may send each request to
 //! another node.
@@ -18,16 +17,19 @@ use onebox_replica::capabilities::migrations::Verb;
 use onebox_replica::capabilities::timers::TimerAction;
 use onebox_replica::peer::PeerBody;
 use onebox_service::attempt::Reply;
-use onebox_service::{Code, Outcome, Reason, Refusal};
+use onebox_service::{Code, Outcome, Reason, Refusal, Schema};
 use prost::Message;
 use serde_json::json;
 use tokio::sync::Semaphore;
 
+use super::leader_commands::LeaderCommands;
 use super::limits::{FORWARD_TIME_MAX, RELAYED_PACKETS_MAX};
 use super::{declaration_of, fields_of, invalid};
+use crate::admin::Address;
+use crate::admin::operations::Route;
 use crate::partitions::Partitions;
 use crate::peers::gateway_wire::AdminOperation;
-use crate::peers::wire::{Body, Packet, RequestBody};
+use crate::peers::wire::{Body, Hello, Packet, RequestBody};
 use crate::peers::{GATEWAY_NODE, Peers};
 use crate::settings::Settings;
 
@@ -35,6 +37,7 @@ pub(crate) struct Relay {
     partitions: Arc<Partitions>,
     peers: Arc<Peers>,
     packets: Semaphore,
+    commands: LeaderCommands,
     /// The node ignores tokens, so it cannot tell an administrator from any other caller.
     ignores_tokens: bool,
 }
@@ -51,6 +54,7 @@ impl Relay {
             partitions,
             peers,
             packets: Semaphore::new(RELAYED_PACKETS_MAX),
+            commands: LeaderCommands::new(settings),
             ignores_tokens,
         })
     }
@@ -58,16 +62,42 @@ impl Relay {
     /// The admin API of a gateway node.
     pub(crate) async fn handle(self: Arc<Self>, request: AdminRequest) -> Outcome<Vec<u8>> {
         let operation = declaration_of(&request)?;
-        if operation.name == RelayPacket::NAME {
-            return self.relay(&request).await;
-        }
-        if operation.runs_on == RunsOn::ThisNode {
+        if operation.runs_on == RunsOn::ThisNode && operation.name != RelayPacket::NAME {
             let message = "this operation concerns the node that receives it; use the address of a \
                            data node";
             return Err(Refusal::platform(Code::NotFound, message));
         }
         self.require_tokens()?;
+        // The callers of a tenant get no threads here.
+        if operation.role.is_empty()
+            && let Some(response) = self.execute(operation, &request).await?
+        {
+            return Ok(response);
+        }
         self.pass_on(operation, request).await
+    }
+
+    /// Executes an operation, unless it needs the state of a data node.
+    pub(super) async fn execute(
+        &self,
+        operation: &Declaration,
+        request: &AdminRequest,
+    ) -> Outcome<Option<Vec<u8>>> {
+        let response = if operation.name == RelayPacket::NAME {
+            json!(self.relay(request).await?)
+        } else if operation.runs_on == RunsOn::NamedReplica {
+            self.on_replica(operation.name, request).await?
+        } else if let Some(route) = Route::find(operation.name) {
+            let cluster = (self.schema(), self.default_address()?);
+            self.commands.execute((operation, route), cluster, request.clone()).await?
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(response.to_string().into_bytes()))
+    }
+
+    pub(super) fn schema(&self) -> &'static Schema {
+        onebox_service::pushed::published_schema(&**self.partitions.service())
     }
 
     /// Executes an operation on other nodes.
@@ -86,25 +116,41 @@ impl Relay {
         }
     }
 
-    /// Executes the operation `relay`.
-    pub(super) async fn relay(&self, request: &AdminRequest) -> Outcome<Vec<u8>> {
+    /// Executes the operation `relay`, which FORMAT.md specifies.
+    async fn relay(&self, request: &AdminRequest) -> Outcome<RelayedReply> {
         self.require_tokens()?;
+        let node = self.receiver(request)?;
+        let RelayedPacket { hello, packet, .. } = fields_of(RelayPacket, request)?;
+        let hello = decode(&hello, "hello")?.ok_or_else(|| invalid("field hello is missing"))?;
+        let (hello, reply) = self.send(request, node, hello, decode(&packet, "packet")?).await?;
+        let reply = reply.map(|it| it.encode_to_vec()).unwrap_or_default();
+        Ok(RelayedReply {
+            hello: STANDARD.encode(hello.encode_to_vec()),
+            packet: STANDARD.encode(reply),
+        })
+    }
+
+    /// Sends a packet to a node as an admin client. Returns its hello and its reply.
+    pub(super) async fn send(
+        &self,
+        request: &AdminRequest,
+        node: u64,
+        hello: Hello,
+        packet: Option<Packet>,
+    ) -> Outcome<(Hello, Option<Packet>)> {
         let _permit = self.packets.try_acquire().map_err(|_| {
             let message = format!("this node relays {RELAYED_PACKETS_MAX} packets; retry later");
             Reason::Overloaded.refusal(message)
         })?;
-        let node = named_node(request)?.unwrap_or_else(|| self.default_node());
-        let RelayedPacket { hello, packet, .. } = fields_of(RelayPacket, request)?;
-        let hello = decode(&hello, "hello")?.ok_or_else(|| invalid("field hello is missing"))?;
-        let packet: Option<Packet> = decode(&packet, "packet")?;
         if let Some(command) = packet.as_ref().and_then(describe) {
             let (caller, node) = (&request.caller, format!("{node:x}"));
             tracing::info!(caller, node, command, "relaying an admin command");
         }
-        let (hello, reply) = self.peers.relay(node, hello, packet).await?;
-        let reply = reply.map(|it| it.encode_to_vec()).unwrap_or_default();
-        let (hello, reply) = (STANDARD.encode(hello.encode_to_vec()), STANDARD.encode(reply));
-        Ok(json!(RelayedReply { hello, packet: reply }).to_string().into_bytes())
+        self.peers.relay(node, hello, packet).await
+    }
+
+    pub(super) fn receiver(&self, request: &AdminRequest) -> Outcome<u64> {
+        Ok(named_node(request)?.unwrap_or_else(|| self.default_node()))
     }
 
     pub(super) fn require_tokens(&self) -> Outcome<()> {
@@ -161,6 +207,14 @@ impl Relay {
         let message = "no data node accepts the operation: they are unreachable, not ready, or run \
                        an older build; see `cluster status`";
         Err(Refusal::platform(Code::Unavailable, message))
+    }
+
+    fn default_address(&self) -> Outcome<Address> {
+        let node = self.default_node();
+        let known = self.peers.known().into_iter().find(|peer| peer.node == node);
+        let message = "this gateway node knows no data node; check its setting peers";
+        let known = known.ok_or_else(|| Refusal::platform(Code::Unavailable, message))?;
+        Ok(Address::peer(known.address))
     }
 
     /// Returns the receiver of a packet that names none: this node, or a node with data.

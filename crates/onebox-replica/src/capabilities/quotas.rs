@@ -3,6 +3,8 @@
 pub(super) mod simulation;
 mod usage;
 
+pub use self::usage::confirmation;
+
 use onebox_service::execute::RecordedEvents;
 use onebox_service::message::MessageSent;
 use onebox_service::migration::progress::{PartitionProgress, TenantProgress};

@@ -4,18 +4,19 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use onebox_admin::{AcceptLostCauses, PartitionNumber, RecoverReplica, RecoveryStep};
 use onebox_copies::backup::{BackupFetch, OldEntries, Part};
 use onebox_copies::in_place::{Recovery, Replicas, lost_causes};
 use onebox_copies::pipeline::Error;
 use onebox_node::access::client_ids::timeline_of;
 use onebox_node::admin::client::complete;
+use onebox_node::admin::text_values::{base64, message};
 use onebox_node::admin::{Address, ClusterStatus, Operator};
 use onebox_node::directory::identity::parse_cluster_name;
 use onebox_node::directory::keyring::Keyring;
-use onebox_node::peers::wire::ReplyMessage;
+use onebox_replica::PeerId;
 use onebox_replica::capabilities::recovery::{Inspection, RecoveryCommand};
 use onebox_replica::loss::{Facts, Verb};
-use onebox_replica::{PartitionCommand, PeerId};
 use onebox_service::Service;
 use prost::Message;
 
@@ -163,12 +164,9 @@ impl<'a> InPlacePlan<'a> {
     /// # Errors
     /// A partition has no leader.
     pub fn accept_misfits(&self, is_selected: impl Fn(u32) -> bool) -> Result<(), Error> {
-        let command = PartitionCommand::Recovery(RecoveryCommand::accept_misfits()).into();
         let count = self.nodes.values().next().map_or(0, |node| node.statuses.len() as u32);
         for partition in (0..count).filter(|it| is_selected(*it)) {
-            let client = self.operator.client_of(partition);
-            complete(client.response_of_leader(&self.operator.at, &command))
-                .map_err(String::from)?;
+            self.operator.call(AcceptLostCauses, PartitionNumber { partition })?;
         }
         Ok(())
     }
@@ -210,15 +208,10 @@ impl Replicas for Remote<'_> {
     fn send(&mut self, node: PeerId, command: RecoveryCommand) -> Result<Inspection, Error> {
         let Remote { plan, partition } = *self;
         let client = plan.operator.client_of(partition);
-        let request =
-            client.request(&plan.nodes[&node].address, PartitionCommand::Recovery(command).into());
-        let inspection = match complete(request).map_err(String::from)?.response.reply {
-            Some(ReplyMessage::Done(done)) => {
-                Inspection::decode(&done.response[..]).map_err(|it| it.to_string())
-            }
-            Some(ReplyMessage::Refused(refusal)) => Err(refusal.message),
-            Some(_) | None => Err("the replica does not run; repeat the command".to_owned()),
-        };
+        let step = base64(&command.encode_to_vec());
+        let step = RecoveryStep { node: String::new(), partition, step };
+        let inspection = complete(client.ask(&plan.nodes[&node].address, RecoverReplica, &step))
+            .and_then(|chunk| message("content", &chunk.content.unwrap_or_default()));
         Ok(inspection.map_err(|why| format!("partition {partition} on node {node}: {why}"))?)
     }
 

@@ -4,24 +4,20 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::{Duration, Instant};
 
-use onebox_copies::backup::{self, BackupFetch, Part};
+use onebox_admin::{ConfirmWrites, PartitionNumber};
+use onebox_copies::backup::{BackupFetch, Part};
 use onebox_gateway::erased;
-use onebox_node::admin::leader_search::Leader;
 use onebox_node::admin::observer::ObserverConnection;
 use onebox_node::admin::{Address, ClusterStatus, Operator};
 use onebox_node::directory::partition_count::PartitionCount;
 use onebox_node::peers::network_threads::network_runtime;
-use onebox_node::peers::wire::{ReplyMessage, RequestBody};
 use onebox_node::settings::Settings;
 use onebox_replica::peer::EntriesChunk;
-use onebox_service::Format;
 use onebox_store::LogIndex;
 use tokio::runtime::Runtime;
 
 /// The time within which all leaders must confirm their last entries. It covers an election.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after which the question to one leader is repeated.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Session<'a> {
@@ -110,36 +106,11 @@ impl<'a> Session<'a> {
                 result => break result?,
             }
         };
-        let client = self.operator.client_of(0);
-        erased::block_on(
-            &self.runtime,
-            client.confirm_partitions(&self.operator.at, self.count.all),
-        )?;
+        self.operator.confirm_partitions(self.count.all)?;
         Ok(confirmed)
     }
 
     pub(super) fn confirm_partition(&self, partition: u32) -> Result<LogIndex, String> {
-        let no_leader = || {
-            format!("partition {partition} has no leader; wait until `cluster status` shows one")
-        };
-        let client = self.operator.client_of(partition);
-        let confirm = async {
-            let Leader { address, status } =
-                client.leader(&self.operator.at).await?.ok_or_else(no_leader)?;
-            // The previous release ignores a confirmation from a process that is not a node.
-            if status.format < Format::V4 {
-                return Ok(LogIndex(status.committed));
-            }
-            let query = RequestBody::Usage(backup::confirmation());
-            let response = client.request(&address, query).await?.response;
-            match response.reply {
-                Some(ReplyMessage::Done(_)) => Ok(LogIndex(response.at)),
-                Some(_) | None => Err(no_leader()),
-            }
-        };
-        let confirmed = erased::block_on(&self.runtime, async {
-            tokio::time::timeout(LEADER_TIMEOUT, confirm).await
-        });
-        confirmed.map_err(|_| no_leader())?
+        Ok(LogIndex(self.operator.call(ConfirmWrites, PartitionNumber { partition })?.entry))
     }
 }

@@ -19,7 +19,10 @@ use std::thread;
 use std::time::Duration;
 
 use clap::value_parser;
-use onebox_node::admin::{self, ClusterStatus, Command, NewCluster, Operator, SameHost};
+use onebox_admin::{
+    ActivateApply, AddMember, Empty, MemberId, PromoteMember, Promotion, TransferLeadership,
+};
+use onebox_node::admin::{self, ClusterStatus, NewCluster, Operator};
 use onebox_service::table::inspection::added_unique;
 use onebox_tools::backup::{Inconsistency, RecoveryReason};
 
@@ -124,6 +127,12 @@ struct Node {
     cluster: Cluster,
 }
 
+impl Node {
+    fn member(&self) -> Result<MemberId, String> {
+        node_id(&self.id).map(|id| MemberId { member: format!("{id:x}") })
+    }
+}
+
 /// Creates a cluster of new nodes, once; run it when all of them run
 #[derive(clap::Args)]
 #[command(mut_arg("at", |at| at.value_name("ADDR").help(format!(
@@ -148,20 +157,24 @@ struct Init {
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (schema, settings) = (context.schema(), context.settings()?);
-    let (cluster, command) = match &arguments.action {
-        Action::Transfer(node) => (&node.cluster, Command::Transfer(node_id(&node.id)?)),
-        Action::Add(node) => (&node.cluster, Command::Add(node_id(&node.id)?)),
+    match &arguments.action {
+        Action::Transfer(node) => {
+            node.cluster.operator(context)?.call(TransferLeadership, node.member()?)?;
+        }
+        Action::Add(node) => {
+            node.cluster.operator(context)?.call(AddMember, node.member()?)?;
+        }
         Action::Remove { node, removal } => {
             removal.run(&node.cluster.operator(context)?, node_id(&node.id)?)?;
-            print("done\n");
-            return Ok(ExitCode::SUCCESS);
         }
-        Action::Drain(node) => (&node.cluster, Command::Drain(node_id(&node.id)?)),
+        Action::Drain(node) => node.cluster.operator(context)?.drain(node_id(&node.id)?)?,
         Action::Promote { node, same_host } => {
-            let same_host = if *same_host { SameHost::Allowed } else { SameHost::Refused };
-            (&node.cluster, Command::Promote(node_id(&node.id)?, same_host))
+            let promotion = Promotion { member: node.member()?.member, same_host: *same_host };
+            node.cluster.operator(context)?.call(PromoteMember, promotion)?;
         }
-        Action::Activate(cluster) => (cluster, Command::Activate),
+        Action::Activate(cluster) => {
+            cluster.operator(context)?.call(ActivateApply, Empty {})?;
+        }
         Action::Local(arguments) => return local::run(schema, settings, arguments),
         Action::Init(arguments) => return init(context, arguments),
         Action::Status(arguments) => return status::run(context, arguments),
@@ -193,8 +206,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         }
         Action::Format(arguments) => return format::run(context, arguments),
         Action::Legacy(action) => return legacy::run_cluster(context, action),
-    };
-    cluster.operator(context)?.command_all(command)?;
+    }
     print("done\n");
     if matches!(arguments.action, Action::Activate(_)) && !added_unique(schema).is_empty() {
         eprintln!("warning: an added unique index can have old duplicates; run `indexes check`");
@@ -284,8 +296,9 @@ fn replace(
         }
         // The replaced node may be on the same host, and `vote = false` keeps a node from becoming
         // a voter by itself.
-        let promoted = operator.command_all(Command::Promote(by, SameHost::Allowed));
-        let why = promoted.err().map(String::from).unwrap_or_default();
+        let promoted =
+            operator.call(PromoteMember, Promotion { member: format!("{by:x}"), same_host: true });
+        let why = promoted.err().unwrap_or_default();
         if !why.is_empty() && why != reported {
             print(&format!("waiting until node {by:x} is a voter: {why}\n"));
             reported = why;

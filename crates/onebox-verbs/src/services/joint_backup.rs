@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use onebox_admin::{Empty, PauseOutgoing, ResumeOutgoing};
 use onebox_node::Settings;
-use onebox_node::admin::{self, Address, Operator, UrlAccess};
+use onebox_node::admin::{Address, Operator, UrlAccess};
 use onebox_service::Service;
 use onebox_tools::archive::{ClusterArchive, Target, is_url};
 use onebox_tools::backup::RestoredService;
@@ -58,17 +59,14 @@ pub(super) fn run(
     for (position, service) in services.iter().enumerate() {
         members.push((*service, of_service(settings.clone(), service.schema().name, position)?));
     }
-    let (target, command, done) = match verb {
+    let (target, command, done): (_, fn(&Operator<'_>) -> _, _) = match verb {
         Verb::Backup(arguments) => return back_up(&members, arguments),
         Verb::Restore(arguments) => return restore(program, members, arguments),
-        Verb::Pause(it) => (&it.target, admin::Command::Pause, pause::PAUSED),
-        Verb::Resume(it) => (&it.target, admin::Command::Resume, pause::RESUMED),
+        Verb::Pause(it) => (&it.target, |it| it.call(PauseOutgoing, Empty {}), pause::PAUSED),
+        Verb::Resume(it) => (&it.target, |it| it.call(ResumeOutgoing, Empty {}), pause::RESUMED),
     };
     for ((service, settings), at) in members.iter().zip(addresses(&members, target)?) {
-        Operator::new(service.schema(), settings, at)
-            .command_all(command)
-            .map_err(String::from)
-            .map_err(of(service))?;
+        command(&Operator::new(service.schema(), settings, at)).map_err(of(service))?;
     }
     print(done).map(|()| ExitCode::SUCCESS)
 }

@@ -37,7 +37,7 @@ fn operation(it: &Declaration) -> String {
     let place = match it.runs_on {
         RunsOn::ThisNode => "this node",
         RunsOn::AnyNode => "any node",
-        RunsOn::NamedNode => "`node`",
+        RunsOn::NamedNode | RunsOn::NamedReplica => "`node`",
         RunsOn::TenantReplica => "tenant's replica",
         RunsOn::AllPartitions => "all partitions",
         RunsOn::TenantLeader => "tenant's leader",

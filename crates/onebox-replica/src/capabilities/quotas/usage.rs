@@ -12,6 +12,14 @@ use crate::capabilities::seam::{
 use crate::limits::SUBSCRIPTIONS_MAX;
 use crate::tenants::directory;
 
+/// Returns a query without a result, to which a leader responds only once a majority has confirmed
+/// it. The position of the response is not before any acknowledged write. A status would not prove
+/// that: a leader may be deposed, or may not know yet what its predecessor has committed.
+#[must_use]
+pub fn confirmation() -> UsageQuery {
+    UsageQuery { after: Some(char::MAX.to_string()), has_default_tenant: false }
+}
+
 impl Command for UsageQuery {
     fn policy(&self) -> Policy {
         Policy {

@@ -2,7 +2,7 @@
 //!
 //! Invariant: the consistent cut of a backup has every write that was acknowledged before it began.
 
-use onebox_copies::backup::{self, BackupFetch, OldEntries, Part};
+use onebox_copies::backup::{BackupFetch, OldEntries, Part};
 use onebox_copies::consistent_cut;
 use onebox_copies::restore::RestoredPartition;
 use onebox_copies::survivor::Survivor;
@@ -107,7 +107,8 @@ impl Simulation {
                 .running(partition)
                 .is_some_and(|it| it.replica.status().is_leader)
             {
-                let command = PartitionCommand::Usage(backup::confirmation());
+                let command =
+                    PartitionCommand::Usage(onebox_replica::capabilities::quotas::confirmation());
                 self.give_command(replica, PendingCaller::Backup(round), command);
             }
         }

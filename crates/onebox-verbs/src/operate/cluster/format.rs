@@ -4,7 +4,8 @@
 use std::fmt::Write;
 use std::process::ExitCode;
 
-use onebox_node::admin::format::{self, FormatReport, Member, OutdatedClients};
+use onebox_admin::{ActivateFormat, FormatActivation};
+use onebox_node::admin::format::{FormatReport, Member};
 use onebox_service::Format;
 use serde_json::{Value, json};
 
@@ -43,7 +44,7 @@ enum Action {
 pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
     let (Action::Status { cluster, .. } | Action::Activate { cluster, .. }) = &arguments.action;
     let operator = &cluster.operator(context)?;
-    let report = FormatReport::collect(operator)?;
+    let report = FormatReport::collect(operator, Format::NEWEST)?;
     if report.partitions[0] < Format::OLDEST {
         return Err(format!(
             "the cluster has format {}, whose nodes cannot work with this build; stop and convert \
@@ -57,9 +58,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             print(&format!("format {} is active already\n", report.partitions[0]))?;
         }
         Action::Activate { force, .. } => {
-            let outdated =
-                if force { OutdatedClients::Disconnected } else { OutdatedClients::Refused };
-            format::activate(operator, &report, outdated)?;
+            operator.call(ActivateFormat, FormatActivation { format: Format::NEWEST.0, force })?;
             print(&format!("format {} is active\n", Format::NEWEST))?;
             for client in &report.outdated {
                 print(&format!("{client} does not work until it is upgraded\n"))?;

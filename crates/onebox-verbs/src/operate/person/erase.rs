@@ -47,7 +47,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String>
         false => survey(context, arguments, extent),
     };
     if !arguments.yes {
-        if let Err(OperationError::Refused(refusal)) = person.read()
+        if let Err(OperationError::Refused(refusal)) = person.status()
             && refusal.code == Code::InvalidArgument
         {
             return Err(refusal.message);
