@@ -72,6 +72,20 @@ impl ArchiveConfig {
         Ok(Some(Archive::with_parent(&self.store, descriptor)?).filter(|it| it.parent.is_some()))
     }
 
+    /// Returns the entries that a copy can read, if they reach this one. A follower may not know of
+    /// `resume` yet, and then finds an archive of its own timeline that has only begun.
+    ///
+    /// # Errors
+    /// Returns the store's fault, or corruption.
+    pub fn range_until(
+        &self,
+        (last, hash): (LogIndex, LogHash),
+    ) -> Result<Option<ArchivedRange>, Fault> {
+        let Some(mut archive) = self.open_for_reading((last, hash))? else { return Ok(None) };
+        let is_reached = archive.hash_at(last)? == Some(hash);
+        Ok(is_reached.then(|| ArchivedRange { first: archive.lost_until().next(), last, hash }))
+    }
+
     /// Returns true if the archive ends before a recovery in place. Its last entries may be given up.
     ///
     /// # Errors
@@ -554,11 +568,8 @@ impl ArchiveJob {
             let own = TimelineId(self.config.descriptor.timeline);
             self.worker.rival = lineage::rival(&self.config.store, original.id, own)?;
         }
-        let Some((last, hash)) = self.reader.missing() else { return Ok(()) };
-        if self.worker.of_original.is_none() {
-            let archive = self.config.open_for_reading((last, hash))?;
-            self.worker.of_original =
-                archive.map(|it| ArchivedRange { first: it.lost_until().next(), last, hash });
+        if let (None, Some(missing)) = (self.worker.of_original, self.reader.missing()) {
+            self.worker.of_original = self.config.range_until(missing)?;
         }
         Ok(())
     }

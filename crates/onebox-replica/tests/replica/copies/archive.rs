@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use onebox_copies::{
     Compacted, CompactedStream, Compaction, CompactionOptions, Moment, RebuildOptions,
 };
-use onebox_replica::archive::{Archive, ArchiveConfig, ArchiveStatus, Descriptor, EntriesUpload};
+use onebox_replica::archive::{
+    Archive, ArchiveConfig, ArchiveEnd, ArchiveStatus, Descriptor, EntriesUpload,
+};
 use onebox_replica::limits::{
     ARCHIVE_DELAY_TICKS_MAX, ARCHIVE_DRAIN_TICKS_MAX, CHECKPOINT_UPLOAD_FAILURES_MAX,
     COMPACTION_BATCH_BYTES, DELETED_OBJECTS_PER_LISTING, LOST_CHECKPOINT_TICKS_MAX,
@@ -239,6 +241,20 @@ pub(super) fn with_archived_writes(writes: usize) -> (Harness, Arc<Store>, Archi
         tick_until(&mut harness, |it| status(it).end.index == it.replica.status().applied);
     }
     (harness, store, config)
+}
+
+#[test]
+fn a_copy_relies_only_on_an_archive_that_has_its_missing_entries() {
+    let (_, _, original) = with_archived_writes(5);
+    let ArchiveEnd { index, hash, .. } = original.open().unwrap().unwrap().end().unwrap();
+    let descriptor = Descriptor::new("cells", TimelineId(2), 0, 1);
+    let copy = ArchiveConfig { descriptor, ..original.clone() };
+    let end =
+        |config: &ArchiveConfig, last| config.range_until((last, hash)).unwrap().map(|it| it.last);
+    assert_eq!(end(&copy, index), Some(index));
+    assert_eq!(end(&copy, index.next()), None);
+    // The archive of the replica's own timeline is still behind.
+    assert_eq!(end(&original, index.next()), None);
 }
 
 #[test]
