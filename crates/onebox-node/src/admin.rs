@@ -18,6 +18,7 @@ mod legacy;
 pub(crate) mod node_operations;
 pub mod observer;
 pub(crate) mod operations;
+mod own_links;
 pub mod personal_values;
 mod placement;
 mod ports;

@@ -254,8 +254,11 @@ impl AdminApi {
         let command = self.cluster_command(change).await?;
         tracing::info!(caller, command = format!("{command:x?}"), "executing an admin command");
         let stops_this_node = command == Command::Drain(self.peers.local_node());
-        let (schema, settings, at) =
-            (self.schema(), self.settings.clone(), Address::peer(self.address()));
+        let (schema, settings, at) = (
+            self.schema(),
+            self.settings.clone(),
+            Address::linked(&self.peers, self.peers.local_node()),
+        );
         let task = erased::spawn_blocking(move || {
             let _announcement = announcement;
             Operator::new(schema, &settings, at).command_all(command)

@@ -385,6 +385,9 @@ fn nodes_with_tls_connect_only_to_nodes_with_a_valid_certificate() {
         .expect("the command can be started");
     let error = String::from_utf8_lossy(&denied.stderr);
     assert!(error.contains("peer_tls.names"), "{error}");
+    // Its port for peers also refuses its own certificate, so an operation must not use that port.
+    let list = || command(&[]).args(["keys", "list", "--at", strict.url().as_str()]).output();
+    await_condition("a verb works at its URL", || list().is_ok_and(|it| it.status.success()));
     let others = TestFolder::new("cluster-tls-others");
     let stranger = start("stranger", &settings(&certificates(&others, 1)[0], &at));
     stranger.await_line("its certificate may be signed by another authority");

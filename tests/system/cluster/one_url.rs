@@ -197,9 +197,12 @@ fn the_verbs_work_through_a_follower_a_gateway_node_and_a_load_balancer() {
     let third = operator.member(&nodes[2]).0;
     operator.succeed(&format!("cluster transfer {third}"));
     assert_eq!(operator.member(&nodes[2]).1, "leader");
-    for verb in ["remove", "add"] {
-        operator.succeed(&format!("cluster {verb} {third}"));
-    }
+    operator.succeed(&format!("cluster remove {third}"));
+    // The removed node keeps the status from before the pause.
+    operator.succeed("pause");
+    operator.at(nodes[2].address()).succeed("resume");
+    operator.succeed(&format!("cluster add {third}"));
+    await_condition("no node is paused", || !operator.succeed("cluster status").contains("paused"));
     let promote = format!("cluster promote {third}");
     await_condition("the node is promoted", || operator.run(&promote).is_ok());
     let operator = operator.at(start_balancer(vec![gateway.address()], &["relay"]));
@@ -310,6 +313,9 @@ fn a_second_site_follows_and_fences_a_single_node_through_its_url() {
     let stored = fs::read_to_string(folder.join("site").join("following")).expect("it exists");
     assert!(!stored.contains(token), "{stored}");
 
+    let fence = operator.post(&format!("{ADMIN}fence"), &json!({ "timeline": "1", "site": "1" }));
+    assert_eq!(primary.connect().request(&fence).code(), "FAILED_PRECONDITION");
+    operator.check("resume", "is not paused");
     let nobody = Operator { token: String::new(), ..operator.clone() };
     nobody.check_refused("promote --data site", "ONEBOX_TOKEN");
     operator.check("promote --data site", "promoted site");

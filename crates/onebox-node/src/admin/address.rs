@@ -7,7 +7,8 @@ use std::sync::Arc;
 use http::Uri;
 
 use super::KnownNode;
-use crate::peers::admin_socket;
+use super::own_links::OwnLinks;
+use crate::peers::{Peers, admin_socket};
 
 /// The way to one node of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +21,8 @@ pub(super) enum Route {
     /// The admin API at a URL, for `node`. Without a node, each request may reach
     /// another one, because the URL may belong to a load balancer.
     Url { url: Arc<str>, access: Arc<UrlAccess>, node: Option<u64> },
+    /// A node, as this node or gateway node reaches it.
+    Linked { links: OwnLinks, node: u64 },
 }
 
 /// The headers of the requests to a URL. Other addresses do not use them.
@@ -66,6 +69,11 @@ impl Address {
         Address(Route::Direct(address.into()))
     }
 
+    /// Returns the address of a node for an operation that this process executes as a node.
+    pub(crate) fn linked(peers: &Arc<Peers>, node: u64) -> Address {
+        Address(Route::Linked { links: OwnLinks::new(peers), node })
+    }
+
     /// Returns the address of a node that the node at this address has reported.
     #[must_use]
     pub fn of_member(&self, member: &KnownNode) -> Address {
@@ -74,15 +82,19 @@ impl Address {
             Route::Direct(_) if !member.address.starts_with(admin_socket::SCHEME) => {
                 Address::peer(&member.address)
             }
-            Route::Direct(_) | Route::Url { .. } => self.pinned_to(member.node),
+            Route::Direct(_) | Route::Url { .. } | Route::Linked { .. } => {
+                self.pinned_to(member.node)
+            }
         }
     }
 
     /// Returns an address that always reaches `node`, which has responded at this address.
     pub fn pinned_to(&self, node: u64) -> Address {
         let mut pinned = self.clone();
-        if let Route::Url { node: receiver, .. } = &mut pinned.0 {
-            *receiver = Some(node);
+        match &mut pinned.0 {
+            Route::Url { node: receiver, .. } => *receiver = Some(node),
+            Route::Linked { node: receiver, .. } => *receiver = node,
+            Route::Direct(_) => {}
         }
         pinned
     }
@@ -113,6 +125,7 @@ impl fmt::Display for Address {
             Route::Direct(address) => f.write_str(address),
             Route::Url { url, node: None, .. } => f.write_str(url),
             Route::Url { url, node: Some(node), .. } => write!(f, "{url} (node {node:x})"),
+            Route::Linked { node, .. } => write!(f, "node {node:x}"),
         }
     }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use onebox_admin::{GetReplica, ReplicaQuery};
 use onebox_gateway::erased;
-use onebox_service::{Format, Schema};
+use onebox_service::Schema;
 use prost::Message;
 
-use crate::admin::address::Address;
+use crate::admin::address::{Address, Route};
 use crate::admin::error::OperationError::{self, Unavailable, Unconfirmed};
 use crate::admin::leader_search::{Leader, NoLeader, find_leader};
 use crate::admin::legacy;
@@ -125,7 +125,8 @@ impl AdminClient<'_> {
             return Ok(status);
         }
         let response = self.request(address, RequestBody::Status(())).await;
-        let status = cluster_status(response.map_err(OperationError::of_read)?, address.has_url());
+        let is_relayed = !matches!(address.0, Route::Direct(_));
+        let status = cluster_status(response.map_err(OperationError::of_read)?, is_relayed);
         status.map_err(|why| Unavailable(format!("{address}: {}", why.message)))
     }
 
@@ -138,7 +139,6 @@ impl AdminClient<'_> {
         let query = ReplicaQuery {
             partition: self.partition,
             service: self.schema.service.to_owned(),
-            format: Format::NEWEST.0,
             node: String::new(),
         };
         let status = within_timeout(client.call(GetReplica, "", &query)).await;
@@ -155,9 +155,12 @@ impl AdminClient<'_> {
         let hello = Hello::without_cluster(self.schema.service);
         let request = PeerRequest { number: 1, partition: self.partition, body: Some(body) };
         let response = within_timeout(async {
-            match UrlClient::of(address) {
-                Some(client) => legacy::relay::request(&client, &hello, request).await,
-                None => self.request_directly(&address.to_string(), hello, request).await,
+            match (UrlClient::of(address), &address.0) {
+                (Some(client), _) => legacy::relay::request(&client, &hello, request).await,
+                (None, Route::Linked { links, node }) => links.request(*node, hello, request).await,
+                (None, Route::Direct(_) | Route::Url { .. }) => {
+                    self.request_directly(&address.to_string(), hello, request).await
+                }
             }
         });
         response.await.map_err(|it| it.at(address))

@@ -180,15 +180,14 @@ impl AdminClient<'_> {
         let (mut already_active, mut doubt) = (Vec::new(), Doubt::default());
         for partition in 0..partitions {
             let client = AdminClient { partition, ..self };
+            let informed = client.informed(address, command).await;
+            let (address, status) = informed.map_err(|it| doubt.add_to(it))?;
             // If an earlier attempt failed in one partition, the others have already executed the
             // command.
-            if partitions > 1 {
-                let (_, status) = client.holder(address).await.map_err(|it| doubt.add_to(it))?;
-                if command.is_complete(&status) {
-                    continue;
-                }
+            if partitions > 1 && status.is_some_and(|status| command.is_complete(&status)) {
+                continue;
             }
-            match client.execute(address, command).await {
+            match client.execute(&address, command).await {
                 Ok(()) => doubt = Doubt(true),
                 Err(error) if partitions == 1 => return Err(error),
                 // A partition whose first write came after the upgrade has activated the newest
@@ -210,6 +209,24 @@ impl AdminClient<'_> {
         } else {
             Err(Refused(already_active.swap_remove(0)))
         }
+    }
+
+    /// Returns a node that learns of the result of a command, and the current status if that is known.
+    /// The node at `address` may have been removed, and then keeps its last status.
+    async fn informed(
+        self,
+        address: &Address,
+        command: Command,
+    ) -> Result<(Address, Option<ClusterStatus>), OperationError> {
+        let own = self.status(address).await?;
+        let Some(leader) = self.leader(address).await? else {
+            // A partition that is down must not keep a node that it does not use.
+            let is_enough =
+                matches!(command, Command::Remove(_)) && own.is_placed && !own.is_remote;
+            return Ok((address.clone(), is_enough.then_some(own)));
+        };
+        let is_removed = !own.is_remote && !leader.status.is_member(own.node);
+        Ok((if is_removed { leader.address } else { address.clone() }, Some(leader.status)))
     }
 
     /// Returns the timeline that has replaced the original of a copy.
@@ -313,16 +330,13 @@ impl AdminClient<'_> {
         let unknown = || format!("node {node:x} is not in the peer registry; check the status");
         let known = status.known_node(node).ok_or_else(|| OperationError::rejected(unknown()))?;
         let address = &address.of_member(known);
-        let stopped = |it: OperationError| {
-            it.reworded(|why| format!("{why}; the node may have stopped already"))
-        };
-        let found = self.status(address).await.map_err(stopped)?.node;
-        if found != node {
-            return Err(OperationError::rejected(format!(
-                "node {node:x} no longer runs at {address}; node {found:x} runs there"
-            )));
-        }
-        self.ask(address, DrainNode, &DrainedNode { node: format!("{node:x}") }).await?;
+        let asked = self.ask(address, DrainNode, &DrainedNode { node: format!("{node:x}") }).await;
+        asked.map_err(|error| match error {
+            Refused(_) => error,
+            Unavailable(_) | Unconfirmed(_) => {
+                error.reworded(|why| format!("{why}; the node may have stopped already"))
+            }
+        })?;
         let until = tokio::time::Instant::now() + DRAIN_TIMEOUT;
         let mut failures = 0;
         while tokio::time::Instant::now() < until && failures < STOPPED_AFTER_FAILURES {
@@ -349,24 +363,20 @@ impl AdminClient<'_> {
     ) -> Result<(), OperationError> {
         let mut doubt = Doubt::default();
         for attempt in 0..LEADER_ATTEMPTS_MAX {
-            let status = self.status(address).await.map_err(|it| doubt.add_to(it))?;
-            if (attempt > 0
-                || !matches!(command, Command::Remove(_) | Command::Pause | Command::Resume))
-                && command.is_complete(&status)
-            {
+            let leader = self.leader(address).await.map_err(|it| doubt.add_to(it))?;
+            let may_skip = attempt > 0
+                || !matches!(command, Command::Remove(_) | Command::Pause | Command::Resume);
+            if may_skip && leader.as_ref().is_some_and(|it| command.is_complete(&it.status)) {
                 return Ok(());
             }
             // The membership change of an earlier attempt may be in progress. In this case the next
             // attempt waits.
-            let is_in_progress = attempt > 0 && status.is_changing;
-            if !is_in_progress
-                && let Some(leader) = self.leader(address).await.map_err(|it| doubt.add_to(it))?
-            {
+            if let Some(leader) = leader.filter(|it| attempt == 0 || !it.status.is_changing) {
                 let response = self.request(&leader.address, command.request()).await;
                 match response.map(|it| it.response.reply) {
-                    Ok(Some(ReplyMessage::Retry(_))) => {
-                        command.check_format(status.format).map_err(OperationError::rejected)?
-                    }
+                    Ok(Some(ReplyMessage::Retry(_))) => command
+                        .check_format(leader.status.format)
+                        .map_err(OperationError::rejected)?,
                     // This node is not the leader anymore. The next status shows whether the
                     // command took effect.
                     reply @ (Ok(Some(ReplyMessage::NotLeader(_) | ReplyMessage::Unknown(_)))

@@ -49,7 +49,7 @@ impl OperationError {
     }
 
     /// Names the address, unless its node has decided.
-    pub(super) fn at(self, address: &super::Address) -> OperationError {
+    pub(crate) fn at(self, address: &super::Address) -> OperationError {
         match self {
             OperationError::Refused(_) => self,
             OperationError::Unavailable(_) | OperationError::Unconfirmed(_) => {

@@ -5,12 +5,14 @@ use onebox_admin::{
     Chunk, CopyKeyring, DrainNode, DrainedNode, Empty, FencePartition, NodeName, Operation,
     PartitionFence, RecoverReplica, RecoveryStep,
 };
-use onebox_replica::PartitionCommand;
+use onebox_replica::{PartitionCommand, TimelineId};
 
 use super::client::AdminClient;
 use super::text_values::{base64, id, message};
 use super::url_client::UrlClient;
-use super::{Address, Command, OperationError};
+use super::{Address, ClusterStatus, Command, OperationError};
+use crate::access::client_ids::timeline_of;
+use crate::directory::identity::parse_cluster_name;
 use crate::peers::AdminResponse;
 use crate::peers::legacy::{AdminCommand, AdminCommandKind};
 use crate::peers::wire::RequestBody;
@@ -22,6 +24,14 @@ pub trait Ask: Operation {
     /// # Errors
     /// A field is invalid.
     fn encode(request: &Self::Request) -> Result<(u32, RequestBody), OperationError>;
+
+    /// Checks that the request is meant for the node with this status.
+    ///
+    /// # Errors
+    /// It is meant for another node or cluster.
+    fn check(_: &Self::Request, _: &ClusterStatus) -> Result<(), OperationError> {
+        Ok(())
+    }
 
     /// Converts the response of the node.
     fn decode(response: &[u8]) -> Self::Response;
@@ -45,8 +55,11 @@ impl AdminClient<'_> {
             return Ok(response);
         }
         let (partition, body) = O::encode(request)?;
+        let client = AdminClient { partition, ..self };
+        let status = client.status(at).await?;
+        O::check(request, &status)?;
         let AdminResponse { response, .. } =
-            AdminClient { partition, ..self }.request(at, body).await?;
+            client.request(&at.pinned_to(status.node), body).await?;
         Ok(O::decode(&self.response_of(response.reply)?))
     }
 }
@@ -66,6 +79,18 @@ impl Ask for DrainNode {
         Ok((0, Command::Drain(id("node", &drained.node)?).request()))
     }
 
+    fn check(drained: &DrainedNode, status: &ClusterStatus) -> Result<(), OperationError> {
+        if id::<u64>("node", &drained.node)? == status.node {
+            return Ok(());
+        }
+        Err(OperationError::rejected(format!(
+            "node {} no longer runs at {}; node {:x} runs there",
+            drained.node,
+            status.peer_address(),
+            status.node
+        )))
+    }
+
     fn decode(_: &[u8]) -> Empty {
         Empty {}
     }
@@ -80,6 +105,17 @@ impl Ask for FencePartition {
             ..AdminCommand::default()
         };
         Ok((fence.partition, RequestBody::AdminCommand(command)))
+    }
+
+    fn check(fence: &PartitionFence, status: &ClusterStatus) -> Result<(), OperationError> {
+        let timeline = TimelineId(id("timeline", &fence.timeline)?);
+        if parse_cluster_name(&status.cluster).map(timeline_of) == Some(timeline) {
+            return Ok(());
+        }
+        let cluster = &status.cluster;
+        Err(OperationError::rejected(format!(
+            "the cluster {cluster} does not have the timeline {timeline}"
+        )))
     }
 
     fn decode(_: &[u8]) -> Empty {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use onebox_admin::Declaration;
+use onebox_admin::{Declaration, EraseTenant, Operation, RunsOn};
 use onebox_gateway::{AdminRequest, erased};
 use onebox_service::{Code, Outcome, Reason, Refusal, Schema};
 use serde_json::Value;
@@ -17,16 +17,18 @@ use crate::settings::Settings;
 pub(super) struct LeaderCommands {
     settings: Arc<Settings>,
     commands: Arc<Semaphore>,
+    /// Two such commands at once could leave the partitions in different states.
+    to_all: Arc<Semaphore>,
     reads: Arc<Semaphore>,
     of_tenants: Arc<Semaphore>,
 }
 
 impl LeaderCommands {
     pub(super) fn new(settings: &Settings) -> LeaderCommands {
-        let [commands, reads, of_tenants] =
-            [LEADER_COMMANDS_MAX, LEADER_READS_MAX, LEADER_READS_MAX]
+        let [commands, to_all, reads, of_tenants] =
+            [LEADER_COMMANDS_MAX, 1, LEADER_READS_MAX, LEADER_READS_MAX]
                 .map(|permits| Arc::new(Semaphore::new(permits)));
-        LeaderCommands { settings: Arc::new(settings.clone()), commands, reads, of_tenants }
+        LeaderCommands { settings: Arc::new(settings.clone()), commands, to_all, reads, of_tenants }
     }
 
     /// Executes an operation through the data node at `at`.
@@ -38,8 +40,13 @@ impl LeaderCommands {
     ) -> Outcome<Value> {
         let AdminRequest { name, is_command, caller, tenant, parameters, .. } = request;
         let permit = if operation.role.is_empty() {
-            let permit = Arc::clone(if is_command { &self.commands } else { &self.reads });
-            let message = "too many admin operations wait for leaders; retry later";
+            let permit = Arc::clone(match (is_command, operation.runs_on) {
+                (false, _) => &self.reads,
+                // Erasures do not undo each other, and may wait long.
+                (true, RunsOn::AllLeaders) if operation.name != EraseTenant::NAME => &self.to_all,
+                (true, _) => &self.commands,
+            });
+            let message = "other admin operations wait for leaders; retry later";
             permit.try_acquire_owned().map_err(|_| Reason::Overloaded.refusal(message))?
         } else {
             // Callers of a tenant must not block an administrator.

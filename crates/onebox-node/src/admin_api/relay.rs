@@ -25,8 +25,8 @@ use tokio::sync::Semaphore;
 use super::leader_commands::LeaderCommands;
 use super::limits::{FORWARD_TIME_MAX, RELAYED_PACKETS_MAX};
 use super::{declaration_of, fields_of, invalid};
-use crate::admin::Address;
 use crate::admin::operations::Route;
+use crate::admin::{Address, OperationError};
 use crate::partitions::Partitions;
 use crate::peers::gateway_wire::AdminOperation;
 use crate::peers::wire::{Body, Hello, Packet, RequestBody};
@@ -88,7 +88,7 @@ impl Relay {
         } else if operation.runs_on == RunsOn::NamedReplica {
             self.on_replica(operation.name, request).await?
         } else if let Some(route) = Route::find(operation.name) {
-            let cluster = (self.schema(), self.default_address()?);
+            let cluster = (self.schema(), Address::linked(&self.peers, self.default_node()));
             self.commands.execute((operation, route), cluster, request.clone()).await?
         } else {
             return Ok(None);
@@ -122,7 +122,9 @@ impl Relay {
         let node = self.receiver(request)?;
         let RelayedPacket { hello, packet, .. } = fields_of(RelayPacket, request)?;
         let hello = decode(&hello, "hello")?.ok_or_else(|| invalid("field hello is missing"))?;
-        let (hello, reply) = self.send(request, node, hello, decode(&packet, "packet")?).await?;
+        let sent = self.send(request, node, hello, decode(&packet, "packet")?).await;
+        // This route has no code for a lost response.
+        let (hello, reply) = sent.map_err(|error| error.of_read().into_refusal())?;
         let reply = reply.map(|it| it.encode_to_vec()).unwrap_or_default();
         Ok(RelayedReply {
             hello: STANDARD.encode(hello.encode_to_vec()),
@@ -137,16 +139,19 @@ impl Relay {
         node: u64,
         hello: Hello,
         packet: Option<Packet>,
-    ) -> Outcome<(Hello, Option<Packet>)> {
+    ) -> Result<(Hello, Option<Packet>), OperationError> {
         let _permit = self.packets.try_acquire().map_err(|_| {
             let message = format!("this node relays {RELAYED_PACKETS_MAX} packets; retry later");
-            Reason::Overloaded.refusal(message)
+            OperationError::Refused(Reason::Overloaded.refusal(message))
         })?;
         if let Some(command) = packet.as_ref().and_then(describe) {
             let (caller, node) = (&request.caller, format!("{node:x}"));
             tracing::info!(caller, node, command, "relaying an admin command");
         }
-        self.peers.relay(node, hello, packet).await
+        self.peers
+            .relay(node, hello, packet)
+            .await
+            .map_err(|it| it.at(&Address::linked(&self.peers, node)))
     }
 
     pub(super) fn receiver(&self, request: &AdminRequest) -> Outcome<u64> {
@@ -207,14 +212,6 @@ impl Relay {
         let message = "no data node accepts the operation: they are unreachable, not ready, or run \
                        an older build; see `cluster status`";
         Err(Refusal::platform(Code::Unavailable, message))
-    }
-
-    fn default_address(&self) -> Outcome<Address> {
-        let node = self.default_node();
-        let known = self.peers.known().into_iter().find(|peer| peer.node == node);
-        let message = "this gateway node knows no data node; check its setting peers";
-        let known = known.ok_or_else(|| Refusal::platform(Code::Unavailable, message))?;
-        Ok(Address::peer(known.address))
     }
 
     /// Returns the receiver of a packet that names none: this node, or a node with data.

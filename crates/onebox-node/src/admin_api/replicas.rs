@@ -11,14 +11,14 @@ use onebox_service::{Code, Format, Outcome, Refusal};
 use prost::Message;
 use serde_json::{Value, json};
 
-use super::fields_of;
 use super::relay::Relay;
-use crate::admin::OperationError;
+use super::{fields_of, rejected};
 use crate::admin::client::response_of;
 use crate::admin::node_operations::Ask;
 use crate::admin::observer::{body_of, packet_of};
 use crate::admin::status::cluster_status;
 use crate::admin::text_values::{base64, bytes, id};
+use crate::admin::{ClusterStatus, OperationError};
 use crate::peers::AdminResponse;
 use crate::peers::observers::observer_id;
 use crate::peers::wire::{Body, Hello, Packet, PeerRequest, RequestBody};
@@ -53,46 +53,50 @@ impl Relay {
     }
 
     async fn replica(&self, call: &AdminRequest) -> Outcome<ReplicaStatus> {
-        let query = fields_of(GetReplica, call)?;
-        let mut hello =
-            self.hello(Some(query.format).filter(|it| *it > 0).map_or(Format::NEWEST, Format));
-        if !query.service.is_empty() {
-            hello.service = query.service;
+        let (query, own) = (fields_of(GetReplica, call)?, self.schema().service);
+        if !query.service.is_empty() && query.service != own {
+            return Err(rejected(format!(
+                "this node runs the service {own}, not {:.200}",
+                query.service
+            )));
         }
-        let response = self.request(call, hello, query.partition, RequestBody::Status(())).await?;
-        cluster_status(response, true).map(ReplicaStatus::from)
+        self.status(call, self.receiver(call)?, query.partition).await.map(ReplicaStatus::from)
+    }
+
+    async fn status(
+        &self,
+        call: &AdminRequest,
+        node: u64,
+        partition: u32,
+    ) -> Outcome<ClusterStatus> {
+        let response = self.request(call, node, partition, RequestBody::Status(())).await;
+        cluster_status(response.map_err(|error| error.of_read().into_refusal())?, true)
     }
 
     async fn ask<O: Ask>(&self, operation: O, call: &AdminRequest) -> Outcome<Value> {
-        let request = O::encode(&fields_of(operation, call)?);
-        let (partition, body) = request.map_err(OperationError::into_refusal)?;
-        let response = self.request(call, self.hello(Format::NEWEST), partition, body).await;
-        let response = response.map_err(|refusal| match refusal.code {
-            // The response may be lost.
-            Code::Unavailable => Refusal { code: Code::Unknown, ..refusal },
-            _ => refusal,
-        })?;
-        let response = response_of(self.schema(), response.response.reply);
-        Ok(json!(O::decode(&response.map_err(OperationError::into_refusal)?)))
+        let (request, node) = (fields_of(operation, call)?, self.receiver(call)?);
+        let (partition, body) = O::encode(&request).map_err(OperationError::into_refusal)?;
+        let status = self.status(call, node, partition).await?;
+        let response = async {
+            O::check(&request, &status)?;
+            response_of(
+                self.schema(),
+                self.request(call, node, partition, body).await?.response.reply,
+            )
+        };
+        Ok(json!(O::decode(&response.await.map_err(OperationError::into_refusal)?)))
     }
 
     async fn request(
         &self,
         call: &AdminRequest,
-        hello: Hello,
+        node: u64,
         partition: u32,
         body: RequestBody,
-    ) -> Outcome<AdminResponse> {
+    ) -> Result<AdminResponse, OperationError> {
         let request = PeerRequest { number: 1, partition, body: Some(body) };
         let packet = Packet::of(Body::Request(request));
-        match self.send(call, self.receiver(call)?, hello, Some(packet)).await? {
-            (hello, Some(Packet { body: Some(Body::Response(response)) })) => {
-                Ok(AdminResponse { hello, response })
-            }
-            (_, Some(_) | None) => {
-                Err(Refusal::platform(Code::Unavailable, "the node sent no response"))
-            }
-        }
+        AdminResponse::of(self.send(call, node, self.hello(Format::NEWEST), Some(packet)).await?)
     }
 
     async fn copy(
@@ -106,11 +110,13 @@ impl Relay {
         let hello = Hello { observer: "reader".to_owned(), ..self.hello(Format(format)) };
         let node = self.receiver(call)?;
         let packet = packet_of((reader, node), partition, request);
-        let (_, reply) = self.send(call, node, hello, Some(packet)).await?;
+        let sent = self.send(call, node, hello, Some(packet)).await;
+        let (_, reply) = sent.map_err(OperationError::into_refusal)?;
         let content = match reply.and_then(|packet| body_of(packet, partition)) {
             Some(PeerBody::SnapshotChunk(chunk)) => Some(base64(&chunk.encode_to_vec())),
             Some(PeerBody::EntriesChunk(chunk)) => Some(base64(&chunk.encode_to_vec())),
-            Some(_) | None => None,
+            // A node does not respond for a partition that it lacks.
+            Some(_) | None => self.status(call, node, partition).await.map(|_| None)?,
         };
         Ok(json!(Chunk { content }))
     }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use onebox_service::{Code, Outcome, Refusal};
+use onebox_service::{Code, Refusal};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::codegen::tokio_stream::StreamExt;
 use tonic::transport::Channel;
@@ -17,8 +17,9 @@ use super::connection::{Batches, ClientStream, dial_once};
 use super::observers::{self, REQUEST_RETRY_MS};
 use super::server::{self, Acceptor, Sender};
 use super::tls::HostProof;
-use super::wire::{Body, Hello, Packet};
-use super::{Outbox, Peers};
+use super::wire::{Body, Hello, Packet, PeerRequest};
+use super::{AdminResponse, Outbox, Peers};
+use crate::admin::OperationError::{self, Refused, Unavailable, Unconfirmed};
 use crate::machine::mutex::lock;
 
 /// The wait for the response to a request. The admin client waits for 10 s.
@@ -49,28 +50,26 @@ impl Peers {
         node: u64,
         hello: Hello,
         packet: Option<Packet>,
-    ) -> Outcome<(Hello, Option<Packet>)> {
+    ) -> Result<(Hello, Option<Packet>), OperationError> {
         if packet.as_ref().is_some_and(|packet| !may_relay(packet)) {
             let message = "this node relays only the requests of admin clients and observers";
-            return Err(Refusal::platform(Code::PermissionDenied, message));
+            return Err(Refused(Refusal::platform(Code::PermissionDenied, message)));
         }
-        let unavailable =
-            |error| Refusal::platform(Code::Unavailable, format!("node {node:x}: {error}"));
         let hello = of_admin_client(hello);
         let (hello, mut link) = if node == self.local.node {
-            self.link_to_self(&hello).map_err(unavailable)?
+            self.link_to_self(&hello).map_err(OperationError::rejected)?
         } else {
             let address = lock(&self.registry).address(node).map(str::to_owned);
             let address = address.ok_or_else(|| {
                 let message = format!("this cluster has no node {node:x}; see `cluster status`");
-                Refusal::platform(Code::FailedPrecondition, message)
+                OperationError::rejected(message)
             })?;
-            self.link_to(node, &address, hello).await.map_err(unavailable)?
+            self.link_to(node, &address, hello).await.map_err(Unavailable)?
         };
         let reply = match packet {
             None => None,
             Some(packet @ Packet { body: Some(Body::Request(_)) }) => {
-                Some(link.request(packet).await.map_err(unavailable)?)
+                Some(link.request(packet).await.map_err(Unconfirmed)?)
             }
             // The release 0.1.0 sends all chunks of an observer to its first stream.
             Some(_) if hello.release.is_empty() => {
@@ -78,11 +77,21 @@ impl Peers {
                     "node {node:x} runs onebox 0.1.0, which sends its rows and its log only to a \
                      direct connection; upgrade the node, or name its peer address"
                 );
-                return Err(Refusal::platform(Code::FailedPrecondition, message));
+                return Err(OperationError::rejected(message));
             }
-            Some(packet) => link.observe(&packet).await.map_err(unavailable)?,
+            Some(packet) => link.observe(&packet).await.map_err(Unavailable)?,
         };
         Ok((Hello { cluster_key: Vec::new(), ..hello }, reply))
+    }
+
+    /// Like [`Self::relay`], for a request.
+    pub(crate) async fn relay_request(
+        self: &Arc<Peers>,
+        node: u64,
+        hello: Hello,
+        request: PeerRequest,
+    ) -> Result<AdminResponse, OperationError> {
+        AdminResponse::of(self.relay(node, hello, Some(Packet::of(Body::Request(request)))).await?)
     }
 
     fn link_to_self(self: &Arc<Peers>, hello: &Hello) -> Result<(Hello, Link), String> {
@@ -136,6 +145,18 @@ fn may_relay(packet: &Packet) -> bool {
 fn of_admin_client(hello: Hello) -> Hello {
     let Hello { protocol, service, format_max, release, observer, .. } = hello;
     Hello { protocol, service, format_max, release, observer, ..Hello::default() }
+}
+
+impl AdminResponse {
+    /// Converts the hello and the reply after a relayed request.
+    pub(crate) fn of(exchanged: (Hello, Option<Packet>)) -> Result<AdminResponse, OperationError> {
+        match exchanged {
+            (hello, Some(Packet { body: Some(Body::Response(response)) })) => {
+                Ok(AdminResponse { hello, response })
+            }
+            (_, Some(_) | None) => Err(Unconfirmed("the node sent no response".to_owned())),
+        }
+    }
 }
 
 impl Link {
@@ -192,7 +213,7 @@ mod tests {
 
     use super::*;
     use crate::peers::gateway_wire::AdminOperation;
-    use crate::peers::wire::{NodeAddress, PeerRequest, ReplicaMessage, RequestBody};
+    use crate::peers::wire::{NodeAddress, ReplicaMessage, RequestBody};
 
     fn request(body: RequestBody) -> Packet {
         Packet::of(Body::Request(PeerRequest { number: 1, partition: 0, body: Some(body) }))

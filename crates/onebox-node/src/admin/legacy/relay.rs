@@ -17,12 +17,7 @@ pub(in crate::admin) async fn request(
     hello: &Hello,
     request: PeerRequest,
 ) -> Result<AdminResponse, OperationError> {
-    match exchange(client, hello, &Packet::of(Body::Request(request))).await? {
-        (hello, Some(Packet { body: Some(Body::Response(response)) })) => {
-            Ok(AdminResponse { hello, response })
-        }
-        (_, Some(_) | None) => Err(Unconfirmed("the node sent no response".to_owned())),
-    }
+    AdminResponse::of(exchange(client, hello, &Packet::of(Body::Request(request))).await?)
 }
 
 /// Sends a hello and a packet to the client's node. Returns its hello and its reply.

@@ -13,7 +13,7 @@ use onebox_replica::capabilities::recovery::RecoveryCommand;
 use onebox_service::Format;
 
 use super::{Execute, Operator, Route};
-use crate::admin::client::complete;
+use crate::admin::client::{AdminClient, complete};
 use crate::admin::error::OperationError::{self, Unavailable};
 use crate::admin::leader_search::Leader;
 use crate::admin::text_values::id;
@@ -45,7 +45,7 @@ impl Execute for ConfirmWrites {
                 "partition {partition} has no leader; wait until `cluster status` shows one"
             ))
         };
-        let client = operator.client_of(partition);
+        let client = client_of(operator, partition)?;
         let confirm = async {
             let Leader { address, status } =
                 client.leader(&operator.at).await?.ok_or_else(no_leader)?;
@@ -87,11 +87,21 @@ impl Execute for AcceptLostCauses {
     }
 }
 
+fn client_of<'o>(
+    operator: &Operator<'o>,
+    partition: u32,
+) -> Result<AdminClient<'o>, OperationError> {
+    if partition > 0 && partition >= complete(operator.client().status(&operator.at))?.partitions {
+        return Err(OperationError::rejected(format!("the node knows no partition {partition}")));
+    }
+    Ok(operator.client_of(partition))
+}
+
 fn command(
     operator: &Operator<'_>,
     partition: u32,
     command: PartitionCommand,
 ) -> Result<Empty, OperationError> {
-    let client = operator.client_of(partition);
+    let client = client_of(operator, partition)?;
     complete(client.response_of_leader(&operator.at, &command.into())).map(|_| Empty {})
 }

@@ -37,9 +37,8 @@ impl Execute for EraseTenant {
             let partitions = first.status(erasure.at).await?.partitions;
             let clients = Vec::from_iter((0..partitions).map(|it| operator.client_of(it)));
             erasure.check(&clients, id("keyring", &it.keyring)?, it.rows_only).await?;
-            if !it.rows_only {
-                first.refuse_in_copy(erasure.at, "destroy a key").await?;
-            }
+            let work = if it.rows_only { "erase a tenant" } else { "destroy a key" };
+            first.refuse_in_copy(erasure.at, work).await?;
             for client in &clients {
                 let begun = client.response_of_leader(erasure.at, &erasure.request(true)).await;
                 begun.map_err(|it| if client.partition > 0 { it.after_effect() } else { it })?;

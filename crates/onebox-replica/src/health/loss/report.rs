@@ -54,7 +54,10 @@ impl fmt::Display for Loss {
                 until.map_or(Ok(()), |it| write!(f, ", the last at {}", Timestamp::from(it)))
             }
             Loss::Originals(partition, last) => {
-                write!(f, "the requests and events of partition {partition} up to entry {last}")
+                write!(
+                    f,
+                    "the requests and events of partition {partition} up to entry {last}, also for each copy before its `resume`"
+                )
             }
             Loss::Checkpoints(partition, count) => {
                 write!(f, "old checkpoints of partition {partition}: {count}")
