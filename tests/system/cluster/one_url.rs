@@ -191,7 +191,7 @@ fn the_verbs_work_through_a_follower_a_gateway_node_and_a_load_balancer() {
     operator.check("person status 7", "erased at");
     operator.succeed("tenant erase acme --yes --rows-only");
     let write = operator.post("/v1/products", &json!({ "skus": ["x"] }));
-    let erased = connection.request(&write.with("Onebox-Tenant", "acme"));
+    let erased = nodes[1].connect().request(&write.with("Onebox-Tenant", "acme"));
     assert!(erased.status >= 400 && erased.to_string().contains("erased"), "{erased}");
 
     let third = operator.member(&nodes[2]).0;
