@@ -77,14 +77,21 @@ pub(super) fn await_confirmations(
         }
         progress(&reason);
         std::thread::sleep(POLL_INTERVAL);
-        newest = confirm().unwrap_or_else(waiting_for);
+        newest = confirm().or_else(waiting_for)?;
     }
     Ok(newest.lines.into_iter().map(|line| line + "\n").collect())
 }
 
 /// An erasure that has begun outlasts the failure of a node.
-pub(super) fn waiting_for(error: OperationError) -> Confirmations {
-    Confirmations { waits_for: Some(error.into()), lines: Vec::new() }
+pub(super) fn waiting_for(error: OperationError) -> Result<Confirmations, OperationError> {
+    match error {
+        OperationError::Refused(_) => {
+            Err(error.reworded(|why| format!("no receipt yet: {why}")).after_effect())
+        }
+        OperationError::Unavailable(why) | OperationError::Unconfirmed(why) => {
+            Ok(Confirmations { waits_for: Some(why), lines: Vec::new() })
+        }
+    }
 }
 
 pub(super) fn sign(tree: &KeyTree, mut text: String) -> String {

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use onebox_admin::{
-    ActivateKeyring, ConfirmPersonErasure, ErasePerson, ErasedPerson, GetPerson, KeyringId,
-    PersonErasure, PersonId, PersonKeys,
+    ActivateKeyring, ConfirmPersonErasure, DestroyedKey, ErasePerson, ErasedPerson, GetPerson,
+    KeyringId, PersonErasure, PersonId, PersonKeys,
 };
 use onebox_node::Keyring;
 use onebox_node::admin::{OperationError, Operator};
@@ -63,8 +63,9 @@ impl Person<'_> {
         let cluster = self.operator.status(0).map_err(OperationError::Unavailable)?.cluster;
         let erased = self.begin(Some(tree.id()))?;
         let until = Instant::now() + timeout;
-        let confirm = || self.operator.try_call(ConfirmPersonErasure, self.named());
-        let first = confirm().unwrap_or_else(waiting_for);
+        let key = DestroyedKey { key: erased.key, keyring: format!("{:016x}", tree.id()) };
+        let confirm = || self.operator.try_call(ConfirmPersonErasure, key.clone());
+        let first = confirm().or_else(waiting_for)?;
         let confirmed = await_confirmations(first, until, progress, confirm)?;
         let kind = erased.kind.map(|kind| format!("kind: {kind}\n")).unwrap_or_default();
         let mut text = format!(

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_admin::{
-    ActivateKeyring, ConfirmPersonErasure, Confirmations, Empty, ErasePerson, ErasedPerson,
-    GetPerson, KeyringId, PersonErasure, PersonId, PersonKey, PersonKeys,
+    ActivateKeyring, ConfirmPersonErasure, Confirmations, DestroyedKey, Empty, ErasePerson,
+    ErasedPerson, GetPerson, KeyringId, PersonErasure, PersonId, PersonKey, PersonKeys,
 };
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::persons::{KeyStatus, PersonAction, PersonCommand, PersonStatus};
@@ -20,7 +20,7 @@ use crate::admin::Address;
 use crate::admin::OperationError::{self, Unavailable};
 use crate::admin::client::{complete, decode};
 use crate::admin::error::refuse;
-use crate::admin::text_values::id;
+use crate::admin::text_values::{base64, bytes, id};
 use crate::partitions::node_report::name;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -49,19 +49,16 @@ impl Execute for ErasePerson {
             erased_at: text_of(status.erased_at.unwrap_or_default()),
             keyring_active_since: Some(status.activated_at).filter(|it| *it > 0).map(text_of),
             has_personal_fields: status.has_personal_fields,
+            key: base64(erased.id.as_bytes()),
         })
     }
 }
 
 impl Execute for ConfirmPersonErasure {
-    fn execute(operator: &Operator<'_>, it: PersonId) -> Result<Confirmations, OperationError> {
-        let named = Person { operator, id: &it.person, kind: it.kind.as_deref() };
-        let status = named.read()?;
-        if status.erased_at.is_none() || status.keyring == 0 {
-            let message = "the log has no erasure of the person, or the cluster has no keyring";
-            return Err(OperationError::rejected(message));
-        }
-        complete(async { Ok(confirmations(named.as_in(&status).confirm(status.keyring).await)) })
+    fn execute(operator: &Operator<'_>, it: DestroyedKey) -> Result<Confirmations, OperationError> {
+        let (keyring, name) = (id("keyring", &it.keyring)?, bytes("key", &it.key)?);
+        let erased = Person { operator, id: &String::from_utf8_lossy(&name), kind: None };
+        complete(async { Ok(confirmations(erased.confirm(keyring).await)) })
     }
 }
 
