@@ -127,7 +127,9 @@ pub fn scan_overlay_backward(
 }
 
 /// Returns the smallest byte string after a key.
-pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
+#[doc(hidden)]
+#[must_use]
+pub fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 

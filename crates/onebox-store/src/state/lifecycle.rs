@@ -14,6 +14,7 @@ use std::sync::Arc;
 use onebox_service::{Fault, Format, format};
 
 use super::checkpoint::conversion;
+use super::deleted_ranges::ViewNotes;
 use super::flush::{DiskReserve, FlushJob, Flushed, Retired};
 use super::memtable::{KeyHasher, Memtable};
 use super::runs::{MergeJob, Merged, RunStack};
@@ -48,6 +49,9 @@ impl State {
     pub fn publish(&mut self) -> View {
         let mut runs = Vec::new();
         let mut position = self.checkpoint.metadata().applied;
+        // Without the committed rows, the view shares no notes.
+        let deleted =
+            if self.replaying { ViewNotes::default() } else { self.deleted_in_views.publish() };
         if !self.replaying {
             position = self.committed.applied;
             self.active_runs.publish(&mut self.run_ids);
@@ -65,6 +69,7 @@ impl State {
             was_read,
             self.token_maps.published(),
             self.may_be_deploying,
+            deleted,
         );
         self.view.clone()
     }
@@ -87,7 +92,7 @@ impl State {
                 previous.runs.rebuild(&previous.rows, &mut self.run_ids);
             }
         }
-        self.replaying = replaying;
+        (self.replaying, self.deleted_in_views) = (replaying, ViewNotes::default());
     }
 
     /// Returns whether the active memtable should be flushed.

@@ -4,12 +4,14 @@ use std::iter::Peekable;
 use std::ops::ControlFlow;
 
 use onebox_service::Fault;
-use onebox_service::keyspace::EachRow;
 
 use super::checkpoint::CheckpointReader;
 use super::checkpoint::scan::backward::BackwardScan;
 use super::checkpoint::scan::{CheckpointRow, CheckpointScan};
 use super::row_buffer::Row;
+
+/// Receives a key with its value, or with `None` if its newest write is a deletion.
+pub(crate) type EachSlot<'e> = dyn FnMut(&[u8], Option<&[u8]>) -> ControlFlow<()> + 'e;
 
 /// The rows of one memtable or run in key order. A tombstone hides older rows with the same key.
 pub(crate) struct RowSource<'a>(Peekable<Box<dyn Iterator<Item = Row<'a>> + 'a>>);
@@ -30,24 +32,24 @@ impl<'a> RowSource<'a> {
     }
 }
 
-/// Calls `each` with every visible row of `from <= key < to`. `sources` go from the newest to the
+/// Calls `each` with the newest write of each key in `from <= key < to`. `sources` go from the newest to the
 /// oldest.
 pub(crate) fn scan(
     sources: Vec<RowSource<'_>>,
     checkpoint: &CheckpointReader,
     from: &[u8],
     to: &[u8],
-    each: &mut EachRow<'_>,
+    each: &mut EachSlot<'_>,
 ) -> Result<(), Fault> {
     let mut below = checkpoint.scan(from, Some(to));
-    let mut row = below.next()?;
+    let mut row = below.next_slot()?;
     let mut sources = sources;
     while let Some(key) = sources.iter_mut().filter_map(RowSource::key).min() {
         if deliver_below(&mut below, &mut row, Some(key), each)?.is_break() {
             return Ok(());
         }
         if row.as_ref().is_some_and(|row| row.key() == key) {
-            row = below.next()?;
+            row = below.next_slot()?;
         }
         let mut visible = None;
         for source in &mut sources {
@@ -56,9 +58,7 @@ pub(crate) fn scan(
                 visible.get_or_insert(slot);
             }
         }
-        if let Some(Some(value)) = visible
-            && each(key, value).is_break()
-        {
+        if each(key, visible.flatten()).is_break() {
             return Ok(());
         }
     }
@@ -71,25 +71,25 @@ pub(crate) fn scan_backward(
     checkpoint: &CheckpointReader,
     from: &[u8],
     to: &[u8],
-    each: &mut EachRow<'_>,
+    each: &mut EachSlot<'_>,
 ) -> Result<(), Fault> {
     let mut below = BackwardScan::new(checkpoint, from, to);
-    let mut row = below.next()?;
+    let mut row = below.next_slot()?;
     loop {
         let above = sources.iter_mut().filter_map(RowSource::key).max();
         let Some(key) = above.max(row.as_ref().map(CheckpointRow::key)) else { return Ok(()) };
-        let stored = row.as_ref().filter(|row| row.key() == key).map(CheckpointRow::value);
-        let mut visible = stored;
+        let stored = row.as_ref().filter(|row| row.key() == key).map(CheckpointRow::slot);
+        let mut visible = stored.flatten();
         for source in sources.iter_mut().rev() {
             if let Some((_, newer)) = source.0.next_if(|row| row.0 == key) {
                 visible = newer;
             }
         }
-        if visible.is_some_and(|value| each(key, value).is_break()) {
+        if each(key, visible).is_break() {
             return Ok(());
         }
         if stored.is_some() {
-            row = below.next()?;
+            row = below.next_slot()?;
         }
     }
 }
@@ -100,13 +100,13 @@ fn deliver_below(
     below: &mut CheckpointScan<'_>,
     row: &mut Option<CheckpointRow>,
     end: Option<&[u8]>,
-    each: &mut EachRow<'_>,
+    each: &mut EachSlot<'_>,
 ) -> Result<ControlFlow<()>, Fault> {
     while let Some(found) = row.as_ref().filter(|row| end.is_none_or(|end| row.key() < end)) {
-        if each(found.key(), found.value()).is_break() {
+        if each(found.key(), found.slot()).is_break() {
             return Ok(ControlFlow::Break(()));
         }
-        *row = below.next()?;
+        *row = below.next_slot()?;
     }
     Ok(ControlFlow::Continue(()))
 }

@@ -29,6 +29,7 @@
 mod cache_shares;
 mod changed_keys;
 pub(crate) mod checkpoint;
+mod deleted_ranges;
 mod digest;
 mod filter;
 mod flush;
@@ -75,6 +76,7 @@ pub use self::view::{SeenWrites, View};
 pub use crate::names::NodeId;
 
 use self::checkpoint::CheckpointReader;
+use self::deleted_ranges::{DeletedRanges, ViewNotes};
 use self::digest::RowTotals;
 use self::lifecycle::PreviousMemtable;
 use self::lookup::KnownRows;
@@ -171,6 +173,8 @@ pub struct State {
     /// `None` unless the keys of all commits since [`State::take_changed_keys`] are collected.
     changed_keys: Option<ChangedKeys>,
     token_maps: TokenMaps,
+    deleted: RefCell<DeletedRanges>,
+    deleted_in_views: ViewNotes,
 }
 
 /// The values that the next flush records in the checkpoint.
@@ -206,7 +210,10 @@ impl State {
                 Arc::default(),
                 None,
                 false,
+                ViewNotes::default(),
             ),
+            deleted: RefCell::default(),
+            deleted_in_views: ViewNotes::default(),
             checkpoint,
             known: RefCell::new(KnownRows::new(options.cache_bytes, &hasher, totals.rows > 0)),
             active: Memtable::new(options.flush_bytes_target, hasher.clone()),

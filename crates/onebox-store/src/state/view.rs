@@ -6,14 +6,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use onebox_service::keyspace::{EachRow, is_of_platform};
+use onebox_service::keyspace::{Direction, EachRow, is_of_platform};
 use onebox_service::token_map::{TokenMap, TokenSource};
 use onebox_service::{Bytes, Fault, Keyspace, PersonKeys};
 
 use super::StatePosition;
 use super::checkpoint::CheckpointReader;
+use super::deleted_ranges::{self, ViewNotes};
 use super::filter::FilterKey;
-use super::merge_scan::{self, RowSource};
+use super::merge_scan::{self, EachSlot, RowSource};
 use super::run::{Run, RunId};
 use crate::keys::Keys;
 
@@ -30,6 +31,7 @@ struct Contents {
     position: StatePosition,
     was_read: WasRead,
     tokens: Option<Arc<TokenMap>>,
+    deleted: ViewNotes,
 }
 
 /// Set when a reader uses rows of the service. The views of one memtable share it.
@@ -50,8 +52,17 @@ impl View {
         was_read: WasRead,
         tokens: Option<Arc<TokenMap>>,
         may_be_deploying: bool,
+        deleted: ViewNotes,
     ) -> View {
-        View(Arc::new(Contents { runs, checkpoint, position, was_read, tokens, may_be_deploying }))
+        View(Arc::new(Contents {
+            runs,
+            checkpoint,
+            position,
+            was_read,
+            tokens,
+            may_be_deploying,
+            deleted,
+        }))
     }
 
     fn note_read(&self, key: &[u8]) {
@@ -114,24 +125,24 @@ impl Keyspace for View {
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
-        if from >= to {
-            return Ok(());
-        }
-        self.note_read(from);
-        let ranges = self.0.runs.iter().flat_map(|run| run.ranges(from, to));
-        // Skip runs without rows in the range: the merge would check them for each row.
-        let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
-        merge_scan::scan(sources, &self.0.checkpoint, from, to, each)
+        let walk = |from: &[u8], to: &[u8], each: &mut EachSlot<'_>| {
+            self.note_read(from);
+            let ranges = self.0.runs.iter().flat_map(|run| run.ranges(from, to));
+            // Skip runs without rows in the range: the merge would check them for each row.
+            let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
+            merge_scan::scan(sources, &self.0.checkpoint, from, to, each)
+        };
+        deleted_ranges::scan(&self.0.deleted, Direction::Forward, (from, to), walk, each)
     }
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
-        if from >= to {
-            return Ok(());
-        }
-        self.note_read(from);
-        let ranges = self.0.runs.iter().flat_map(|run| run.ranges_backward(from, to));
-        let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
-        merge_scan::scan_backward(sources, &self.0.checkpoint, from, to, each)
+        let walk = |from: &[u8], to: &[u8], each: &mut EachSlot<'_>| {
+            self.note_read(from);
+            let ranges = self.0.runs.iter().flat_map(|run| run.ranges_backward(from, to));
+            let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
+            merge_scan::scan_backward(sources, &self.0.checkpoint, from, to, each)
+        };
+        deleted_ranges::scan(&self.0.deleted, Direction::Backward, (from, to), walk, each)
     }
 
     fn person_keys(&self) -> Option<&PersonKeys> {

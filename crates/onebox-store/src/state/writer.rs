@@ -3,15 +3,16 @@
 //! Each write first [looks up](super::lookup) the old value, which the digest needs. It also adds an
 //! undo record, except during replay.
 
-use onebox_service::keyspace::{EachRow, split_last_number};
+use onebox_service::keyspace::{Direction, EachRow, split_last_number};
 use onebox_service::mutant::mutant;
 use onebox_service::token_map::TokenSource;
 use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys, Time, usage};
 
+use super::deleted_ranges;
 use super::digest::{Chain, removal_hash, row_hash};
 use super::lookup::Purpose;
 use super::memtable::{HashedKey, Write};
-use super::merge_scan::{self, RowSource};
+use super::merge_scan::{self, EachSlot, RowSource};
 use super::row_buffer::Row;
 use super::undo_log::{Savepoint, SealedEntry};
 use super::{ChangedKeys, Committed, State, StatePosition};
@@ -135,6 +136,7 @@ impl State {
             self.changed_keys = Some(changed);
         }
         if let Some(writes) = entry.encoded.filter(|_| !self.replaying) {
+            self.deleted_in_views.commit(&writes);
             self.runs_mut(entry.memtable).collect(writes);
         }
         self.entry_settled(entry.memtable);
@@ -191,6 +193,7 @@ impl State {
 
     fn undo_write(&mut self, memtable: u64, write: Write) {
         let key = self.hasher.hash(self.memtable(memtable).row(write.row).0);
+        self.deleted.borrow_mut().exclude(key.bytes);
         if !mutant("an undo misses the cache") {
             self.known.borrow_mut().forget(key);
         }
@@ -243,6 +246,7 @@ impl State {
             }
         };
         if let (None, Some(value)) = (before.value, value) {
+            self.deleted.get_mut().exclude(key);
             self.cache_if_imported(hashed, value, write.row);
         }
         let hash = value.and_then(|value| self.active.hash_newest(key, value));
@@ -312,32 +316,32 @@ impl Keyspace for State {
         if from >= to || self.known.borrow().bounds.excludes_range(from, to) {
             return Ok(());
         }
-        if self.previous.is_none() && self.checkpoint.is_empty() {
-            // Without a previous memtable and a checkpoint there is nothing to merge. This is the
-            // case for new services and for specs.
-            let rows = self.active.range(from, to).filter_map(|(key, value)| Some((key, value?)));
-            for (key, value) in rows {
-                if each(key, value).is_break() {
-                    break;
-                }
+        let walk = |from: &[u8], to: &[u8], each: &mut EachSlot<'_>| {
+            if self.previous.is_none() && self.checkpoint.is_empty() {
+                // There is nothing to merge in a new service, and in a spec.
+                let _ = self.active.range(from, to).try_for_each(|(key, value)| each(key, value));
+                return Ok(());
             }
-            return Ok(());
-        }
-        let mut sources = vec![RowSource::new(self.active.range(from, to))];
-        sources.extend(
-            self.previous.as_ref().map(|previous| RowSource::new(previous.rows.range(from, to))),
-        );
-        merge_scan::scan(sources, &self.checkpoint, from, to, each)
+            let mut sources = vec![RowSource::new(self.active.range(from, to))];
+            sources
+                .extend(self.previous.as_ref().map(|it| RowSource::new(it.rows.range(from, to))));
+            merge_scan::scan(sources, &self.checkpoint, from, to, each)
+        };
+        deleted_ranges::scan(&self.deleted, Direction::Forward, (from, to), walk, each)
     }
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         if from >= to || self.known.borrow().bounds.excludes_range(from, to) {
             return Ok(());
         }
-        let mut sources = vec![RowSource::new(self.active.range(from, to).rev())];
-        sources
-            .extend(self.previous.as_ref().map(|it| RowSource::new(it.rows.range(from, to).rev())));
-        merge_scan::scan_backward(sources, &self.checkpoint, from, to, each)
+        let walk = |from: &[u8], to: &[u8], each: &mut EachSlot<'_>| {
+            let mut sources = vec![RowSource::new(self.active.range(from, to).rev())];
+            sources.extend(
+                self.previous.as_ref().map(|it| RowSource::new(it.rows.range(from, to).rev())),
+            );
+            merge_scan::scan_backward(sources, &self.checkpoint, from, to, each)
+        };
+        deleted_ranges::scan(&self.deleted, Direction::Backward, (from, to), walk, each)
     }
 
     fn person_keys(&self) -> Option<&PersonKeys> {

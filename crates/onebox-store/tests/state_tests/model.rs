@@ -98,7 +98,8 @@ impl Model {
 
     fn step(&mut self) {
         match self.rng.u64(..100) {
-            0..40 => self.write(),
+            0..39 => self.write(),
+            39 => self.empty_a_range(),
             40..48 => {
                 self.savepoints.push((self.state.savepoint(), self.rows.clone(), self.open.len()))
             }
@@ -127,6 +128,28 @@ impl Model {
         );
     }
 
+    /// Leaves a series of tombstones that is long enough for a note.
+    fn empty_a_range(&mut self) {
+        let prefix = self.key();
+        for number in 0..self.rng.u8(..24) {
+            self.put([&prefix[..prefix.len() - 1], &[number]].concat(), Vec::new());
+        }
+        let keys =
+            self.rows.range(prefix[..prefix.len() - 1].to_vec()..).map(|(key, _)| key.clone());
+        for key in Vec::from_iter(keys.take(30)) {
+            self.state.delete(&key).expect("deletes");
+            self.rows.remove(&key);
+            self.open.push((key, None));
+        }
+        assert_holds(&self.state, &self.rows, "the writer after deletions");
+    }
+
+    fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
+        self.state.put(&key, &value).expect("puts");
+        self.rows.insert(key.clone(), value.clone());
+        self.open.push((key, Some(value)));
+    }
+
     fn write(&mut self) {
         let key = self.key();
         if self.rng.u64(..4) == 0 {
@@ -136,9 +159,7 @@ impl Model {
             }
         } else {
             let value = random_bytes(&mut self.rng, 60);
-            self.state.put(&key, &value).expect("puts");
-            self.rows.insert(key.clone(), value.clone());
-            self.open.push((key, Some(value)));
+            self.put(key, value);
         }
     }
 
@@ -210,6 +231,11 @@ impl Model {
         let view = self.state.publish();
         let at = self.committed.len() as u64;
         assert_eq!(view.position().index.0, at);
+        // Only the newest view notes the tombstones that it passes.
+        assert_eq!(
+            fixture::scan(&view, &[], &[0xff]).expect("scans").len(),
+            self.history[&at].0.len()
+        );
         self.views.push((view, self.history[&at].0.clone()));
         if self.merge.is_none() {
             self.merge = self.state.merge_job();

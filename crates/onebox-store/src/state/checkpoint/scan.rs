@@ -1,4 +1,4 @@
-//! Scans the checkpoint: merges the layers of one region after the other, and skips removed rows.
+//! Scans the checkpoint: merges the layers of one region after the other.
 
 pub(crate) mod backward;
 
@@ -57,6 +57,16 @@ impl<'a> CheckpointScan<'a> {
 
     pub(crate) fn next(&mut self) -> Result<Option<CheckpointRow>, Fault> {
         loop {
+            let row = self.next_slot()?;
+            if row.as_ref().is_none_or(|row| row.slot().is_some()) {
+                return Ok(row);
+            }
+        }
+    }
+
+    /// Like [`Self::next`], and also returns tombstones.
+    pub(crate) fn next_slot(&mut self) -> Result<Option<CheckpointRow>, Fault> {
+        loop {
             let Some(first) = self.cursors.first().map(|cursor| cursor.current().clone()) else {
                 match self.regions.split_off_first() {
                     Some(region) if !self.is_past_end(&region.first_key) => self.enter(region)?,
@@ -64,7 +74,7 @@ impl<'a> CheckpointScan<'a> {
                 }
                 continue;
             };
-            let (key, value) = first.decode();
+            let key = first.key();
             if self.is_past_end(key) {
                 return Ok(None);
             }
@@ -77,9 +87,7 @@ impl<'a> CheckpointScan<'a> {
                     None => _ = self.cursors.remove(0),
                 }
             }
-            if value.is_some() {
-                return Ok(Some(first));
-            }
+            return Ok(Some(first));
         }
     }
 
@@ -152,6 +160,12 @@ impl CheckpointRow {
     #[inline]
     pub(crate) fn value(&self) -> &[u8] {
         self.decode().1.expect("a scan returns no tombstones")
+    }
+
+    /// Returns `None` for a tombstone.
+    #[inline]
+    pub(crate) fn slot(&self) -> Option<&[u8]> {
+        self.decode().1
     }
 
     #[inline]

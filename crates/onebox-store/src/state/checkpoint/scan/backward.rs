@@ -38,7 +38,8 @@ impl<'a> BackwardScan<'a> {
         BackwardScan { checkpoint, from, to, regions: regions.unwrap_or(&[]), cursors: Vec::new() }
     }
 
-    pub(crate) fn next(&mut self) -> Result<Option<CheckpointRow>, Fault> {
+    /// Returns the next row or tombstone.
+    pub(crate) fn next_slot(&mut self) -> Result<Option<CheckpointRow>, Fault> {
         loop {
             for cursor in &mut self.cursors {
                 cursor.fill(self.checkpoint, self.from..self.to)?;
@@ -50,13 +51,11 @@ impl<'a> BackwardScan<'a> {
                 self.enter(region)?;
                 continue;
             };
-            let (key, value) = last.decode();
+            let key = last.key();
             for cursor in &mut self.cursors {
                 cursor.rows.pop_if(|row| row.key() == key);
             }
-            if value.is_some() {
-                return Ok(Some(last));
-            }
+            return Ok(Some(last));
         }
     }
 
