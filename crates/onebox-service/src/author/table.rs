@@ -23,7 +23,7 @@ pub use self::older_entries::OlderEntries;
 pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
 use self::spellings::Spellings;
 pub use self::spellings::{INDEX_LOADING, PERSONS_PER_VALUE_MAX};
-use crate::author::tx::abort_with;
+use crate::author::tx::{ScanPage, abort_with};
 use crate::storage::key_fields::{KeyFields, NULL, elements, has_null};
 use crate::storage::keyspace::{self, Bytes, Direction};
 use crate::{AddedIndex, IndexInfo, Lifetime, Read, Reason, Rows};
@@ -41,6 +41,8 @@ mod spellings;
 const SCAN_PAGE_FIRST: usize = 16;
 /// Maximum number of rows in a page of a scan.
 const SCAN_PAGE_MAX: usize = 1024;
+/// A page of wider rows ends early, because no budget bounds the rows that are only read ahead.
+const SCAN_PAGE_BYTES_PER_ROW: usize = 1024;
 
 /// A value or tuple of values that can be encoded as a key: integers, bools, `&str`, `&[u8]`.
 pub trait Key: TuplePack {}
@@ -367,6 +369,7 @@ impl Cursor {
             self.fetch(read);
         }
         let value = self.page.pop_front()?;
+        read.charge_scanned(value.len());
         Some(if self.index == 0 { value } else { row_of_entry(read, self.table, &value) })
     }
 
@@ -374,14 +377,18 @@ impl Cursor {
         let wanted = self.next_page_rows;
         self.next_page_rows = (wanted * 4).min(SCAN_PAGE_MAX);
         let (mut page, mut last) = (std::mem::take(&mut self.page), None);
-        self.scan(read, &mut |key, value| {
+        let mut bytes = 0;
+        let mut add = |key: &[u8], value: &[u8]| {
             page.push_back(Bytes::from(value));
-            if page.len() < wanted {
+            bytes += value.len();
+            if page.len() < wanted && bytes < wanted * SCAN_PAGE_BYTES_PER_ROW {
                 return ControlFlow::Continue(());
             }
             last = Some(key.to_vec());
             ControlFlow::Break(())
-        });
+        };
+        let kind = if wanted == SCAN_PAGE_FIRST { ScanPage::First } else { ScanPage::Further };
+        read.read_ahead(kind, &mut || self.scan(read, &mut add));
         self.page = page;
         match last {
             Some(last) => self.skip_past(last),

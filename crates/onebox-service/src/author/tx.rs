@@ -63,6 +63,15 @@ pub trait Read {
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
         keyspace::reversed(|each| self.scan(from, to, each), each);
     }
+    /// Calls `scan`, whose rows count against the budget only with [`Read::charge_scanned`]. Only the
+    /// first page counts as a read.
+    #[doc(hidden)]
+    fn read_ahead(&self, _page: ScanPage, scan: &mut dyn FnMut()) {
+        scan();
+    }
+    /// Counts a row that was read ahead.
+    #[doc(hidden)]
+    fn charge_scanned(&self, _bytes: usize) {}
     /// Returns the stored rows if this reader looks up personal fields by their clear values.
     #[doc(hidden)]
     fn lend_keyspace(&self) -> Option<&dyn Keyspace> {
@@ -78,11 +87,21 @@ pub trait Read {
     fn note_table(&self, _table: u32) {}
 }
 
+/// A page of rows that a scan reads ahead.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ScanPage {
+    First,
+    Further,
+}
+
 /// The state that [`Tx`], [`Reader`] and [`Rows`] share.
 pub(crate) struct Access {
     tenant: TenantId,
     now: Time,
     has_read_time: Cell<bool>,
+    /// The page that a scan reads ahead.
+    page_ahead: Cell<Option<ScanPage>>,
     meter: Meter,
     /// The active version of `apply`. `None` until the request reads it. The version cannot change
     /// during a request.
@@ -118,6 +137,7 @@ impl Access {
             tenant: context.tenant,
             now: context.now,
             has_read_time: Cell::new(false),
+            page_ahead: Cell::new(None),
             meter,
             version: Cell::new(version),
             newest_event: Cell::new((FIRST_VERSION, EventId(0))),
@@ -285,6 +305,24 @@ impl Access {
         or_abort(keyspace.put(key, value));
     }
 
+    fn charge_scanned(&self, bytes: usize) {
+        self.charge(Resource::ScanSteps, 1);
+        self.charge(Resource::Bytes, bytes);
+    }
+
+    fn read_ahead(&self, page: ScanPage, scan: &mut dyn FnMut()) {
+        /// A feature may catch the refusal of a scan.
+        struct Reset<'a>(&'a Cell<Option<ScanPage>>);
+        impl Drop for Reset<'_> {
+            fn drop(&mut self) {
+                self.0.set(None);
+            }
+        }
+        self.page_ahead.set(Some(page));
+        let _reset = Reset(&self.page_ahead);
+        scan();
+    }
+
     fn scan(
         &self,
         (keyspace, user): (&dyn Keyspace, RowUser),
@@ -292,13 +330,15 @@ impl Access {
         (from, to): (&[u8], &[u8]),
         each: &mut EachRow<'_>,
     ) {
-        self.charge(Resource::RowsRead, 1);
+        let page_ahead = self.page_ahead.get();
+        self.charge(Resource::RowsRead, usize::from(page_ahead != Some(ScanPage::Further)));
         // The second and later pages of a scan begin at the last key plus one byte.
         self.check_key(from.len().saturating_sub(1));
         or_abort(direction.scan(keyspace, (from, to), &mut |key, value| {
             self.note("scan", key);
-            self.charge(Resource::ScanSteps, 1);
-            self.charge(Resource::Bytes, value.len());
+            if page_ahead.is_none() {
+                self.charge_scanned(value.len());
+            }
             match &self.personal {
                 None => each(key, value),
                 Some(personal) => each(key, &personal.read(user, keyspace, key, value)),
@@ -754,6 +794,12 @@ macro_rules! read_through {
             fn scan_backward(&$self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) {
                 let source: (&dyn Keyspace, _) = ($keyspace, RowUser::$user);
                 $self.access.scan(source, Direction::Backward, (from, to), each);
+            }
+            fn read_ahead(&self, page: ScanPage, scan: &mut dyn FnMut()) {
+                self.access.read_ahead(page, scan);
+            }
+            fn charge_scanned(&self, bytes: usize) {
+                self.access.charge_scanned(bytes);
             }
             fn note_table(&self, table: u32) {
                 if let Some(noted) = &self.access.noted_tables {

@@ -13,7 +13,7 @@ pub struct Budget {
     pub rows_read_max: u32,
     /// Number of rows and index entries written or deleted.
     pub rows_written_max: u32,
-    /// Number of rows and index entries that scans visit.
+    /// Number of rows and index entries that scans return.
     pub scan_steps_max: u32,
     /// Total bytes of rows read and written, recorded events, and the response.
     pub bytes_max: u32,

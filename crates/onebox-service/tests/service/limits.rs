@@ -82,7 +82,16 @@ fn scan_steps_max() {
         check(Budget { scan_steps_max: 7, ..UNLIMITED }, 2, "7 rows scanned", |tx, _| {
             assert_eq!(items(tx).all().count(), 3)
         });
-    assert_eq!(keyspace.steps.get(), 8, "the scan ended at the first row that exceeds the budget");
+    assert_eq!(keyspace.steps.get(), 9, "the scan ended at the page that exceeds the budget");
+}
+
+#[test]
+fn a_row_that_was_only_read_ahead_does_not_count() {
+    let keyspace =
+        check(Budget { scan_steps_max: 7, ..UNLIMITED }, 7, "7 rows scanned", |tx, _| {
+            assert!(items(tx).all().next().is_some())
+        });
+    assert_eq!(keyspace.steps.get(), 8 * 3, "each scan has read all rows ahead");
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn budget_scan_steps_max() {
     );
     let before = harness.replica.digests();
     assert_refused(
-        &harness.execute(call(session, 11, USE_BUDGET, &scan)),
+        &harness.execute(call(session, 11, USE_BUDGET, &Request { steps: 5, ..scan })),
         Code::ResourceExhausted,
         "the limit of 4 rows scanned",
     );
@@ -134,15 +134,14 @@ fn query_budget() {
         ),
         (
             Budget { scan_steps_max: 3, ..default },
-            Request { reads: 9, ..Request::default() },
-            Request { steps: 1, ..Request::default() },
-            // A scan reads a page of rows at once.
+            Request { reads: 9, steps: 3, ..Request::default() },
+            Request { steps: 4, ..Request::default() },
             "3 rows scanned",
         ),
         (
             Budget { bytes_max: 450, ..default },
-            Request { steps: 3, ..Request::default() },
-            Request { steps: 3, response_bytes: 100, ..Request::default() },
+            Request { steps: 4, ..Request::default() },
+            Request { steps: 4, response_bytes: 100, ..Request::default() },
             "450 bytes",
         ),
     ];
