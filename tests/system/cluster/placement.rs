@@ -232,7 +232,8 @@ fn copies_events_and_erasures_work_when_no_node_has_everything() {
     let mut admin =
         |path| connection.succeed(&of(0, Request::get(format!("/onebox/v1/admin/{path}"))));
     assert_eq!(items(&admin("rows?table=products")["rows"]).len(), 3);
-    assert_eq!(items(&admin("events")["events"]).len(), 3);
+    // A page ends after 500 ms, even if it is incomplete.
+    await_condition("a page has all events", || items(&admin("events")["events"]).len() == 3);
     cluster.run("pause");
     await_condition("the console has the pause and the plan", || {
         let shown = connection.succeed(&Request::get("/onebox/v1/admin/cluster"));
