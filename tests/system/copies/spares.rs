@@ -59,6 +59,29 @@ fn a_damaged_archive_is_replaced_from_its_intact_part_and_a_node() {
 }
 
 #[test]
+fn an_archive_is_replaced_in_its_place_before_the_leader_has_missed_it() {
+    let (_turn, (machines, a)) = (turn(), Machines::found("spare-in-place"));
+    a.stop();
+    let mut node = machines
+        .0
+        .command("plain", "serve --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 --data a");
+    node.env("ONEBOX_ARCHIVE_INTERVAL_MS", "3000");
+    let a = Server::run(node).until_ready();
+    await_condition("the leader has uploaded", || {
+        let status = a.connect().succeed(&Request::get("/onebox/v1/admin/replica"));
+        !status["archive"]["restorableUntilMicros"].is_null()
+    });
+    machines.shell("mv archive lost; mkdir archive");
+    assert_eq!(add(&a, "second-product"), 200);
+    machines.run_at(&a, "archive replace --to @archive");
+    a.await_line("the store lacks the archive of this cluster");
+    assert_eq!(add(&a, "third-product"), 200);
+    machines.run_at(&a, "backup --to @archive");
+    a.stop();
+    exits_with(0, &mut machines.verb("archive verify"));
+}
+
+#[test]
 fn a_backup_fails_if_the_archive_with_its_oldest_events_is_missing() {
     let (_turn, (machines, a)) = (turn(), Machines::found("spare-events"));
     a.stop();

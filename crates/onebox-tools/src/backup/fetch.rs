@@ -321,7 +321,14 @@ fn upload_entries(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(), String> {
     while upload.end().index < last {
-        let chunk = session.entries(partition, upload.next(), last)?;
+        let (end, mut chunk) = (upload.end(), session.entries(partition, upload.next(), last)?);
+        // The node may lack the last archived entry. Its log hash then replaces the comparison.
+        if chunk.entries.is_empty()
+            && chunk.missing.as_ref().and_then(|it| it.position().ok())
+                == Some((end.index, end.hash))
+        {
+            chunk = session.entries(partition, end.index.next(), last)?;
+        }
         if chunk.missing.as_ref().is_some_and(|missing| missing.is_given_up) {
             return Err(format!(
                 "the archive at this URL needs entry {}, which the cluster has given up; run `archive \

@@ -1,7 +1,8 @@
 //! Writes a new archive of a running cluster: the [intact part](onebox_copies::replacement) of the old
 //! one, and a backup from the nodes with the oldest entries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use onebox_copies::pipeline::Error;
 use onebox_copies::replacement::Replacement;
@@ -14,6 +15,10 @@ use super::fetch::{Backup, BackupProgress, MissingEvents, descriptor_of};
 use super::restore::BackupSummary;
 use super::session::Session;
 use crate::archive::Announce;
+
+/// The longest wait for the next uploads of the leaders.
+const LEADER_TIME_MAX: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The choices of a replacement.
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +59,7 @@ impl ArchiveReplacement<'_> {
             statuses.push(status);
             plans.push(plan);
         }
+        self.await_leaders(operator, statuses.len() as u32, announce)?;
         let copying = |partition, LogIndex(entry)| BackupProgress::OldArchive { partition, entry };
         for (partition, plan) in (0..).zip(&mut plans) {
             plan.copy_entries(&mut |entry| progress(copying(partition, entry)))?;
@@ -68,6 +74,46 @@ impl ArchiveReplacement<'_> {
             }
         }
         Ok(summary)
+    }
+
+    /// Waits until each leader has missed its archive, or has used one in another place. A leader that
+    /// finds the new archive instead would continue at the end of the lost one, and leave a gap.
+    fn await_leaders(
+        self,
+        operator: &Operator<'_>,
+        partitions: u32,
+        announce: Announce<'_>,
+    ) -> Result<(), Error> {
+        // The first change of the restorable time may belong to a step from before the loss.
+        const CHANGES: usize = 2;
+        let mut times = BTreeMap::from_iter((0..partitions).map(|it| (it, BTreeSet::new())));
+        let (until, mut is_announced) = (Instant::now() + LEADER_TIME_MAX, false);
+        while Instant::now() < until {
+            for partition in Vec::from_iter(times.keys().copied()) {
+                let leader = complete(operator.client_of(partition).leader(&operator.at));
+                let status = leader.map_err(String::from)?.map(|it| it.status);
+                let seen = times.entry(partition).or_default();
+                seen.extend(status.as_ref().map(|it| it.restorable_until));
+                if seen.len() > CHANGES || !status.is_some_and(|it| self.may_continue(&it)) {
+                    times.remove(&partition);
+                }
+            }
+            if times.is_empty() {
+                break;
+            }
+            if !std::mem::replace(&mut is_announced, true) {
+                announce("waiting for the next uploads of the leaders\n");
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Returns true if a leader may take the new archive for its old one.
+    fn may_continue(self, leader: &ClusterStatus) -> bool {
+        let is_moved = self.from == Some(&leader.archive_url) && self.to != leader.archive_url;
+        let uploads = leader.restorable_until.is_some() && !leader.is_copy && !leader.is_fenced;
+        uploads && leader.archive_failures == 0 && !is_moved
     }
 
     fn check(
