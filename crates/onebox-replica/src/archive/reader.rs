@@ -65,7 +65,14 @@ pub struct ArchiveRead {
 impl ReadJob {
     /// Reads the entries.
     pub fn run(mut self) -> Box<ArchiveRead> {
-        let result = self.read().map(|chunk| (self.to, chunk));
+        let was_open = self.archive.is_some();
+        let mut result = self.read();
+        // `archive replace` may have written another archive in the same place.
+        if was_open && result.as_ref().ok().is_none_or(|chunk| chunk.entries.is_empty()) {
+            self.archive = None;
+            result = self.read();
+        }
+        let result = result.map(|chunk| (self.to, chunk));
         Box::new(ArchiveRead { archive: self.archive, result })
     }
 
