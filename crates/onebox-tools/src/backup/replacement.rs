@@ -99,14 +99,18 @@ impl ArchiveReplacement<'_> {
                 }
             }
             if times.is_empty() {
-                break;
+                return Ok(());
             }
             if !std::mem::replace(&mut is_announced, true) {
                 announce("waiting for the next uploads of the leaders\n");
             }
             std::thread::sleep(POLL_INTERVAL);
         }
-        Ok(())
+        Err(Error::Other(format!(
+            "a leader may still continue the old archive after {} s, so nothing was written; check \
+             `cluster status` and the setting archive_interval_ms, and repeat the command",
+            LEADER_TIME_MAX.as_secs()
+        )))
     }
 
     /// Returns true if a leader may take the new archive for its old one.
