@@ -141,6 +141,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         BeginTimeline => record.apply::<timelines::EndedTimeline>(entry),
         ResetTime => record.apply::<timelines::time_reset::ResetStep>(entry),
         Fence => record.apply::<timelines::Fence>(entry),
+        GiveUpEntries => record.apply::<timelines::given_up::GivenUp>(entry),
         BeginArchive => record.apply::<timelines::begun_archive::BegunArchive>(entry),
         MarkCopy => record.apply::<timelines::CopyMark>(entry),
         NoteSpareKeyring => record.apply::<erasure::spare_keyring::KeyringSummary>(entry),
@@ -180,6 +181,7 @@ pub(crate) fn take_steps(leader: &mut impl LeaderContext) -> Result<(), StopReas
     recovery::step(leader)?;
     timelines::commands::step(leader)?;
     timelines::begun_archive::step(leader)?;
+    timelines::given_up::step(leader)?;
     indexes::step(leader)?;
     persons::obsolete_keys::step(leader)?;
     persons::row_sealing::step(leader)?;

@@ -228,6 +228,13 @@ fn a_cluster_works_without_its_original_events() {
     assert_eq!(b.connect().succeed(&pull)["events"], json!([last]));
     site.run("b", "backup --at b --to b.backup").unwrap();
     run("restore --from b.backup --data from-file");
+    // Without the archive and its cut, only the rows state that the oldest entries are given up.
+    run("restore --from b.backup --data alone");
+    let alone = site.serve("a", "--data alone");
+    let numbers =
+        |events: Vec<Value>| Vec::from_iter(events.iter().map(|it| it["sequence"].clone()));
+    assert_eq!(events_after(&alone, None).map(numbers), Ok(numbers(left.clone())));
+    drop(alone);
     add(16);
     assert!(![a.log(), b.log()].concat().contains("the archive fails"));
 

@@ -174,6 +174,7 @@ pub(crate) struct Archiver {
     /// The state named this archive at the last step.
     is_recorded: bool,
     fence: Option<Fence>,
+    given_up: LogIndex,
     /// The tick at which a shutdown began to wait for the last upload.
     draining_since: Option<u64>,
     /// The wall clock of this turn.
@@ -200,6 +201,7 @@ impl Archiver {
             was_leader: false,
             is_recorded: false,
             fence: None,
+            given_up: LogIndex(0),
             draining_since: None,
             now: Time(0),
             target: None,
@@ -238,6 +240,11 @@ impl Archiver {
         self.reached = target.filter(is_reached).or(self.reached.filter(is_reached));
         let time = self.reached.map_or(Time(0), |reached| reached.time).max(worker.end.time);
         (is_restorable && time > Time(0)).then_some(time)
+    }
+
+    /// Returns the last entry that is given up, as of the last upload.
+    pub(crate) fn given_up(&self) -> LogIndex {
+        self.given_up
     }
 
     /// Returns the fence that a promotion has left in the archive.
@@ -385,6 +392,7 @@ impl Archiver {
         };
         self.is_uploading_samples = !worker.batch.samples.is_empty();
         self.fence = self.fence.or(worker.fence);
+        self.given_up = worker.entries.as_ref().map_or(self.given_up, |it| it.archive.given_up());
         let is_expected = worker.lacks_entries && failures <= ARCHIVE_GAP_FAILURES_MAX;
         self.worker = Some(worker);
         let interval = self.config.interval_ticks;

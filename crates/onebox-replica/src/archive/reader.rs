@@ -16,9 +16,15 @@ pub(crate) struct ArchiveReader {
     is_reading: bool,
     /// Keeps the last chunk in memory.
     archive: Option<Archive>,
+    given_up: LogIndex,
 }
 
 impl ArchiveReader {
+    /// Returns the last entry that is given up, as of the last read.
+    pub(crate) fn given_up(&self) -> LogIndex {
+        self.given_up
+    }
+
     /// Returns the job that reads about `bytes`. `missing` is the last entry that the disk lacks.
     pub(crate) fn request(
         &mut self,
@@ -40,6 +46,7 @@ impl ArchiveReader {
         read: ArchiveRead,
     ) -> Result<(PeerId, EntriesChunk), Fault> {
         (self.is_reading, self.archive) = (false, read.archive);
+        self.given_up = self.archive.as_ref().map_or(self.given_up, Archive::given_up);
         read.result
     }
 }

@@ -386,6 +386,8 @@ pub(crate) trait LeaderContext {
     fn requested_fence(&self) -> Option<super::timelines::Fence>;
     /// Returns an archive that exists, and that the state did not name at the last upload.
     fn unrecorded_archive(&self) -> Option<super::timelines::begun_archive::BegunArchive>;
+    /// Returns the last entry that the archive is known to have given up, or 0.
+    fn given_up_entries(&self) -> LogIndex;
     /// Checks that the builds of all members support a version of `apply`.
     fn check_version_support(&self, version: u32) -> Result<(), String>;
     /// Returns each member, with the recent report of its build.

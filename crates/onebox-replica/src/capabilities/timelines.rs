@@ -20,6 +20,7 @@
 pub(crate) mod begun_archive;
 pub(crate) mod commands;
 mod copy_mark;
+pub(crate) mod given_up;
 pub(crate) mod restore_time;
 pub(crate) mod time_reset;
 

@@ -114,6 +114,8 @@ pub enum RecordKind {
     /// Records a spare copy of the keyring. `request` is an encoded
     /// [`KeyringSummary`](crate::capabilities::erasure::spare_keyring::KeyringSummary).
     NoteSpareKeyring = 49,
+    /// States that the oldest entries are given up. `request` is an encoded `GivenUp`.
+    GiveUpEntries = 50,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -179,7 +181,7 @@ impl RecordKind {
             Roster | NoteImport => Properties { format: Format::V5, ..plain },
             Unconfirmed => Properties { format: Format::V5, ..plain },
             Recover | BeginArchive => Properties { format: Format::V5, ..plain },
-            SetRandomKey | MarkCopy | NoteSpareKeyring => {
+            SetRandomKey | MarkCopy | NoteSpareKeyring | GiveUpEntries => {
                 Properties { format: Format::V6, ..plain }
             }
             SealRows => {

@@ -220,6 +220,11 @@ impl LeaderContext for Turn<'_> {
         self.replica.archiver.as_ref().and_then(Archiver::unrecorded)
     }
 
+    fn given_up_entries(&self) -> LogIndex {
+        let of_uploads = self.replica.archiver.as_ref().map(Archiver::given_up);
+        of_uploads.unwrap_or_default().max(self.replica.archive_reader.given_up())
+    }
+
     fn requested_fence(&self) -> Option<Fence> {
         self.replica.archiver.as_ref().and_then(Archiver::requested_fence)
     }

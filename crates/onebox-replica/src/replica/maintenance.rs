@@ -12,7 +12,6 @@ use crate::consensus::durability::{Durability, UncleanFile};
 use crate::consensus::generations::Generation;
 use crate::limits::{Limits, MEMORY_QUORUM_VOTERS_MIN};
 use crate::protocol::notice::Notice;
-use crate::protocol::peer::PeerBody;
 use crate::protocol::stop_reason::StopReason;
 
 impl Replica {
@@ -212,7 +211,7 @@ impl Replica {
                 }
             }
             JobDone::ReadArchive(read) => match self.archive_reader.finish_job(*read) {
-                Ok((to, chunk)) => self.send(to, PeerBody::EntriesChunk(chunk)),
+                Ok((to, chunk)) => self.send_entries(to, chunk),
                 Err(fault) => notices.push(Notice::ArchiveUnreadable(fault)),
             },
             JobDone::TrimHistory(Ok(())) => {}

@@ -6,11 +6,12 @@ use onebox_store::{LogIndex, Term};
 use super::history_upkeep::{RepairStep, UpkeepDone};
 use super::job::Job;
 use super::{Replica, Role};
+use crate::capabilities::timelines::given_up;
 use crate::protocol::membership::PeerId;
 use crate::protocol::notice::Notice;
 use crate::protocol::peer::{
-    EntriesRequest, HistoryBlock, HistoryRequest, LogPosition, PeerBody, SnapshotChunk,
-    SnapshotRequest, SnapshotRequired,
+    EntriesChunk, EntriesRequest, HistoryBlock, HistoryRequest, LogPosition, PeerBody,
+    SnapshotChunk, SnapshotRequest, SnapshotRequired,
 };
 use crate::protocol::room::Room;
 use crate::protocol::stop_reason::StopReason;
@@ -295,6 +296,14 @@ impl Replica {
 
     pub(super) fn entries_read(&mut self, read: EntriesRead) {
         let (to, chunk) = self.entries_sender.chunk_read(read, self.ticks);
+        self.send_entries(to, chunk);
+    }
+
+    /// The rows know of entries that are given up, also without the archive that has their cut.
+    pub(super) fn send_entries(&mut self, to: PeerId, mut chunk: EntriesChunk) {
+        if let Some(missing) = &mut chunk.missing {
+            missing.is_given_up |= given_up::read(&self.view).is_ok_and(|it| missing.last <= it.0);
+        }
         self.send(to, PeerBody::EntriesChunk(chunk));
     }
 }

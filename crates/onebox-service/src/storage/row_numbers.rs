@@ -235,4 +235,6 @@ row_numbers! {
     COPY = 100 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
     /// The summary of the last spare copy of the keyring.
     SPARE_KEYRING = 101 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
+    /// The last entry that an operator has given up.
+    GIVEN_UP = 103 => Stays, Remains, Impersonal, Skipped, Free, Dropped;
 }
