@@ -18,10 +18,12 @@ mod escape;
 mod heap;
 mod machine;
 mod meters;
+mod templates;
 #[cfg(test)]
 mod tests;
 mod value;
 mod written_pages;
 
 pub use machine::{Bytecode, Cause, Host, Idle, Limits, Machine, Stop, Stopped};
+pub use templates::TemplateId;
 pub use value::{Kind, Name, Value};

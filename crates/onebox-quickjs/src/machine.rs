@@ -19,6 +19,7 @@ use self::callbacks::Shared;
 use crate::escape::Escape;
 use crate::heap::Heap;
 use crate::meters::Countdown;
+use crate::templates::Templates;
 use crate::value::{Name, Value};
 
 /// The calls and branches between two checks of the limits.
@@ -93,6 +94,7 @@ pub struct Machine {
     /// QuickJS has a pointer to it, which a `Box` would not allow.
     shared: Rc<Shared>,
     pub(crate) names: Vec<js::JSAtom>,
+    pub(crate) templates: Templates,
     root: Cell<js::JSValue>,
     is_saved: bool,
 }
@@ -172,7 +174,9 @@ impl Machine {
             let atom =
                 |name: &str| js::JS_NewAtomLen(context, name.as_ptr().cast(), name.len() as _);
             let (names, root) = (names.map(atom).collect(), Cell::new(js::JS_UNDEFINED));
-            let machine = Machine { context, runtime, shared, names, root, is_saved: false };
+            let templates = Templates::default();
+            let machine =
+                Machine { context, runtime, shared, names, templates, root, is_saved: false };
             machine.renew(limits);
             machine
         }
@@ -215,6 +219,7 @@ impl Machine {
     pub fn reset(mut self) -> Idle {
         if std::mem::replace(&mut self.is_saved, true) {
             self.shared.heap.borrow_mut().restore();
+            self.templates.restore();
             self.shared.escape.forget();
         } else {
             // A request collects garbage only after it has allocated much.
@@ -225,6 +230,7 @@ impl Machine {
                 js::JS_SetGCThreshold(self.runtime, threshold as _);
             }
             self.shared.heap.borrow_mut().save();
+            self.templates.save();
         }
         Idle(self)
     }
@@ -406,7 +412,7 @@ impl Machine {
     }
 
     /// Turns the pending exception of a failed operation into a stop. Fails after any stop.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check(&self, has_succeeded: bool) -> Result<(), Stopped> {
         if !has_succeeded {
             // SAFETY: The context is valid.

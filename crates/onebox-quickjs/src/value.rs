@@ -41,13 +41,14 @@ pub enum Kind {
 impl Machine {
     /// # Safety
     /// `raw` is a reference that an operation of this machine has returned.
-    #[inline]
+    #[inline(always)]
     pub(crate) unsafe fn own(&self, raw: js::JSValue) -> Result<Value<'_>, Stopped> {
         let value = Value { raw, machine: self };
         self.check(value.tag() != js::JS_TAG_EXCEPTION).map(|()| value)
     }
 
     /// Returns `undefined`.
+    #[inline]
     pub fn undefined(&self) -> Value<'_> {
         Value { raw: js::JS_UNDEFINED, machine: self }
     }
@@ -58,6 +59,7 @@ impl Machine {
     }
 
     /// Creates a number.
+    #[inline]
     pub fn number(&self, value: f64) -> Value<'_> {
         let is_small = f64::from(value as i32).to_bits() == value.to_bits();
         let raw = if is_small {
@@ -66,6 +68,12 @@ impl Machine {
             js::__JS_NewFloat64(value)
         };
         Value { raw, machine: self }
+    }
+
+    /// Like [`Machine::number`], without a conversion.
+    #[inline]
+    pub fn small_integer(&self, value: i32) -> Value<'_> {
+        Value { raw: js::JS_MKVAL(js::JS_TAG_INT, value), machine: self }
     }
 
     /// Creates a bigint.
@@ -90,6 +98,7 @@ impl Machine {
     }
 
     /// Creates a string.
+    #[inline]
     pub fn string(&self, text: &str) -> Result<Value<'_>, Stopped> {
         // SAFETY: QuickJS copies this number of bytes.
         unsafe {
@@ -150,6 +159,13 @@ impl<'m> Value<'m> {
         }
     }
 
+    /// Returns the value if QuickJS stores it as an integer, which it does for most small ones.
+    #[inline]
+    pub fn as_small_integer(&self) -> Option<i32> {
+        // SAFETY: The tag selects the content.
+        (self.tag() == js::JS_TAG_INT).then(|| unsafe { js::JS_VALUE_GET_INT(self.raw) })
+    }
+
     /// Reads a bigint. Returns `None` if it has more than 128 bits.
     pub fn to_integer(&self) -> Result<Option<i128>, Stopped> {
         let (machine, mut low) = (self.machine, 0);
@@ -168,6 +184,12 @@ impl<'m> Value<'m> {
 
     /// Converts the value to a string. Returns `None` if that has half of a surrogate pair.
     pub fn to_text(&self) -> Result<Option<String>, Stopped> {
+        self.with_text(str::to_owned)
+    }
+
+    /// Like [`Value::to_text`], without a copy.
+    #[inline]
+    pub fn with_text<T>(&self, read: impl FnOnce(&str) -> T) -> Result<Option<T>, Stopped> {
         let (context, mut length) = (self.machine.context(), 0);
         // SAFETY: QuickJS returns `length` bytes or null.
         unsafe {
@@ -175,9 +197,10 @@ impl<'m> Value<'m> {
                 .machine
                 .within_time(|| js::JS_ToCStringLen2(context, &raw mut length, self.raw, false))?;
             self.machine.check(!text.is_null())?;
-            let copy = slice::from_raw_parts(text.cast(), length as usize).to_vec();
-            js::JS_FreeCString(context, text);
-            Ok(String::from_utf8(copy).ok())
+            let result = str::from_utf8(slice::from_raw_parts(text.cast(), length as usize));
+            let result = result.ok().map(read);
+            js::JS_FreeCString(self.machine.context(), text);
+            Ok(result)
         }
     }
 
@@ -249,11 +272,13 @@ impl<'m> Value<'m> {
         )
     }
 
+    #[inline]
     pub(crate) fn raw_in(&self, machine: &Machine) -> js::JSValue {
         assert!(ptr::eq(self.machine, machine), "the value belongs to another machine");
         self.raw
     }
 
+    #[inline]
     pub(crate) fn into_raw(self) -> js::JSValue {
         ManuallyDrop::new(self).raw
     }

@@ -2,8 +2,9 @@
 //!
 //! The folder `runtime` has the JavaScript that precedes each script, and implements its API with
 //! the `operation`s of the host. A `program` keeps idle engines, and a `session` is one use of an
-//! engine. `values` converts messages. `host` passes each operation to `tables`, `effects` or
-//! `flow`. `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
+//! engine. `objects` decodes messages for the script, and `values` encodes them.
+//! `host` passes each operation to `tables`, `effects` or `flow`.
+//! `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
 //! `globals` has the parts of the web platform, and `legacy` runs `apply` without them.
 //! `prepare` runs the steps around a feature, and `secrets` hashes and signs for them.
 //! `catches` handles the refusals that a feature catches.
@@ -16,6 +17,7 @@ mod handles;
 mod hooks;
 pub(crate) mod host;
 mod legacy;
+mod objects;
 pub(crate) mod one_off;
 pub(crate) mod operation;
 mod prepare;

@@ -7,7 +7,8 @@
 pub(crate) mod json;
 pub(crate) mod rules;
 pub(crate) mod shape;
-mod wire;
+pub(crate) mod spans;
+pub(crate) mod wire;
 
 use onebox::private::{MaskPaths, pack};
 use onebox_service::key_fields::{KeyFields, NULL};
@@ -147,13 +148,20 @@ impl Shape {
     }
 
     /// Returns the highest `since_version` among the fields that are set, at any depth.
-    pub(crate) fn needed_version(&self, message: &[Value]) -> u32 {
+    pub(crate) fn needed_version(&self, bytes: &[u8]) -> u32 {
+        if !self.has_added_fields() {
+            return 1;
+        }
+        self.decode(bytes).map_or(1, |message| self.version_of_values(&message))
+    }
+
+    fn version_of_values(&self, message: &[Value]) -> u32 {
         let set = self.fields.iter().zip(message).filter(|(field, value)| field.is_set(value));
         set.fold(1, |needed, (field, value)| {
             let inner = value
                 .items()
                 .iter()
-                .filter_map(|it| Some(field.shape()?.needed_version(it.fields())));
+                .filter_map(|it| Some(field.shape()?.version_of_values(it.fields())));
             inner.fold(needed.max(field.since_version), u32::max)
         })
     }

@@ -156,7 +156,7 @@ impl Service for Version {
                 }))
             }
             (_, Some(wake)) => Ok(workflow::resume_without_code(tx, &wake).map(|()| Vec::new())),
-            (_, None) => session.run(position, &decode(method, request)?, &mut Scope::Feature(tx)),
+            (_, None) => session.run(position, request, &mut Scope::Feature(tx)),
         };
         session.report_use(tx);
         result.unwrap_or_else(|stopped| {
@@ -166,13 +166,12 @@ impl Service for Version {
 
     fn query(&self, id: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         let method = self.method(id);
-        let request = decode(method, request)?;
         match &method.body {
             Body::Declared(declared) => {
                 let response = declared.run(
                     (method, &self.loaded.tables[declared.table]),
                     reader,
-                    &request,
+                    &decode(method, request)?,
                 )?;
                 Ok(method.response.encode(&response))
             }
@@ -181,18 +180,19 @@ impl Service for Version {
                 let run = untyped::visible_run(
                     reader,
                     (info.name, info.request),
-                    request[0].integer() as u64,
+                    decode(method, request)?[0].integer() as u64,
                 )?;
                 canonical_response(method, &untyped::encode_response(*fields, &run))
             }
             Body::Query => {
                 let session = self.session(REQUEST)?;
-                let result = session.run(id.0.into(), &request, &mut Scope::Query(reader));
+                let result = session.run(id.0.into(), request, &mut Scope::Query(reader));
                 result.unwrap_or_else(|stopped| session.unwind(stopped))
             }
             Body::Feature if method.prepared.is_some() => {
+                decode(method, request)?;
                 let session = self.session(REQUEST)?;
-                let input = session.read_input(method, &request, reader);
+                let input = session.read_input(method, request, reader);
                 Ok([&self.id.0[..], &input.unwrap_or_else(|stopped| session.unwind(stopped))]
                     .concat())
             }
@@ -219,12 +219,10 @@ impl Service for Version {
         let Some(position) = self.loaded.event_position(event) else {
             return onebox::private::no_such_event(event);
         };
-        let (event, session) =
-            (self.loaded.events[position].shape.decode(bytes)?, self.program.session(GENEROUS)?);
-        let declared = &self.loaded.events[position];
-        let needed = declared.shape.needed_version(&event).max(declared.since_version);
+        let (declared, session) = (&self.loaded.events[position], self.program.session(GENEROUS)?);
+        let needed = declared.shape.needed_version(bytes).max(declared.since_version);
         onebox_service::untyped::note_needed_version(rows, &self.schema().events[position], needed);
-        session.apply(position, &event, rows).map_err(|stopped| session.describe(stopped))
+        session.apply(position, bytes, rows).map_err(|stopped| session.describe(stopped))
     }
 
     fn compacts_by_script(&self, event: EventId) -> bool {

@@ -131,7 +131,7 @@ fn requests_responses_events_rows_and_pages_are_equal_byte_for_byte() {
     }
     let (mut random, mut spaces) =
         (fastrand::Rng::with_seed(1), [Space::default(), Space::default()]);
-    let mut executed = 0;
+    let (mut executed, mut previous) = (0, Vec::new());
     for _ in 0..1_000 {
         let members =
             BTreeMap::from_iter((0..20).map(|_| valid[random.usize(..valid.len())].clone()));
@@ -144,6 +144,17 @@ fn requests_responses_events_rows_and_pages_are_equal_byte_for_byte() {
         let [rust, script] = [0, 1].map(|it| effects(both[it], &mut spaces[it], &request));
         assert_eq!(rust, script, "{body}");
         executed += 1;
+
+        // Two messages in a row are one message, with fields that repeat and are out of order.
+        let joined = [&previous[..], &request].concat();
+        // A script refuses a `Struct` that occurs twice.
+        if !body.contains("\"f16\":") {
+            previous.clone_from(&request);
+        }
+        let [rust, script] = both.map(|it| it.response_to_json(STORE, &joined).ok());
+        assert_eq!(rust, script, "{joined:?}");
+        let [rust, script] = [0, 1].map(|it| effects(both[it], &mut spaces[it], &joined));
+        assert_eq!(rust, script, "{joined:?}");
 
         let position = random.usize(..request.len());
         request[position] = random.u8(..);
@@ -158,6 +169,8 @@ fn requests_responses_events_rows_and_pages_are_equal_byte_for_byte() {
                 .ok()
                 .map(|bytes| (it.check_times(STORE, &bytes), bytes))
         });
+        assert_eq!(rust, script, "{request:?}");
+        let [rust, script] = both.map(|it| it.response_to_json(STORE, &request).ok());
         assert_eq!(rust, script, "{request:?}");
     }
     assert!(executed > 500, "{executed}");

@@ -92,19 +92,11 @@ impl Session {
     ) -> Result<(&'static EventInfo, Vec<u8>), Stopped> {
         let position = self.event_position(&arguments[0])?;
         let (event, info) = (&self.schema.events[position], &self.schema.info.events[position]);
-        let message = self.message(&event.shape, &arguments[1])?;
-        let (bytes, needed) = (event.shape.encode(&message), event.shape.needed_version(&message));
+        let bytes = self.encode(&event.shape, &arguments[1])?;
+        let needed = event.shape.needed_version(&bytes).max(event.since_version);
         let sealed = untyped::seal(tx, info, &bytes);
-        let message = match &sealed {
-            Some(sealed) => event.shape.decode(sealed).or_else(|error| self.fail(error))?,
-            None => message,
-        };
         let stored = sealed.as_ref().unwrap_or(&bytes);
-        self.apply(
-            position,
-            &message,
-            &mut untyped::record(tx, info, needed.max(event.since_version), stored),
-        )?;
+        self.apply(position, stored, &mut untyped::record(tx, info, needed, stored))?;
         Ok((info, bytes))
     }
 

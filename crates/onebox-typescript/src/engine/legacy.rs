@@ -14,7 +14,6 @@ use onebox_service::{Read, Rows};
 use super::catches;
 use super::program::{Globals, Program};
 use super::session::Session;
-use crate::message::Value;
 use crate::runtimes::FIRST_RUNTIME;
 
 impl Program {
@@ -49,7 +48,7 @@ impl Session {
         &self,
         older: &Arc<Program>,
         position: usize,
-        event: &[Value],
+        event: &[u8],
         rows: &mut Rows<'_>,
     ) -> Result<(), Stopped> {
         let session = older.session(self.machine().limits()).or_else(|why| self.fail(why))?;

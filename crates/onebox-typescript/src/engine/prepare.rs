@@ -20,11 +20,11 @@ impl Session {
     pub(crate) fn read_input(
         self: &Rc<Self>,
         method: &Method,
-        request: &[Value],
+        request: &[u8],
         reader: &Reader<'_>,
     ) -> Result<Vec<u8>, Stopped> {
         let Some(shape) = self.input_shape(method)? else { return Ok(Vec::new()) };
-        let values = [self.to_script(&method.request, request)?, self.machine().undefined()];
+        let values = [self.decode(&method.request, request)?, self.machine().undefined()];
         self.encode(&shape, &self.run_step(method, "read", &values, &mut Scope::Query(reader))?)
     }
 
@@ -41,7 +41,7 @@ impl Session {
         let input = self
             .input_shape(method)?
             .map_or(Ok(self.machine().undefined()), |shape| self.decode(&shape, input))?;
-        let values = [self.to_script(&method.request, &request)?, input];
+        let values = [self.decode(&method.request, &method.request.encode(&request))?, input];
         let output =
             self.run_step(method, "prepare", &values, &mut Scope::Prepare(signer, entropy))?;
         request[field.position] = Value::Message(self.message(&field.output, &output)?);
@@ -56,7 +56,8 @@ impl Session {
         signer: &Signer,
     ) -> Result<Vec<u8>, Stopped> {
         let field = method.prepared.as_ref().expect(HAS_FIELD);
-        let output = self.to_script(&field.output, request[field.position].fields())?;
+        let output = field.output.encode(request[field.position].fields());
+        let output = self.decode(&field.output, &output)?;
         let values = [self.decode(&method.response, response)?, output];
         let finished = self.run_step(method, "finish", &values, &mut Scope::Finish(signer))?;
         self.encode(&method.response, &finished)

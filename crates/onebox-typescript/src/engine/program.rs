@@ -186,6 +186,7 @@ impl Program {
         machine.set_root(
             session.helper(Entry::Start, [&host, &machine.string(&description(self.schema))?])?,
         );
+        self.schema.tables.iter().try_for_each(|it| session.add_template(&it.layout.row))?;
         run(script)?;
         session.run_jobs(&mut Scope::TopLevel)?;
         session.helper(Entry::Finish, [])?.items()?.map(|item| session.text(&item?)).collect()

@@ -5,13 +5,16 @@
 use std::cell::RefCell;
 
 use onebox_quickjs::{Stopped, Value as Js};
-use onebox_service::{Rows, untyped};
+use onebox_service::Rows;
+use onebox_service::untyped::{self, RowKeys};
+use smallvec::SmallVec;
 
 use super::host::Arguments;
 use super::operation::of_property;
 use super::session::Session;
-use crate::message::shape::{Field, Kind};
-use crate::message::{Message, Value};
+use super::values::Encoded;
+use crate::message::shape::Field;
+use crate::message::spans::INLINE_FIELDS;
 use crate::schema::table::Table;
 
 /// The names of the absent fields in the messages that one `apply` or conversion has received.
@@ -46,8 +49,8 @@ impl Session {
         table: &Table,
         object: &Js<'m>,
         version: impl FnOnce() -> u32,
-    ) -> Result<Message, Stopped> {
-        let row = self.fields_of_row(table, object)?;
+    ) -> Result<Encoded, Stopped> {
+        let row = self.encode_fields(&table.layout.row, object, None)?;
         let may_omit = match self.schema.edition_since_version {
             1 => false,
             u32::MAX => true,
@@ -56,8 +59,8 @@ impl Session {
         if may_omit {
             return Ok(row);
         }
-        for (field, value) in table.layout.row.fields.iter().zip(&row) {
-            if matches!(value, Value::Absent) && self.omits(object, field)? {
+        for (position, field) in table.layout.row.fields.iter().enumerate() {
+            if row.span(position).is_empty() && self.omits(object, field)? {
                 return self.fail(format!(
                     "the row for table {} lacks {}; name every field, or change only some with \
                      update()",
@@ -77,60 +80,87 @@ impl Session {
         object: &Js<'m>,
     ) -> Result<Vec<u8>, Stopped> {
         let version = || source.info.lifetime.replaced_in.expect("a converted table is replaced");
-        Ok(table.layout.row.encode(&self.whole_row(table, object, version)?))
+        Ok(self.whole_row(table, object, version)?.bytes)
     }
 
-    /// Returns the stored row with the changes of an `update`.
+    /// Returns the stored row with the changes of an `update`, and its keys. The other fields keep
+    /// their bytes.
     pub(super) fn updated_row<'m>(
         &'m self,
         rows: &Rows<'_>,
         table: &Table,
         arguments: &Arguments<'m>,
-    ) -> Result<Message, Stopped> {
+    ) -> Result<(RowKeys, Vec<u8>), Stopped> {
         let [_, _, key, object, names, ..] = arguments;
         let shape = table.layout.row;
-        let key_fields = &table.layout.keys[0];
-        let fail = |why: &str| self.fail(format!("cannot update table {}: {why}", table.name));
-        if key.items()?.len() != key_fields.len() {
-            return fail("pass each field of the key, and then an object with the changes");
+        if key.items()?.len() != table.layout.keys[0].len() {
+            let why = "pass each field of the key, and then an object with the changes";
+            return self.refuse_update(table, why);
         }
-        let mut changes = self.fields_of_row(table, object)?;
-        let Some(stored) = untyped::get(rows, table.info, 0, &self.whole_key(arguments)?) else {
-            return fail("no row has this key; insert the row with put()");
-        };
-        let mut row = table.decode(&stored);
+        let (mut changed, mut unknown) = (SmallVec::<[usize; INLINE_FIELDS]>::new(), None);
         for name in names.items()? {
-            let name = self.text(&name?)?;
-            let Some(at) = shape.fields.iter().position(|it| self.name_in_script(it) == name)
-            else {
-                return fail(&format!(
-                    "it has no field {name}; pass only fields of {}",
-                    shape.name
-                ));
-            };
-            let field = &shape.fields[at];
-            let value = std::mem::take(&mut changes[at]);
-            let is_absent = matches!(value, Value::Absent);
-            if is_absent && !field.has_presence() && !self.sets(object, field)? {
-                return fail(&format!("{name} cannot be undefined; pass a value, or omit it"));
-            }
-            if key_fields.contains(&at) && packed(field, &value) != packed(field, &row[at]) {
-                return fail(&format!("{name} is in the key; delete the row, and put a new one"));
-            }
-            if !is_absent && let Some(rival) = shape.rival(&row, at) {
-                row[rival] = Value::Absent;
-            }
-            row[at] = value;
+            self.with_text(&name?, |name| {
+                match shape.fields.iter().position(|it| self.name_in_script(it) == name) {
+                    Some(position) => changed.push(position),
+                    None => _ = unknown.get_or_insert_with(|| name.to_owned()),
+                }
+            })?;
         }
-        Ok(row)
+        // Without own properties, the check of all fields names the problem.
+        let only = Some(&changed[..]).filter(|it| !it.is_empty());
+        let changes = self.encode_fields(&shape, object, only)?;
+        let key = self.whole_key(arguments)?;
+        let Some(stored) = untyped::get(rows, table.info, 0, &key) else {
+            return self.refuse_update(table, "no row has this key; insert the row with put()");
+        };
+        if let Some(name) = unknown {
+            let why = format!("it has no field {name}; pass only fields of {}", shape.name);
+            return self.refuse_update(table, &why);
+        }
+        table.read(&stored, |old| {
+            let mut spans = SmallVec::<[&[u8]; INLINE_FIELDS]>::from_slice(old);
+            for &position in &changed {
+                let new = changes.span(position);
+                self.check_change(table, object, position, [old[position], new])?;
+                shape.rivals(position).filter(|_| !new.is_empty()).for_each(|at| spans[at] = &[]);
+                spans[position] = new;
+            }
+            let mut row = Vec::with_capacity(stored.len() + changes.bytes.len());
+            shape.wire_order.iter().for_each(|at| row.extend_from_slice(spans[*at]));
+            let keys = match table.info.indexes {
+                [] => vec![key],
+                _ => table.keys_of_spans(|position| spans[position]),
+            };
+            Ok((keys, row))
+        })
     }
 
-    fn fields_of_row<'m>(&'m self, table: &Table, object: &Js<'m>) -> Result<Message, Stopped> {
-        let shape = table.layout.row;
-        let Value::Message(fields) = self.item(&shape.name, &Kind::Message(shape), object)? else {
-            unreachable!("a row is a message")
-        };
-        Ok(fields)
+    /// `spans` has the old and the new value of the field at the position.
+    fn check_change<'m>(
+        &'m self,
+        table: &Table,
+        object: &Js<'m>,
+        position: usize,
+        spans: [&[u8]; 2],
+    ) -> Result<(), Stopped> {
+        let field = &table.layout.row.fields[position];
+        let name = self.name_in_script(field);
+        if spans[1].is_empty() && !field.has_presence() && !self.sets(object, field)? {
+            let why = format!("{name} cannot be undefined; pass a value, or omit it");
+            return self.refuse_update(table, &why);
+        }
+        if table.layout.keys[0].contains(&position)
+            && let [old, new] = spans.map(|span| packed(field, span))
+            && old != new
+        {
+            let why = format!("{name} is in the key; delete the row, and put a new one");
+            return self.refuse_update(table, &why);
+        }
+        Ok(())
+    }
+
+    fn refuse_update<T>(&self, table: &Table, why: &str) -> Result<T, Stopped> {
+        self.fail(format!("cannot update table {}: {why}", table.name))
     }
 
     fn omits<'m>(&'m self, object: &Js<'m>, field: &Field) -> Result<bool, Stopped> {
@@ -146,8 +176,8 @@ impl Session {
     }
 }
 
-fn packed(field: &Field, value: &Value) -> Vec<u8> {
+fn packed(field: &Field, span: &[u8]) -> Vec<u8> {
     let mut key = Vec::new();
-    value.pack(&field.kind, &mut key);
+    field.decode(span).unwrap_or_default().pack(&field.kind, &mut key);
     key
 }

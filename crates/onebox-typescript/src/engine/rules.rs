@@ -58,8 +58,7 @@ impl Rules {
             session.other_schema.set(None);
             let arguments = [&session.machine().string(&target.row_name)?, &old?];
             let rows = session.enter(Entry::ConvertRow, arguments, &mut Scope::Conversion)?;
-            let encode =
-                |row| Ok(target.layout.row.encode(&session.whole_row(target, &row?, || u32::MAX)?));
+            let encode = |row| Ok(session.whole_row(target, &row?, || u32::MAX)?.bytes);
             rows.items()?.map(encode).collect()
         })
     }
@@ -108,10 +107,7 @@ impl TableScript for Rules {
 
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) {
         let position = self.position(event);
-        self.run(|session| {
-            let event = session.schema.events[position].shape.decode(bytes);
-            session.apply(position, &event.or_else(|why| session.fail(why))?, rows)
-        });
+        self.run(|session| session.apply(position, bytes, rows));
     }
 
     fn compact(&self, event: EventId, bytes: &[u8], stream: &mut Compactor<'_>) -> bool {

@@ -18,8 +18,8 @@ use super::row_writes::AbsentFields;
 use super::stack;
 use super::tables::Scans;
 use crate::limits::DRY_RUN_STEPS_MAX;
-use crate::message::Value;
-use crate::message::shape::Shape;
+use crate::message::shape::{Kind, Shape};
+use crate::message::spans::InvalidBytes;
 use crate::schema::LoadedSchema;
 
 /// The fuel of WebAssembly that takes as long as a step, and as a request without steps. Tenants
@@ -39,6 +39,11 @@ pub(crate) struct Session {
     /// True in a workload, which refuses for the imported services.
     pub(crate) plays_others: Cell<bool>,
     pub(super) absent_fields: AbsentFields,
+    /// The last conversion has ended at bytes that are no message, and not at a stop.
+    pub(super) has_met_invalid_bytes: Cell<bool>,
+    /// Buffers for the next key and the next message. A new one would not be in the cache.
+    pub(super) spare_key: Cell<Vec<u8>>,
+    pub(super) spare_message: Cell<Vec<u8>>,
     pub(super) scans: RefCell<Scans>,
     pub(super) flow: RefCell<FlowState>,
     /// True in the execution of a run that has the rules of edition 2026.
@@ -60,6 +65,9 @@ impl Session {
             has_read_version: Cell::default(),
             plays_others: Cell::default(),
             absent_fields: AbsentFields::default(),
+            has_met_invalid_bytes: Cell::default(),
+            spare_key: Cell::default(),
+            spare_message: Cell::default(),
             scans: RefCell::default(),
             flow: RefCell::default(),
             is_legacy_run: Cell::default(),
@@ -68,6 +76,7 @@ impl Session {
         })
     }
 
+    #[inline]
     pub(crate) fn machine(&self) -> &Machine {
         self.machine.as_ref().expect("the session has its engine")
     }
@@ -122,11 +131,15 @@ impl Session {
     pub(crate) fn run(
         self: &Rc<Self>,
         position: usize,
-        request: &[Value],
+        request: &[u8],
         scope: &mut Scope<'_, '_>,
     ) -> Result<Outcome<Vec<u8>>, Stopped> {
         let method = &self.schema.methods[position];
-        let arguments = [&self.number(position), &self.to_script(&method.request, request)?];
+        let request = match self.try_decode(&method.request, request)? {
+            Ok(request) => request,
+            Err(problem) => return Ok(Err(Refusal::platform(Code::InvalidArgument, problem.0))),
+        };
+        let arguments = [&self.number(position), &request];
         self.outcome(Some(&method.response), &self.enter(Entry::Run, arguments, scope)?)
     }
 
@@ -134,19 +147,17 @@ impl Session {
     pub(crate) fn apply(
         self: &Rc<Self>,
         position: usize,
-        event: &[Value],
+        event: &[u8],
         rows: &mut Rows<'_>,
     ) -> Result<(), Stopped> {
         if let Some(older) = self.program.older_for(rows) {
             return self.apply_in(older, position, event, rows);
         }
         let shape = &self.schema.events[position].shape;
-        for (_, ids) in shape.fields.iter().zip(event).filter(|(field, _)| field.is_new_id) {
-            ids.items().iter().for_each(|id| untyped::note_new_id(rows, id.integer() as u64));
-        }
+        note_new_ids(shape, event, rows).or_else(|problem| self.fail(problem.0))?;
         self.absent_fields.clear();
         self.with_handles(self.applies_with_handles(|| rows.version()), || {
-            let arguments = [&self.number(position), &self.to_script(shape, event)?];
+            let arguments = [&self.number(position), &self.decode(shape, event)?];
             self.enter(Entry::Apply, arguments, &mut Scope::Apply(rows)).map(drop)
         })
     }
@@ -221,6 +232,20 @@ impl Session {
         };
         (stack::describe(&stop, self.machine().limits(), &self.program.source_map), is_limit)
     }
+}
+
+fn note_new_ids(shape: &Shape, event: &[u8], rows: &mut Rows<'_>) -> Result<(), InvalidBytes> {
+    if !shape.fields.iter().any(|field| field.is_new_id) {
+        return Ok(());
+    }
+    shape.read(event, |spans| {
+        for (field, span) in shape.fields.iter().zip(spans).filter(|it| it.0.is_new_id) {
+            let Kind::Integer(declared) = field.kind else { continue };
+            field
+                .items(span)
+                .for_each(|id| untyped::note_new_id(rows, id.integer(declared) as u64));
+        }
+    })
 }
 
 impl Drop for Session {

@@ -12,6 +12,7 @@ use onebox_service::{PageTokens, Read, Rows, untyped};
 use super::host::Arguments;
 use super::operation::Operation;
 use super::session::Session;
+use super::values::natural;
 use crate::message::shape::{Integer, Kind};
 use crate::schema::table::Table;
 
@@ -33,7 +34,10 @@ impl Session {
         let row = match operation {
             Operation::Get => {
                 read.note_table(table.info.id);
-                untyped::get(read, table.info, index, &self.whole_key(arguments)?)
+                let key = self.whole_key(arguments)?;
+                let row = untyped::get(read, table.info, index, &key);
+                self.spare_key.set(key);
+                row
             }
             Operation::Next => {
                 let (number, mut scans) = (self.unsigned(&arguments[2])?, self.scans.borrow_mut());
@@ -91,12 +95,14 @@ impl Session {
             untyped::delete(rows, table, &self.whole_key(arguments)?);
             return Ok(self.machine().undefined());
         }
-        let row = if operation == Operation::Put {
-            self.whole_row(table, &arguments[2], || rows.version())?
+        let (keys, row) = if operation == Operation::Put {
+            let row = self.whole_row(table, &arguments[2], || rows.version())?;
+            (table.keys_of_spans(|position| row.span(position)), row.bytes)
         } else {
             self.updated_row(rows, table, arguments)?
         };
-        untyped::put(rows, table, &table.layout.all_keys(&row), &table.layout.row.encode(&row));
+        untyped::put(rows, table, &keys, &row);
+        self.spare_message.set(row);
         Ok(self.machine().undefined())
     }
 
@@ -180,11 +186,15 @@ impl Session {
         first: usize,
         values: impl IntoIterator<Item = Result<Js<'m>, Stopped>>,
     ) -> Result<Vec<u8>, Stopped> {
-        let mut key = Vec::with_capacity(32);
+        let mut key = self.spare_key.take();
+        key.clear();
+        key.reserve(32);
         for (position, value) in table.layout.keys[index as usize][first..].iter().zip(values) {
             let field = &table.layout.row.fields[*position];
             let value = value?;
-            if index > 0 && field.has_presence() && value.kind() == JsKind::Absent {
+            if let (Kind::Integer(_), Some(number)) = (&field.kind, natural(&value)) {
+                onebox::private::pack(&number, &mut key);
+            } else if index > 0 && field.has_presence() && value.kind() == JsKind::Absent {
                 key.extend_from_slice(field.kind.absent_key());
             } else {
                 self.item(&field.name, &field.kind, &value)?.pack(&field.kind, &mut key);

@@ -1,128 +1,83 @@
-//! Converts messages to the objects of a script, and back.
+//! Encodes the objects of a script as messages.
 //!
 //! Invariant: no value is rounded, wrapped or converted to another type, except to a `float`. A
 //! value that does not fit its field stops the script. Runtime 1 lacks the checks behind `is_exact`.
 
+use std::ops::Range;
+
 use onebox::{Struct, StructValue, Timestamp};
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
 use onebox_schema::model::well_known::Form;
-use onebox_service::person::person_of;
 use prost::Message as _;
+use prost::encoding::encode_varint;
+use smallvec::{SmallVec, smallvec};
 
 use super::operation::{Entry, of_property};
 use super::program::Globals;
 use super::session::Session;
 use crate::limits::{MESSAGE_MEMORY_BYTES_MAX, NESTING_MAX};
-use crate::message::shape::{Field, Integer, Kind, Label, Shape};
-use crate::message::{Message, Value, at};
+use crate::message::shape::{Encoding, Field, Integer, Kind, Label, Shape};
+use crate::message::spans::INLINE_FIELDS;
+use crate::message::wire::{begin_delimited, encode_delimited, encode_item, end_delimited};
+use crate::message::{Message, Value};
 
-const NANOS_PER_SECOND: i128 = 1_000_000_000;
+pub(super) const NANOS_PER_SECOND: i128 = 1_000_000_000;
 /// `Number.MAX_SAFE_INTEGER`.
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
 /// A `float` holds each integer up to this one.
 const FLOAT_INTEGER_MAX: f32 = 16_777_216.0;
+
+type Places = SmallVec<[Range<usize>; INLINE_FIELDS]>;
+
+/// An encoded message.
+pub(super) struct Encoded {
+    pub(super) bytes: Vec<u8>,
+    places: Places,
+}
+
+impl Encoded {
+    /// Returns the [span](Shape::read) of the field at a position.
+    pub(super) fn span(&self, position: usize) -> &[u8] {
+        &self.bytes[self.places[position].clone()]
+    }
+}
 
 impl Session {
     pub(crate) fn number(&self, number: usize) -> Js<'_> {
         self.machine().number(number as f64)
     }
 
-    pub(crate) fn decode(&self, shape: &Shape, bytes: &[u8]) -> Result<Js<'_>, Stopped> {
-        self.to_script(shape, &shape.decode(bytes).or_else(|error| self.fail(error))?)
-    }
-
-    pub(super) fn to_script(&self, shape: &Shape, message: &[Value]) -> Result<Js<'_>, Stopped> {
-        let machine = self.machine();
-        let (object, other_schema) = (machine.object()?, self.other_schema.get());
-        for (position, field) in shape.fields.iter().enumerate() {
-            // A schema without personal fields has no place for the value.
-            if other_schema.is_some() && field.is_personal && !self.shows_handles.get() {
-                continue;
-            }
-            let value = at(message, position);
-            let is_handle =
-                field.is_personal && field.label != Label::Map && self.shows_handles.get();
-            let item = |value| match self.item_to_script(&field.kind, value)? {
-                // A test of truth in a library then has the same result as without the mark.
-                stored if is_handle && !Value::bytes(value).is_empty() => {
-                    let owner = person_of(Value::bytes(value)).unwrap_or_default();
-                    self.helper(Entry::ToHandle, [&stored, &machine.string(&owner)?])
-                }
-                converted => Ok(converted),
-            };
-            let converted = match field.label {
-                Label::Optional | Label::Oneof(_) if matches!(value, Value::Absent) => {
-                    if !field.is_inherited && other_schema.is_none() {
-                        self.absent_fields.insert(field);
-                        continue;
-                    }
-                    machine.undefined()
-                }
-                Label::Plain | Label::Optional | Label::Oneof(_) => item(value)?,
-                Label::List | Label::PackedList => machine.array(value.items().iter().map(item))?,
-                Label::Map => {
-                    self.helper(Entry::ToMap, [&machine.array(value.items().iter().map(item))?])?
-                }
-            };
-            if shape.form == Form::OnlyField {
-                return Ok(converted);
-            }
-            match other_schema.map(|schema| &schema.shapes.properties[field.property]) {
-                None => object.set(of_property(field.property), converted)?,
-                Some(name) => drop(
-                    self.helper(Entry::SetField, [&object, &machine.string(name)?, &converted])?,
-                ),
-            }
-        }
-        Ok(object)
-    }
-
-    fn item_to_script(&self, kind: &Kind, value: &Value) -> Result<Js<'_>, Stopped> {
-        let machine = self.machine();
-        match kind {
-            Kind::Integer(Integer { bits: 64, .. }) => machine.bigint(value.integer()),
-            Kind::Enum(all)
-                if let Some(it) = all.iter().find(|it| it.number == value.integer()) =>
-            {
-                machine.string(&it.name)
-            }
-            Kind::Integer(_) | Kind::Enum(_) => Ok(machine.number(value.integer() as i64 as f64)),
-            Kind::Bool => Ok(machine.boolean(value.integer() != 0)),
-            Kind::Float | Kind::Double => Ok(machine.number(value.float())),
-            Kind::Text => machine.string(value.text()),
-            Kind::Bytes => machine.bytes(value.bytes()),
-            Kind::Struct => {
-                let object = Struct::decode(value.bytes()).expect("the message was decoded");
-                let json = serde_json::to_string(&object).expect("a Struct is JSON");
-                self.helper(Entry::FromJson, [&machine.string(&json)?])
-            }
-            Kind::Json => {
-                let value = StructValue::decode(value.bytes()).expect("the message was decoded");
-                let json = serde_json::to_string(&value).expect("a Value is JSON");
-                self.helper(Entry::FromJson, [&machine.string(&json)?])
-            }
-            Kind::Time(_) | Kind::Duration(_) => {
-                let Timestamp { seconds, nanos } = value.timestamp();
-                machine.bigint(i128::from(seconds) * NANOS_PER_SECOND + i128::from(nanos))
-            }
-            Kind::Message(shape) => self.to_script(shape, value.fields()),
-        }
-    }
-
-    pub(crate) fn encode<'m>(&'m self, shape: &Shape, object: &Js<'m>) -> Result<Vec<u8>, Stopped> {
-        Ok(shape.encode(&self.message(shape, object)?))
-    }
-
     /// `undefined` stands for an empty message.
+    pub(crate) fn encode<'m>(&'m self, shape: &Shape, object: &Js<'m>) -> Result<Vec<u8>, Stopped> {
+        match object.kind() {
+            JsKind::Absent => Ok(Vec::new()),
+            _ => self.encode_fields(shape, object, None).map(|it| it.bytes),
+        }
+    }
+
+    /// Encodes an object. With `only`, reads no other fields than those at these positions.
+    pub(super) fn encode_fields<'m>(
+        &'m self,
+        shape: &Shape,
+        object: &Js<'m>,
+        only: Option<&[usize]>,
+    ) -> Result<Encoded, Stopped> {
+        self.read(&shape.name, |reading| {
+            reading.out = self.spare_message.take();
+            reading.out.clear();
+            reading.out.reserve(512);
+            let mut places = smallvec![0..0; shape.fields.len()];
+            reading.message(shape, object, only, &mut places)?;
+            Ok(Encoded { bytes: std::mem::take(&mut reading.out), places })
+        })
+    }
+
     pub(super) fn message<'m>(
         &'m self,
         shape: &Shape,
         object: &Js<'m>,
     ) -> Result<Message, Stopped> {
-        match object.kind() {
-            JsKind::Absent => Ok(shape.empty()),
-            _ => self.read(&shape.name, |reading| reading.message(shape, object)),
-        }
+        shape.decode(&self.encode(shape, object)?).or_else(|problem| self.fail(problem))
     }
 
     /// Reads a single value. `name` names it in an error.
@@ -137,14 +92,27 @@ impl Session {
 
     /// Returns true if an object has a value for a field, even if it is the default.
     pub(super) fn sets<'m>(&'m self, object: &Js<'m>, field: &Field) -> Result<bool, Stopped> {
-        Ok(Reading { session: self, depth: 0, bytes: 0 }.property(object, field)?.is_some())
+        Ok(Reading::new(self).property(object, field)?.is_some())
     }
 
     pub(crate) fn text<'m>(&'m self, value: &Js<'m>) -> Result<String, Stopped> {
         self.read("an argument", |_| text(value))
     }
 
+    /// Like [`Session::text`], without a copy.
+    pub(super) fn with_text<'m, T>(
+        &'m self,
+        value: &Js<'m>,
+        read: impl FnOnce(&str) -> T,
+    ) -> Result<T, Stopped> {
+        self.read("an argument", |_| with_text(value, read))
+    }
+
+    #[inline]
     pub(super) fn unsigned<'m>(&'m self, value: &Js<'m>) -> Result<u64, Stopped> {
+        if let Some(number) = natural(value) {
+            return Ok(number);
+        }
         self.read("an argument", |_| integer(Integer::U64, value)).map(|number| number as u64)
     }
 
@@ -161,23 +129,22 @@ impl Session {
         name: &str,
         read: impl FnOnce(&mut Reading<'m>) -> Read<T>,
     ) -> Result<T, Stopped> {
-        let result = read(&mut Reading { session: self, depth: 0, bytes: 0 });
-        result.or_else(|Misfit { path, problem }| self.fail(format!("{name}{path} {problem}")))
+        let result = read(&mut Reading::new(self));
+        result.or_else(|Misfit(it)| self.fail(format!("{name}{} {}", it.0, it.1)))
     }
 }
 
 /// The conversion of one message from a script.
 struct Reading<'m> {
     session: &'m Session,
+    out: Vec<u8>,
     depth: usize,
     bytes: usize,
 }
 
+/// The path and the problem. The box keeps the results of each field small.
 #[derive(Default)]
-struct Misfit {
-    path: String,
-    problem: String,
-}
+struct Misfit(Box<(String, String)>);
 
 type Read<T> = Result<T, Misfit>;
 
@@ -189,13 +156,20 @@ impl From<Stopped> for Misfit {
 }
 
 impl<'m> Reading<'m> {
-    fn message(&mut self, shape: &Shape, object: &Js<'m>) -> Read<Message> {
+    fn new(session: &'m Session) -> Reading<'m> {
+        Reading { session, out: Vec::new(), depth: 0, bytes: 0 }
+    }
+
+    /// Appends a message, and notes the place of each field that it contains.
+    fn message(
+        &mut self,
+        shape: &Shape,
+        object: &Js<'m>,
+        only: Option<&[usize]>,
+        places: &mut [Range<usize>],
+    ) -> Read<()> {
         match object.kind() {
-            _ if shape.form == Form::OnlyField => {
-                let only = &shape.fields[0];
-                let value = Some(self.field(only, object)?).filter(|value| only.is_set(value));
-                return Ok(vec![value.unwrap_or_default()]);
-            }
+            _ if shape.form == Form::OnlyField => return self.field(&shape.fields[0], object),
             JsKind::Object if self.depth >= NESTING_MAX => {
                 return misfit(format!("has more than {NESTING_MAX} levels"));
             }
@@ -203,7 +177,37 @@ impl<'m> Reading<'m> {
             _ => return wrong_type("an object", object),
         }
         self.bytes += shape.fields.len() * size_of::<Value>();
-        let (mut message, names) = (shape.empty(), &self.session.schema.shapes.properties);
+        self.check_other_names(shape, object)?;
+        let (start, names) = (self.out.len(), &self.session.schema.shapes.properties);
+        let mut found = 0;
+        for (position, field) in shape.fields.iter().enumerate() {
+            if only.is_some_and(|only| !only.contains(&position)) {
+                continue;
+            }
+            let Some(value) = self.property(object, field)? else { continue };
+            found += 1;
+            let (name, before) = (&names[field.property], self.out.len());
+            if let Some(rival) = shape.rivals(position).find(|at| !places[*at].is_empty()) {
+                return misfit(format!(
+                    "has both {} and {name}; set only one",
+                    names[shape.fields[rival].property]
+                ));
+            }
+            self.field(field, &value).map_err(|it| it.inside(&format!(".{name}")))?;
+            places[position] = before..self.out.len();
+        }
+        if found < shape.fields.len() && (found == 0 || shape.is_map_entry) && self.is_exact() {
+            self.check_omissions(shape, object)?;
+        }
+        if !shape.wire_order.is_sorted() {
+            self.sort_fields(shape, start, places);
+        }
+        self.depth -= 1;
+        Ok(())
+    }
+
+    fn check_other_names(&self, shape: &Shape, object: &Js<'m>) -> Read<()> {
+        let names = &self.session.schema.shapes.properties;
         for (&other, &own) in shape.other_names.get().into_iter().flatten() {
             if object.get(of_property(other))?.kind() != JsKind::Absent {
                 return misfit(format!(
@@ -213,28 +217,19 @@ impl<'m> Reading<'m> {
                 ));
             }
         }
-        let mut found = 0;
-        for (position, field) in shape.fields.iter().enumerate() {
-            let Some(value) = self.property(object, field)? else { continue };
-            found += 1;
-            let name = &names[field.property];
-            if let Some(rival) = shape.rival(&message, position) {
-                return misfit(format!(
-                    "has both {} and {name}; set only one",
-                    names[shape.fields[rival].property]
-                ));
-            }
-            let value = self.field(field, &value).map_err(|it| it.inside(&format!(".{name}")))?;
-            // `apply` must see the event as the log stores it, which drops the sign of -0.
-            if field.is_set(&value) {
-                message[position] = value;
+        Ok(())
+    }
+
+    /// The properties are read in the order of their declaration, which a getter can observe.
+    fn sort_fields(&mut self, shape: &Shape, start: usize, places: &mut [Range<usize>]) {
+        let declared = self.out.split_off(start);
+        for &position in &shape.wire_order {
+            let (place, before) = (&mut places[position], self.out.len());
+            if place.start < place.end {
+                self.out.extend_from_slice(&declared[place.start - start..place.end - start]);
+                *place = before..self.out.len();
             }
         }
-        if found < shape.fields.len() && (found == 0 || shape.is_map_entry) && self.is_exact() {
-            self.check_omissions(shape, object)?;
-        }
-        self.depth -= 1;
-        Ok(message)
     }
 
     fn is_exact(&self) -> bool {
@@ -256,15 +251,6 @@ impl<'m> Reading<'m> {
         }
     }
 
-    fn map(&self, entries: Vec<Value>) -> Read<Value> {
-        let count = entries.len();
-        let map = Value::map(entries);
-        if map.items().len() < count && self.is_exact() {
-            return misfit("has a key twice, as a number and as a bigint".to_owned());
-        }
-        Ok(map)
-    }
-
     fn json(&self, value: &Js<'m>) -> Read<String> {
         match self.session.helper(Entry::ToJson, [value])? {
             problem if problem.kind() == JsKind::Array => misfit(format!(
@@ -276,7 +262,7 @@ impl<'m> Reading<'m> {
     }
 
     /// Returns `None` if the object does not set the field.
-    #[inline]
+    #[inline(always)]
     fn property(&self, object: &Js<'m>, field: &Field) -> Result<Option<Js<'m>>, Stopped> {
         let mut value = object.get(of_property(field.property))?;
         if field.is_inherited {
@@ -291,44 +277,113 @@ impl<'m> Reading<'m> {
         Ok(is_set.then_some(value))
     }
 
-    fn field(&mut self, field: &Field, value: &Js<'m>) -> Read<Value> {
-        match field.label {
-            Label::Plain | Label::Optional | Label::Oneof(_) => self.item_of(field, value),
-            Label::List | Label::PackedList if value.kind() != JsKind::Array => {
-                wrong_type("an array", value)
-            }
-            Label::List | Label::PackedList => self.items(field, value).map(Value::List),
-            Label::Map => match self.session.helper(Entry::FromMap, [value])? {
-                entries if entries.kind() == JsKind::Array => {
-                    self.items(field, &entries).and_then(|it| self.map(it))
-                }
-                _ => wrong_type("a Map", value),
-            },
-        }
-    }
-
-    fn items(&mut self, field: &Field, array: &Js<'m>) -> Read<Vec<Value>> {
-        array
-            .items()?
-            .enumerate()
-            .map(|(position, item)| {
-                self.item_of(field, &item?).map_err(|it| it.inside(&format!("[{position}]")))
-            })
-            .collect()
-    }
-
-    /// Like [`Reading::item`]. A personal field also accepts a handle.
+    /// Appends a field, unless it has the default and no presence.
     #[inline]
-    fn item_of(&mut self, field: &Field, value: &Js<'m>) -> Read<Value> {
-        if field.is_personal
-            && field.label != Label::Map
-            && let Some(stored) = self.session.content_of_handle(value)?
-        {
-            return self.item(&field.kind, &stored);
+    fn field(&mut self, field: &Field, value: &Js<'m>) -> Read<()> {
+        let start = self.out.len();
+        let is_set = match field.label {
+            Label::Plain | Label::Optional | Label::Oneof(_) => {
+                field.encode_tag(&mut self.out);
+                self.append_item(field, value)? || field.has_presence()
+            }
+            Label::List | Label::PackedList if value.kind() != JsKind::Array => {
+                return wrong_type("an array", value);
+            }
+            Label::List => self.append_items(field, value)? > 0,
+            Label::PackedList => {
+                field.encode_tag(&mut self.out);
+                let content = begin_delimited(&mut self.out);
+                let count = self.append_items(field, value)?;
+                end_delimited(content, &mut self.out);
+                count > 0
+            }
+            Label::Map => return self.append_map(field, value),
+        };
+        if !is_set {
+            self.out.truncate(start);
         }
-        self.item(&field.kind, value)
+        Ok(())
     }
 
+    /// Returns the number of the items.
+    fn append_items(&mut self, field: &Field, array: &Js<'m>) -> Read<usize> {
+        let items = array.items()?;
+        let count = items.len();
+        for (position, item) in items.enumerate() {
+            if field.label != Label::PackedList {
+                field.encode_tag(&mut self.out);
+            }
+            self.append_item(field, &item?).map_err(|it| it.inside(&format!("[{position}]")))?;
+        }
+        Ok(count)
+    }
+
+    fn append_map(&mut self, field: &Field, map: &Js<'m>) -> Read<()> {
+        let (start, entries) = (self.out.len(), self.session.helper(Entry::FromMap, [map])?);
+        if entries.kind() != JsKind::Array {
+            return wrong_type("a Map", map);
+        }
+        let count = self.append_items(field, &entries)?;
+        let unsorted = self.out.split_off(start);
+        if field.append_sorted(&unsorted, &mut self.out) < count && self.is_exact() {
+            return misfit("has a key twice, as a number and as a bigint".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns false for the default. A personal field also accepts a handle.
+    #[inline]
+    fn append_item(&mut self, field: &Field, value: &Js<'m>) -> Read<bool> {
+        let stored = match field.is_personal && field.label != Label::Map {
+            true => self.session.content_of_handle(value)?,
+            false => None,
+        };
+        let value = stored.as_ref().unwrap_or(value);
+        match &field.kind {
+            Kind::Text if value.kind() == JsKind::String => {
+                let length = with_text(value, |text| {
+                    encode_delimited(text.as_bytes(), &mut self.out);
+                    text.len()
+                })?;
+                self.count(length).map(|()| length > 0)
+            }
+            Kind::Integer(Integer { encoding: Encoding::Varint, .. })
+                if let Some(number) = natural(value) =>
+            {
+                encode_varint(number, &mut self.out);
+                self.count(0).map(|()| number > 0)
+            }
+            Kind::Message(shape) => {
+                let content = begin_delimited(&mut self.out);
+                let mut places: Places = smallvec![0..0; shape.fields.len()];
+                self.message(shape, value, None, &mut places)?;
+                let is_set = self.out.len() > content;
+                end_delimited(content, &mut self.out);
+                self.count(0).map(|()| is_set)
+            }
+            kind => {
+                let item = self.item(kind, value)?;
+                encode_item(kind, &item, &mut self.out);
+                // `apply` must see the event as the log stores it, which drops the sign of -0.
+                Ok(field.is_set(&item))
+            }
+        }
+    }
+
+    /// Counts the memory of a value with this content.
+    #[inline]
+    fn count(&mut self, content_bytes: usize) -> Read<()> {
+        self.bytes += size_of::<Value>() + content_bytes;
+        if self.bytes > MESSAGE_MEMORY_BYTES_MAX {
+            return misfit(format!(
+                "makes the message larger than {MESSAGE_MEMORY_BYTES_MAX} bytes"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Reads a value that is no message of the service.
+    #[inline]
     fn item(&mut self, kind: &Kind, value: &Js<'m>) -> Read<Value> {
         let read = match (kind, value.kind()) {
             (Kind::Text | Kind::Bytes, JsKind::Object)
@@ -378,16 +433,16 @@ impl<'m> Reading<'m> {
             }
             (Kind::Time(_), _) => time(value)?,
             (Kind::Duration(_), _) => duration(value)?,
-            (Kind::Message(shape), _) => Value::Message(self.message(shape, value)?),
+            (Kind::Message(shape), _) => unreachable!("{} is a message", shape.name),
         };
-        self.bytes += size_of::<Value>() + read.bytes().len();
-        if self.bytes > MESSAGE_MEMORY_BYTES_MAX {
-            return misfit(format!(
-                "makes the message larger than {MESSAGE_MEMORY_BYTES_MAX} bytes"
-            ));
-        }
-        Ok(read)
+        self.count(read.bytes().len()).map(|()| read)
     }
+}
+
+/// Returns a number that each type of integer can hold.
+#[inline]
+pub(super) fn natural(value: &Js<'_>) -> Option<u64> {
+    value.as_small_integer()?.try_into().ok()
 }
 
 fn integer(declared: Integer, value: &Js<'_>) -> Read<i128> {
@@ -418,11 +473,16 @@ fn fits_float(number: f64) -> bool {
 }
 
 fn text(value: &Js<'_>) -> Read<String> {
+    with_text(value, str::to_owned)
+}
+
+#[inline]
+fn with_text<T>(value: &Js<'_>, read: impl FnOnce(&str) -> T) -> Read<T> {
     if value.kind() != JsKind::String {
         return wrong_type("a string", value);
     }
     value
-        .to_text()?
+        .with_text(read)?
         .map_or_else(|| misfit("contains half of a character; call toWellFormed()".to_owned()), Ok)
 }
 
@@ -466,11 +526,12 @@ fn wrong_type<T>(expected: &str, value: &Js<'_>) -> Read<T> {
 }
 
 fn misfit<T>(problem: String) -> Read<T> {
-    Err(Misfit { path: String::new(), problem })
+    Err(Misfit(Box::new((String::new(), problem))))
 }
 
 impl Misfit {
-    fn inside(self, outer: &str) -> Misfit {
-        Misfit { path: format!("{outer}{}", self.path), ..self }
+    fn inside(mut self, outer: &str) -> Misfit {
+        self.0.0.insert_str(0, outer);
+        self
     }
 }

@@ -11,10 +11,12 @@ use onebox::{BadRequest, Duration, Struct, StructValue, Timestamp};
 use onebox_schema::model::well_known::Form;
 use prost::Message as _;
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, Visitor};
-use serde::ser::{self, Serialize, Serializer};
+use serde::ser::{self, Serialize, SerializeMap, Serializer};
 
 use super::shape::{EnumValue, Field, Integer, Kind, Label, NULL, Shape};
-use super::{Message, Value, at};
+use super::spans::Item;
+use super::{Message, Value};
+use crate::limits::NESTING_MAX;
 
 impl Shape {
     /// An empty body stands for an empty object.
@@ -33,13 +35,11 @@ impl Shape {
 
     /// `has_numbers` is the option `json_numbers`.
     pub(crate) fn to_json(&self, bytes: &[u8], has_numbers: bool) -> Result<Vec<u8>, String> {
-        let json = Json {
-            part: Part::Object(self),
-            value: &Value::Message(self.decode(bytes)?),
-            has_numbers,
-        };
-        serde_json::to_vec(&json)
-            .map_err(|error| format!("{} cannot be written as JSON: {error}", self.name))
+        let json = Json { part: Part::Object(self, bytes), has_numbers, depth: 0 };
+        let mut out = Vec::with_capacity(64 + 3 * bytes.len());
+        let Err(error) = serde_json::to_writer(&mut out, &json) else { return Ok(out) };
+        self.decode(bytes)?;
+        Err(format!("{} cannot be written as JSON: {error}", self.name))
     }
 
     fn named(&self, name: &str) -> Option<usize> {
@@ -140,10 +140,21 @@ impl<'de> DeserializeSeed<'de> for FieldName<'_> {
     type Value = usize;
 
     fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<usize, D::Error> {
-        let (name, known) =
-            (String::deserialize(json)?, self.0.fields.iter().map(|it| &it.json_name));
+        json.deserialize_str(self)
+    }
+}
+
+impl Visitor<'_> for FieldName<'_> {
+    type Value = usize;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<usize, E> {
+        let known = self.0.fields.iter().map(|it| &it.json_name);
         self.0
-            .named(&name)
+            .named(name)
             .ok_or_else(|| Error::custom(format!("unknown field `{name}`, {}", one_of(known))))
     }
 }
@@ -239,77 +250,104 @@ impl<'de> DeserializeSeed<'de> for &Kind {
 #[derive(Clone, Copy)]
 struct Json<'j> {
     part: Part<'j>,
-    value: &'j Value,
     has_numbers: bool,
+    depth: usize,
 }
 
 #[derive(Clone, Copy)]
 enum Part<'j> {
-    Object(&'j Shape),
-    Field(&'j Field),
-    Item(&'j Kind),
+    Object(&'j Shape, &'j [u8]),
+    /// A field with its span.
+    Field(&'j Field, &'j [u8]),
+    Item(&'j Kind, Item<'j>),
 }
 
 impl Serialize for Json<'_> {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        let (value, json) = (self.value, |part, value| Json { part, value, ..*self });
-        let kind = match self.part {
-            Part::Object(Shape { form: Form::OnlyField, fields, .. }) => {
-                return json(Part::Field(&fields[0]), at(value.fields(), 0)).serialize(out);
+        match self.part {
+            Part::Object(..) if self.depth > NESTING_MAX => Err(ser::Error::custom("too deep")),
+            Part::Object(shape @ Shape { form: Form::FieldMask, .. }, bytes) => {
+                Value::Message(valid(shape.decode(bytes))?).mask_paths().serialize(out)
             }
-            Part::Object(Shape { form: Form::FieldMask, .. }) => {
-                return value.mask_paths().serialize(out);
+            Part::Object(shape, bytes) => {
+                valid(shape.read(bytes, |spans| self.object(shape, spans, out)))?
             }
-            Part::Object(shape) => {
-                let all = shape
-                    .fields
-                    .iter()
-                    .enumerate()
-                    .map(|(position, it)| (it, at(value.fields(), position)));
-                let mut all = Vec::from_iter(
-                    all.filter(|(it, value)| !it.has_presence() || it.is_set(value)),
-                );
-                all.sort_by_key(|(field, _)| matches!(field.label, Label::Oneof(_)));
-                return out.collect_map(
-                    all.into_iter()
-                        .map(|(it, value)| (&it.json_name, json(Part::Field(it), value))),
-                );
+            Part::Field(field @ Field { label: Label::Map, .. }, span) => {
+                self.map(field, span, out)
             }
-            Part::Field(Field { label: Label::Map, kind: Kind::Message(entry), .. }) => {
-                let entries = value.items().iter().map(|it| {
-                    [0, 1].map(|at| json(Part::Item(&entry.fields[at].kind), &it.fields()[at]))
-                });
-                return out.collect_map(entries.map(|[key, value]| (key, value)));
+            Part::Field(field @ Field { label: Label::List | Label::PackedList, .. }, span) => {
+                out.collect_seq(field.items(span).map(|it| self.of(Part::Item(&field.kind, it))))
             }
-            Part::Field(Field { label: Label::List | Label::PackedList, kind, .. }) => {
-                return out.collect_seq(value.items().iter().map(|it| json(Part::Item(kind), it)));
-            }
-            Part::Field(Field { kind, .. }) | Part::Item(kind) => kind,
-        };
-        match kind {
-            Kind::Integer(Integer { bits: 64, .. }) if !self.has_numbers => {
-                out.collect_str(&value.integer())
-            }
-            Kind::Enum(all)
-                if let Some(it) = all.iter().find(|it| it.number == value.integer()) =>
-            {
-                out.serialize_str(&it.public_name)
-            }
-            Kind::Integer(_) | Kind::Enum(_) => out.serialize_i128(value.integer()),
-            Kind::Bool => out.serialize_bool(value.integer() != 0),
-            Kind::Float => Floats(&(value.float() as f32)).serialize(out),
-            Kind::Double => Floats(&value.float()).serialize(out),
-            Kind::Text => out.serialize_str(value.text()),
-            Kind::Bytes => out.serialize_str(&STANDARD.encode(value.bytes())),
-            Kind::Struct => {
-                Struct::decode(value.bytes()).map_err(ser::Error::custom)?.serialize(out)
-            }
-            Kind::Json => {
-                StructValue::decode(value.bytes()).map_err(ser::Error::custom)?.serialize(out)
-            }
-            Kind::Time(_) => value.timestamp().serialize(out),
-            Kind::Duration(_) => value.duration().serialize(out),
-            Kind::Message(shape) => json(Part::Object(shape), value).serialize(out),
+            Part::Field(field, span) => self.item(&field.kind, field.item(span), out),
+            Part::Item(kind, item) => self.item(kind, item, out),
         }
     }
+}
+
+impl Json<'_> {
+    fn of<'p>(&self, part: Part<'p>) -> Json<'p> {
+        Json { part, has_numbers: self.has_numbers, depth: self.depth }
+    }
+
+    fn object<S: Serializer>(
+        &self,
+        shape: &Shape,
+        spans: &[&[u8]],
+        out: S,
+    ) -> Result<S::Ok, S::Error> {
+        if shape.form == Form::OnlyField {
+            return self.of(Part::Field(&shape.fields[0], spans[0])).serialize(out);
+        }
+        let shown = shape.fields.iter().zip(spans);
+        let shown = shown.filter(|(field, span)| !field.has_presence() || !span.is_empty());
+        let is_oneof = |it: &(&Field, _)| matches!(it.0.label, Label::Oneof(_));
+        let ordered = shown.clone().filter(|it| !is_oneof(it)).chain(shown.filter(is_oneof));
+        out.collect_map(ordered.map(|(it, span)| (&it.json_name, self.of(Part::Field(it, span)))))
+    }
+
+    fn map<S: Serializer>(&self, field: &Field, span: &[u8], out: S) -> Result<S::Ok, S::Error> {
+        let (entry, mut map) =
+            (field.shape().expect("a map has entries"), out.serialize_map(None)?);
+        let inner = Json { depth: self.depth + 1, ..*self };
+        for Item(bytes) in field.items(span) {
+            valid(entry.read(bytes, |spans| {
+                let [key, value] = [0, 1].map(|at| Part::Field(&entry.fields[at], spans[at]));
+                map.serialize_entry(&inner.of(key), &inner.of(value))
+            }))??;
+        }
+        map.end()
+    }
+
+    fn item<S: Serializer>(&self, kind: &Kind, item: Item<'_>, out: S) -> Result<S::Ok, S::Error> {
+        match kind {
+            Kind::Integer(it @ Integer { bits: 64, .. }) if !self.has_numbers => {
+                out.collect_str(&item.integer(*it))
+            }
+            Kind::Integer(it) if it.is_signed => out.serialize_i64(item.integer(*it) as i64),
+            Kind::Integer(it) => out.serialize_u64(item.integer(*it) as u64),
+            Kind::Enum(all) => match item.integer(Integer::I32) {
+                number if let Some(it) = all.iter().find(|it| it.number == number) => {
+                    out.serialize_str(&it.public_name)
+                }
+                number => out.serialize_i64(number as i64),
+            },
+            Kind::Bool => out.serialize_bool(item.is_true()),
+            Kind::Float => Floats(&(item.float() as f32)).serialize(out),
+            Kind::Double => Floats(&item.float()).serialize(out),
+            Kind::Text => out.serialize_str(valid(str::from_utf8(item.0))?),
+            Kind::Bytes => out.serialize_str(&STANDARD.encode(item.0)),
+            Kind::Struct => valid(Struct::decode(item.0))?.serialize(out),
+            Kind::Json => valid(StructValue::decode(item.0))?.serialize(out),
+            Kind::Time(_) => valid(Timestamp::decode(item.0))?.serialize(out),
+            Kind::Duration(_) => valid(Duration::decode(item.0))?.serialize(out),
+            Kind::Message(shape) => {
+                Json { depth: self.depth + 1, ..self.of(Part::Object(shape, item.0)) }
+                    .serialize(out)
+            }
+        }
+    }
+}
+
+fn valid<T, E: ser::Error>(decoded: Result<T, impl fmt::Display>) -> Result<T, E> {
+    decoded.map_err(E::custom)
 }

@@ -14,6 +14,7 @@ use onebox_schema::public_names::{PublicName, json_name};
 use prost_reflect::{FieldDescriptor, Kind as Declared, MessageDescriptor};
 
 use super::Value;
+use super::spans::Tag;
 
 /// The functions of `Object.prototype`.
 const INHERITED: [&str; 7] = [
@@ -36,11 +37,14 @@ pub(crate) struct Shape {
     pub(crate) fields: Vec<Field>,
     /// The positions of the fields, in the order in which prost encodes them.
     pub(crate) wire_order: Vec<usize>,
+    /// The same order, with all that a reader of a regular message needs.
+    pub(super) tags: Vec<Tag>,
     pub(crate) form: Form,
     pub(crate) is_map_entry: bool,
     pub(crate) has_secrets: bool,
     /// See [`Shapes::forbid_other_names`]. Maps a forbidden property to that of its field.
     pub(crate) other_names: OnceLock<BTreeMap<usize, usize>>,
+    has_added_fields: OnceLock<bool>,
 }
 
 #[derive(Clone, Copy)]
@@ -139,12 +143,14 @@ impl Shapes {
         shape.0.get_or_init(|| Shape {
             name: message.name().to_owned(),
             public_full_name: message.public_full_name(),
+            tags: wire_order.iter().map(|at| Tag::of(&fields[*at], *at)).collect(),
             fields,
             wire_order,
             form: Form::of(message),
             is_map_entry: message.is_map_entry(),
             has_secrets: contains_secret(message),
             other_names: OnceLock::new(),
+            has_added_fields: OnceLock::new(),
         });
         shape
     }
@@ -273,6 +279,7 @@ fn rules_of(
 impl Deref for ShapeRef {
     type Target = Shape;
 
+    #[inline]
     fn deref(&self) -> &Shape {
         self.0.get().expect("the schema is complete")
     }
@@ -285,6 +292,18 @@ impl Shape {
         self.fields.iter().position(|it| it.name == field).expect("the schema has the field")
     }
 
+    /// Returns true if a field at any depth has a `since_version`.
+    pub(crate) fn has_added_fields(&self) -> bool {
+        *self.has_added_fields.get_or_init(|| {
+            let (mut seen, mut unread) = (BTreeSet::new(), Vec::from_iter(&self.fields));
+            while let Some(field) = unread.pop_if(|it| it.since_version <= 1) {
+                let inner = field.shape().filter(|it| seen.insert(std::ptr::from_ref(*it)));
+                unread.extend(inner.into_iter().flat_map(|it| &it.fields));
+            }
+            !unread.is_empty()
+        })
+    }
+
     /// Returns the fields whose numbers another shape lacks.
     pub(crate) fn fields_beyond<'s>(&'s self, other: &'s Shape) -> impl Iterator<Item = &'s Field> {
         self.fields.iter().filter(|own| other.fields.iter().all(|it| it.number != own.number))
@@ -292,10 +311,15 @@ impl Shape {
 
     /// Returns the position of another field of the same oneof that is set.
     pub(crate) fn rival(&self, message: &[Value], position: usize) -> Option<usize> {
-        let label @ Label::Oneof(_) = self.fields[position].label else { return None };
-        (0..message.len()).find(|it| {
-            *it != position && self.fields[*it].label == label && message[*it] != Value::Absent
-        })
+        self.rivals(position).find(|it| message[*it] != Value::Absent)
+    }
+
+    /// Returns the positions of the other fields of the same oneof.
+    #[inline]
+    pub(crate) fn rivals(&self, position: usize) -> impl Iterator<Item = usize> {
+        let label = self.fields[position].label;
+        let count = if matches!(label, Label::Oneof(_)) { self.fields.len() } else { 0 };
+        (0..count).filter(move |it| *it != position && self.fields[*it].label == label)
     }
 }
 

@@ -14,24 +14,29 @@ type Decoded<T> = Result<T, Box<dyn std::error::Error>>;
 
 impl Shape {
     pub(crate) fn encode(&self, message: &[Value]) -> Vec<u8> {
-        let mut out = Vec::with_capacity(64);
+        let mut out = Vec::with_capacity(128);
+        self.append(message, &mut out);
+        out
+    }
+
+    fn append(&self, message: &[Value], out: &mut Vec<u8>) {
         for position in &self.wire_order {
             let (field, value) = (&self.fields[*position], super::at(message, *position));
             if !field.is_set(value) {
                 continue;
             }
             if field.label == Label::PackedList {
-                let mut packed = Vec::new();
-                value.items().iter().for_each(|item| encode_item(&field.kind, item, &mut packed));
-                prost::encoding::bytes::encode(field.number, &packed, &mut out);
+                field.encode_tag(out);
+                let start = begin_delimited(out);
+                value.items().iter().for_each(|item| encode_item(&field.kind, item, out));
+                end_delimited(start, out);
                 continue;
             }
             for item in value.items() {
-                encode_key(field.number, wire_type(&field.kind), &mut out);
-                encode_item(&field.kind, item, &mut out);
+                field.encode_tag(out);
+                encode_item(&field.kind, item, out);
             }
         }
-        out
     }
 
     /// Decodes a message, without its unknown fields.
@@ -41,6 +46,11 @@ impl Shape {
         merged.map_err(|error| format!("the bytes are no {}: {error}", self.name))?;
         self.sort_maps(&mut message);
         Ok(message)
+    }
+
+    /// Returns true if a reader skips the field with this number.
+    pub(super) fn is_ignored(&self, number: u32) -> bool {
+        number != KNOWN_FIELDS && self.fields.iter().all(|it| it.number != number)
     }
 
     fn merge(&self, message: &mut [Value], mut bytes: &[u8], depth: usize) -> Decoded<()> {
@@ -97,6 +107,57 @@ impl Shape {
     }
 }
 
+impl Field {
+    #[inline]
+    pub(super) fn wire_type(&self) -> WireType {
+        match self.label {
+            Label::PackedList => WireType::LengthDelimited,
+            _ => wire_type(&self.kind),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn encode_tag(&self, out: &mut Vec<u8>) {
+        encode_key(self.number, self.wire_type(), out);
+    }
+
+    /// Decodes the [span](Shape::read) of a field that is no list.
+    pub(crate) fn decode(&self, mut span: &[u8]) -> Decoded<Value> {
+        if span.is_empty() {
+            return Ok(Value::Absent);
+        }
+        decode_key(&mut span)?;
+        decode_item(&self.kind, Value::Absent, &mut span, 0)
+    }
+}
+
+/// Reserves a byte for the length of the content that follows. Returns the start of the content.
+#[inline]
+pub(crate) fn begin_delimited(out: &mut Vec<u8>) -> usize {
+    out.push(0);
+    out.len()
+}
+
+#[inline]
+pub(crate) fn end_delimited(start: usize, out: &mut Vec<u8>) {
+    match out.len() - start {
+        length @ ..0x80 => out[start - 1] = length as u8,
+        length => {
+            let end = out.len();
+            encode_varint(length as u64, out);
+            let length_bytes = out.len() - end;
+            out[start - 1] = out.remove(end);
+            out[start..].rotate_right(length_bytes - 1);
+        }
+    }
+}
+
+#[inline]
+pub(crate) fn encode_delimited(bytes: &[u8], out: &mut Vec<u8>) {
+    encode_varint(bytes.len() as u64, out);
+    out.extend_from_slice(bytes);
+}
+
 fn merge_field(
     field: &Field,
     value: &mut Value,
@@ -119,7 +180,8 @@ fn merge_field(
     Ok(())
 }
 
-fn wire_type(kind: &Kind) -> WireType {
+#[inline]
+pub(super) fn wire_type(kind: &Kind) -> WireType {
     match kind {
         Kind::Float | Kind::Integer(Integer { encoding: Encoding::Fixed, bits: 32, .. }) => {
             WireType::ThirtyTwoBit
@@ -138,16 +200,16 @@ fn wire_type(kind: &Kind) -> WireType {
     }
 }
 
-fn encode_item(kind: &Kind, value: &Value, out: &mut Vec<u8>) {
-    let mut with_length = |bytes: &[u8]| {
-        encode_varint(bytes.len() as u64, out);
-        out.extend_from_slice(bytes);
-    };
+pub(crate) fn encode_item(kind: &Kind, value: &Value, out: &mut Vec<u8>) {
     let number = value.integer();
     match kind {
-        Kind::Text | Kind::Bytes | Kind::Struct | Kind::Json => with_length(value.bytes()),
+        Kind::Text | Kind::Bytes | Kind::Struct | Kind::Json => {
+            encode_delimited(value.bytes(), out)
+        }
         Kind::Time(shape) | Kind::Duration(shape) | Kind::Message(shape) => {
-            with_length(&shape.encode(value.fields()))
+            let start = begin_delimited(out);
+            shape.append(value.fields(), out);
+            end_delimited(start, out);
         }
         Kind::Float => out.extend((value.float() as f32).to_le_bytes()),
         Kind::Double => out.extend(value.float().to_le_bytes()),
@@ -182,7 +244,8 @@ fn decode_item(kind: &Kind, earlier: Value, bytes: &mut &[u8], depth: usize) -> 
     })
 }
 
-fn decode_integer(
+#[inline]
+pub(super) fn decode_integer(
     Integer { bits, is_signed, encoding }: Integer,
     bytes: &mut &[u8],
 ) -> Decoded<i128> {

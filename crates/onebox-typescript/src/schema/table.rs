@@ -11,8 +11,8 @@ use onebox_service::untyped::{self, RowKeys};
 use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
 
 use super::leak;
+use crate::message::Message;
 use crate::message::shape::{Field, ShapeRef, Shapes, camel_case};
-use crate::message::{Message, Value};
 
 pub(crate) struct Table {
     pub(crate) info: &'static TableInfo,
@@ -171,7 +171,8 @@ fn info(
     let indexes = &*Vec::from_iter(table.indexes.iter().map(index)).leak();
     let (name, layout) = (leak(&table.name), layout.clone());
     let indexed = &*Box::leak(Box::new(move |row: &[u8], number: u32| {
-        Ok(layout.key(&layout.row.decode(row)?, number as usize))
+        let key = layout.row.read(row, |spans| layout.key(|at| spans[at], number as usize));
+        key.and_then(|key| key.ok_or_else(|| layout.row.problem_of(row))).map_err(|it| it.0)
     }));
     let added = (1..).zip(&table.indexes).filter(|(_, index)| index.since_version > 1);
     let added = added.map(|(number, it)| {
@@ -210,19 +211,18 @@ fn lifetime(model: &Model, table: &model::Table) -> Lifetime {
 }
 
 impl Layout {
-    pub(crate) fn all_keys(&self, row: &[Value]) -> RowKeys {
-        (0..self.keys.len()).map(|index| self.key(row, index)).collect()
-    }
-
-    fn key(&self, row: &[Value], index: usize) -> Vec<u8> {
+    /// Returns `None` if a field is invalid.
+    fn key<'r>(&self, span_at: impl Fn(usize) -> &'r [u8], index: usize) -> Option<Vec<u8>> {
         let mut key = Vec::with_capacity(32);
         for &at in &self.keys[index] {
+            let field = &self.row.fields[at];
+            let value = field.decode(span_at(at)).ok()?;
             match index {
-                0 => row[at].pack(&self.row.fields[at].kind, &mut key),
-                _ => row[at].pack_or_null(&self.row.fields[at], &mut key),
+                0 => value.pack(&field.kind, &mut key),
+                _ => value.pack_or_null(field, &mut key),
             }
         }
-        key
+        Some(key)
     }
 }
 
@@ -266,8 +266,21 @@ impl Table {
     }
 
     pub(crate) fn decode(&self, row: &[u8]) -> Message {
-        let row = self.layout.row.decode(row);
-        row.unwrap_or_else(|error| panic!("cannot decode a row of table {}: {error}", self.name))
+        self.layout.row.decode(row).unwrap_or_else(|error| self.fail_on_row(&error))
+    }
+
+    /// Passes the spans of a stored row to `read`.
+    pub(crate) fn read<T>(&self, row: &[u8], read: impl FnOnce(&[&[u8]]) -> T) -> T {
+        self.layout.row.read(row, read).unwrap_or_else(|error| self.fail_on_row(&error.0))
+    }
+
+    pub(crate) fn keys_of_spans<'r>(&self, span_at: impl Fn(usize) -> &'r [u8]) -> RowKeys {
+        let keys = (0..self.layout.keys.len()).map(|index| self.layout.key(&span_at, index));
+        keys.map(|key| key.unwrap_or_else(|| self.fail_on_row("a key is invalid"))).collect()
+    }
+
+    fn fail_on_row(&self, problem: &str) -> ! {
+        panic!("cannot decode a row of table {}: {problem}", self.name)
     }
 }
 
@@ -277,7 +290,7 @@ impl untyped::Table for Table {
     }
 
     fn keys(&self, row: &[u8]) -> RowKeys {
-        self.layout.all_keys(&self.decode(row))
+        self.read(row, |spans| self.keys_of_spans(|position| spans[position]))
     }
 
     fn absent_key(&self, row: &[u8]) -> Option<AbsentKey> {
