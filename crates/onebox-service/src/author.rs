@@ -16,6 +16,7 @@ pub(crate) mod logged_rows;
 pub(crate) mod personal;
 pub mod prepare;
 pub mod pushed;
+mod row_patch;
 pub mod service;
 pub mod spec;
 pub mod table;

@@ -28,6 +28,8 @@ mod author;
 mod interfaces;
 mod legacy;
 mod platform;
+#[cfg(test)]
+mod property_checks;
 mod runtime;
 mod simulation_hooks;
 mod stand_ins;

@@ -6,18 +6,32 @@ use std::panic::resume_unwind;
 
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
+use super::row_patch;
+use crate::runtime::personal::may_be_sealed;
 use crate::storage::keyspace::{EachRow, PLATFORM_TABLE, split};
 use crate::storage::token_map::TokenSource;
 use crate::values::failure::Abort;
 use crate::{Bytes, Code, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal};
 
-/// The numbers of the fields. A value follows its key.
+/// The numbers of the fields. A value or a patch follows its key.
 const KEY: u32 = 1;
 const VALUE: u32 = 2;
 const DELETED_KEY: u32 = 3;
+const PATCH: u32 = 4;
+
+/// A patch of a shorter value would not pay for reading the old one.
+const PATCHED_BYTES_MIN: usize = 64;
 
 /// A key, and its value unless the row is deleted.
 pub(crate) type Write<'r> = (&'r [u8], Option<&'r [u8]>);
+
+/// A write, as a list has it.
+#[derive(Clone, Copy)]
+pub(crate) enum Change<'r> {
+    Put(&'r [u8]),
+    Patch(&'r [u8]),
+    Delete,
+}
 
 /// Passes all writes on, and lists them.
 pub(crate) struct Logging<'k> {
@@ -27,23 +41,46 @@ pub(crate) struct Logging<'k> {
     pub(crate) bytes_max: usize,
     /// True after such a write.
     pub(crate) is_full: bool,
+    /// Present if the list may have patches.
+    buffers: Option<PatchBuffers>,
+}
+
+#[derive(Default)]
+struct PatchBuffers {
+    old: Vec<u8>,
+    patch: Vec<u8>,
 }
 
 /// Repeats the writes of a list.
-pub(crate) fn copy(writes: &[Write<'_>], space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
-    writes.iter().try_for_each(|(key, value)| match value {
-        Some(value) => space.put(key, value),
-        None => space.delete(key),
+pub(crate) fn copy(
+    changes: &[(&[u8], Change<'_>)],
+    space: &mut dyn KeyspaceMut,
+) -> Result<(), Fault> {
+    let mut old = Vec::new();
+    changes.iter().try_for_each(|&(key, change)| match change {
+        Change::Put(value) => space.put(key, value),
+        Change::Patch(patch) => {
+            old.clear();
+            space.copy_value(key, &mut old)?;
+            space.put(key, &row_patch::apply(&old, patch).expect("the list was decoded"))
+        }
+        Change::Delete => space.delete(key),
     })
 }
 
 /// Decodes a list. Returns `None` if it is invalid.
-pub(crate) fn decode(mut rows: &[u8]) -> Option<Vec<Write<'_>>> {
+pub(crate) fn decode(mut rows: &[u8]) -> Option<Vec<(&[u8], Change<'_>)>> {
     let mut writes = Vec::new();
     while !rows.is_empty() {
         writes.push(match next_field(&mut rows)? {
-            (KEY, key) => (key, Some(next_field(&mut rows).filter(|it| it.0 == VALUE)?.1)),
-            (DELETED_KEY, key) => (key, None),
+            (KEY, key) => match next_field(&mut rows)? {
+                (VALUE, value) => (key, Change::Put(value)),
+                (PATCH, patch) if row_patch::apply(&[], patch).is_some() => {
+                    (key, Change::Patch(patch))
+                }
+                _ => return None,
+            },
+            (DELETED_KEY, key) => (key, Change::Delete),
             _ => return None,
         });
     }
@@ -74,7 +111,31 @@ fn next_field<'r>(rows: &mut &'r [u8]) -> Option<(u32, &'r [u8])> {
 
 impl<'k> Logging<'k> {
     pub(crate) fn new(below: &'k mut dyn KeyspaceMut, bytes_max: usize) -> Logging<'k> {
-        Logging { below, rows: Vec::with_capacity(256), bytes_max, is_full: false }
+        Logging { below, rows: Vec::with_capacity(1_024), bytes_max, is_full: false, buffers: None }
+    }
+
+    /// Lists the changes of a replaced row instead of the row. Needs format 6.
+    pub(crate) fn allow_patches(&mut self) {
+        self.buffers = Some(PatchBuffers::default());
+    }
+
+    /// Lists the patch for a value. Returns false if the list needs the whole value.
+    fn add_patch(&mut self, key: &[u8], value: &[u8]) -> Result<bool, Fault> {
+        let Some(PatchBuffers { old, patch }) = &mut self.buffers else { return Ok(false) };
+        // A replay searches the list for tokens.
+        if value.len() < PATCHED_BYTES_MIN
+            || !self.below.copy_value(key, old)?
+            || may_be_sealed(value)
+        {
+            return Ok(false);
+        }
+        patch.clear();
+        row_patch::write(old, value, patch);
+        if patch.len() >= value.len() {
+            return Ok(false);
+        }
+        add_field(PATCH, patch, &mut self.rows);
+        Ok(true)
     }
 
     /// Rows of the platform pass, because a migration stores its failure in one.
@@ -124,7 +185,9 @@ impl KeyspaceMut for Logging<'_> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         self.check_room(key, value);
         self.add(KEY, key);
-        self.add(VALUE, value);
+        if !self.add_patch(key, value)? {
+            self.add(VALUE, value);
+        }
         self.below.put(key, value)
     }
 

@@ -167,14 +167,17 @@ fn write<T>(
         let finish = |it: &Shape<'_>| it.finish(keyspace, events, newest_event, respelling.clone());
         shape.as_ref().map_or(Ok(()), finish)
     };
-    let logs_rows =
-        (service.logs_rows() && format::active(keyspace)? >= Format::V4) || follower.is_some();
+    let format = service.logs_rows().then(|| format::active(keyspace)).transpose()?;
+    let logs_rows = format >= Some(Format::V4) || follower.is_some();
     if !logs_rows && respelling.is_none() {
         let (result, newest_event) = serve(keyspace, recorded);
         let response = result?;
         return finish(keyspace, recorded, newest_event).map(|()| response);
     }
     let mut logging = Logging::new(keyspace, usize::MAX);
+    if format >= Some(Format::V6) {
+        logging.allow_patches();
+    }
     let (result, newest_event) = match &mut follower {
         Some(follower) => serve(&mut follower.watch(&mut logging), recorded),
         None => serve(&mut logging, recorded),
