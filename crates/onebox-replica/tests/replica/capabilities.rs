@@ -8,6 +8,7 @@ pub(crate) mod dispatcher;
 mod erased_tenants;
 mod event_search;
 mod formats;
+mod idle_consumers;
 mod imports;
 mod incoming_webhooks;
 mod migration_failures;

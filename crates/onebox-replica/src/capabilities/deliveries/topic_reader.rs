@@ -70,7 +70,9 @@ impl TopicReader {
         }
         let checked_at = kept.as_ref().map(|it| it.checked_at);
         let checked_at = checked_at.filter(|at| now < at + CHECK_INTERVAL && !needs_check(fetch));
+        let is_routine = kept.is_some() && !needs_check(fetch);
         if checked_at.is_none()
+            && !(is_routine && continuity::looks_unchanged(&fetch.row, broker)?)
             && let Some(change) = check_partitions(fetch, broker)?
         {
             return Ok(change);

@@ -59,6 +59,23 @@ pub(super) fn find_changes(
     Ok(changes.collect())
 }
 
+/// Returns true if the offsets and timestamps of a topic fit a consumer. This downloads no record.
+/// It misses a new topic of the same length without later timestamps, until that topic grows.
+pub(super) fn looks_unchanged(row: &Consumer, broker: &mut dyn Broker) -> Result<bool, Failure> {
+    let bounds = broker.bounds()?;
+    let fits = |(partition, next): (&u32, &u64)| match bounds.get(partition) {
+        Some(bounds) => (bounds.start..=bounds.end).contains(next),
+        None => broker.leaderless().contains(partition),
+    };
+    let is_known = |partition| row.offsets.contains_key(partition);
+    if !row.offsets.iter().all(fits) || !bounds.keys().chain(broker.leaderless()).all(is_known) {
+        return Ok(false);
+    }
+    let anchors = row.anchors.iter().filter(|(partition, _)| bounds.contains_key(partition));
+    let later = broker.first_after(&anchors.map(|(it, at)| (*it, at.time_ms_max)).collect())?;
+    Ok(later.iter().all(|(partition, offset)| *offset >= row.offsets[partition]))
+}
+
 /// Returns the result of a fetch whose consumer cannot continue in some partitions.
 pub(super) fn report_lost_offsets(
     Fetch { row, has_anchors, .. }: &Fetch,
