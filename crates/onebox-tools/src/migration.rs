@@ -305,8 +305,8 @@ impl MigrationClient {
             commands[partition as usize].push(command);
         }
         let sent = self.lanes.for_each_partition(|lane, partition| {
-            let rate = listings[partition as usize].partition.rows_per_second;
-            commands[partition as usize].iter().try_for_each(|it| lane.replay(partition, it, rate))
+            let row = &listings[partition as usize].partition;
+            commands[partition as usize].iter().try_for_each(|it| lane.replay(partition, it, row))
         });
         sent.map(drop).map_err(ReplayError::Interrupted)
     }

@@ -16,7 +16,8 @@ pub(crate) mod dropped_tables;
 pub(crate) mod fills;
 pub(crate) mod monitor;
 pub(crate) mod pushes;
-pub(crate) mod recent_events;
+pub(crate) mod quiet;
+mod recent_events;
 pub(crate) mod schedule;
 pub(crate) mod steps;
 pub(crate) mod unique_values;
@@ -159,6 +160,9 @@ pub struct Replayed {
     /// The leader has applied only some events. A repetition of the command continues after them.
     #[prost(bool, tag = "1")]
     pub is_partial: bool,
+    /// The partition has had no recent writes.
+    #[prost(bool, tag = "2")]
+    pub is_quiet: bool,
 }
 
 /// The progress of a partition and of some of its tenants.

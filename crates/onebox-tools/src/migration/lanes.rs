@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use onebox_copies::second_site::Primary;
 use onebox_node::peers::wire::{ReplyMessage, RequestBody};
 use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, Replayed, Verb};
+use onebox_service::migration::progress::PartitionProgress;
 use prost::Message;
 
 use crate::leaders::Leaders;
@@ -16,6 +17,8 @@ use crate::leaders::Leaders;
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Each lane has a thread, and a connection to each node.
 const LANES_MAX: u32 = 8;
+/// Beside writes, a replay at a flexible rate pauses this many times as long as it works, at most.
+const PAUSE_PER_WORK: u32 = 3;
 
 pub(super) struct Lanes {
     all: Vec<Lane>,
@@ -74,22 +77,30 @@ impl Lane {
         }
     }
 
-    /// Sends events, at most `rate` per second. The leader responds before their commit.
+    /// Sends events, at the rate of the partition. The leader responds before their commit.
     pub(super) fn replay(
         &mut self,
         partition: u32,
         command: &MigrationCommand,
-        rate: u32,
+        row: &PartitionProgress,
     ) -> Result<(), String> {
         let events: usize = command.replays.iter().map(|it| it.replay.events.len()).sum();
-        let end = Instant::now() + Duration::from_secs(events as u64) / rate.max(1);
-        loop {
+        let began = Instant::now();
+        let is_quiet = loop {
             let response = self.send(partition, command.clone())?;
-            if !Replayed::decode(&response[..]).map_err(|it| it.to_string())?.is_partial {
-                break;
+            let replayed = Replayed::decode(&response[..]).map_err(|it| it.to_string())?;
+            if !replayed.is_partial {
+                break replayed.is_quiet;
             }
-        }
-        thread::sleep(end.saturating_duration_since(Instant::now()));
+        };
+        let work = began.elapsed();
+        let pause =
+            (Duration::from_secs(events as u64) / row.rows_per_second.max(1)).saturating_sub(work);
+        thread::sleep(match (row.is_rate_flexible, is_quiet) {
+            (true, true) => Duration::ZERO,
+            (true, false) => pause.min(PAUSE_PER_WORK * work),
+            (false, _) => pause,
+        });
         Ok(())
     }
 

@@ -49,7 +49,7 @@ enum Action {
     Prepare(deployment::Flags),
     /// Begins the migration; a rebuild fills the new tables beside the old ones
     Start {
-        /// Rows or events per second in each partition [default: 20000]
+        /// Rows or events per second in each partition [default: 20000 beside writes, else no limit]
         #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
         rate: Option<u32>,
         /// Rebuilds from the compacted events in this archive, and then from the log

@@ -10,10 +10,12 @@ use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, Tenan
 use onebox_service::migration::step::{Action, Replay};
 use onebox_service::migration::{Kind, Migration};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, version};
+use onebox_service::{Code, Fault, Format, Keyspace, Refusal, TenantId, added_index, version};
 use prost::Message;
 
-use super::steps::{is_migration_held, last_event, take_migration_step, take_step_with_positions};
+use super::steps::{
+    is_migration_held, is_quiet, last_event, take_migration_step, take_step_with_positions,
+};
 use super::{
     ListedTenant, Listing, MigrationCommand, Replayed, TenantReplay, Verb, copied_steps,
     deployments, dropped_tables, fills,
@@ -60,7 +62,9 @@ impl Command for MigrationCommand {
             // The next events need not wait for a round trip to the followers. The positions of the
             // tenants show the loss of an entry.
             Verb::Replay => {
-                let response = execute(leader, self)?.encode_to_vec();
+                let uptime = leader.clock().uptime;
+                let is_quiet = is_quiet(&mut leader.entry(), uptime);
+                let response = Replayed { is_quiet, ..execute(leader, self)? }.encode_to_vec();
                 return Ok(Response::Unconfirmed(Reply::Done { response, repeated: false }));
             }
             Verb::Start | Verb::Switch | Verb::Back | Verb::Cancel | Verb::Finish => {
@@ -216,8 +220,10 @@ fn execute(
                 Stage::Cancelling => for_all(Stage::Running, false),
                 Stage::Running | Stage::Finished => row,
             };
-            let rate = Some(command.rows_per_second).filter(|rate| *rate > 0);
-            PartitionProgress { rows_per_second: rate.unwrap_or(row.rows_per_second), ..row }
+            match command.rows_per_second {
+                0 => row,
+                rate => PartitionProgress { rows_per_second: rate, is_rate_flexible: false, ..row },
+            }
         }
         (Verb::Cancel, ..) => for_all(Stage::Cancelling, false),
         (_, Stage::Idle | Stage::Cancelling, _) => {
@@ -283,6 +289,7 @@ fn begin(
         version,
         epoch: 1,
         rows_per_second: MIGRATION_ROWS_PER_SECOND_DEFAULT,
+        is_rate_flexible: entry.writer.active_format()? >= Format::V6,
         old_tables: migration.old_tables().map(|table| table.id).collect(),
         ..row.ended()
     })
@@ -348,7 +355,7 @@ fn replay(
         applied += taken;
         let is_full = applied > SCRIPT_STEP_ITEMS_MAX || entry.writer.open_bytes() > open_bytes_max;
         if is_copied && (taken < count || is_full) {
-            return Ok(Replayed { is_partial: true });
+            return Ok(Replayed { is_partial: true, ..Replayed::default() });
         }
     }
     Ok(Replayed::default())

@@ -251,6 +251,7 @@ pub(super) fn begin(
         stage: Stage::Running as i32,
         version: version::active(state)?,
         rows_per_second: if rate > 0 { rate } else { MIGRATION_ROWS_PER_SECOND_DEFAULT },
+        is_rate_flexible: rate == 0,
         fill: Some(Fill { last_tenant, key_bytes_max, ..fill }),
         ..row.ended()
     })

@@ -11,7 +11,7 @@ use onebox_service::{Fault, TenantId, Time};
 
 use super::commands::{find_tenant, is_present};
 use super::dropped_tables;
-use super::steps::{is_migration_held, last_event, take_migration_step};
+use super::steps::{is_migration_held, is_quiet, last_event, take_migration_step};
 use super::unique_values::Verdict;
 use crate::capabilities::seam::{EntryContext, LeaderContext};
 use crate::limits::{MIGRATION_PROBLEM_BYTES_MAX, REPLAY_EVENTS_MAX};
@@ -38,6 +38,7 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
         return Ok(());
     }
     let partition = PartitionProgress::read(&leader.entry().writer.state)?;
+    let is_unlimited = is_quiet(&mut leader.entry(), uptime) && partition.is_rate_flexible;
     // The steps borrow the rest of the memory.
     let mut schedule = std::mem::take(&mut leader.entry().memory.migrations.schedule);
     let dropped = partition.dropped.clone();
@@ -49,6 +50,9 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
             schedule.wait(ticks);
         } else if schedule.run(&mut leader.begin_entry()?, &current, (ticks, uptime))? {
             leader.notify(Notice::MigrationEnded);
+        }
+        if is_unlimited {
+            schedule.step_at = uptime;
         }
     }
     leader.entry().memory.migrations.schedule = schedule;

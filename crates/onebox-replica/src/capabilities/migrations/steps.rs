@@ -11,6 +11,7 @@ use super::comparison::Comparison;
 use super::copied_steps;
 use super::deployments::{self, DeploymentMemory};
 use super::dropped_tables::Wipe;
+use super::quiet::Quiet;
 use super::recent_events::RecentEvents;
 use super::schedule::Schedule;
 use super::unique_values::UniqueValues;
@@ -29,6 +30,7 @@ const WATCHED_STEP: (&str, &str) = ("(migration)", "migration step");
 #[derive(Default)]
 pub(crate) struct MigrationMemory {
     pub(crate) schedule: Schedule,
+    quiet: Quiet,
     pub(crate) recent_events: RecentEvents,
     pub(crate) comparison: Comparison,
     pub(crate) unique_values: UniqueValues,
@@ -160,6 +162,11 @@ fn log_watched(
 pub(crate) fn is_migration_held(entry: &EntryContext<'_>) -> bool {
     let (name, method) = WATCHED_STEP;
     matches!(entry.writer.slow_requests.reply_to(name, method, &[]), Some(Reply::Retry(_)))
+}
+
+/// Returns true if the partition has had no recent writes. Call it regularly.
+pub(super) fn is_quiet(entry: &mut EntryContext<'_>, uptime: u64) -> bool {
+    entry.memory.migrations.quiet.observe(entry.writer.cost(), uptime)
 }
 
 /// Returns the number of a tenant's last event, including the open entry.

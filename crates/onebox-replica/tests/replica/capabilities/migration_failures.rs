@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use onebox_replica::capabilities::migrations::{Listing, MigrationCommand, TenantReplay, Verb};
+use onebox_replica::capabilities::migrations::{
+    Listing, MigrationCommand, Replayed, TenantReplay, Verb,
+};
 use onebox_replica::capabilities::versions::ActivateVersion;
 use onebox_replica::{Input, Limits, PartitionCommand};
 use onebox_service::attempt::Reply;
@@ -376,6 +378,22 @@ fn a_failed_standby_version_does_not_fail_the_request() {
     let mut migrating = migrating.restarted();
     migrating.run(Verb::Finish);
     assert_eq!(migrating.swap("a", b"1"), FAILS_IN_OLD);
+}
+
+#[test]
+fn a_rebuild_without_a_given_rate_learns_when_its_partition_has_no_writes() {
+    let mut migrating = Migrating::start(Next::<true>, &[("a", b"1")]);
+    let is_quiet =
+        |it: &mut Migrating| Replayed::decode(&it.run(Verb::Replay)[..]).unwrap().is_quiet;
+    for key in ["b", "c"] {
+        migrating.swap(key, b"1");
+        assert!(!is_quiet(&mut migrating));
+        migrating.harness.advance_clock(1_000_000);
+        assert!(is_quiet(&mut migrating));
+    }
+    assert!(migrating.list().partition.is_rate_flexible);
+    migrating.run(MigrationCommand { rows_per_second: 5, ..Verb::Start.into() });
+    assert!(!migrating.list().partition.is_rate_flexible);
 }
 
 #[test]

@@ -66,6 +66,9 @@ pub struct PartitionProgress {
     /// The fields of events that undone Rust builds have written.
     #[prost(message, repeated, tag = "12")]
     pub abandoned_fields: Vec<AbandonedField>,
+    /// No operator has chosen the rate, so it yields only to writes. Needs format 6.
+    #[prost(bool, tag = "13")]
+    pub is_rate_flexible: bool,
 }
 
 /// The phases of a tenant.

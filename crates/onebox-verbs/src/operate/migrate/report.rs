@@ -157,7 +157,8 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
             }
             Stage::Running => {
                 let rate = grouped(partition.rows_per_second.into());
-                format!("the migration runs at up to {rate} rows per second")
+                let condition = if partition.is_rate_flexible { " beside writes" } else { "" };
+                format!("the migration runs at up to {rate} rows per second{condition}")
             }
             Stage::Cancelling => "the migration is being cancelled".to_owned(),
             Stage::Finished if partition.fill.is_some() => {
