@@ -22,6 +22,7 @@ use onebox_service::execute::RecordedEvents;
 use onebox_service::function::registry::FunctionCommand;
 use onebox_service::timer::DueTimer;
 use onebox_service::{Fault, Format, Service, TenantId, Time};
+use onebox_store::LogIndex;
 use onebox_store::state::State;
 
 use crate::capabilities::Memory;
@@ -159,16 +160,21 @@ impl Executor {
         self.memory.timelines.is_fenced(&self.writer.state).map(drop)
     }
 
-    /// Seals the open entry and returns its encoding.
+    /// Seals the open entry as the one after the last committed entry. Returns its encoding.
     ///
     /// # Errors
     /// The fault of reading a row.
     pub fn seal_entry(&mut self) -> Result<Vec<u8>, Fault> {
+        self.seal_entry_at(self.writer.state.applied().index.next())
+    }
+
+    /// Like [`Executor::seal_entry`]. The rows of the entry name its index in the log.
+    pub(crate) fn seal_entry_at(&mut self, index: LogIndex) -> Result<Vec<u8>, Fault> {
         deployments::end_entry(&mut self.entry())?;
         self.memory.moves.end_entry(&self.writer.state);
         self.memory.migrations.unique_values.end_entry(&self.writer.state)?;
         self.memory.timers.search_again();
-        self.writer.seal_entry()
+        self.writer.seal_entry(index)
     }
 
     /// Undoes everything in the open entry.

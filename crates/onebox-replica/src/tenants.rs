@@ -5,6 +5,7 @@
 pub(crate) mod activity;
 pub(crate) mod bounds;
 pub mod directory;
+pub(crate) mod event_index;
 pub mod fair_queue;
 pub(crate) mod ids;
 pub mod quotas;

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use onebox_service::execute::RecordedEvents;
 use onebox_service::{Fault, Format, Schema, Service, Time, format, pushed, version};
+use onebox_store::LogIndex;
 use onebox_store::state::{Chain, Savepoint, State};
 
 use self::reexecution::Reexecution;
@@ -150,9 +151,9 @@ impl StateWriter {
     }
 
     /// Seals the open entry and returns its encoding.
-    pub(crate) fn seal_entry(&mut self) -> Result<Vec<u8>, Fault> {
+    pub(crate) fn seal_entry(&mut self, index: LogIndex) -> Result<Vec<u8>, Fault> {
         let (time, retention) = (self.open.time, self.retention());
-        let rows_hash = self.finish_entry(time, retention)?;
+        let rows_hash = self.finish_entry((index, self.open.format), time, retention)?;
         let (data, chain) = self.open.writer.seal(&EntryHeader {
             time,
             format: self.open.format,
@@ -168,8 +169,16 @@ impl StateWriter {
     }
 
     /// Writes the rows at the end of an entry and returns their hash.
-    pub(crate) fn finish_entry(&mut self, time: Time, retention: Retention) -> Result<u128, Fault> {
+    pub(crate) fn finish_entry(
+        &mut self,
+        (index, format): (LogIndex, Format),
+        time: Time,
+        retention: Retention,
+    ) -> Result<u128, Fault> {
         let mut writes = GroupedWrites::new(&mut self.state, self.open.hashed);
+        if format >= Format::V6 {
+            self.requests.tenants.index_events(&mut writes, index)?;
+        }
         self.requests.finish_entry(&mut writes, time, retention)?;
         let groups = writes.into_groups();
         let mut hashes = Vec::with_capacity(groups.len());

@@ -157,6 +157,7 @@ const CAPABILITY_MUTANTS: &[(&str, u64)] = &[
     ("backup without later entries", 20),
     ("copy writes to the archive", 10),
     ("cut-off node reports the end", 5),
+    ("event index omits an entry", 30),
     ("unavailable node kept", 5),
     ("endless timer retried", 30),
 ];
@@ -175,6 +176,7 @@ const NEEDED_CAPABILITIES: &[(&str, &[Capability])] = &[
     ("cut without", &[Moves]),
     ("cut keeps", &[Moves]),
     ("kafka", &[Webhooks]),
+    ("event index", &[Webhooks]),
     ("lease", &[Webhooks]),
     ("parked event", &[Webhooks]),
     ("failed post", &[Webhooks]),

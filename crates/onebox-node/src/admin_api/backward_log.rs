@@ -72,9 +72,19 @@ impl BackwardLog {
 
     /// Returns the entries before the previous window.
     pub(super) async fn next(&mut self) -> Outcome<Option<Window>> {
+        self.next_within(self.first..=self.last).await
+    }
+
+    /// Like [`BackwardLog::next`]. Skips the unread entries after a range, and reads none before it.
+    pub(super) async fn next_within(
+        &mut self,
+        range: RangeInclusive<u64>,
+    ) -> Outcome<Option<Window>> {
         let handle = &self.handle;
+        self.last = self.last.min(*range.end());
         while self.first <= self.last {
-            let from = (self.last + 1).saturating_sub(self.window_entries).max(self.first);
+            let first = self.first.max(*range.start());
+            let from = (self.last + 1).saturating_sub(self.window_entries).max(first);
             let chunk = handle.events.chunk(handle, LogIndex(from), LogIndex(self.last)).await?;
             let mut entries = chunk.entries;
             entries.retain(|entry| entry.index <= self.last);

@@ -1,6 +1,6 @@
 //! The operation `events`: the events of a tenant from the newest to the oldest, across its moves.
 //!
-//! The log has no index by tenant or type. A page therefore ends after a bounded search, possibly
+//! The log has no index by type or content. A page therefore ends after a bounded search, possibly
 //! without an event, and names the position at which the search continues.
 
 use std::ops::{ControlFlow, RangeInclusive};
@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use onebox_admin::{EventPage, EventQuery, LoggedEvent};
-use onebox_replica::capabilities::events::{EventCursor, EventPosition, empty_until};
+use onebox_replica::capabilities::events::{EventCursor, EventPosition, empty_until, find_entries};
+use onebox_service::keyspace::Direction;
 use onebox_service::personal::{Opener, Stored};
 use onebox_service::{Outcome, TenantId};
 use onebox_store::LogIndex;
@@ -109,7 +110,14 @@ impl AdminApi {
                 last = last.min(search.before.1.last_entry().0);
             }
             let mut log = BackwardLog::new(handle, first..=last);
-            while let Some(window) = log.next().await? {
+            while let Some(LogIndex(unread)) = log.unread() {
+                let view = handle.published_view();
+                let find = move || match view {
+                    Some(view) => find_entries(&view, tenant, first..=unread, Direction::Backward),
+                    None => Ok(Some(first..=unread)),
+                };
+                let Some(own) = self.read(move || find().map_err(unreadable)).await? else { break };
+                let Some(window) = log.next_within(own).await? else { break };
                 let view = current_view(stays)?;
                 let step = move || {
                     let opener = view.opener()?;

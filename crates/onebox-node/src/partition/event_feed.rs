@@ -1,37 +1,33 @@
 //! Reads the committed events of a partition for subscribers, on any node.
 //!
-//! All subscribers share one reader: it reads each part of the log once, converts the events to
-//! JSON, and keeps the newest parts in memory. It reads through the replica, which knows the
-//! committed entries of log and history, but it never delays a write: the replica only starts a
-//! background job. Personal values stay sealed here, because an erasure does not clear the parts.
+//! All subscribers share one reader: it reads each part of the log once, and keeps the newest parts
+//! in memory. It reads through the replica, which knows the committed entries of log and history,
+//! but it never delays a write: the replica only starts a background job. Tenants that are behind
+//! read only the entries in their index, and take turns.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, OnceLock};
+mod parts;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use onebox_gateway::erased;
 use onebox_replica::capabilities::events::{
-    EventPosition, PageEnd, PageRequest, PageSearch, SearchStep, SearchedReplica, empty_until,
+    EventPosition, NextRange, PageEnd, PageRequest, PageSearch, RangeQuery, SearchStep,
+    SearchedReplica, empty_until,
 };
 use onebox_replica::capabilities::moves::{Location, Residence};
 use onebox_replica::capabilities::timelines;
-use onebox_replica::encryption::decrypt_entry;
-use onebox_replica::entry::{Entry, KIND_DATA, Record};
 use onebox_replica::peer::{EntriesChunk, EntriesRequest, PeerBody, RaftEntry};
 use onebox_replica::{PeerMessage, absent_tenant, tenant};
-use onebox_service::delivery::{CommittedEvent, EventsPage, SealedEvent};
-use onebox_service::migration::layout;
-use onebox_service::personal::may_be_sealed;
-use onebox_service::timer::PLATFORM_EVENT_ID_MIN;
-use onebox_service::{Code, EventId, Refusal, TenantId, Time, Timestamp};
+use onebox_service::delivery::EventsPage;
+use onebox_service::{Code, EventId, Refusal, TenantId, Time};
 use onebox_store::LogIndex;
-use onebox_store::keys::Keys;
 use onebox_store::state::View;
-use prost::bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::access::client_ids::ClientIds;
+use self::parts::{FeedEvent, Formatter, Part, Parts};
 use crate::machine::clocks::micros;
 use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
@@ -40,15 +36,16 @@ use crate::peers::placement_wire::HolderRead;
 
 /// The senders of the requests of each [`Lane`]. No node and no admin client has these ids.
 const READER_IDS: [u64; 2] = [u64::MAX, u64::MAX - 1];
-/// The shortest time between two reads. Under load, one read then contains many entries.
+/// The shortest time between two reads of the newest entries. Under load, one read then contains
+/// many entries.
 const READ_INTERVAL: Duration = Duration::from_millis(5);
+/// A reader that is at most this many entries behind reads the newest entries.
+const NEWEST_ENTRIES: u64 = 64;
 /// The time after which a request without a response is repeated. The replica ignores requests
 /// while it reads entries for a backup.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(50);
 /// The time after which a read fails. Meanwhile the other subscribers wait.
 const READ_TIME_MAX: Duration = Duration::from_secs(5);
-/// The largest size of the parts in memory, in bytes.
-const CACHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The number of tenants whose ids are in memory.
 pub(crate) const TENANTS_CACHED_MAX: usize = 100_000;
 /// The number of tenants whose ids one tick reads from the state. Each read may need the disk.
@@ -101,37 +98,24 @@ struct Lane {
     /// Held during a read. Contains the time of the last one.
     reading: tokio::sync::Mutex<Option<Instant>>,
     response: Mutex<Option<oneshot::Sender<EntriesChunk>>>,
+    /// Lets one reader of each tenant wait for `reading`, whose queue is fair.
+    turns: Mutex<HashMap<TenantId, Weak<tokio::sync::Mutex<()>>>>,
 }
 
-/// Parts of the log, by their first entries.
-#[derive(Default)]
-struct Parts {
-    parts: BTreeMap<LogIndex, Arc<Part>>,
-    bytes: usize,
-}
-
-/// Consecutive entries with their events.
-struct Part {
-    last: LogIndex,
-    events: Vec<FeedEvent>,
-    bytes: usize,
-    /// The entries up to `last` are given up, so their events are missing.
-    is_given_up: bool,
-}
-
-struct FeedEvent {
-    entry: LogIndex,
-    tenant: TenantId,
-    /// The number of the event among all events of the tenant.
-    number: u64,
-    id: EventId,
-    name: String,
-    /// The end of the JSON object, from the field `type` on.
-    json: String,
-    time: Time,
-    data: Bytes,
-    /// The event for subscribers. The first one creates it, because it has the name of the tenant.
-    shared: OnceLock<CommittedEvent>,
+impl Lane {
+    fn turn_of(&self, tenant: TenantId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut turns = lock(&self.turns);
+        if turns.len() == turns.capacity() {
+            turns.retain(|_, turn| turn.strong_count() > 0);
+            let count = turns.len();
+            turns.reserve(count);
+        }
+        turns.get(&tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let turn = Arc::default();
+            turns.insert(tenant, Arc::downgrade(&turn));
+            turn
+        })
+    }
 }
 
 #[derive(Default)]
@@ -245,12 +229,6 @@ impl EventFeed {
         let wait_until = micros(wait_until.saturating_duration_since(began));
         let request = PageRequest { tenant, residence, after, limit, bytes, wait_until };
         let mut search = PageSearch::new(0, request);
-        if search.is_far_behind(handle.published())
-            && let Some(view) = handle.published_view()
-        {
-            let skipped = erased::spawn_blocking(move || search.skip(&view)).await;
-            search = skipped.map_err(|_| stopping())?.map_err(unreadable)?;
-        }
         let mut deleted_until = String::new();
         loop {
             changes.mark_unchanged();
@@ -259,8 +237,14 @@ impl EventFeed {
             }
             handle.check_not_erased(subject)?;
             let step = search.step(micros(began.elapsed()), handle)?;
-            let part = match step {
-                SearchStep::Read(from, last) => self.part(handle, format, from, last).await?,
+            let (from, part) = match step {
+                SearchStep::Skip(query) => {
+                    search.skip(next_range(handle, query).await?);
+                    continue;
+                }
+                SearchStep::Read(from, last) => {
+                    (from, self.part(handle, tenant, from, last).await?)
+                }
                 SearchStep::Wait(until) => {
                     let until = began + Duration::from_micros(until);
                     let _ = tokio::time::timeout_at(until, changes.changed()).await;
@@ -287,13 +271,23 @@ impl EventFeed {
                 }
                 continue;
             }
+            if !part.has_events_of(tenant) {
+                search.pass(part.last, part.events_from(from).len());
+                continue;
+            }
+            let mut formatter = Formatter::new(handle, format, subject);
             search.add(part.last, &part.events, FeedEvent::place, |event| {
-                (types.is_empty() || types.contains(&event.name)).then(|| {
-                    let shared = event.shared.get_or_init(|| event.for_subscriber(handle, subject));
-                    events.push(shared.clone());
-                    shared.json.len()
-                })
+                let is_wanted =
+                    |name: &[u8]| types.is_empty() || types.iter().any(|it| it.as_bytes() == name);
+                let shared = formatter.event(event).filter(|it| is_wanted(&it.name))?;
+                events.push(shared.clone());
+                Some(shared.json.len())
             });
+            let (added_bytes, result) = formatter.finish();
+            if added_bytes > 0 {
+                lock(&self.parts).grow(&part, added_bytes);
+            }
+            result?;
         }
     }
 
@@ -304,7 +298,6 @@ impl EventFeed {
     pub(crate) async fn first_entry_at(
         &self,
         handle: &PartitionHandle,
-        format: &EventFormat,
         time: Time,
         last: LogIndex,
     ) -> Result<LogIndex, Refusal> {
@@ -313,9 +306,9 @@ impl EventFeed {
             let middle = LogIndex(low.0.midpoint(high.0));
             let (mut next, mut found) = (middle, None);
             while found.is_none() && next < high {
-                let part = self.part(handle, format, next, last).await?;
-                let event = part.events.iter().find(|event| event.entry >= middle);
-                (next, found) = (part.last.next(), event.map(|event| (event.entry, event.time)));
+                let part = self.part(handle, TenantId::PLATFORM, next, last).await?;
+                let event = part.events_from(middle).first();
+                (next, found) = (part.last.next(), event.map(FeedEvent::entry_and_time));
             }
             match found {
                 Some((entry, at)) if at < time => low = entry.next(),
@@ -337,34 +330,39 @@ impl EventFeed {
         missing.is_given_up.then_some(LogIndex(missing.last))
     }
 
-    /// Returns a part that contains the entry, from memory or from the log.
+    /// Returns a part that contains the entry, from memory or from the log. The reader needs no entry
+    /// after `last`.
     async fn part(
         &self,
         handle: &PartitionHandle,
-        format: &EventFormat,
+        reader: TenantId,
         entry: LogIndex,
-        committed: LogIndex,
+        mut last: LogIndex,
     ) -> Result<Arc<Part>, Refusal> {
         if let Some(part) = lock(&self.parts).find(entry) {
             return Ok(part);
         }
         let is_old = handle.status().is_some_and(|status| entry < status.replica.local_from);
         let lane = usize::from(is_old);
+        let is_newest = handle.published().0.saturating_sub(entry.0) <= NEWEST_ENTRIES;
+        let turn = self.lanes[lane].turn_of(reader);
+        let _turn = turn.lock().await;
         let mut last_read = self.lanes[lane].reading.lock().await;
         // Another subscriber may have read the part while this one waited.
         if let Some(part) = lock(&self.parts).find(entry) {
             return Ok(part);
         }
-        if let Some(at) = *last_read {
-            tokio::time::sleep_until(at + READ_INTERVAL).await;
+        if is_newest {
+            if let Some(at) = *last_read {
+                tokio::time::sleep_until(at + READ_INTERVAL).await;
+            }
+            // The read includes the entries that were committed during the wait.
+            last = last.max(handle.published());
         }
-        // The read includes the entries that were committed during the wait.
-        let chunk =
-            self.read_entries(handle, lane, entry, committed.max(handle.published())).await?;
-        *last_read = Some(Instant::now());
+        let chunk = self.read_entries(handle, lane, entry, last).await?;
+        *last_read = is_newest.then(Instant::now).or(*last_read);
         if let Some(missing) = chunk.missing.as_ref().filter(|missing| missing.is_given_up) {
-            let (last, events) = (LogIndex(missing.last), Vec::new());
-            return Ok(Arc::new(Part { last, events, bytes: 0, is_given_up: true }));
+            return Ok(Arc::new(Part::given_up(entry, LogIndex(missing.last))));
         }
         let begins = chunk.entries.first().is_some_and(|first| first.index == entry.0);
         let last = chunk.entries.last().filter(|_| begins && chunk.missing.is_none());
@@ -375,11 +373,8 @@ impl EventFeed {
             );
             return Err(Refusal::platform(Code::Unavailable, message));
         };
-        let keys = handle.keys()?;
-        let events = decode(handle, format, &keys, &chunk.entries)?;
-        let bytes = size_of::<Part>() + events.iter().map(FeedEvent::bytes).sum::<usize>();
-        let part = Arc::new(Part { last, events, bytes, is_given_up: false });
-        lock(&self.parts).add(entry, Arc::clone(&part));
+        let part = Arc::new(Part::decode(&handle.keys()?, entry..=last, &chunk.entries)?);
+        lock(&self.parts).add(Arc::clone(&part));
         Ok(part)
     }
 
@@ -434,6 +429,20 @@ impl EventFeed {
     }
 }
 
+/// Reads the index of a tenant's events. Returns `None` if the holder of the partition cannot.
+pub(crate) async fn next_range(
+    handle: &PartitionHandle,
+    query: RangeQuery,
+) -> Result<Option<NextRange>, Refusal> {
+    if handle.is_remote() {
+        // A node of format 5 lacks this read.
+        return Ok(handle.read_on_holder(HolderRead::NextRange(query)).await.ok());
+    }
+    let Some(view) = handle.published_view() else { return Ok(None) };
+    let range = erased::spawn_blocking(move || query.run(&view)).await;
+    range.map_err(|_| stopping())?.map(Some).map_err(unreadable)
+}
+
 /// Returns false if a tenant has no events in the entries up to `last`.
 async fn may_have_events(
     handle: &PartitionHandle,
@@ -468,154 +477,4 @@ pub(crate) fn stopping() -> Refusal {
 
 pub(crate) fn unreadable(fault: onebox_service::Fault) -> Refusal {
     Refusal::platform(Code::Unavailable, format!("cannot read the tenant: {fault}"))
-}
-
-impl Parts {
-    fn find(&self, entry: LogIndex) -> Option<Arc<Part>> {
-        let (_, part) = self.parts.range(..=entry).next_back()?;
-        (entry <= part.last).then(|| Arc::clone(part))
-    }
-
-    /// Adds a part. If there are too many, removes the oldest ones, because most subscribers read
-    /// the end of the log.
-    fn add(&mut self, first: LogIndex, part: Arc<Part>) {
-        self.bytes += part.bytes;
-        let replaced = self.parts.insert(first, part);
-        self.bytes -= replaced.map_or(0, |part| part.bytes);
-        while self.bytes > CACHED_BYTES_MAX
-            // A subscriber of old events reads the new part page by page.
-            && let Some(oldest) = self.parts.keys().copied().find(|other| *other != first)
-        {
-            self.bytes -= self.parts.remove(&oldest).map_or(0, |part| part.bytes);
-        }
-    }
-}
-
-impl FeedEvent {
-    fn bytes(&self) -> usize {
-        size_of::<FeedEvent>() + self.data.len() + 2 * (self.name.len() + self.json.len())
-    }
-
-    fn place(&self) -> (TenantId, EventPosition) {
-        (self.tenant, EventPosition { entry: self.entry, number: self.number })
-    }
-
-    fn for_subscriber(&self, handle: &PartitionHandle, tenant: &str) -> CommittedEvent {
-        let id = handle.client_ids.write_event(handle.partition, self.tenant, self.place().1);
-        let source = handle.service().schema().name;
-        let json = format!(
-            "{{\"specversion\":\"1.0\",\"id\":\"{id}\",\"source\":\"/{source}\",\"subject\":{},{}",
-            serde_json::Value::from(tenant),
-            self.json
-        );
-        let (name, data) = (self.name.clone().into(), self.data.clone());
-        // A value from before its mark is clear, and an erasure must hide it, too.
-        let is_personal = handle
-            .service()
-            .personal_fields()
-            .is_some_and(|it| it.has_event(self.id) || it.event_name(self.id).is_none());
-        let sealed = (is_personal || may_be_sealed(&data)).then(|| {
-            Box::new(SealedEvent { id: self.id.0, data: data.clone(), persons: Vec::new() })
-        });
-        CommittedEvent {
-            id: id.into(),
-            sequence: self.number,
-            name,
-            data,
-            json: json.into(),
-            sealed,
-        }
-    }
-}
-
-/// Returns the events of these entries.
-fn decode(
-    handle: &PartitionHandle,
-    format: &EventFormat,
-    keys: &Keys,
-    entries: &[RaftEntry],
-) -> Result<Vec<FeedEvent>, Refusal> {
-    let replacement =
-        handle.published_view().map(|it| layout::replacement(&**handle.service(), &it));
-    let replacement = replacement.transpose().map_err(unreadable)?.flatten();
-    let format = |id, data: &[u8]| {
-        let is_whole = replacement.is_none_or(|[own, next]| own.shows_event(next, id, data));
-        format(id, data).filter(|_| is_whole)
-    };
-    let mut events = Vec::new();
-    for raw in entries {
-        if raw.kind != u32::from(KIND_DATA) || raw.data.is_empty() {
-            continue;
-        }
-        let refusal =
-            |code, what| Refusal::platform(code, format!("log entry {}: {what}", raw.index));
-        let invalid = |what| refusal(Code::Internal, what);
-        let data = decrypt_entry(keys, &raw.data).map_err(invalid)?;
-        let entry = Entry::decode(&data).map_err(invalid)?;
-        for record in entry.records() {
-            let record = record.map_err(invalid)?;
-            if record.event_count == 0 {
-                continue;
-            }
-            for event in record.private().map_err(invalid)?.events() {
-                let Some((name, data)) = format(event.id, event.data.into_stored()) else {
-                    // Some events of the platform have no public form.
-                    if event.id.0 >= PLATFORM_EVENT_ID_MIN {
-                        continue;
-                    }
-                    let what = format!(
-                        "this node cannot decode an event with the id {}; use a node with the newest \
-                         version of the service",
-                        event.id.0
-                    );
-                    return Err(refusal(Code::Unavailable, what));
-                };
-                events.push(FeedEvent {
-                    entry: LogIndex(raw.index),
-                    tenant: record.tenant,
-                    number: event.number,
-                    id: event.id,
-                    json: end_of_json(
-                        handle,
-                        &record,
-                        entry.header.time,
-                        event.number,
-                        &name,
-                        &data,
-                    ),
-                    name,
-                    time: entry.header.time,
-                    data: Bytes::copy_from_slice(event.data.into_stored()),
-                    shared: OnceLock::new(),
-                });
-            }
-        }
-    }
-    Ok(events)
-}
-
-/// Formats the fields of a CloudEvent that are the same for each subscriber.
-fn end_of_json(
-    handle: &PartitionHandle,
-    record: &Record<'_>,
-    time: Time,
-    number: u64,
-    name: &str,
-    data: &str,
-) -> String {
-    let mut json = format!(
-        "\"type\":\"{name}\",\"time\":\"{}\",\"datacontenttype\":\"application/json\",\
-         \"sequence\":\"{number}\",\"method\":\"{}\"",
-        Timestamp::from(time),
-        record.method
-    );
-    if !record.caller.is_empty() {
-        json.push_str(&format!(",\"caller\":{}", serde_json::Value::from(record.caller)));
-    }
-    if record.session > 0 {
-        let request = ClientIds::request_prefix(handle.partition, record.session, record.sequence);
-        json.push_str(&format!(",\"request\":\"{request}\""));
-    }
-    json.push_str(&format!(",\"data\":{}}}", data));
-    json
 }

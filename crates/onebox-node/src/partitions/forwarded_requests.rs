@@ -136,6 +136,9 @@ async fn read(handle: &PartitionHandle, request: HolderRequest) -> Outcome<Reply
             done(handle.events.chunk(handle, LogIndex(it.from), LogIndex(it.last)).await?)
         }
         Some(HolderRead::Open(it)) => done(tenant_view::open_messages(handle, it).await?),
+        Some(HolderRead::NextRange(it)) => {
+            done(crate::partition::event_feed::next_range(handle, it).await?.ok_or_else(stopping)?)
+        }
         None => unsupported(),
     })
 }

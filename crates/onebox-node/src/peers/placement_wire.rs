@@ -1,13 +1,14 @@
 //! The requests in a cluster with the setting `replicas`. FORMAT.md has the same definitions. The
 //! response to each is a `Done`.
 
+use onebox_replica::capabilities::events::RangeQuery;
 use onebox_replica::capabilities::moves::Residence;
 use onebox_replica::peer::EntriesRequest;
 
 /// A read of a partition that the sender does not hold. Admin clients send some of them, too.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct HolderRequest {
-    #[prost(oneof = "HolderRead", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "HolderRead", tags = "1, 2, 3, 4, 5")]
     pub(crate) read: Option<HolderRead>,
 }
 
@@ -25,6 +26,9 @@ pub(crate) enum HolderRead {
     /// The response has the same messages with clear personal values.
     #[prost(message, tag = "4")]
     Open(StoredMessages),
+    /// The response is a `NextRange`.
+    #[prost(message, tag = "5")]
+    NextRange(RangeQuery),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

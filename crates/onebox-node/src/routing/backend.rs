@@ -288,9 +288,7 @@ impl Backend for NodeBackend {
         let (local, reads) = (self.local_events(), self.reads.clone());
         Box::pin(async move {
             match local.of(&tenant).await {
-                Some((partitions, format)) => {
-                    find_position(&partitions, &format, &tenant, start, deadline).await
-                }
+                Some((partitions, _)) => find_position(&partitions, &tenant, start, deadline).await,
                 None => reads.find_position(tenant, start, deadline).await,
             }
         })

@@ -136,7 +136,6 @@ pub(super) async fn query_changed(
 /// See [`Backend::find_position`].
 pub(super) async fn find_position(
     partitions: &Partitions,
-    format: &EventFormat,
     tenant: &str,
     start: String,
     deadline: Duration,
@@ -177,7 +176,7 @@ pub(super) async fn find_position(
                     None => return Err(residences::lagging()),
                 }
             };
-            let entry = handle.events.first_entry_at(&handle, format, time, last).await?;
+            let entry = handle.events.first_entry_at(&handle, time, last).await?;
             (handle, id, EventPosition { entry, number: 0 })
         }
         (_, Err(valid)) => {

@@ -6,6 +6,7 @@
 
 mod cursor;
 
+use onebox_service::keyspace::Direction;
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Outcome, Refusal, TenantId};
 use onebox_store::LogIndex;
@@ -15,6 +16,7 @@ pub use self::cursor::{EventCursor, EventPosition};
 use super::recovery;
 use crate::capabilities::moves::{Location, Residence};
 pub use crate::tenants::bounds::empty_until;
+pub use crate::tenants::event_index::{Entries, find_entries};
 
 /// Microseconds after which a search returns how far it came, unless it may wait longer.
 const SEARCH_TIME_MAX: u64 = 1_000_000;
@@ -25,8 +27,8 @@ const READY_CHECK_INTERVAL: u64 = 2_000_000;
 const UNREADY_TIME_MAX: u64 = 2_000_000;
 /// Microseconds between two checks during that time.
 const UNREADY_CHECK_INTERVAL: u64 = 50_000;
-/// A reader that is more entries behind first checks which of them it can skip.
-const SEARCHED_ENTRIES_MAX: u64 = 256;
+/// A reader that is more entries behind uses the index. The others share the newest entries.
+const SEARCHED_ENTRIES_MAX: u64 = 8;
 
 /// The events to find. Times are microseconds on any clock of the host.
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +60,8 @@ pub trait SearchedReplica {
 /// The next work of the host.
 #[derive(Debug, Clone, Copy)]
 pub enum SearchStep {
+    /// Pass the result of this query to [`PageSearch::skip`].
+    Skip(RangeQuery),
     /// Pass the events of the first entry, and of some more up to the second one, to
     /// [`PageSearch::add`].
     Read(LogIndex, LogIndex),
@@ -67,6 +71,44 @@ pub enum SearchStep {
     Page(PageEnd),
     /// The tenant has no more events here. Begin a search at its next location.
     Moved(Location),
+}
+
+/// A position in the events of a tenant, for a lookup in its index.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct RangeQuery {
+    #[prost(uint64, tag = "1")]
+    tenant: u64,
+    #[prost(uint64, tag = "2")]
+    entry: u64,
+    #[prost(uint64, tag = "3")]
+    number: u64,
+}
+
+/// The next entries that can have events. If there are none, the range begins after the view.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct NextRange {
+    #[prost(uint64, tag = "1")]
+    first: u64,
+    #[prost(uint64, tag = "2")]
+    last: u64,
+    /// A recovery in place has lost the event at the position.
+    #[prost(bool, tag = "3")]
+    is_lost: bool,
+}
+
+impl RangeQuery {
+    /// Reads the index.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn run(self, view: &View) -> Result<NextRange, Fault> {
+        let (tenant, LogIndex(viewed)) = (TenantId(self.tenant), view.position().index);
+        let first = self.entry.max(empty_until(view, tenant, self.number)?.next().0);
+        let found = find_entries(view, tenant, first..=viewed, Direction::Forward)?;
+        let (first, last) = found.map_or((viewed + 1, viewed), Entries::into_inner);
+        let is_lost = self.number > 0 && recovery::is_lost(view, LogIndex(self.entry))?;
+        Ok(NextRange { first, last, is_lost })
+    }
 }
 
 /// The end of a page.
@@ -88,6 +130,8 @@ pub struct PageSearch {
     next: EventPosition,
     /// The entry at which the search ends.
     last: LogIndex,
+    /// The end of the range that the index has returned last.
+    range_end: LogIndex,
     has_read: bool,
     found: usize,
     bytes: usize,
@@ -108,6 +152,7 @@ impl PageSearch {
             began: now,
             next,
             last,
+            range_end: LogIndex(0),
             has_read,
             found,
             bytes,
@@ -117,23 +162,15 @@ impl PageSearch {
         }
     }
 
-    /// Returns true if the host should call [`PageSearch::skip`] before the first step.
-    #[must_use]
-    pub fn is_far_behind(&self, published: LogIndex) -> bool {
-        published.0.saturating_sub(self.next.entry.0) > SEARCHED_ENTRIES_MAX
-    }
-
-    /// Skips the entries that cannot have events of the tenant.
-    ///
-    /// # Errors
-    /// The fault of reading a row.
-    pub fn skip(mut self, view: &View) -> Result<PageSearch, Fault> {
-        self.is_lost = self.next.number > 0 && recovery::is_lost(view, self.next.entry)?;
-        let empty = empty_until(view, self.request.tenant, self.next.number)?;
-        let start = self.next.max(EventPosition::after(empty));
+    /// Skips the entries before a range. A host that cannot read the index passes `None`.
+    pub fn skip(&mut self, range: Option<NextRange>) {
+        let NextRange { first, last, is_lost } =
+            range.unwrap_or(NextRange { last: u64::MAX, ..NextRange::default() });
+        let start = self.next.max(EventPosition { entry: LogIndex(first), number: 0 });
         // Skipped entries count like events, because the next reader may have to search them.
-        (self.passed, self.next) = (start.entry.0 - self.next.entry.0, start);
-        Ok(self)
+        self.passed += start.entry.0 - self.next.entry.0;
+        (self.next, self.range_end) = (start, LogIndex(last).max(start.entry));
+        self.is_lost = is_lost;
     }
 
     /// Returns the next step.
@@ -154,9 +191,16 @@ impl PageSearch {
         }
         if self.next.entry <= self.last {
             let until = (self.began + SEARCH_TIME_MAX).max(if is_empty { wait_until } else { 0 });
-            return Ok(match self.is_full() || now >= until {
-                true => self.page(false),
-                false => SearchStep::Read(self.next.entry, self.last),
+            let behind = replica.published().0.saturating_sub(self.next.entry.0);
+            return Ok(if self.is_full() || now >= until {
+                self.page(false)
+            } else if self.next.entry <= self.range_end {
+                SearchStep::Read(self.next.entry, self.last.min(self.range_end))
+            } else if behind > SEARCHED_ENTRIES_MAX {
+                let EventPosition { entry: LogIndex(entry), number } = self.next;
+                SearchStep::Skip(RangeQuery { tenant: self.request.tenant.0, entry, number })
+            } else {
+                SearchStep::Read(self.next.entry, self.last)
             });
         }
         if let Some(next) = residence.next {
@@ -217,6 +261,12 @@ impl PageSearch {
             }
         }
         self.next = EventPosition::after(last);
+    }
+
+    /// Like [`PageSearch::add`], for entries that have only this number of events of other tenants.
+    pub fn pass(&mut self, last: LogIndex, events: usize) {
+        (self.next, self.has_read) = (EventPosition::after(last), true);
+        self.passed += events as u64;
     }
 
     /// Receives the fact that the entries up to `last` are given up.

@@ -111,13 +111,19 @@ impl Executor {
             self.writer.time.add(Work::Apply);
             self.writer.running.advance();
         }
-        self.apply_entry_end(header)
+        self.apply_entry_end(index, header)
     }
 
     /// Writes the rows after the last record, and compares them with those of the leader.
-    pub(super) fn apply_entry_end(&mut self, header: EntryHeader) -> Result<(), StopReason> {
-        let rows_hash =
-            self.writer.finish_entry(header.time, header.retention).map_err(StopReason::Fault)?;
+    pub(super) fn apply_entry_end(
+        &mut self,
+        index: LogIndex,
+        header: EntryHeader,
+    ) -> Result<(), StopReason> {
+        let rows_hash = self
+            .writer
+            .finish_entry((index, header.format), header.time, header.retention)
+            .map_err(StopReason::Fault)?;
         self.compare(rows_hash == header.rows_hash || self.is_entry_partial, || {
             "the rows at the end of the entry differ from those of its leader".to_owned()
         });

@@ -29,7 +29,7 @@ impl Executor {
             let record = record.map_err(undecodable)?;
             each(self, entry.header, &record, &record.private().map_err(undecodable)?)?;
         }
-        self.apply_entry_end(entry.header)?;
+        self.apply_entry_end(index, entry.header)?;
         self.writer.close_entry(entry.chain_after().map_err(undecodable)?);
         Ok((entry.header.time, self.difference.take()))
     }

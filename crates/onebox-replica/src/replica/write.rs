@@ -377,9 +377,11 @@ impl Replica {
         {
             self.executor.corrupt_state().map_err(StopReason::Fault)?;
         }
-        let data = self.executor.seal_entry().map_err(StopReason::Fault)?;
+        let next = self.consensus.last_index().next();
+        let data = self.executor.seal_entry_at(next).map_err(StopReason::Fault)?;
         let (bytes, replies) = (data.len(), leader.take_open_replies());
         if let Some(index) = self.consensus.propose(data) {
+            assert_eq!(index, next, "the rows of the entry name another index");
             self.jobs.add_log_bytes(bytes);
             leader.add_sealed(SealedEntry { index, time, replies });
             return Ok(true);

@@ -1,7 +1,7 @@
 //! Finds the part of the log that a reader of one tenant's events need not search.
 //!
-//! The log has no index by tenant. Two rows bound the search: the last entry before the tenant was
-//! created, and the number of its last event.
+//! Two rows bound the search, also for the events that the [index](super::event_index) lacks: the
+//! last entry before the tenant was created, and the number of its last event.
 
 use onebox_service::{Fault, Format, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::LogIndex;

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 
 use onebox_service::usage::Quota;
 use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
+use onebox_store::LogIndex;
 use prost::Message;
 
 use crate::limits::CACHED_TENANTS_MAX;
 use crate::log::row_hashes::HashKey;
 use crate::log::rows::{self, TenantRow};
-use crate::tenants::quotas;
+use crate::tenants::{event_index, quotas};
 
 /// The rows of tenants with recent requests.
 #[derive(Debug, Default)]
@@ -106,6 +107,21 @@ impl TenantRows {
             self.changed.insert(tenant, row);
         }
         Ok(self.changed.get_mut(&tenant).expect("the row was inserted"))
+    }
+
+    /// Adds the open entry to the index of each tenant whose number of events has changed.
+    pub(crate) fn index_events(
+        &self,
+        space: &mut dyn KeyspaceMut,
+        entry: LogIndex,
+    ) -> Result<(), Fault> {
+        for (tenant, row) in &self.changed {
+            let earlier = self.stored.get(tenant).copied().flatten().map_or(0, |it| it.last_event);
+            if row.last_event != earlier {
+                event_index::add(space, (*tenant, earlier), entry)?;
+            }
+        }
+        Ok(())
     }
 
     /// Writes the changed rows. Returns the earliest expiry of an idempotency key among the changed

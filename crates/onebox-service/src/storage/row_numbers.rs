@@ -136,6 +136,8 @@ row_numbers! {
     ERASED_PERSON = 85 => Moves, Deleted, Impersonal, Skipped, Free, Kept;
     /// The progress of the sealing of the rows from before a mark or a keyring.
     ROW_SEALING = 98 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
+    /// The ranges of log entries that have the tenant's events, by the last entry of a page.
+    EVENT_RANGES = 102 => Stays, Deleted, Impersonal, Skipped, Free, Dropped;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 

@@ -8,6 +8,7 @@ use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::ops::{Range, RangeInclusive};
 
+use onebox_replica::capabilities::events::find_entries;
 use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA};
 use onebox_service::personal::{Opener, Stored};
@@ -135,8 +136,25 @@ impl Reader<'_> {
         Ok(None)
     }
 
+    /// Returns the first or the last unread entries that can have events. Without any, the reader ends.
+    fn next_range(&mut self, direction: Direction) -> Outcome<Option<Range<u64>>> {
+        let (Frozen { handle, view, .. }, tenant) = (self.log.frozen, self.stay.tenant);
+        // The index of an earlier stay has been deleted with the rows.
+        if (self.stay.handle.partition, tenant) != (handle.partition, self.log.tenant) {
+            return Ok(Some(self.unread.clone()));
+        }
+        let found = find_entries(view, tenant, self.unread.start..=self.unread.end - 1, direction);
+        let found = found.map_err(unreadable)?.map(|it| *it.start()..it.end() + 1);
+        if found.is_none() {
+            self.unread.end = self.unread.start;
+        }
+        Ok(found)
+    }
+
     fn forward(&mut self) -> Outcome<Vec<Event>> {
-        let Range { start, end } = self.unread;
+        let Some(Range { start, end }) = self.next_range(Direction::Forward)? else {
+            return Ok(Vec::new());
+        };
         let (events, next) = self.read(start..end.min(start + self.window_entries))?;
         (self.unread.start, self.window_entries) = (next, 2 * (next - start));
         Ok(events)
@@ -144,8 +162,10 @@ impl Reader<'_> {
 
     /// The replica reads only forward, so a window that exceeds one response is read again later.
     fn backward(&mut self) -> Outcome<Vec<Event>> {
-        let end = self.unread.end;
-        let start = self.unread.start.max(end.saturating_sub(self.window_entries));
+        let Some(Range { start, end }) = self.next_range(Direction::Backward)? else {
+            return Ok(Vec::new());
+        };
+        let start = start.max(end.saturating_sub(self.window_entries));
         let (mut events, next) = self.read(start..end)?;
         if next < end {
             self.window_entries = (end - start).div_ceil(4);

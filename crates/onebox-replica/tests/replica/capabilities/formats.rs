@@ -22,7 +22,7 @@ pub(super) fn upgraded() -> Harness {
     with_build(harness, Format::V4)
 }
 
-fn with_build(mut harness: Harness, format_max: Format) -> Harness {
+pub(super) fn with_build(mut harness: Harness, format_max: Format) -> Harness {
     harness.member.format_max = format_max;
     harness.restarted(Limits::default())
 }

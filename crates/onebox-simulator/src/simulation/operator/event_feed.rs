@@ -123,9 +123,13 @@ impl Simulation {
             let (_, residence) = found.ok_or(()).map_err(unavailable)?;
             let mut page = match search.page.take().filter(|(_, known)| *known == residence) {
                 Some((page, _)) => page,
-                None => self.begin_page(search, (cursor, residence), replica)?,
+                None => self.begin_page(search, cursor, residence),
             };
             match page.step(self.now, &Searched(replica))? {
+                SearchStep::Skip(query) => {
+                    page.skip(Some(query.run(replica.view()).map_err(unavailable)?));
+                    search.page = Some((page, residence));
+                }
                 SearchStep::Read(from, last) => {
                     self.read_events_of(
                         search,
@@ -186,20 +190,11 @@ impl Simulation {
         Ok(self.cursor_at(found.ok_or(()).map_err(unavailable)?.1.origin.unwrap_or(own)))
     }
 
-    fn begin_page(
-        &self,
-        search: &Search,
-        (cursor, residence): (EventCursor, Residence),
-        replica: &Replica,
-    ) -> Outcome<PageSearch> {
+    fn begin_page(&self, search: &Search, cursor: EventCursor, residence: Residence) -> PageSearch {
         let (tenant, after, wait_until) = (cursor.tenant, cursor.position, search.wait_until);
         let (limit, bytes) = (search.read.limit as usize, usize::MAX);
         let request = PageRequest { tenant, residence, after, limit, bytes, wait_until };
-        let page = PageSearch::new(self.now, request);
-        match page.is_far_behind(Searched(replica).published()) {
-            true => page.skip(replica.view()).map_err(unavailable),
-            false => Ok(page),
-        }
+        PageSearch::new(self.now, request)
     }
 
     /// Adds the events of some entries. Each event stands for itself with a note of its hash.
