@@ -1,0 +1,3 @@
+module orderentry
+
+go 1.24
