@@ -93,7 +93,9 @@ func restoreTwice(w *world) {
 	first.Settings = []string{"ONEBOX_ARCHIVE=" + first.Archive()}
 	defer os.RemoveAll(first.Data())
 	w.must("restore", append(source, first.Data())...)
+	var needs []any
 	if w.flip() {
+		needs = []any{"--allow-data-loss"}
 		w.require(w.Start(first))
 		request := w.load.Plain(lab).Request
 		request.To = first
@@ -102,10 +104,11 @@ func restoreTwice(w *world) {
 		first.Kill()
 	}
 	var heir *cluster.Machine
-	o := w.insist(intent{verb: "restore", avoids: beyondModel, arguments: func() []any {
+	arguments := func() []any {
 		heir = w.newMachine(cluster.Node)
 		return append(slices.Clone(source), heir.Data())
-	}})
+	}
+	o := w.insist(intent{verb: "restore", avoids: beyondModel, needs: needs, arguments: arguments})
 	w.load.AcceptLoss(model.NamedLoss(o.Text, time.Now()))
 	w.succeed(heir)
 	w.require(w.Start(first))

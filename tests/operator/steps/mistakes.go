@@ -31,6 +31,8 @@ type intent struct {
 	arguments func() []any
 	// avoids has the flags that would ask for another procedure.
 	avoids []string
+	// needs has the flags of the right command that the first attempts lack.
+	needs []any
 }
 
 // outcome is the result of the last attempt, with the text and the added flags of all attempts.
@@ -101,7 +103,9 @@ func (w *world) try(i intent) (o outcome) {
 func (w *world) insist(i intent) outcome {
 	o := w.try(i)
 	if o.Err != nil {
-		w.await(func() error { return o.add(w.RunAt(i.place, i.verb, i.arguments()...), nil).Err })
+		w.await(func() error {
+			return o.add(w.RunAt(i.place, i.verb, append(i.arguments(), i.needs...)...), nil).Err
+		})
 	}
 	return o
 }
