@@ -136,6 +136,33 @@ fn a_second_restore_fences_the_first_one() {
 }
 
 #[test]
+fn an_ancestor_is_no_successor_of_a_timeline_that_has_its_earlier_entries() {
+    let (_turn, (machines, a)) = (turn(), Machines::found("mistake-ancestor"));
+    let timeline = |node: &Server| {
+        machines.run_at(node, "cluster status").split_once("cluster ").unwrap().1[..8].to_owned()
+    };
+    let first = timeline(&a);
+    machines.run_at(&a, "backup --to @archive");
+    a.stop();
+    machines.0.run("plain", "restore --from @archive --fence --data second").unwrap();
+    let second = machines.start("--data second");
+    machines.run_at(&second, "backup --to @archive");
+    machines.run_at(&second, "backup --to file");
+    second.stop();
+
+    machines.0.run("plain", "restore --from file --data third").unwrap();
+    let third = machines.start("--data third");
+    machines.run_at(&third, "resume");
+    machines.run_at(&third, "backup --to @archive");
+    let restore = format!("restore --from @archive --timeline {} --fence", timeline(&third));
+    third.stop();
+    // Only the third timeline then has the entries before the second one.
+    machines.shell(&format!("rm -r archive/{first} archive/timelines/{first}-0"));
+    let plan = machines.0.run("plain", &format!("{restore} --data fourth")).unwrap();
+    assert!(!plan.contains("loses the writes of timeline"), "{plan}");
+}
+
+#[test]
 fn a_fence_also_stops_a_sibling_and_the_resume_of_an_earlier_copy() {
     let (_turn, (machines, a)) = (turn(), Machines::found("mistake-family"));
     let timeline = |node: &Server| {

@@ -78,28 +78,56 @@ pub fn successors(
     store: &Arc<dyn ObjectStore>,
     original: TimelineId,
 ) -> Result<Vec<ArchivedTimeline>, Fault> {
-    // Release 0.3.0 records no successors. Those that it has restored from the archive have a parent.
-    let mut parents = Vec::new();
-    for name in store.list(TIMELINES, "", usize::MAX)?.iter().filter(|it| it.ends_with("-0")) {
-        let descriptor = objects::require::<Descriptor>(&**store, &format!("{TIMELINES}/{name}"));
+    let unrecorded = unrecorded_successors(store)?;
+    let mut found = BTreeSet::from([original]);
+    let mut unread = vec![original];
+    while let Some(next) = unread.pop() {
+        let children = unrecorded.iter().filter(|it| it.0 == next).map(|it| it.1);
+        let all = recorded_successors(store, next)?.into_iter().chain(children);
+        unread.extend(all.filter(|it| found.insert(*it)));
+    }
+    found.remove(&original);
+    found.into_iter().map(|id| ArchivedTimeline::read(store, id)).collect()
+}
+
+fn recorded_successors(
+    store: &Arc<dyn ObjectStore>,
+    original: TimelineId,
+) -> Result<Vec<TimelineId>, Fault> {
+    let folder = unopened(store, original, 0).descriptor.path(SUCCESSORS);
+    Ok(store.list(&folder, "", usize::MAX)?.iter().filter_map(|name| parse_id(name)).collect())
+}
+
+/// Returns pairs of an original and its successor. Release 0.3.0 records no successors, but those
+/// that it has restored from the archive have a parent.
+///
+/// A parent is any timeline with the earlier entries, so it can be a later one that has uploaded
+/// them from a backup. A record therefore takes precedence.
+fn unrecorded_successors(
+    store: &Arc<dyn ObjectStore>,
+) -> Result<Vec<(TimelineId, TimelineId)>, Fault> {
+    let mut recorded = BTreeMap::new();
+    for name in store.list(TIMELINES, "", usize::MAX)? {
+        if let Some(id) = name.strip_suffix("-0").and_then(parse_id) {
+            recorded.insert(id, recorded_successors(store, id)?);
+        }
+    }
+    let mut pairs = Vec::new();
+    for (&id, own) in recorded.iter().filter(|it| !recorded.values().flatten().any(|id| id == it.0))
+    {
+        let descriptor = objects::require::<Descriptor>(&**store, &Descriptor::name(id, 0));
         match descriptor.and_then(|it| Archive::with_parent(store, it)) {
-            Ok(it) => parents.extend(it.parent().zip(Some(TimelineId(it.descriptor.timeline)))),
+            Ok(it) => pairs.extend(it.parent().filter(|it| !own.contains(it)).zip(Some(id))),
             // A damaged timeline must not prevent the restore of another one.
             Err(Fault { kind: FaultKind::Corruption | FaultKind::Version, .. }) => {}
             Err(fault) => return Err(fault),
         }
     }
-    let mut found = BTreeSet::from([original]);
-    let mut unread = vec![original];
-    while let Some(next) = unread.pop() {
-        let folder = unopened(store, next, 0).descriptor.path(SUCCESSORS);
-        let names = store.list(&folder, "", usize::MAX)?;
-        let recorded = names.iter().filter_map(|name| u32::from_str_radix(name, 16).ok());
-        let children = parents.iter().filter(|it| it.0 == next).map(|it| it.1);
-        unread.extend(recorded.map(TimelineId).chain(children).filter(|it| found.insert(*it)));
-    }
-    found.remove(&original);
-    found.into_iter().map(|id| ArchivedTimeline::read(store, id)).collect()
+    Ok(pairs)
+}
+
+fn parse_id(name: &str) -> Option<TimelineId> {
+    u32::from_str_radix(name, 16).ok().map(TimelineId)
 }
 
 /// Returns an unfenced timeline, other than `own`, that has taken the place of a fenced one.
