@@ -101,11 +101,18 @@ func (w *world) disturb() {
 }
 
 func (w *world) startMigration() {
-	if w.load.LacksOldEvents && !w.version.Tables.Converts() {
-		w.must("migrate start", "--compacted", w.Desk.Archive())
-	} else {
+	if !w.load.LacksOldEvents || w.version.Tables.Converts() {
 		w.must("migrate start")
+		return
 	}
+	w.await(func() error {
+		result := w.Run("migrate start", "--compacted", w.Desk.Archive())
+		// A survivor with all old events begins a timeline that needs no compacted stream.
+		if result.Err != nil && strings.Contains(result.Text, "has no compacted stream") {
+			result = w.Run("migrate start")
+		}
+		return result.Err
+	})
 }
 
 // completeMigration also serves after a rollback or a recovery has brought a migration back.
