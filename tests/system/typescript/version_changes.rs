@@ -78,11 +78,24 @@ fn an_open_watch_gets_no_result_of_a_version_that_excludes_its_caller() {
     let mut watch =
         Stream::open(server.address(), "/notes", &format!("Authorization: {buyer}\r\n"));
     assert_eq!(watch.next().1["text"], "a");
+    let operate = |words| project.run_at(server, &format!("{words} --token {admin}")).unwrap();
+    let rebuild = "service Shop { option (onebox.service) = { newest_version: 2 };";
+    let table = r#"message Copy {
+        option (onebox.table) = { id: 2 name: "copies" key: ["id"] rebuilt_in_version: 2 };
+        uint32 id = 1;
+    }
+    message Page {"#;
+    project.edit(PROTO, "service Shop {", rebuild);
+    project.edit(PROTO, "message Page {", table);
+    operate("push --unchecked");
+    operate("migrate start");
 
     project.edit(PROTO, "read_only: true", "read_only: true allow: [\"staff\"]");
     project.edit(SOURCE, "text: reader.pages.get(1)?.content", "text: 'for staff'");
-    project.run_at(server, &format!("push --unchecked --token {admin}")).unwrap();
+    operate("push --unchecked");
     assert_eq!(watch.next().1["code"], "PERMISSION_DENIED");
+    // The refused runs of the watch are no difference between the versions of the rebuild.
+    operate("migrate switch");
 }
 
 #[test]

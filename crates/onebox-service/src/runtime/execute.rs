@@ -371,7 +371,7 @@ fn answer_query(
 }
 
 /// Like [`query`], with the standby version of a rebuild. Returns `None` if the tenant has no
-/// standby version.
+/// standby version, or if the request is refused before any version runs.
 pub fn query_standby(
     service: &dyn Service,
     method: MethodId,
@@ -380,11 +380,16 @@ pub fn query_standby(
     context: &Context<'_>,
 ) -> Option<Result<Vec<u8>, Failure>> {
     let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
-    let fields = personal::active_fields(service, keyspace).ok()?;
+    // An open watch can outlive the permission of its caller.
+    check_again(service, keyspace, method, (context.caller, request)).ok()?.ok()?;
+    let (info, fields) = with_active(service, keyspace, method, |it, own| {
+        (it.schema().info(own), it.personal_fields())
+    })
+    .ok()?;
     Some(shape.read(keyspace, &context.budget, |keyspace| {
         let access = read_access::access(fields, context, Some(shape.version));
         let reader = Reader::new(keyspace, context.caller, access);
-        guarded(|| run_query(service, (method, service.schema().info(method)), request, &reader))
+        guarded(|| run_query(service, (method, info), request, &reader))
     }))
 }
 
