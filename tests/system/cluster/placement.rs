@@ -359,6 +359,30 @@ fn nodes_start_and_serve_a_tenant_while_its_home_partition_0_is_down() {
     cluster.site.run("a", &format!("timers --tenant {tenant} --at http://{at}")).unwrap();
 }
 
+#[test]
+fn a_starting_gateway_learns_of_an_added_partition_while_the_only_other_one_is_down() {
+    let _turn = turn();
+    let settings = [("ONEBOX_REPLICAS", "1"), ("ONEBOX_PARTITIONS", "")];
+    let mut cluster = Placed::new("placed-added", &settings);
+    cluster.start("b");
+    cluster.nodes["a"].await_ready();
+    cluster.run("cluster add-partitions --total 2 --yes");
+    let only_holder = |partition: u32| {
+        let plan = cluster.plan();
+        let node =
+            items(&plan["nodes"]).iter().find(|it| it["partitions"] == json!([partition]))?;
+        ["a", "b"].into_iter().find(|name| node["host"] == *name && plan["moves"] == json!([]))
+    };
+    await_condition("each node has one partition", || only_holder(0).and(only_holder(1)).is_some());
+    let [lost, holder] = [0, 1].map(|partition| only_holder(partition).unwrap());
+    let tenant = cluster.create_tenant_at_home(0);
+    cluster.run(&format!("tenant move {tenant} --to-partition 1"));
+    cluster.nodes.remove(lost).unwrap().kill();
+    let gateway = start_gateway(&cluster.nodes[holder], &[]);
+    gateway.await_ready();
+    gateway.connect().succeed(&Request::get("/v1/products").with("Onebox-Tenant", &tenant));
+}
+
 /// Starts and kills a node that gets no replica, because its disk counts as full. Returns its id.
 fn lose_a_node_without_a_replica(cluster: &mut Placed) -> String {
     cluster.create_tenants();

@@ -69,7 +69,9 @@ impl PartitionHandle {
     pub(crate) async fn fetch_facts_while_down(self: Arc<Self>, peers: Arc<Peers>) {
         loop {
             tokio::time::sleep(ROUND_INTERVAL).await;
-            if !self.is_down() {
+            // A starting node does not know yet whether the cluster has added partitions.
+            let may_be_down = !self.has_facts() && self.reachable_leader().is_none();
+            if !self.is_down() && !may_be_down {
                 continue;
             }
             let request = LeaderStatusRequest {
