@@ -9,7 +9,6 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher};
-use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -20,7 +19,7 @@ use super::digest::hash_in_place;
 use super::group_map::GroupMap;
 use super::hash_index::HashIndex;
 use super::lookahead::LOADED_KEYS_MAX;
-use super::row_buffer::{Row, decode_row, decode_rows, encode_row, key_prefix};
+use super::row_buffer::{Row, decode_row, decode_rows, encode_row, head_of, key_prefix};
 use super::sort::sort_positions;
 
 /// The position of a row in its memtable. Rows are numbered in the order of their first writes.
@@ -118,7 +117,23 @@ struct Group {
     /// The number of rows that the bounds did not prove to be new. An undo does not lower it.
     unproven: usize,
     /// The same rows by key, from the first scan on.
-    ordered: OnceLock<BTreeMap<Box<[u8]>, RowNumber>>,
+    ordered: OnceLock<BTreeMap<OrderedKey, RowNumber>>,
+}
+
+/// A key in the same order. Most keys have no tail, and then need no allocation.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct OrderedKey {
+    head: [u64; 2],
+    tail: Option<Box<[u8]>>,
+    length: u32,
+}
+
+impl OrderedKey {
+    fn of(key: &[u8]) -> OrderedKey {
+        let (head, tail) = (head_of(key), key.get(size_of::<u128>()..).filter(|it| !it.is_empty()));
+        let head = [(head >> u64::BITS) as u64, head as u64];
+        OrderedKey { head, tail: tail.map(Box::from), length: key.len() as u32 }
+    }
 }
 
 impl Memtable {
@@ -217,8 +232,8 @@ impl Memtable {
     }
 
     #[inline(never)]
-    fn add_ordered(ordered: &mut BTreeMap<Box<[u8]>, RowNumber>, key: &[u8], number: RowNumber) {
-        ordered.insert(key.into(), number);
+    fn add_ordered(ordered: &mut BTreeMap<OrderedKey, RowNumber>, key: &[u8], number: RowNumber) {
+        ordered.insert(OrderedKey::of(key), number);
     }
 
     /// Returns the hash of the newest write, which has this key and value. Returns `None` for the first
@@ -245,7 +260,7 @@ impl Memtable {
                 index.remove(self.hasher.hash(key).hash, write.row);
             }
             if let Some(ordered) = group.ordered.get_mut() {
-                ordered.remove(key);
+                ordered.remove(&OrderedKey::of(key));
             }
         }
         self.open.truncate(offset);
@@ -308,10 +323,10 @@ impl Memtable {
         from: &'a [u8],
         to: &'a [u8],
     ) -> impl DoubleEndedIterator<Item = Row<'a>> {
-        let bounds = (Bound::Included(from), Bound::Excluded(to));
+        let bounds = move || OrderedKey::of(from)..OrderedKey::of(to);
         self.groups
             .range(group_of(from)..=group_of(to))
-            .flat_map(move |group| self.ordered(group).range::<[u8], _>(bounds))
+            .flat_map(move |group| self.ordered(group).range(bounds()))
             .map(|(_, number)| self.row(*number))
     }
 
@@ -336,8 +351,9 @@ impl Memtable {
         Place { entry, offset }
     }
 
-    fn ordered<'a>(&self, group: &'a Group) -> &'a BTreeMap<Box<[u8]>, RowNumber> {
-        let rows = group.numbers.iter().map(|number| (self.row(*number).0.into(), *number));
+    fn ordered<'a>(&self, group: &'a Group) -> &'a BTreeMap<OrderedKey, RowNumber> {
+        let rows =
+            group.numbers.iter().map(|number| (OrderedKey::of(self.row(*number).0), *number));
         group.ordered.get_or_init(|| rows.collect())
     }
 }
@@ -347,4 +363,25 @@ impl Memtable {
 pub(crate) fn group_of(key: &[u8]) -> u64 {
     let [a, b, c, d, e] = key_prefix::<GROUP_PREFIX_BYTES>(key);
     u64::from(u32::from_be_bytes([a, b, c, d])) << 8 | u64::from(e)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::row_buffer::is_less;
+    use super::*;
+
+    #[test]
+    fn the_fast_comparisons_have_the_order_of_the_bytes() {
+        let mut keys = Vec::new();
+        for length in 0..20 {
+            keys.extend([0, 1, 255].map(|byte| vec![byte; length]));
+            keys.extend(
+                (0..length).map(|at| Vec::from_iter((0..length).map(|it| (it == at).into()))),
+            );
+        }
+        for (one, other) in keys.iter().flat_map(|one| keys.iter().map(move |it| (one, it))) {
+            assert_eq!(OrderedKey::of(one).cmp(&OrderedKey::of(other)), one.cmp(other), "{one:?}");
+            assert_eq!(is_less(one, other), one < other, "{one:?} {other:?}");
+        }
+    }
 }

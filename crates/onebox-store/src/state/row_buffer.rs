@@ -46,7 +46,7 @@ impl RowBuffer {
 
     /// Returns the number of the first row whose key is at least `key`. The rows must be sorted.
     pub(crate) fn seek(&self, key: &[u8]) -> usize {
-        self.starts.partition_point(|start| decode_row(&mut &self.bytes[*start..]).0 < key)
+        self.starts.partition_point(|start| is_less(decode_row(&mut &self.bytes[*start..]).0, key))
     }
 }
 
@@ -81,6 +81,25 @@ pub(crate) fn key_prefix<const N: usize>(key: &[u8]) -> [u8; N] {
         padded[..key.len()].copy_from_slice(key);
         padded
     })
+}
+
+/// Returns the first 16 bytes of a key as a number. A greater key never has a smaller head.
+#[inline(always)]
+pub(crate) fn head_of(key: &[u8]) -> u128 {
+    match (key.first_chunk(), key.first_chunk().zip(key.last_chunk())) {
+        (Some(head), _) => u128::from_be_bytes(*head),
+        (None, Some((first, last))) => {
+            let [first, last] = [first, last].map(|it| u128::from(u64::from_be_bytes(*it)));
+            first << 64 | last << (8 * (16 - key.len()))
+        }
+        (None, None) => u128::from_be_bytes(key_prefix(key)),
+    }
+}
+
+/// Returns `left < right`. Most keys need no call of `memcmp`.
+#[inline(always)]
+pub(crate) fn is_less(left: &[u8], right: &[u8]) -> bool {
+    head_of(left).cmp(&head_of(right)).then_with(|| left.cmp(right)).is_lt()
 }
 
 /// Compares two keys. Most keys need no call of `memcmp`.

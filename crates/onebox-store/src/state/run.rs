@@ -7,13 +7,14 @@
 //! rows of the platform are sorted apart, because the node's own threads read them from each view.
 //! A filter spares most lookups of other rows the search, and the sort.
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use onebox_service::keyspace::{is_of_platform, table_prefix};
 
 use super::filter::{FilterKey, empty_filter};
 use super::memtable::{EntryWrites, Place};
-use super::row_buffer::{Row, decode_row, row_bytes};
+use super::row_buffer::{Row, decode_row, head_of, is_less, row_bytes};
 use super::sort::sort_positions;
 
 /// Identifies a run within a state.
@@ -29,6 +30,9 @@ pub(crate) struct Run {
     parts: [OnceLock<Vec<Place>>; 2],
     /// The keys of the service, from the first lookup on.
     filter: OnceLock<Vec<u64>>,
+    /// The [head](head_of) of every few keys of the service, from the first search on. Each step of a
+    /// search in the rows themselves misses the processor's cache.
+    samples: OnceLock<Vec<u128>>,
     rows: usize,
     row_bytes: usize,
 }
@@ -36,8 +40,10 @@ pub(crate) struct Run {
 /// A search in a smaller run is about as fast as a test of a filter.
 const FILTERED_ROWS_MIN: usize = 64;
 
-/// The memory of a row's place and of its share of the filter.
-const BYTES_PER_ROW: usize = size_of::<Place>() + 2;
+const ROWS_PER_SAMPLE: usize = 8;
+
+/// The memory of a row's place, and of its share of the filter and of the samples.
+const BYTES_PER_ROW: usize = size_of::<Place>() + 2 + size_of::<u128>() / ROWS_PER_SAMPLE;
 
 const PLATFORM: usize = 0;
 const SERVICE: usize = 1;
@@ -52,7 +58,8 @@ impl Run {
     pub(crate) fn unsorted(id: RunId, writes: Vec<EntryWrites>) -> Run {
         let rows = writes.iter().map(|writes| writes.rows).sum();
         let row_bytes = writes.iter().map(|writes| writes.encoded.len()).sum();
-        Run { id, writes, parts: Default::default(), filter: OnceLock::new(), rows, row_bytes }
+        let (parts, filter, samples) = Default::default();
+        Run { id, writes, parts, filter, samples, rows, row_bytes }
     }
 
     /// Like [`Run::merged`], but leaves the sort of the service's rows to their first reader.
@@ -93,6 +100,7 @@ impl Run {
             rows: parts.iter().map(Vec::len).sum(),
             parts: parts.map(OnceLock::from),
             filter: OnceLock::new(),
+            samples: OnceLock::new(),
             row_bytes: bytes,
         }
     }
@@ -143,7 +151,14 @@ impl Run {
         to: &'a [u8],
     ) -> impl Iterator<Item = impl Iterator<Item = Row<'a>>> {
         self.seek_parts(from, to).map(move |rest| {
-            let end = rest.partition_point(|place| self.row(*place).0 < to);
+            // Most ranges have few rows in one run, so the search doubles its steps.
+            let is_inside = |place: &Place| is_less(self.row(*place).0, to);
+            let mut bound = 1;
+            while rest.get(bound - 1).is_some_and(is_inside) {
+                bound *= 2;
+            }
+            let near = &rest[bound / 2..rest.len().min(bound - 1)];
+            let end = bound / 2 + near.partition_point(is_inside);
             rest[..end].iter().rev().map(move |place| self.row(*place))
         })
     }
@@ -162,14 +177,35 @@ impl Run {
         let places = self.part(part);
         let key = |place: &Place| self.row(*place).0;
         match places.first().zip(places.last()) {
-            Some((low, high)) if key(low) <= last && first <= key(high) => {
-                &places[places.partition_point(|place| key(place) < first)..]
+            Some((low, high)) if !is_less(last, key(low)) && !is_less(key(high), first) => {
+                let near = if part == SERVICE { self.near(first) } else { 0..places.len() };
+                &places[near.start + places[near].partition_point(|it| is_less(key(it), first))..]
             }
             Some(_) | None => &[],
         }
     }
 
-    #[inline]
+    /// Returns positions in the rows of the service. All earlier keys are smaller than `key`, and all
+    /// later ones are larger.
+    fn near(&self, key: &[u8]) -> Range<usize> {
+        let places = self.part(SERVICE);
+        if places.len() < FILTERED_ROWS_MIN {
+            return 0..places.len();
+        }
+        let samples = self.samples.get_or_init(|| {
+            places.iter().step_by(ROWS_PER_SAMPLE).map(|it| head_of(self.row(*it).0)).collect()
+        });
+        let head = head_of(key);
+        let smaller = samples.partition_point(|it| *it < head);
+        let equal = match samples.get(smaller) == Some(&head) {
+            true => samples[smaller..].partition_point(|it| *it == head),
+            false => 0,
+        };
+        smaller.saturating_sub(1) * ROWS_PER_SAMPLE
+            ..places.len().min((smaller + equal) * ROWS_PER_SAMPLE)
+    }
+
+    #[inline(always)]
     fn row(&self, Place { entry, offset }: Place) -> Row<'_> {
         decode_row(&mut &self.writes[entry as usize].encoded[offset as usize..])
     }

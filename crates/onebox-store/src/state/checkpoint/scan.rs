@@ -11,7 +11,7 @@ use onebox_service::Fault;
 use super::layer::{BlockList, Layer};
 use super::regions::Region;
 use super::{Block, CheckpointReader};
-use crate::state::row_buffer::{Row, are_equal, decode_row};
+use crate::state::row_buffer::{Row, are_equal, decode_row, is_less};
 use crate::state::sort::sink_first;
 
 /// A scan of `from <= key < to` in progress.
@@ -92,7 +92,7 @@ impl<'a> CheckpointScan<'a> {
     }
 
     fn is_past_end(&self, key: &[u8]) -> bool {
-        self.to.is_some_and(|to| key >= to)
+        self.to.is_some_and(|to| !is_less(key, to))
     }
 
     fn enter(&mut self, region: &'a Arc<Region>) -> Result<(), Fault> {
@@ -106,7 +106,7 @@ impl<'a> CheckpointScan<'a> {
                 list: index.list.clone(),
                 blocks: layer.blocks_from(&index.list, from),
             };
-            cursor.skip_while(self.checkpoint, from, |key| key < from)?;
+            cursor.skip_while(self.checkpoint, from, |key| is_less(key, from))?;
             self.cursors.extend(cursor.row.is_some().then_some(cursor));
         }
         self.cursors.sort_unstable_by(|left, right| left.rank().cmp(&right.rank()));
