@@ -70,6 +70,7 @@ impl Escape {
     }
 
     /// Returns true from an abandoned call until [`Escape::forget`].
+    #[inline(always)]
     pub(crate) fn has_happened(&self) -> bool {
         self.has_happened.get()
     }

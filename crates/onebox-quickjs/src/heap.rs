@@ -15,8 +15,8 @@ use crate::written_pages::WrittenPages;
 /// The address space of a machine. The system provides a page at its first use.
 const REGION_BYTES: usize = 256 << 20;
 const PAGE_BYTES: usize = 4_096;
-/// A smaller image is copied as a whole. A request writes to most of its pages.
-const WATCHED_BYTES_MIN: usize = 512 << 10;
+/// A smaller image is copied as a whole.
+const WATCHED_BYTES_MIN: usize = 256 << 10;
 const HEADER_BYTES: usize = size_of::<Header>();
 /// Four size classes for each power of two.
 const CLASSES: usize = 4 * (REGION_BYTES.ilog2() as usize + 1);

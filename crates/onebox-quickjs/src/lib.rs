@@ -16,6 +16,8 @@
 
 mod escape;
 mod heap;
+mod lasting_strings;
+mod layout;
 mod machine;
 mod meters;
 mod templates;

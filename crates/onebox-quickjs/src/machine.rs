@@ -18,6 +18,7 @@ use rquickjs_sys as js;
 use self::callbacks::Shared;
 use crate::escape::Escape;
 use crate::heap::Heap;
+use crate::lasting_strings::LastingStrings;
 use crate::meters::Countdown;
 use crate::templates::Templates;
 use crate::value::{Name, Value};
@@ -95,6 +96,7 @@ pub struct Machine {
     shared: Rc<Shared>,
     pub(crate) names: Vec<js::JSAtom>,
     pub(crate) templates: Templates,
+    strings: LastingStrings,
     root: Cell<js::JSValue>,
     is_saved: bool,
 }
@@ -174,9 +176,17 @@ impl Machine {
             let atom =
                 |name: &str| js::JS_NewAtomLen(context, name.as_ptr().cast(), name.len() as _);
             let (names, root) = (names.map(atom).collect(), Cell::new(js::JS_UNDEFINED));
-            let templates = Templates::default();
-            let machine =
-                Machine { context, runtime, shared, names, templates, root, is_saved: false };
+            let (templates, strings) = Default::default();
+            let machine = Machine {
+                context,
+                runtime,
+                shared,
+                names,
+                templates,
+                strings,
+                root,
+                is_saved: false,
+            };
             machine.renew(limits);
             machine
         }
@@ -232,6 +242,7 @@ impl Machine {
             self.shared.heap.borrow_mut().save();
             self.templates.save();
         }
+        self.strings.begin_use();
         Idle(self)
     }
 
@@ -463,7 +474,19 @@ impl Machine {
         }
     }
 
+    /// Creates a string without a call of QuickJS, if it is short and ASCII.
+    #[inline(always)]
+    pub fn short_string(&self, text: &[u8]) -> Option<Value<'_>> {
+        let allocate = |bytes| match self.is_abandoned() {
+            true => ptr::null_mut(),
+            false => self.shared.heap.borrow_mut().allocate(bytes),
+        };
+        // SAFETY: The block is one of this machine's heap.
+        unsafe { self.strings.create(text, allocate) }.map(|raw| Value { raw, machine: self })
+    }
+
     /// Returns true if the heap is inconsistent until the next reset.
+    #[inline(always)]
     pub(crate) fn is_abandoned(&self) -> bool {
         self.shared.escape.has_happened()
     }

@@ -1,17 +1,16 @@
 //! Creates an object with all its properties at once, from the shape of an earlier object.
 //!
 //! QuickJS adds properties one at a time, and searches or copies a shape for each. It has no public
-//! function that takes a shape, so this file knows the beginning of two private structs. The
-//! version of QuickJS is pinned, and the tests of this file fail with another layout.
+//! function that takes a shape, so this file uses its private [structs](crate::layout).
 //!
 //! Invariant: each template holds a reference to its shape. QuickJS copies a shared shape before it
 //! changes it, so the shape keeps its properties.
 
 use std::cell::{Cell, RefCell};
-use std::ffi::{c_int, c_void};
 
 use rquickjs_sys as js;
 
+use crate::layout::{Object, Shape, references};
 use crate::machine::{Machine, Stopped};
 use crate::value::{Name, Value};
 
@@ -34,28 +33,6 @@ pub(crate) struct Templates {
     saved: Cell<usize>,
 }
 
-/// The beginning of `JSObject`.
-#[repr(C)]
-struct Object {
-    links: [*mut c_void; 2],
-    flags_and_class: u32,
-    shape: *mut Shape,
-    values: *mut js::JSValue,
-}
-
-/// The beginning of `JSShape`. Its count of references precedes it.
-#[repr(C)]
-struct Shape {
-    links: [*mut c_void; 2],
-    hashing: [u32; 3],
-    capacity: c_int,
-    count: c_int,
-}
-
-fn references(shape: *mut Shape) -> *mut c_int {
-    shape.cast::<c_int>().wrapping_sub(1)
-}
-
 impl Templates {
     pub(crate) fn save(&self) {
         self.saved.set(self.all.borrow().len());
@@ -67,7 +44,8 @@ impl Templates {
 }
 
 impl Machine {
-    /// Creates an object with `count` properties. All calls with one id must pass the same names.
+    /// Creates an object with `count` properties. `name_at` receives each position. All calls with
+    /// one id must have the same names.
     ///
     /// # Errors
     /// The machine has stopped.
@@ -78,7 +56,8 @@ impl Machine {
     pub fn object_of<'m>(
         &'m self,
         (id, count): (TemplateId, usize),
-        mut next_property: impl FnMut() -> Result<(Name, Value<'m>), Stopped>,
+        name_at: impl Fn(usize) -> Name,
+        mut next_value: impl FnMut() -> Result<Value<'m>, Stopped>,
     ) -> Result<Value<'m>, Stopped> {
         let object = self.object()?;
         let known = self.templates.all.borrow().iter().rev().find(|it| it.0 == id).copied();
@@ -89,9 +68,9 @@ impl Machine {
         });
         let values = values.transpose()?;
         for position in 0..count {
-            let (name, value) = next_property()?;
+            let value = next_value()?;
             let Some(values) = values else {
-                object.set(name, value)?;
+                object.set(name_at(position), value)?;
                 continue;
             };
             value.raw_in(self);
@@ -103,6 +82,20 @@ impl Machine {
             self.add_template(id, &object, count);
         }
         Ok(object)
+    }
+
+    /// Keeps the shape after each property of a literal, so that a script only has to find them.
+    ///
+    /// # Errors
+    /// The machine has stopped.
+    pub fn keep_shapes(&self, names: impl Iterator<Item = Name>) -> Result<(), Stopped> {
+        let object = self.object()?;
+        for name in names {
+            object.set(name, self.undefined())?;
+            // SAFETY: The value is an object.
+            unsafe { *references((*js::JS_VALUE_GET_PTR(object.raw).cast::<Object>()).shape) += 1 };
+        }
+        Ok(())
     }
 
     /// Gives an object a shape, with `undefined` in each property. Returns its values.
@@ -165,11 +158,9 @@ mod tests {
 
     /// Creates `{ a: "a", b: "b" }`, with or without further properties.
     fn create(machine: &Machine, count: usize) -> Result<Value<'_>, Stopped> {
-        let mut properties = (1..).map(Name).zip(["a", "b", "c", "d", "e"]);
-        machine.object_of((TemplateId { list: 0, omitted: count as u64 }, count), || {
-            let (name, text) = properties.next().unwrap();
-            Ok((name, machine.string(text)?))
-        })
+        let (id, mut texts) =
+            (TemplateId { list: 0, omitted: count as u64 }, "a b c d e".split(' '));
+        machine.object_of((id, count), |at| Name(at + 1), || machine.string(texts.next().unwrap()))
     }
 
     #[test]
@@ -183,6 +174,7 @@ mod tests {
         } })";
         let code = machine.compile(c"test", script).unwrap();
         machine.set_root(machine.run(&code, &mut |_, _| unreachable!()).unwrap());
+        machine.keep_shapes((1..=3).map(Name)).unwrap();
         create(&machine, 2).unwrap();
         let mut idle = machine.reset();
         for (count, rest) in [(2, ""), (5, r#","c":"c","d":"d","e":"e""#)] {

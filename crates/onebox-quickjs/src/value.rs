@@ -8,6 +8,7 @@ use std::{ptr, slice};
 
 use rquickjs_sys as js;
 
+use crate::layout;
 use crate::machine::{Machine, Stopped};
 
 /// The name of a property, as a position in the list of [`Machine::new`].
@@ -100,6 +101,9 @@ impl Machine {
     /// Creates a string.
     #[inline]
     pub fn string(&self, text: &str) -> Result<Value<'_>, Stopped> {
+        if let Some(string) = self.short_string(text.as_bytes()) {
+            return self.check(true).map(|()| string);
+        }
         // SAFETY: QuickJS copies this number of bytes.
         unsafe {
             self.own(js::JS_NewStringLen(self.context(), text.as_ptr().cast(), text.len() as _))
@@ -148,6 +152,11 @@ impl<'m> Value<'m> {
                 js::JS_TAG_FLOAT64 => Kind::Number(js::JS_VALUE_GET_FLOAT64(self.raw)),
                 js::JS_TAG_BIG_INT | js::JS_TAG_SHORT_BIG_INT => Kind::BigInt,
                 js::JS_TAG_STRING | js::JS_TAG_STRING_ROPE => Kind::String,
+                js::JS_TAG_OBJECT
+                    if self.readable().and_then(|raw| layout::properties(raw)).is_some() =>
+                {
+                    Kind::Object
+                }
                 js::JS_TAG_OBJECT if js::JS_IsArray(self.raw) => Kind::Array,
                 js::JS_TAG_OBJECT if js::JS_IsPromise(self.raw) => Kind::Promise,
                 js::JS_TAG_OBJECT if js::JS_GetTypedArrayType(self.raw) == uint8 => {
@@ -190,6 +199,10 @@ impl<'m> Value<'m> {
     /// Like [`Value::to_text`], without a copy.
     #[inline]
     pub fn with_text<T>(&self, read: impl FnOnce(&str) -> T) -> Result<Option<T>, Stopped> {
+        // SAFETY: This reference keeps the string, and QuickJS changes only one that it owns alone.
+        if let Some(text) = self.readable().and_then(|raw| unsafe { layout::ascii(raw) }) {
+            return Ok(Some(read(text)));
+        }
         let (context, mut length) = (self.machine.context(), 0);
         // SAFETY: QuickJS returns `length` bytes or null.
         unsafe {
@@ -227,7 +240,16 @@ impl<'m> Value<'m> {
     }
 
     /// Reads an element of an array.
+    #[inline(always)]
     pub fn item(&self, position: u32) -> Result<Value<'m>, Stopped> {
+        // SAFETY: The array is valid, and so are its items.
+        let item = self.readable().and_then(|raw| unsafe {
+            layout::items(raw)?.get(position as usize).map(|item| layout::duplicate(*item))
+        });
+        item.map_or_else(|| self.any_item(position), |raw| Ok(Value { raw, machine: self.machine }))
+    }
+
+    fn any_item(&self, position: u32) -> Result<Value<'m>, Stopped> {
         // SAFETY: The value belongs to the context.
         unsafe {
             self.machine.own(self.machine.within_time(|| {
@@ -237,8 +259,48 @@ impl<'m> Value<'m> {
     }
 
     /// Reads a property.
-    #[inline]
+    #[inline(always)]
     pub fn get(&self, name: Name) -> Result<Value<'m>, Stopped> {
+        let atom = self.machine.names[name.0];
+        // SAFETY: The object is valid, and each plain property has a value.
+        let value = self.readable().and_then(|raw| unsafe {
+            let (properties, values) = layout::properties(raw)?;
+            let position = properties.iter().position(|it| it.name == atom)?;
+            properties[position].is_plain().then(|| layout::duplicate(*values.add(position)))
+        });
+        value
+            .map_or_else(|| self.any_property(name), |raw| Ok(Value { raw, machine: self.machine }))
+    }
+
+    /// Passes the position in a list of names to `found`, for each own property. Returns false if
+    /// the list lacks one, or if only a script can enumerate this value.
+    #[inline]
+    pub fn find_names<L: Iterator<Item = Name>>(
+        &self,
+        list: impl Fn() -> L,
+        mut found: impl FnMut(usize),
+    ) -> bool {
+        // SAFETY: The object is valid, and the property is copied before the callbacks run.
+        let property =
+            |at| unsafe { Some(layout::properties(self.readable()?)?.0.get(at).copied()) };
+        for at in 0.. {
+            let Some(property) = property(at) else { return false };
+            let Some(property) = property else { break };
+            match list().position(|name| self.machine.names[name.0] == property.name) {
+                Some(position) if property.is_plain() => found(position),
+                Some(_) | None => return false,
+            }
+        }
+        true
+    }
+
+    /// Returns `None` after a stop, which may have left the heap inconsistent.
+    #[inline(always)]
+    fn readable(&self) -> Option<js::JSValue> {
+        (!self.machine.is_abandoned() && self.machine.check(true).is_ok()).then_some(self.raw)
+    }
+
+    fn any_property(&self, name: Name) -> Result<Value<'m>, Stopped> {
         let machine = self.machine;
         // SAFETY: The value and the name belong to the context.
         unsafe {
@@ -296,7 +358,12 @@ impl Drop for Value<'_> {
         // Only the negative tags count references.
         if self.tag() < 0 && !self.machine.is_abandoned() {
             // SAFETY: The value owns one reference.
-            unsafe { js::JS_FreeValue(self.machine.context(), self.raw) };
+            unsafe {
+                match &mut *layout::references(js::JS_VALUE_GET_PTR(self.raw)) {
+                    count @ 2.. => *count -= 1,
+                    _ => js::JS_FreeValue(self.machine.context(), self.raw),
+                }
+            }
         }
     }
 }

@@ -31,6 +31,9 @@ pub(crate) struct WrittenPages {
     page_bytes: usize,
     /// The addresses before the first whole page, and after the last one.
     edges: [Range<usize>; 2],
+    /// The written pages, with adjacent ones joined, and their number.
+    parts: Vec<Range<usize>>,
+    listed: usize,
     uses: u32,
 }
 
@@ -51,6 +54,8 @@ impl WrittenPages {
             watch,
             page_bytes,
             edges: [addresses.start..start, end..addresses.end],
+            parts: Vec::new(),
+            listed: 0,
             uses: 0,
         })
     }
@@ -64,17 +69,28 @@ impl WrittenPages {
             if is_open {
                 restore(self.edges[0].end..self.edges[1].start);
             } else {
-                let pages = (0..).map(|position| onebox_pages_written(self.watch, position));
-                pages
-                    .take_while(|page| *page != 0)
-                    .for_each(|page| restore(page..page + self.page_bytes));
+                if onebox_pages_written(self.watch, self.listed) != 0 {
+                    self.list_parts();
+                }
+                self.parts.iter().cloned().for_each(restore);
             }
             self.uses += 1;
             if self.uses >= if is_open { OPEN_USES_MAX } else { USES_MAX } {
-                self.uses = 0;
+                (self.uses, self.listed) = (0, 0);
+                self.parts.clear();
                 onebox_pages_protect(self.watch);
             }
         }
+    }
+
+    fn list_parts(&mut self) {
+        // SAFETY: The watch is valid until it is released.
+        let pages = (0..).map(|position| unsafe { onebox_pages_written(self.watch, position) });
+        let mut pages = Vec::from_iter(pages.take_while(|page| *page != 0));
+        pages.sort_unstable();
+        let adjacent = pages.chunk_by(|one, next| one + self.page_bytes == *next);
+        self.parts = adjacent.map(|it| it[0]..it[it.len() - 1] + self.page_bytes).collect();
+        self.listed = pages.len();
     }
 }
 

@@ -17,6 +17,7 @@ mod handles;
 mod hooks;
 pub(crate) mod host;
 mod legacy;
+mod literals;
 mod objects;
 pub(crate) mod one_off;
 pub(crate) mod operation;

@@ -5,7 +5,9 @@
 //!
 //! Invariant: a patch restores any value from the old value, even if neither is protobuf.
 
-use prost::encoding::{DecodeContext, decode_key, decode_varint, encode_varint, skip_field};
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_varint, skip_field,
+};
 
 /// Appends the patch that turns `old` into `new`.
 pub(super) fn write(old: &[u8], new: &[u8], patch: &mut Vec<u8>) {
@@ -59,8 +61,20 @@ fn write_part(added: &[u8], skipped_and_copied: [usize; 2], patch: &mut Vec<u8>)
 }
 
 /// Returns the number of the first field, and the field with its tag.
-#[inline]
+#[inline(always)]
 fn first_field(message: &[u8]) -> Option<(u32, &[u8])> {
+    // Most fields have a short tag, and are a small number or a short text.
+    let bytes = match *message {
+        [tag @ 8..0x80, ..0x80, ..] if tag & 7 == WireType::Varint as u8 => 2,
+        [tag @ 8..0x80, length @ ..0x80, ..] if tag & 7 == WireType::LengthDelimited as u8 => {
+            2 + usize::from(length)
+        }
+        _ => return any_first_field(message),
+    };
+    Some((u32::from(message[0] >> 3), message.get(..bytes)?))
+}
+
+fn any_first_field(message: &[u8]) -> Option<(u32, &[u8])> {
     let mut rest = Some(message).filter(|it| !it.is_empty())?;
     let (number, kind) = decode_key(&mut rest).ok()?;
     skip_field(kind, number, &mut rest, DecodeContext::default()).ok()?;

@@ -40,6 +40,21 @@ pub fn get(read: &dyn Read, table: &TableInfo, index: u32, fields: &[u8]) -> Opt
     Some(if index == 0 { value } else { row_of_entry(read, table.id, &value) })
 }
 
+/// Like [`get`], without a copy. `found` must not use `read`.
+pub fn with_row(
+    read: &dyn Read,
+    table: &TableInfo,
+    index: u32,
+    fields: &[u8],
+    found: &mut dyn FnMut(&[u8]),
+) {
+    if index > 0 {
+        return get(read, table, index, fields).iter().for_each(|row| found(row));
+    }
+    table.lifetime.check_read(table.name, read);
+    read.with_value((table.id, 0), &|out| out.extend_from_slice(fields), found);
+}
+
 /// Like [`Rows::put`].
 pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
     let (info, primary) = (table.info(), &keys[0]);

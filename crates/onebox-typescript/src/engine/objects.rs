@@ -11,8 +11,8 @@ use super::operation::{Entry, of_property};
 use super::session::Session;
 use super::values::NANOS_PER_SECOND;
 use crate::limits::NESTING_MAX;
-use crate::message::shape::{Encoding, Field, Integer, Kind, Label, Shape};
-use crate::message::spans::{InvalidBytes, Item};
+use crate::message::shape::{Field, Integer, Kind, Label, Shape};
+use crate::message::spans::{Brief, InvalidBytes, Item, after_tag};
 
 const COUNTED: &str = "the fields were counted";
 
@@ -38,10 +38,9 @@ impl Session {
 
     /// Builds the template of a message in which no field is absent.
     pub(super) fn add_template(&self, shape: &Shape) -> Result<(), Stopped> {
-        let (machine, mut fields) = (self.machine(), shape.fields.iter());
-        let blank =
-            || Ok((of_property(fields.next().expect(COUNTED).property), machine.undefined()));
-        machine.object_of((template_of(shape, 0), shape.fields.len()), blank).map(drop)
+        let (machine, id) = (self.machine(), (template_of(shape, 0), shape.fields.len()));
+        let name_at = |at: usize| of_property(shape.fields[at].property);
+        machine.object_of(id, name_at, || Ok(machine.undefined())).map(drop)
     }
 
     /// An error with content would make each result larger than a value, and its copies slow.
@@ -77,14 +76,27 @@ impl Session {
     }
 
     fn object_from_template(&self, shape: &Shape, spans: &[&[u8]], depth: usize) -> Converted<'_> {
-        let all = || shape.fields.iter().zip(spans).enumerate();
-        let omitted = all().filter(|(_, (field, span))| self.omit(field, span));
-        let omitted = omitted.fold(0_u64, |bits, (position, _)| bits | (1 << position));
-        let mut present = all().filter(|(position, _)| omitted & (1 << position) == 0);
+        let mut omitted = 0_u64;
+        for (position, (brief, span)) in shape.briefs.iter().zip(spans).enumerate() {
+            if *brief == Brief::Omissible && self.omit(&shape.fields[position], span) {
+                omitted |= 1 << position;
+            }
+        }
+        let present = || (0..spans.len()).filter(|position| omitted & (1 << position) == 0);
+        let name_at = |at| of_property(shape.fields[present().nth(at).expect(COUNTED)].property);
+        let (machine, mut positions) = (self.machine(), present());
         let count = spans.len() - omitted.count_ones() as usize;
-        self.machine().object_of((template_of(shape, omitted), count), || {
-            let (_, (field, span)) = present.next().expect(COUNTED);
-            Ok((of_property(field.property), self.field_to_script(field, span, depth)?))
+        machine.object_of((template_of(shape, omitted), count), name_at, || {
+            let position = positions.next().expect(COUNTED);
+            let span = spans[position];
+            let simple = match shape.briefs[position] {
+                Brief::Text => machine.short_string(after_tag(span).1),
+                Brief::Number => {
+                    after_tag(span).0.try_into().ok().map(|it| machine.small_integer(it))
+                }
+                Brief::Omissible | Brief::Other => None,
+            };
+            simple.map_or_else(|| self.field_to_script(&shape.fields[position], span, depth), Ok)
         })
     }
 
@@ -115,29 +127,13 @@ impl Session {
         Ok(object)
     }
 
-    /// Most fields are texts and small numbers.
-    #[inline(always)]
-    fn field_to_script(&self, field: &Field, span: &[u8], depth: usize) -> Converted<'_> {
-        if field.label == Label::Plain && !field.is_personal {
-            match field.kind {
-                Kind::Text => return self.text_to_script(field.item(span)),
-                Kind::Integer(Integer { bits: 32, encoding: Encoding::Varint, .. })
-                    if let Ok(number) = field.item(span).varint().try_into() =>
-                {
-                    return Ok(self.machine().small_integer(number));
-                }
-                _ => {}
-            }
-        }
-        self.any_field_to_script(field, span, depth)
-    }
-
     #[inline(always)]
     fn text_to_script(&self, Item(text): Item<'_>) -> Converted<'_> {
         self.machine().string(self.valid(str::from_utf8(text))?)
     }
 
-    fn any_field_to_script(&self, field: &Field, span: &[u8], depth: usize) -> Converted<'_> {
+    #[inline(never)]
+    fn field_to_script(&self, field: &Field, span: &[u8], depth: usize) -> Converted<'_> {
         match field.label {
             Label::Optional | Label::Oneof(_) if span.is_empty() => Ok(self.machine().undefined()),
             Label::Plain | Label::Optional | Label::Oneof(_) => {

@@ -12,9 +12,9 @@ use serde_json::json;
 
 use super::host::Scope;
 use super::operation::{self, Entry, Operation};
-use super::rules;
 use super::session::Session;
 use super::stack::{self, SCRIPT_FILE};
+use super::{literals, rules};
 use crate::limits::{IMAGE_BYTES_MAX, KEPT_HEAP_BYTES_MAX, START};
 use crate::runtimes::{FIRST_RUNTIME, Runtimes};
 use crate::schema::LoadedSchema;
@@ -25,6 +25,7 @@ pub(crate) struct Program {
     pub(crate) script: String,
     pub(crate) source_map: String,
     bytecode: OnceLock<Result<Bytecode, String>>,
+    literals: OnceLock<Vec<Vec<usize>>>,
     idle: Mutex<Vec<Idle>>,
     pub(crate) runtimes: Runtimes,
     pub(super) globals: Globals,
@@ -71,6 +72,7 @@ impl Program {
             script,
             source_map,
             bytecode: OnceLock::new(),
+            literals: OnceLock::new(),
             idle: Mutex::default(),
             runtimes,
             globals: if is_first { Globals::Absent } else { Globals::Present },
@@ -186,6 +188,10 @@ impl Program {
         machine.set_root(
             session.helper(Entry::Start, [&host, &machine.string(&description(self.schema))?])?,
         );
+        let find_literals = || literals::find(&self.script, &self.schema.shapes.properties);
+        for names in self.literals.get_or_init(find_literals) {
+            machine.keep_shapes(names.iter().map(|it| operation::of_property(*it)))?;
+        }
         self.schema.tables.iter().try_for_each(|it| session.add_template(&it.layout.row))?;
         run(script)?;
         session.run_jobs(&mut Scope::TopLevel)?;

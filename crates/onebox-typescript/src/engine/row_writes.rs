@@ -10,12 +10,14 @@ use onebox_service::untyped::{self, RowKeys};
 use smallvec::SmallVec;
 
 use super::host::Arguments;
-use super::operation::of_property;
+use super::operation::{Entry, of_property};
 use super::session::Session;
 use super::values::Encoded;
-use crate::message::shape::Field;
+use crate::message::shape::{Field, Shape};
 use crate::message::spans::INLINE_FIELDS;
 use crate::schema::table::Table;
+
+type Positions = SmallVec<[usize; INLINE_FIELDS]>;
 
 /// The names of the absent fields in the messages that one `apply` or conversion has received.
 ///
@@ -83,22 +85,69 @@ impl Session {
         Ok(self.whole_row(table, object, version)?.bytes)
     }
 
-    /// Returns the stored row with the changes of an `update`, and its keys. The other fields keep
-    /// their bytes.
+    /// Returns the stored row with the changes of an `update`, and fills its keys. The other fields
+    /// keep their bytes.
     pub(super) fn updated_row<'m>(
         &'m self,
         rows: &Rows<'_>,
         table: &Table,
         arguments: &Arguments<'m>,
-    ) -> Result<(RowKeys, Vec<u8>), Stopped> {
-        let [_, _, key, object, names, ..] = arguments;
-        let shape = table.layout.row;
-        if key.items()?.len() != table.layout.keys[0].len() {
+        keys: &mut RowKeys,
+    ) -> Result<Vec<u8>, Stopped> {
+        let (shape, key_fields) = (&*table.layout.row, table.layout.keys[0].len());
+        if arguments[2].items()?.len() != key_fields + 1 {
             let why = "pass each field of the key, and then an object with the changes";
             return self.refuse_update(table, why);
         }
-        let (mut changed, mut unknown) = (SmallVec::<[usize; INLINE_FIELDS]>::new(), None);
-        for name in names.items()? {
+        let object = &arguments[2].item(key_fields as u32)?;
+        let mut changed = Positions::new();
+        let unknown = self.find_changed(shape, object, &mut changed)?;
+        // Without own properties, the check of all fields names the problem.
+        let only = Some(&changed[..]).filter(|it| !it.is_empty());
+        let changes = self.encode_fields(shape, object, only)?;
+        let (key, mut row) = (self.whole_key(arguments)?, self.spare_row.take());
+        let mut patch = |old: &[&[u8]]| {
+            if let Some(name) = &unknown {
+                let why = format!("it has no field {name}; pass only fields of {}", shape.name);
+                return self.refuse_update(table, &why);
+            }
+            let mut spans = SmallVec::<[&[u8]; INLINE_FIELDS]>::new();
+            spans.extend_from_slice(old);
+            for &position in &changed {
+                let new = changes.span(position);
+                self.check_change(table, object, position, [old[position], new])?;
+                shape.rivals(position).filter(|_| !new.is_empty()).for_each(|at| spans[at] = &[]);
+                spans[position] = new;
+            }
+            join(shape.wire_order.iter().map(|at| spans[*at]), &mut row);
+            table.fill_keys(|position| spans[position], keys);
+            Ok(())
+        };
+        let mut patched = None;
+        untyped::with_row(rows, table.info, 0, &key, &mut |stored| {
+            patched = Some(table.read(stored, &mut patch));
+        });
+        let why = "no row has this key; insert the row with put()";
+        patched.unwrap_or_else(|| self.refuse_update(table, why))?;
+        self.spare_key.set(key);
+        self.spare_message.set(changes.bytes);
+        Ok(row)
+    }
+
+    /// Lists the fields that an object names. Returns its first name that is no field.
+    fn find_changed<'m>(
+        &'m self,
+        shape: &Shape,
+        object: &Js<'m>,
+        changed: &mut Positions,
+    ) -> Result<Option<String>, Stopped> {
+        let names = || shape.fields.iter().map(|it| of_property(it.property));
+        if object.find_names(names, |position| changed.push(position)) {
+            return Ok(None);
+        }
+        changed.clear();
+        let mut unknown = None;
+        for name in self.helper(Entry::KeysOf, [object])?.items()? {
             self.with_text(&name?, |name| {
                 match shape.fields.iter().position(|it| self.name_in_script(it) == name) {
                     Some(position) => changed.push(position),
@@ -106,33 +155,7 @@ impl Session {
                 }
             })?;
         }
-        // Without own properties, the check of all fields names the problem.
-        let only = Some(&changed[..]).filter(|it| !it.is_empty());
-        let changes = self.encode_fields(&shape, object, only)?;
-        let key = self.whole_key(arguments)?;
-        let Some(stored) = untyped::get(rows, table.info, 0, &key) else {
-            return self.refuse_update(table, "no row has this key; insert the row with put()");
-        };
-        if let Some(name) = unknown {
-            let why = format!("it has no field {name}; pass only fields of {}", shape.name);
-            return self.refuse_update(table, &why);
-        }
-        table.read(&stored, |old| {
-            let mut spans = SmallVec::<[&[u8]; INLINE_FIELDS]>::from_slice(old);
-            for &position in &changed {
-                let new = changes.span(position);
-                self.check_change(table, object, position, [old[position], new])?;
-                shape.rivals(position).filter(|_| !new.is_empty()).for_each(|at| spans[at] = &[]);
-                spans[position] = new;
-            }
-            let mut row = Vec::with_capacity(stored.len() + changes.bytes.len());
-            shape.wire_order.iter().for_each(|at| row.extend_from_slice(spans[*at]));
-            let keys = match table.info.indexes {
-                [] => vec![key],
-                _ => table.keys_of_spans(|position| spans[position]),
-            };
-            Ok((keys, row))
-        })
+        Ok(unknown)
     }
 
     /// `spans` has the old and the new value of the field at the position.
@@ -180,4 +203,10 @@ fn packed(field: &Field, span: &[u8]) -> Vec<u8> {
     let mut key = Vec::new();
     field.decode(span).unwrap_or_default().pack(&field.kind, &mut key);
     key
+}
+
+fn join<'b>(spans: impl Iterator<Item = &'b [u8]>, row: &mut Vec<u8>) {
+    row.clear();
+    row.reserve(512);
+    spans.for_each(|span| row.extend_from_slice(span));
 }

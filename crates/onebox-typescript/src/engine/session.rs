@@ -41,9 +41,11 @@ pub(crate) struct Session {
     pub(super) absent_fields: AbsentFields,
     /// The last conversion has ended at bytes that are no message, and not at a stop.
     pub(super) has_met_invalid_bytes: Cell<bool>,
-    /// Buffers for the next key and the next message. A new one would not be in the cache.
+    /// Buffers for the next key, message and row. A new one would not be in the cache.
     pub(super) spare_key: Cell<Vec<u8>>,
     pub(super) spare_message: Cell<Vec<u8>>,
+    pub(super) spare_row: Cell<Vec<u8>>,
+    pub(super) spare_row_keys: Cell<untyped::RowKeys>,
     pub(super) scans: RefCell<Scans>,
     pub(super) flow: RefCell<FlowState>,
     /// True in the execution of a run that has the rules of edition 2026.
@@ -68,6 +70,8 @@ impl Session {
             has_met_invalid_bytes: Cell::default(),
             spare_key: Cell::default(),
             spare_message: Cell::default(),
+            spare_row: Cell::default(),
+            spare_row_keys: Cell::default(),
             scans: RefCell::default(),
             flow: RefCell::default(),
             is_legacy_run: Cell::default(),

@@ -34,10 +34,16 @@ impl Session {
         let row = match operation {
             Operation::Get => {
                 read.note_table(table.info.id);
-                let key = self.whole_key(arguments)?;
-                let row = untyped::get(read, table.info, index, &key);
+                let key = match arguments[2..].get(..table.layout.keys[index as usize].len()) {
+                    Some(fields) => self.pack((table, index), 0, fields.iter().map(Ok))?,
+                    None => self.whole_key(arguments)?,
+                };
+                let mut object = Ok(machine.undefined());
+                untyped::with_row(read, table.info, index, &key, &mut |row| {
+                    object = self.decode(&table.layout.row, row);
+                });
                 self.spare_key.set(key);
-                row
+                return object;
             }
             Operation::Next => {
                 let (number, mut scans) = (self.unsigned(&arguments[2])?, self.scans.borrow_mut());
@@ -95,14 +101,18 @@ impl Session {
             untyped::delete(rows, table, &self.whole_key(arguments)?);
             return Ok(self.machine().undefined());
         }
-        let (keys, row) = if operation == Operation::Put {
+        let mut keys = self.spare_row_keys.take();
+        if operation == Operation::Put {
             let row = self.whole_row(table, &arguments[2], || rows.version())?;
-            (table.keys_of_spans(|position| row.span(position)), row.bytes)
+            table.fill_keys(|position| row.span(position), &mut keys);
+            untyped::put(rows, table, &keys, &row.bytes);
+            self.spare_message.set(row.bytes);
         } else {
-            self.updated_row(rows, table, arguments)?
-        };
-        untyped::put(rows, table, &keys, &row);
-        self.spare_message.set(row);
+            let row = self.updated_row(rows, table, arguments, &mut keys)?;
+            untyped::put(rows, table, &keys, &row);
+            self.spare_row.set(row);
+        }
+        self.spare_row_keys.set(keys);
         Ok(self.machine().undefined())
     }
 
@@ -129,6 +139,7 @@ impl Session {
         self.scans.borrow_mut().open.clear();
     }
 
+    #[inline(always)]
     fn index<'m>(
         &'m self,
         [table, index, ..]: &Arguments<'m>,
@@ -144,7 +155,11 @@ impl Session {
         let ((table, index), [_, _, values, range, is_reversed, after, ..]) =
             (self.index(arguments)?, arguments);
         let count = values.items()?.len();
+        let is_range = range.kind() != JsKind::Absent;
         let bound = |position: u32| -> Result<_, Stopped> {
+            if !is_range {
+                return Ok(Bound::Unbounded);
+            }
             let packed = |at| {
                 self.optional(&range.item(at)?, |_, _| {
                     self.pack((table, index), count, [range.item(at)])
@@ -164,12 +179,13 @@ impl Session {
         let prefix = self.pack((table, index), 0, values.items()?)?;
         let mut scan =
             untyped::Scan::new(read, (table, index), &prefix, &(bound(0)?, bound(2)?), direction);
-        if range.item(4)?.kind() == JsKind::Boolean(true) {
+        if is_range {
             scan.require_next_field(read);
         }
         if let Some(row) = self.optional(after, |_, row| self.encode(&table.layout.row, row))? {
             scan.skip_past(read, &row);
         }
+        self.spare_key.set(prefix);
         Ok(scan)
     }
 
@@ -184,7 +200,7 @@ impl Session {
         &'m self,
         (table, index): (&Table, u32),
         first: usize,
-        values: impl IntoIterator<Item = Result<Js<'m>, Stopped>>,
+        values: impl IntoIterator<Item = Result<impl std::borrow::Borrow<Js<'m>>, Stopped>>,
     ) -> Result<Vec<u8>, Stopped> {
         let mut key = self.spare_key.take();
         key.clear();
@@ -192,12 +208,13 @@ impl Session {
         for (position, value) in table.layout.keys[index as usize][first..].iter().zip(values) {
             let field = &table.layout.row.fields[*position];
             let value = value?;
-            if let (Kind::Integer(_), Some(number)) = (&field.kind, natural(&value)) {
+            let value = value.borrow();
+            if let (Kind::Integer(_), Some(number)) = (&field.kind, natural(value)) {
                 onebox::private::pack(&number, &mut key);
             } else if index > 0 && field.has_presence() && value.kind() == JsKind::Absent {
                 key.extend_from_slice(field.kind.absent_key());
             } else {
-                self.item(&field.name, &field.kind, &value)?.pack(&field.kind, &mut key);
+                self.item(&field.name, &field.kind, value)?.pack(&field.kind, &mut key);
             }
         }
         Ok(key)

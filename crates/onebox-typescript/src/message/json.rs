@@ -18,6 +18,9 @@ use super::spans::Item;
 use super::{Message, Value};
 use crate::limits::NESTING_MAX;
 
+/// Below the limit of [`parse_with`] on nesting.
+const FLAT_BRACKETS_MAX: usize = 32;
+
 impl Shape {
     /// An empty body stands for an empty object.
     pub(crate) fn parse(
@@ -25,12 +28,24 @@ impl Shape {
         body: &[u8],
         variables: &[(&str, &str)],
     ) -> Result<Message, BadRequest> {
-        let mut message = if body.is_empty() { self.empty() } else { parse_with(self, body)? };
+        let mut message = match self.parse_flat(body) {
+            Some(message) => message,
+            None if body.is_empty() => self.empty(),
+            None => parse_with(self, body)?,
+        };
         for (name, text) in variables {
             self.set_variable(&mut message, name, text)
                 .map_err(|error| bad_variable(name, text, &error))?;
         }
         Ok(message)
+    }
+
+    /// Parses without tracking the path for an error. Declines a body that may be nested too deeply.
+    fn parse_flat(&self, body: &[u8]) -> Option<Message> {
+        let brackets = body.iter().filter(|byte| matches!(byte, b'{' | b'[')).count();
+        let mut json = serde_json::Deserializer::from_slice(body);
+        let message = (brackets <= FLAT_BRACKETS_MAX).then(|| self.deserialize(&mut json))?.ok()?;
+        json.end().is_ok().then_some(message)
     }
 
     /// `has_numbers` is the option `json_numbers`.
@@ -301,8 +316,14 @@ impl Json<'_> {
         let shown = shape.fields.iter().zip(spans);
         let shown = shown.filter(|(field, span)| !field.has_presence() || !span.is_empty());
         let is_oneof = |it: &(&Field, _)| matches!(it.0.label, Label::Oneof(_));
-        let ordered = shown.clone().filter(|it| !is_oneof(it)).chain(shown.filter(is_oneof));
-        out.collect_map(ordered.map(|(it, span)| (&it.json_name, self.of(Part::Field(it, span)))))
+        let mut map = out.serialize_map(None)?;
+        for (field, span) in shown.clone().filter(|it| !is_oneof(it)) {
+            map.serialize_entry(&field.json_name, &self.of(Part::Field(field, span)))?;
+        }
+        for (field, span) in shown.filter(is_oneof) {
+            map.serialize_entry(&field.json_name, &self.of(Part::Field(field, span)))?;
+        }
+        map.end()
     }
 
     fn map<S: Serializer>(&self, field: &Field, span: &[u8], out: S) -> Result<S::Ok, S::Error> {

@@ -14,7 +14,7 @@ use onebox_schema::public_names::{PublicName, json_name};
 use prost_reflect::{FieldDescriptor, Kind as Declared, MessageDescriptor};
 
 use super::Value;
-use super::spans::Tag;
+use super::spans::{Brief, Tag};
 
 /// The functions of `Object.prototype`.
 const INHERITED: [&str; 7] = [
@@ -39,6 +39,8 @@ pub(crate) struct Shape {
     pub(crate) wire_order: Vec<usize>,
     /// The same order, with all that a reader of a regular message needs.
     pub(super) tags: Vec<Tag>,
+    /// In the order of the fields.
+    pub(crate) briefs: Vec<Brief>,
     pub(crate) form: Form,
     pub(crate) is_map_entry: bool,
     pub(crate) has_secrets: bool,
@@ -50,18 +52,16 @@ pub(crate) struct Shape {
 #[derive(Clone, Copy)]
 pub(crate) struct ShapeRef(&'static OnceLock<Shape>);
 
+/// A conversion reads only the first line of the processor's cache.
+#[repr(C, align(64))]
 pub(crate) struct Field {
-    pub(crate) name: String,
-    pub(crate) public_name: String,
-    pub(crate) json_name: String,
+    pub(crate) kind: Kind,
     /// A position in [`Shapes::properties`].
     pub(crate) property: usize,
+    pub(crate) number: u32,
+    pub(crate) label: Label,
     /// Every object of a script inherits a function with the name of the property.
     pub(crate) is_inherited: bool,
-    pub(crate) number: u32,
-    pub(crate) kind: Kind,
-    pub(crate) label: Label,
-    pub(crate) rules: Option<FieldRules>,
     /// The field receives the response to a message, to which no rules apply.
     pub(crate) is_reply: bool,
     pub(crate) is_secret: bool,
@@ -69,6 +69,10 @@ pub(crate) struct Field {
     pub(crate) is_personal: bool,
     pub(crate) is_new_id: bool,
     pub(crate) since_version: u32,
+    pub(crate) json_name: String,
+    pub(crate) public_name: String,
+    pub(crate) name: String,
+    pub(crate) rules: Option<FieldRules>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,6 +148,7 @@ impl Shapes {
             name: message.name().to_owned(),
             public_full_name: message.public_full_name(),
             tags: wire_order.iter().map(|at| Tag::of(&fields[*at], *at)).collect(),
+            briefs: fields.iter().map(Brief::of).collect(),
             fields,
             wire_order,
             form: Form::of(message),

@@ -7,15 +7,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use smallvec::{SmallVec, smallvec};
 
-use super::shape::{Field, Integer, Kind, Label, Shape};
+use super::shape::{Encoding, Field, Integer, Kind, Label, Shape};
 use super::wire::{decode_integer, encode_delimited, wire_type};
 
 /// The fields for which a list needs no allocation.
 pub(crate) const INLINE_FIELDS: usize = 24;
-
-type Spans<'b> = SmallVec<[&'b [u8]; INLINE_FIELDS]>;
 
 /// One encoded value, without its tag and its length. It is empty for the default.
 #[derive(Clone, Copy, Default)]
@@ -54,6 +51,46 @@ impl Tag {
     }
 }
 
+/// What a reader of rows needs of a field. A list of these stays in the processor's cache.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Brief {
+    Text,
+    /// A varint of 32 bits.
+    Number,
+    /// A script gets no property for the field if it is absent.
+    Omissible,
+    Other,
+}
+
+impl Brief {
+    pub(super) fn of(field: &Field) -> Brief {
+        let is_simple = field.label == Label::Plain && !field.is_personal;
+        let is_number = matches!(
+            field.kind,
+            Kind::Integer(Integer { bits: 32, encoding: Encoding::Varint, .. })
+        );
+        if is_simple && matches!(field.kind, Kind::Text) {
+            Brief::Text
+        } else if is_simple && is_number {
+            Brief::Number
+        } else if field.has_presence() && !field.is_inherited {
+            Brief::Omissible
+        } else {
+            Brief::Other
+        }
+    }
+}
+
+/// Returns the first varint after the tag of a span, and the bytes after it.
+#[inline(always)]
+pub(crate) fn after_tag(mut span: &[u8]) -> (u64, &[u8]) {
+    if span.is_empty() {
+        return (0, span);
+    }
+    let number = take_varint(&mut span).and_then(|_| take_varint(&mut span));
+    (number.unwrap_or(0), span)
+}
+
 impl Shape {
     /// Passes the *span* of each field to `read`: all its values with their tags. The span of an
     /// absent field is empty. Texts and inner messages may still be invalid.
@@ -64,13 +101,17 @@ impl Shape {
         read: impl FnOnce(&[&[u8]]) -> T,
     ) -> Result<T, InvalidBytes> {
         let regular;
-        let mut spans = smallvec![&[][..]; self.fields.len()];
-        if self.find_spans(bytes, &mut spans).is_none() {
+        let (mut few, mut many) = ([&[][..]; INLINE_FIELDS], Vec::new());
+        let spans = few.get_mut(..self.fields.len()).unwrap_or_else(|| {
+            many.resize(self.fields.len(), &[][..]);
+            &mut many
+        });
+        if self.find_spans(bytes, spans).is_none() {
             regular = self.encode(&self.decode(bytes).map_err(InvalidBytes)?);
             spans.fill(&[]);
-            self.find_spans(&regular, &mut spans).expect("an encoded message is regular");
+            self.find_spans(&regular, spans).expect("an encoded message is regular");
         }
-        Ok(read(&spans))
+        Ok(read(spans))
     }
 
     /// Returns the problem of bytes in which a reader of spans has met an invalid value.
@@ -80,8 +121,8 @@ impl Shape {
     }
 
     /// Returns `None` unless the message is regular.
-    fn find_spans<'b>(&self, mut bytes: &'b [u8], spans: &mut Spans<'b>) -> Option<()> {
-        let (spans, mut later) = (spans.as_mut_slice(), &self.tags[..]);
+    fn find_spans<'b>(&self, mut bytes: &'b [u8], spans: &mut [&'b [u8]]) -> Option<()> {
+        let mut later = &self.tags[..];
         while !bytes.is_empty() {
             let (start, key) = (bytes, take_varint(&mut bytes)?);
             let Some(passed) = later.iter().position(|it| u64::from(it.key) == key) else {
@@ -142,7 +183,7 @@ fn pass_list<'b>(
 
 /// Returns the key of an entry of a map, in the order of [`Value::map`](super::Value::map).
 fn key_of<'b>(entry: &Shape, Item(bytes): Item<'b>) -> Option<(i128, &'b [u8])> {
-    let mut spans = smallvec![&[][..]; entry.fields.len()];
+    let mut spans = [&[][..]; 2];
     entry.find_spans(bytes, &mut spans)?;
     let key = entry.fields[0].item(spans[0]);
     Some(match entry.fields[0].kind {

@@ -13,6 +13,7 @@ use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
 use super::leak;
 use crate::message::Message;
 use crate::message::shape::{Field, ShapeRef, Shapes, camel_case};
+use crate::message::spans::{Brief, after_tag};
 
 pub(crate) struct Table {
     pub(crate) info: &'static TableInfo,
@@ -213,16 +214,33 @@ fn lifetime(model: &Model, table: &model::Table) -> Lifetime {
 impl Layout {
     /// Returns `None` if a field is invalid.
     fn key<'r>(&self, span_at: impl Fn(usize) -> &'r [u8], index: usize) -> Option<Vec<u8>> {
-        let mut key = Vec::with_capacity(32);
+        let mut key = Vec::new();
+        self.fill_key(span_at, index, &mut key).map(|()| key)
+    }
+
+    fn fill_key<'r>(
+        &self,
+        span_at: impl Fn(usize) -> &'r [u8],
+        index: usize,
+        key: &mut Vec<u8>,
+    ) -> Option<()> {
+        key.clear();
+        key.reserve(32);
         for &at in &self.keys[index] {
+            if self.row.briefs[at] == Brief::Number
+                && let number @ ..0x8000_0000 = after_tag(span_at(at)).0
+            {
+                onebox::private::pack(&number, key);
+                continue;
+            }
             let field = &self.row.fields[at];
             let value = field.decode(span_at(at)).ok()?;
             match index {
-                0 => value.pack(&field.kind, &mut key),
-                _ => value.pack_or_null(field, &mut key),
+                0 => value.pack(&field.kind, key),
+                _ => value.pack_or_null(field, key),
             }
         }
-        Some(key)
+        Some(())
     }
 }
 
@@ -274,9 +292,13 @@ impl Table {
         self.layout.row.read(row, read).unwrap_or_else(|error| self.fail_on_row(&error.0))
     }
 
-    pub(crate) fn keys_of_spans<'r>(&self, span_at: impl Fn(usize) -> &'r [u8]) -> RowKeys {
-        let keys = (0..self.layout.keys.len()).map(|index| self.layout.key(&span_at, index));
-        keys.map(|key| key.unwrap_or_else(|| self.fail_on_row("a key is invalid"))).collect()
+    /// Replaces `keys` by those of a row, in the same buffers.
+    pub(crate) fn fill_keys<'r>(&self, span_at: impl Fn(usize) -> &'r [u8], keys: &mut RowKeys) {
+        keys.resize_with(self.layout.keys.len(), Vec::new);
+        for (index, key) in keys.iter_mut().enumerate() {
+            let filled = self.layout.fill_key(&span_at, index, key);
+            filled.unwrap_or_else(|| self.fail_on_row("a key is invalid"));
+        }
     }
 
     fn fail_on_row(&self, problem: &str) -> ! {
@@ -290,7 +312,9 @@ impl untyped::Table for Table {
     }
 
     fn keys(&self, row: &[u8]) -> RowKeys {
-        self.read(row, |spans| self.keys_of_spans(|position| spans[position]))
+        let mut keys = RowKeys::new();
+        self.read(row, |spans| self.fill_keys(|position| spans[position], &mut keys));
+        keys
     }
 
     fn absent_key(&self, row: &[u8]) -> Option<AbsentKey> {

@@ -210,6 +210,18 @@ const root = {
       ...(schema?.rules ?? []),
     ];
     schema = undefined;
+    // QuickJS creates a built-in function at its first use, which would be in each request.
+    /** @type {[Foreign, string][]} */
+    const common = [
+      [Array.prototype, "push map filter find forEach every some includes slice reduce values"],
+      [Map.prototype, "get set has"],
+      [Set.prototype, "add has values"],
+      [String.prototype, "includes slice"],
+      [Math, "round floor min max"],
+      [Iterator.prototype, "toArray"],
+      [[].values(), "next"],
+    ];
+    for (const [object, names] of common) for (const name of names.split(" ")) void object[name];
     return missing.map(([, name, role]) => `${role}(${name})`);
   },
   Run: (position, request) => refusing(methods[position] ?? unimplemented, tx, request),
@@ -224,6 +236,7 @@ const root = {
     if (!code) throw new Error("the event has no apply()");
     code(tx, event);
   },
+  KeysOf: (changes) => Object.keys(changes ?? {}),
   ToMap: (/** @type {Foreign[]} */ entries) => new Map(entries.map((it) => [it.key, it.value])),
   FromMap: (map) => map instanceof Map && Array.from(map, ([key, value]) => ({ key, value })),
   ToJson: JSON.stringify,
