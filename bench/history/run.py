@@ -217,7 +217,7 @@ def main() -> None:
     sizes = {"queued": 500_000, "others": 10_000_000, "rebuilt": 300_000, "rounds": 3}
     for name, default in sizes.items():
         parser.add_argument(f"--{name}", type=int, default=default, help="default: %(default)s")
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"there is no part {unknown.pop()!r}; choose from {', '.join(PARTS)}")
     servers = [it.resolve() for it in (options.server, options.baseline) if it]
