@@ -156,6 +156,12 @@ impl<R: Clone> NetworkClient<R> {
         effects
     }
 
+    /// Returns true if no call and no read waits, so that a tick is not urgent.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.calls == 0 && self.reads.is_empty()
+    }
+
     /// Handles the passing of time: deadlines, timeouts and retries.
     pub fn tick(&mut self, now: Now) -> Vec<NetworkEffect<R>> {
         if self.calls == 0 {

@@ -7,6 +7,7 @@ pub(crate) mod build_id;
 pub mod clocks;
 pub(crate) mod held_abort;
 pub mod huge_pages;
+pub(crate) mod lookout;
 pub(crate) mod memory_limit;
 pub(crate) mod mutex;
 pub(crate) mod per_schema;

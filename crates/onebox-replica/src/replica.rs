@@ -31,6 +31,7 @@ mod read;
 pub mod reader_queue;
 mod readiness;
 pub(crate) mod reads;
+mod rest;
 mod room;
 mod successors;
 mod token_loading;
@@ -145,6 +146,7 @@ pub struct Replica {
     deployment: deployment::PublishedDeployment,
     formats: format::Formats,
     ticks: u64,
+    rest: rest::Rest,
     /// The position at which the log writes its next frame.
     write_position: WritePosition,
     /// The tick at which a log frame was last persisted.
@@ -283,6 +285,7 @@ impl Replica {
             return self.reject_input(input);
         }
         self.executor.writer.activity.set_uptime(clock.uptime);
+        self.rest.observe(&input, clock.uptime);
         match input {
             Input::Attempt(token, attempt) => self.admit(token, attempt),
             Input::Read(read) => self.admit_read(read),

@@ -14,6 +14,18 @@ pub(crate) fn next(interval: Duration) -> Instant {
     *FIRST + Duration::from_micros((beats * interval.as_micros()) as u64)
 }
 
+/// Returns the time until [`next`], for a thread without a runtime.
+pub(crate) fn until_next(interval: Duration) -> Duration {
+    next(interval).saturating_duration_since(Instant::now())
+}
+
+/// Returns a time within a tenth of `interval` that ends on a beat, or else nearer to one.
+pub(crate) fn about(interval: Duration) -> Duration {
+    let left = until_next(interval);
+    let nearest = if left < interval / 2 { left + interval } else { left };
+    nearest.clamp(interval * 9 / 10, interval * 11 / 10)
+}
+
 /// Sleeps for at most `interval`.
 pub(crate) async fn wait(interval: Duration) {
     sleep_until(next(interval)).await;

@@ -233,6 +233,7 @@ impl PartitionHandle {
             reads: HashMap::default(),
             sent: HashMap::default(),
             clocks,
+            is_resting: false,
         };
         let health = Health { ready: false, reason: "starting".to_owned() };
         Arc::new(PartitionHandle {

@@ -68,6 +68,18 @@ impl ReaderPool {
         (self.start)(reader);
     }
 
+    /// Returns a test for a running query. It is valid until the next [`Self::replace_endless`].
+    pub(crate) fn busy_test(&self) -> impl Fn() -> bool + use<> {
+        let readers = Vec::from_iter(self.readers.iter().map(|it| Arc::clone(&it.0)));
+        let has_replaced = !self.endless.is_empty() || !self.blocked.is_empty();
+        move || has_replaced || readers.iter().any(|it| it.running.is_busy())
+    }
+
+    /// Returns true if a query runs, also on a replaced thread.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.busy_test()()
+    }
+
     /// Returns the tenant and the method of each running query.
     pub(crate) fn running(&self) -> impl Iterator<Item = (String, &'static str)> {
         self.readers.iter().filter_map(|(reader, _)| reader.running.current())

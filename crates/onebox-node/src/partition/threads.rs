@@ -161,6 +161,8 @@ pub(crate) fn start(parts: PartitionParts) {
         clocks,
         threads,
         ticks: 0,
+        tick_micros: crate::machine::clocks::micros(tick),
+        ticks_per_batch: 1,
         has_lacked_space: false,
         serving: None,
         span,

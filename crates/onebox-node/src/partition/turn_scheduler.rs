@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 use onebox_replica::{Durability, Input, PersistBatch};
 use onebox_service::attempt::{Attempt, Command};
 
+use crate::machine::beat;
 use crate::machine::mutex::lock;
 use crate::partition::threads::replica_host::ReplicaHost;
 
@@ -69,7 +70,10 @@ struct Inbox {
     reads: usize,
     /// The last turn was not able to finish its work.
     needs_turn: bool,
-    is_tick_due: bool,
+    /// The ticks for the next turn.
+    due_ticks: u64,
+    /// See [`Replica::ticks_per_batch`](onebox_replica::Replica::ticks_per_batch). 0 counts as 1.
+    ticks_per_batch: u64,
     /// A thread runs a turn, and wakes the next thread afterwards.
     is_in_turn: bool,
     /// The next frame for the log.
@@ -124,19 +128,19 @@ impl Inbox {
     fn has_only_reads(&self) -> bool {
         self.has_work()
             && !self.needs_turn
-            && !self.is_tick_due
+            && self.due_ticks == 0
             && self.reads > 0
             && self.reads == self.inputs.len()
     }
 
     fn has_work(&self) -> bool {
-        !self.is_in_turn && (self.needs_turn || self.is_tick_due || !self.inputs.is_empty())
+        !self.is_in_turn && (self.needs_turn || self.due_ticks > 0 || !self.inputs.is_empty())
     }
 
     /// Returns true if a turn should not wait for the end of the current sync.
     fn needs_turn_during_sync(&self) -> bool {
         let can_wait = !self.needs_turn
-            && !self.is_tick_due
+            && self.due_ticks == 0
             && self.attempts == self.inputs.len()
             && self.attempts + self.attempt_bytes / BYTES_PER_ATTEMPT < SYNC_ATTEMPTS_MAX;
         self.is_syncing && self.has_work() && (!can_wait || self.durability == Durability::Memory)
@@ -261,18 +265,21 @@ impl TurnScheduler {
     /// Ticks the replica until it has stopped. The calling thread becomes the tick thread.
     pub(crate) fn run_tick_thread(&self, interval: Duration) {
         *lock(&self.tick_thread) = Some(thread::current());
-        let mut next_tick = Instant::now() + interval;
+        let (mut next_tick, mut awaited) = (Instant::now() + interval, 1);
         loop {
             let now = Instant::now();
             let mut inbox = self.inbox();
             if inbox.is_closed {
                 return;
             }
+            let batch = inbox.ticks_per_batch.max(1);
             if now >= next_tick {
-                next_tick = now + interval;
-                inbox.is_tick_due = true;
+                inbox.due_ticks = awaited.min(batch);
             }
-            if (inbox.is_tick_due && inbox.has_work()) || inbox.needs_turn_during_sync() {
+            if now >= next_tick || batch != awaited {
+                (next_tick, awaited) = (now + beat::about(interval * batch as u32), batch);
+            }
+            if (inbox.due_ticks > 0 && inbox.has_work()) || inbox.needs_turn_during_sync() {
                 self.run_turn(inbox);
             } else {
                 drop(inbox);
@@ -287,10 +294,10 @@ impl TurnScheduler {
         let Some(host) = replica.as_mut() else { return };
         inbox.is_in_turn = true;
         inbox.take_into(host.batch());
-        let is_tick_due = std::mem::take(&mut inbox.is_tick_due);
+        let due_ticks = std::mem::take(&mut inbox.due_ticks);
         drop(inbox);
-        if is_tick_due {
-            let inputs = host.tick();
+        if due_ticks > 0 {
+            let inputs = host.tick(due_ticks);
             host.batch().extend(inputs);
         }
         let Ok(needs_turn) = catch_unwind(AssertUnwindSafe(|| host.take_turn())) else {
@@ -308,8 +315,13 @@ impl TurnScheduler {
             self.close();
             return host.into_iter().for_each(ReplicaHost::close);
         }
+        let ticks_per_batch = host.ticks_per_batch;
         drop(replica);
         let mut inbox = self.inbox();
+        if std::mem::replace(&mut inbox.ticks_per_batch, ticks_per_batch) > ticks_per_batch {
+            inbox.due_ticks = inbox.due_ticks.min(1);
+            unpark(&self.tick_thread);
+        }
         inbox.is_in_turn = false;
         inbox.needs_turn = needs_turn;
         self.wake(inbox);

@@ -11,6 +11,7 @@ use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
 use onebox_replica::{Clock, Input, SlowRequest};
 
 use crate::machine::clocks::{Clocks, micros};
+use crate::machine::lookout::{self, Condition};
 use crate::machine::mutex::lock;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionHandle;
@@ -18,6 +19,11 @@ use crate::partition::queries::ReaderPool;
 use crate::partition::slow_request_file::SlowRequestFile;
 use crate::partition::threads::{PartitionReport, Reports};
 use crate::partition::turn_scheduler::TurnScheduler;
+
+/// The ticks without work after which the watchdog sleeps.
+const AWAKE_TICKS: u32 = 40;
+/// A sleeping watchdog still removes expired refusals.
+const SLEEP_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Everything that the watchdog of a partition needs.
 pub(crate) struct PartitionWatchdog {
@@ -40,9 +46,15 @@ impl PartitionWatchdog {
     pub(crate) fn run(mut self) {
         let mut watchdog = Watchdog::new(micros(self.heartbeat));
         let interval = Duration::from_micros(watchdog.tick_interval());
+        let mut idle_ticks = 0;
         while !self.scheduler.has_stopped() {
-            thread::sleep(interval);
+            if idle_ticks < AWAKE_TICKS {
+                thread::sleep(interval);
+            } else {
+                lookout::sleep_until(&self.work_condition(), interval, SLEEP_TIME_MAX);
+            }
             let Clock { wall, uptime } = self.clocks.read();
+            let was_busy = self.running.is_busy() || self.readers.is_busy();
             match watchdog.tick(uptime, &self.running, || self.threads.charged()) {
                 Some(Action::Report(report)) => self.handle.report_slow_request(&report),
                 Some(Action::Refuse(report)) => {
@@ -66,6 +78,7 @@ impl PartitionWatchdog {
                     let _ = self.scheduler.submit_internal(Input::SlowRequest(report));
                 }
             }
+            idle_ticks = if was_busy { 0 } else { AWAKE_TICKS.min(idle_ticks + 1) };
             if self.readers.has_too_many_endless() {
                 tracing::error!(
                     partition = self.handle.partition,
@@ -75,6 +88,12 @@ impl PartitionWatchdog {
                 return (self.events)(PartitionReport::EndlessRequest);
             }
         }
+    }
+
+    fn work_condition(&self) -> Condition {
+        let (running, scheduler) = (Arc::clone(&self.running), Arc::clone(&self.scheduler));
+        let has_query = self.readers.busy_test();
+        Arc::new(move || running.is_busy() || has_query() || scheduler.has_stopped())
     }
 
     /// Refuses a request on all nodes, and after a restart of this node.

@@ -15,6 +15,7 @@ use onebox_service::{Schema, pushed};
 use tokio::runtime::Handle;
 
 use crate::kafka::Kafka;
+use crate::machine::beat;
 use crate::outgoing_http::OutgoingHttp;
 use crate::partition::handle::PartitionHandle;
 use crate::tasks::census::CensusTaker;
@@ -25,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The same interval on a follower, and on a leader that has had no work for [`IDLE_AFTER`].
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const IDLE_AFTER: Duration = Duration::from_secs(2);
+/// The same interval on an idle leader without tasks, whose bell rings at the next entry.
+const RESTING_INTERVAL: Duration = Duration::from_secs(2);
 /// The deadline of a command.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(5);
 /// The shortest time between two warnings about failed actions.
@@ -70,6 +73,7 @@ pub(crate) fn run(
             || first.as_ref().is_some_and(|(_, it)| !matches!(it, Completion::Read(_)))
         {
             busy_at = Instant::now();
+            census.note_change();
         }
         let (leads, is_idle) = (handle.view_of_leader().is_some(), busy_at.elapsed() > IDLE_AFTER);
         interval = if leads && !is_idle { POLL_INTERVAL } else { IDLE_INTERVAL };
@@ -121,6 +125,11 @@ pub(crate) fn run(
         });
         if let Err(fault) = polled {
             handle.report_fault(fault);
+        }
+        // An entry that was published before the bell was armed has not rung it.
+        let is_unchanged = polled_at == Some(handle.published());
+        if leads && is_idle && is_unchanged && dispatcher.is_idle() && census.is_current() {
+            interval = beat::until_next(RESTING_INTERVAL);
         }
     }
 }

@@ -278,6 +278,7 @@ impl Replica {
             formats,
             deployment,
             ticks: 0,
+            rest: Default::default(),
             write_position: log.writer.write_position(),
             persisted_at: 0,
             effects: Effects::default(),

@@ -97,6 +97,11 @@ impl RunningRequest {
         self.lock().alias = (tenant.to_string(), name.to_owned());
     }
 
+    /// Returns true during a request and during a turn.
+    pub fn is_busy(&self) -> bool {
+        self.number().is_some() || self.turns.load(Ordering::Acquire) % 2 == 1
+    }
+
     /// Returns a number that identifies the running request.
     fn number(&self) -> Option<u64> {
         Some(self.changes.load(Ordering::Acquire)).filter(|changes| changes % 2 == 1)

@@ -153,6 +153,9 @@ pub(crate) struct RunningReplica {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) inbox: Vec<Input>,
     pub(crate) turn_scheduled: bool,
+    /// The ticks that a resting replica has not received.
+    pub(crate) collected_ticks: u64,
+    pub(crate) ticks_per_batch: u64,
     /// Pending jobs by number. A pending job keeps its files open until the job has run or the
     /// process ends.
     pub(crate) jobs: BTreeMap<u64, Job>,
@@ -187,6 +190,8 @@ impl RunningReplica {
             disk: Arc::clone(disk),
             inbox: Vec::new(),
             turn_scheduled: false,
+            collected_ticks: 0,
+            ticks_per_batch: 1,
             jobs: BTreeMap::new(),
             jobs_started: 0,
             callers: BTreeMap::new(),
@@ -545,6 +550,8 @@ impl Machine {
         });
         let lacks_writes = peer_messages.reduce(|one, other| one || other);
         let again = take_turn(&mut running.replica, clock, running.inbox.drain(..), effects);
+        running.ticks_per_batch =
+            running.replica.ticks_per_batch(clock, onebox_replica::replica::TICK_MICROS);
         let promises = &mut self.promises[partition];
         effects.messages.iter().for_each(|message| promises.sent(message));
         if effects.stop.is_none()

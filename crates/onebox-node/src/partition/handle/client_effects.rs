@@ -25,12 +25,15 @@ use crate::telemetry::traces::phases::Timing;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The interval at which the client checks its deadlines, timeouts and retries.
 const CLIENT_TICK: Duration = Duration::from_millis(25);
+/// The same interval while no request waits. The client then only keeps its session alive.
+const RESTING_CLIENT_TICK: Duration = Duration::from_secs(1);
 
 impl PartitionHandle {
     /// Delivers queued replies. Enforces deadlines, timeouts and retries, even while the scheduler
     /// is busy. Runs as long as the node.
     pub(crate) async fn run_request_ticks(self: Arc<PartitionHandle>) {
         let mut tick = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
+        let mut is_resting = false;
         loop {
             let is_tick = tokio::select! {
                 () = &mut tick => true,
@@ -41,10 +44,16 @@ impl PartitionHandle {
                 }
             };
             self.deliver_replies();
-            if is_tick {
-                tick.as_mut().reset(beat::next(CLIENT_TICK));
+            if is_tick || is_resting {
                 let mut requests = lock(&self.requests);
-                self.tick_client(&mut requests, self.now());
+                requests.is_resting = false;
+                if is_tick {
+                    self.tick_client(&mut requests, self.now());
+                }
+                is_resting = is_tick && requests.sent.is_empty() && requests.client.is_idle();
+                requests.is_resting = is_resting;
+                let interval = if is_resting { RESTING_CLIENT_TICK } else { CLIENT_TICK };
+                tick.as_mut().reset(beat::next(interval));
             }
             self.scheduler.schedule_turn();
         }
@@ -71,6 +80,9 @@ impl PartitionHandle {
         at: LogIndex,
         timing_of: &dyn Fn(RequestKey) -> Option<Timing>,
     ) {
+        if std::mem::take(&mut requests.is_resting) {
+            self.has_requests.notify_one();
+        }
         let mut effects = effects;
         while !effects.is_empty() {
             let mut next = Vec::new();

@@ -24,6 +24,8 @@ pub(super) struct Requests {
     /// Messages that wait for a reply.
     pub(super) sent: HashMap<u64, Sent, FixedState>,
     pub(super) clocks: Clocks,
+    /// The client ticks rarely, because nothing waited at its last tick.
+    pub(super) is_resting: bool,
 }
 
 /// A message that waits for a reply.

@@ -36,6 +36,9 @@ pub(crate) struct ReplicaHost {
     pub(super) clocks: Clocks,
     pub(super) threads: Arc<ThreadTimes>,
     pub(super) ticks: u64,
+    pub(super) tick_micros: u64,
+    /// See [`Replica::ticks_per_batch`], as of the last turn.
+    pub(crate) ticks_per_batch: u64,
     /// The disk has been nearly full since this replica was opened.
     pub(super) has_lacked_space: bool,
     /// The leader that accepts requests, and its term, as of the last turn.
@@ -68,6 +71,7 @@ impl ReplicaHost {
         if !self.effects.handle.is_stopping() {
             self.effects.handle.watched.follow(&mut self.replica, clock.uptime);
         }
+        self.ticks_per_batch = self.replica.ticks_per_batch(clock, self.tick_micros);
         let serving = self.replica.status().serving_leader;
         if serving != self.serving {
             self.serving = serving;
@@ -93,12 +97,12 @@ impl ReplicaHost {
         self.effects.handle.reject_inbox();
     }
 
-    /// Updates the partition's status. Returns the inputs that are due at a tick.
-    pub(crate) fn tick(&mut self) -> Vec<Input> {
+    /// Updates the partition's status. Returns the inputs that are due after so many ticks.
+    pub(crate) fn tick(&mut self, count: u64) -> Vec<Input> {
         let _span = self.span.clone().entered();
-        self.ticks += 1;
-        let mut inputs = vec![Input::Tick];
-        if self.ticks.is_multiple_of(DISK_FREE_TICKS) {
+        self.ticks += count;
+        let mut inputs = Vec::from_iter((0..count).map(|_| Input::Tick));
+        if self.ticks % DISK_FREE_TICKS < count {
             let owed = self.debt.update(self.replica.owed_disk_bytes());
             match self.disk.free_bytes() {
                 Ok(_) if self.effects.handle.disk_faults.is_full() => {

@@ -449,7 +449,9 @@ impl Dispatcher {
         Ok(())
     }
 
-    fn is_idle(&self) -> bool {
+    /// Returns true if only a new entry can bring work.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
         self.followed.is_empty()
             && self.search_from.is_none()
             && self.calls.is_empty()

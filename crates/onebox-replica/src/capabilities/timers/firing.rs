@@ -72,6 +72,15 @@ impl TimerSearch {
         *self = TimerSearch { is_due: self.is_due, ..TimerSearch::default() };
     }
 
+    /// Returns true if a timer that has not fired is due at this time.
+    pub(crate) fn has_due(
+        &self,
+        space: &dyn onebox_service::Keyspace,
+        at: Time,
+    ) -> Result<bool, Fault> {
+        Ok(self.waiting_count > 0 || timer::first_due(space, self.found, at)?.is_some())
+    }
+
     /// Returns true if the timer is the only waiting one of its tenant.
     fn push(&mut self, due: DueTimer) -> bool {
         let list = self.waiting.entry(due.tenant).or_default();

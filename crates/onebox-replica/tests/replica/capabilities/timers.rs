@@ -67,6 +67,22 @@ fn a_timer_fires_once_at_its_time() {
 }
 
 #[test]
+fn an_idle_replica_takes_its_ticks_in_batches_until_a_timer_or_a_request_comes() {
+    let batch = |it: &mut Harness| it.replica.ticks_per_batch(it.clock, SECOND / 20);
+    let mut harness = Harness::new(Limits::default());
+    schedule(&mut harness, "cell", 20 * SECOND, 0, false);
+    assert_eq!(batch(&mut harness), 1);
+    for (time, ticks) in [(4, 1), (2, 10), (12, 10), (1, 1), (1, 1), (4, 1), (2, 10)] {
+        pass(&mut harness, time * SECOND);
+        assert_eq!(batch(&mut harness), ticks, "{time} s later, at {:?}", harness.clock);
+    }
+    assert_eq!(events(&harness), 3);
+    harness.read("cell");
+    harness.run_until_idle();
+    assert_eq!(batch(&mut harness), 1);
+}
+
+#[test]
 fn a_timer_fires_although_its_entry_was_open_during_a_search_and_no_entry_follows() {
     let mut harness = Harness::new(Limits { entries_in_flight_max: 1, ..Limits::default() });
     let session = harness.session();

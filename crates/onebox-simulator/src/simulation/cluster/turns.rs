@@ -70,18 +70,24 @@ impl Simulation {
         process.ticks += 1;
         let polls = process.ticks.is_multiple_of(DISPATCHER_TICKS);
         let reports_free = process.ticks.is_multiple_of(DISK_FREE_TICKS);
-        let free = if reports_free { ticking.disk.free_bytes().ok() } else { None };
+        let rests = process.replicas.values().any(|it| it.ticks_per_batch > 1);
+        let free = if reports_free || rests { ticking.disk.free_bytes().ok() } else { None };
         let owed = || process.replicas.values().map(|it| it.replica.owed_disk_bytes()).sum();
         let free = free.map(|bytes| bytes.saturating_sub(owed()));
         for running in process.replicas.values_mut() {
+            running.collected_ticks = running.ticks_per_batch.min(running.collected_ticks + 1);
+            if running.collected_ticks < running.ticks_per_batch {
+                continue;
+            }
+            let ticks = std::mem::take(&mut running.collected_ticks);
             // A node takes one tick after a long turn.
             if running.long_turn.is_none()
                 || !running.inbox.iter().any(|it| matches!(it, Input::Tick))
             {
-                running.inbox.push(Input::Tick);
+                running.inbox.extend((0..ticks).map(|_| Input::Tick));
             }
-            running.inbox.extend(free.map(|bytes| Input::DiskFree { bytes }));
-            if reports_free {
+            if reports_free || ticks > 1 {
+                running.inbox.extend(free.map(|bytes| Input::DiskFree { bytes }));
                 let (sync, round_trips) = (running.sync_times.least(), round_trips.clone());
                 running.inbox.push(Input::Delays(Delays { sync, processor, round_trips }));
             }
@@ -96,7 +102,7 @@ impl Simulation {
                 self.poll_dispatcher(replica);
             }
             let running = self.machines[machine].running(replica.partition);
-            if running.is_some_and(|running| !running.turn_scheduled) {
+            if running.is_some_and(|it| !it.turn_scheduled && it.collected_ticks == 0) {
                 // Run the turn immediately, because no other inputs are expected.
                 self.turn(replica, incarnation);
             }
