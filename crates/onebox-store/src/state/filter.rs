@@ -37,6 +37,11 @@ impl FilterKey {
         word & self.bits == self.bits
     }
 
+    /// Returns a byte that differs for most keys.
+    pub(crate) fn tag(self) -> u8 {
+        self.position as u8
+    }
+
     /// Returns the position of the key's word in a filter with so many words.
     pub(crate) fn word(self, words: usize) -> usize {
         ((self.position * words as u64) >> 32) as usize

@@ -29,7 +29,7 @@ pub(crate) struct Run {
     /// The rows of the platform, and those of the service: in key order, each key once.
     parts: [OnceLock<Vec<Place>>; 2],
     /// The keys of the service, from the first lookup on.
-    filter: OnceLock<Vec<u64>>,
+    filter: OnceLock<Filter>,
     /// The [head](head_of) of every few keys of the service, from the first search on. Each step of a
     /// search in the rows themselves misses the processor's cache.
     samples: OnceLock<Vec<u128>>,
@@ -37,13 +37,23 @@ pub(crate) struct Run {
     row_bytes: usize,
 }
 
+#[derive(Debug)]
+struct Filter {
+    words: Vec<u64>,
+    /// The [tag](FilterKey::tag) of each key in order, unless the rows were unsorted.
+    tags: Vec<u8>,
+}
+
 /// A search in a smaller run is about as fast as a test of a filter.
 const FILTERED_ROWS_MIN: usize = 64;
 
 const ROWS_PER_SAMPLE: usize = 8;
 
+/// Among more rows, a binary search is faster than a comparison of their tags.
+const TAGGED_ROWS_MAX: usize = 512;
+
 /// The memory of a row's place, and of its share of the filter and of the samples.
-const BYTES_PER_ROW: usize = size_of::<Place>() + 2 + size_of::<u128>() / ROWS_PER_SAMPLE;
+const BYTES_PER_ROW: usize = size_of::<Place>() + 3 + size_of::<u128>() / ROWS_PER_SAMPLE;
 
 const PLATFORM: usize = 0;
 const SERVICE: usize = 1;
@@ -124,9 +134,20 @@ impl Run {
     /// key.
     pub(crate) fn get(&self, key: &[u8], filter_key: FilterKey) -> Option<Option<&[u8]>> {
         let part = part_of(key);
-        if part == SERVICE && self.rows >= FILTERED_ROWS_MIN && !filter_key.may_be_in(self.filter())
-        {
-            return None;
+        if part == SERVICE && self.rows >= FILTERED_ROWS_MIN {
+            let Filter { words, tags } = self.filter();
+            if !filter_key.may_be_in(words) {
+                return None;
+            }
+            if !tags.is_empty()
+                && let near = self.near(key)
+                && near.len() <= TAGGED_ROWS_MAX
+            {
+                let rows = tags[near.clone()].iter().zip(&self.part(SERVICE)[near]);
+                let likely = rows.filter(|(tag, _)| **tag == filter_key.tag());
+                let found = likely.map(|(_, place)| self.row(*place)).find(|row| row.0 == key);
+                return found.map(|(_, value)| value);
+            }
         }
         let (found, value) = self.row(*self.seek(part, key, key).first()?);
         (found == key).then_some(value)
@@ -210,15 +231,19 @@ impl Run {
         decode_row(&mut &self.writes[entry as usize].encoded[offset as usize..])
     }
 
-    fn filter(&self) -> &[u64] {
+    fn filter(&self) -> &Filter {
         self.filter.get_or_init(|| {
-            let mut filter = empty_filter(self.rows);
-            let mut add = |(key, _): Row<'_>| FilterKey::of(key).add_to(&mut filter);
+            let (mut words, mut tags) = (empty_filter(self.rows), Vec::new());
+            let mut add = |(key, _): Row<'_>| {
+                let key = FilterKey::of(key);
+                key.add_to(&mut words);
+                key.tag()
+            };
             match self.parts[SERVICE].get() {
-                Some(places) => places.iter().for_each(|place| add(self.row(*place))),
-                None => self.each_write(|_| 0, |_, row| add(row)),
+                Some(places) => tags.extend(places.iter().map(|place| add(self.row(*place)))),
+                None => self.each_write(|_| 0, |_, row| _ = add(row)),
             }
-            filter
+            Filter { words, tags }
         })
     }
 
