@@ -96,9 +96,9 @@ pub(crate) fn references<T>(counted: *mut T) -> *mut c_int {
 /// The value is valid.
 #[inline(always)]
 pub(crate) unsafe fn duplicate(value: js::JSValue) -> js::JSValue {
-    // SAFETY: Only the negative tags have a pointer.
+    // SAFETY: A value with a count of references has a pointer.
     unsafe {
-        if js::JS_VALUE_GET_TAG(value) < 0 {
+        if js::JS_VALUE_HAS_REF_COUNT(value) {
             *references(js::JS_VALUE_GET_PTR(value)) += 1;
         }
     }
