@@ -27,5 +27,5 @@ mod value;
 mod written_pages;
 
 pub use machine::{Bytecode, Cause, Host, Idle, Limits, Machine, Stop, Stopped};
-pub use templates::TemplateId;
+pub use templates::{NewObject, TemplateId};
 pub use value::{Kind, Name, Value};

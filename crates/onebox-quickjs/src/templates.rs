@@ -7,6 +7,7 @@
 //! changes it, so the shape keeps its properties.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 
 use rquickjs_sys as js;
 
@@ -43,8 +44,50 @@ impl Templates {
     }
 }
 
+/// An object that receives the values of its properties in order.
+pub struct NewObject<'m, F> {
+    object: Value<'m>,
+    id: TemplateId,
+    /// `None` if there is no template yet.
+    values: Option<*mut js::JSValue>,
+    /// The properties that still lack their values.
+    positions: Range<usize>,
+    name_at: F,
+}
+
+impl<'m, F: Fn(usize) -> Name> NewObject<'m, F> {
+    /// Sets the next property.
+    ///
+    /// # Errors
+    /// The machine has stopped.
+    ///
+    /// # Panics
+    /// If all properties have their values.
+    #[inline(always)]
+    pub fn push(&mut self, value: Value<'m>) -> Result<(), Stopped> {
+        let position = self.positions.next().expect("the object has another property");
+        let Some(values) = self.values else {
+            return self.object.set((self.name_at)(position), value);
+        };
+        value.raw_in(self.object.machine);
+        // SAFETY: The place is within the values, and holds `undefined`. No script can reach the
+        // object yet.
+        unsafe { values.add(position).write(value.into_raw()) };
+        Ok(())
+    }
+
+    /// Returns the object, after its last value.
+    #[inline(always)]
+    pub fn end(self) -> Value<'m> {
+        if self.values.is_none() {
+            self.object.machine.add_template(self.id, &self.object, self.positions.end);
+        }
+        self.object
+    }
+}
+
 impl Machine {
-    /// Creates an object with `count` properties. `name_at` receives each position. All calls with
+    /// Begins an object with `count` properties. `name_at` receives each position. All calls with
     /// one id must have the same names.
     ///
     /// # Errors
@@ -53,12 +96,11 @@ impl Machine {
     /// # Panics
     /// If an earlier call with this id has passed another number of properties.
     #[inline]
-    pub fn object_of<'m>(
-        &'m self,
+    pub fn begin_object<F: Fn(usize) -> Name>(
+        &self,
         (id, count): (TemplateId, usize),
-        name_at: impl Fn(usize) -> Name,
-        mut next_value: impl FnMut() -> Result<Value<'m>, Stopped>,
-    ) -> Result<Value<'m>, Stopped> {
+        name_at: F,
+    ) -> Result<NewObject<'_, F>, Stopped> {
         let object = self.object()?;
         let known = self.templates.all.borrow().iter().rev().find(|it| it.0 == id).copied();
         // SAFETY: The object is new, and the template keeps the shape alive.
@@ -66,22 +108,7 @@ impl Machine {
             assert_eq!((*shape).count as usize, count, "{id:?} names two lists of properties");
             self.reshape(&object, shape)
         });
-        let values = values.transpose()?;
-        for position in 0..count {
-            let value = next_value()?;
-            let Some(values) = values else {
-                object.set(name_at(position), value)?;
-                continue;
-            };
-            value.raw_in(self);
-            // SAFETY: The place is within the values, and holds `undefined`. No script can reach
-            // the object yet.
-            unsafe { values.add(position).write(value.into_raw()) };
-        }
-        if values.is_none() {
-            self.add_template(id, &object, count);
-        }
-        Ok(object)
+        Ok(NewObject { object, id, values: values.transpose()?, positions: 0..count, name_at })
     }
 
     /// Keeps the shape after each property of a literal, so that a script only has to find them.
@@ -158,9 +185,10 @@ mod tests {
 
     /// Creates `{ a: "a", b: "b" }`, with or without further properties.
     fn create(machine: &Machine, count: usize) -> Result<Value<'_>, Stopped> {
-        let (id, mut texts) =
-            (TemplateId { list: 0, omitted: count as u64 }, "a b c d e".split(' '));
-        machine.object_of((id, count), |at| Name(at + 1), || machine.string(texts.next().unwrap()))
+        let id = TemplateId { list: 0, omitted: count as u64 };
+        let mut object = machine.begin_object((id, count), |at| Name(at + 1))?;
+        "a b c d e".split(' ').take(count).try_for_each(|it| object.push(machine.string(it)?))?;
+        Ok(object.end())
     }
 
     #[test]

@@ -40,7 +40,10 @@ impl Session {
     pub(super) fn add_template(&self, shape: &Shape) -> Result<(), Stopped> {
         let (machine, id) = (self.machine(), (template_of(shape, 0), shape.fields.len()));
         let name_at = |at: usize| of_property(shape.fields[at].property);
-        machine.object_of(id, name_at, || Ok(machine.undefined())).map(drop)
+        let mut object = machine.begin_object(id, name_at)?;
+        shape.fields.iter().try_for_each(|_| object.push(machine.undefined()))?;
+        object.end();
+        Ok(())
     }
 
     /// An error with content would make each result larger than a value, and its copies slow.
@@ -84,20 +87,24 @@ impl Session {
         }
         let present = || (0..spans.len()).filter(|position| omitted & (1 << position) == 0);
         let name_at = |at| of_property(shape.fields[present().nth(at).expect(COUNTED)].property);
-        let (machine, mut positions) = (self.machine(), present());
-        let count = spans.len() - omitted.count_ones() as usize;
-        machine.object_of((template_of(shape, omitted), count), name_at, || {
-            let position = positions.next().expect(COUNTED);
+        let (machine, count) = (self.machine(), spans.len() - omitted.count_ones() as usize);
+        let mut object = machine.begin_object((template_of(shape, omitted), count), name_at)?;
+        for position in present() {
             let span = spans[position];
-            let simple = match shape.briefs[position] {
-                Brief::Text => machine.short_string(after_tag(span).1),
-                Brief::Number => {
-                    after_tag(span).0.try_into().ok().map(|it| machine.small_integer(it))
+            // With one `push` for all arms, the fast ones would pass their values through memory.
+            match shape.briefs[position] {
+                Brief::Text if let Some(text) = machine.short_string(after_tag(span).1) => {
+                    object.push(text)?;
                 }
-                Brief::Omissible | Brief::Other => None,
-            };
-            simple.map_or_else(|| self.field_to_script(&shape.fields[position], span, depth), Ok)
-        })
+                Brief::Number if let Ok(number) = after_tag(span).0.try_into() => {
+                    object.push(machine.small_integer(number))?;
+                }
+                Brief::Text | Brief::Number | Brief::Omissible | Brief::Other => {
+                    object.push(self.field_to_script(&shape.fields[position], span, depth)?)?;
+                }
+            }
+        }
+        Ok(object.end())
     }
 
     fn wide_object(&self, shape: &Shape, spans: &[&[u8]], depth: usize) -> Converted<'_> {
