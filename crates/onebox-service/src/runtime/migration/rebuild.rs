@@ -7,7 +7,8 @@
 //! not use.
 
 use std::borrow::Cow;
-use std::ops::{Deref, DerefMut};
+use std::cell::Cell;
+use std::ops::{ControlFlow, Deref, DerefMut};
 use std::rc::Rc;
 
 use super::code::MigrationCode;
@@ -33,32 +34,64 @@ pub const SCRATCH_TABLES: u32 = 1 << 31;
 pub(super) struct Scratch<S, F> {
     space: S,
     is_shared: F,
+    /// The memory for the next stored key.
+    spare: Cell<Vec<u8>>,
 }
 
 impl<S, F: Fn(u32) -> bool> Scratch<S, F> {
     pub(super) fn new(space: S, is_shared: F) -> Scratch<S, F> {
-        Scratch { space, is_shared }
+        Scratch { space, is_shared, spare: Cell::default() }
     }
 
     /// Returns the stored key, or `None` for a row of the platform.
     fn stored<'k>(&self, key: &'k [u8]) -> Option<Cow<'k, [u8]>> {
         let table = keyspace::split(key).filter(|key| key.table != PLATFORM_TABLE)?.table;
         Some(match (self.is_shared)(table) && !mutant("rebuild writes serving tables") {
-            true => Cow::Owned(in_other_copy(key)),
+            true => Cow::Owned(in_other_copy(key, self.spare.take())),
             false => Cow::Borrowed(key),
         })
+    }
+
+    /// Keeps the memory of a result of [`Self::stored`].
+    fn reuse(&self, stored: Option<Cow<'_, [u8]>>) {
+        if let Some(Cow::Owned(memory)) = stored {
+            self.spare.set(memory);
+        }
+    }
+
+    /// Lets a scan of a scratch table return the keys of its original.
+    fn with_original_keys(
+        &self,
+        each: &mut EachRow<'_>,
+    ) -> impl FnMut(&[u8], &[u8]) -> ControlFlow<()> {
+        move |key, row| {
+            let original = in_other_copy(key, self.spare.take());
+            let flow = each(&original, row);
+            self.spare.set(original);
+            flow
+        }
     }
 }
 
 /// Converts a key of a table to the key of its scratch table, or back.
-fn in_other_copy(key: &[u8]) -> Vec<u8> {
+fn in_other_copy(key: &[u8], mut memory: Vec<u8>) -> Vec<u8> {
     let key = keyspace::split(key).expect("the key belongs to a table");
-    keyspace::join(key.tenant, key.table ^ SCRATCH_TABLES, key.index, key.fields)
+    memory.clear();
+    keyspace::pack_head(key.tenant, key.table ^ SCRATCH_TABLES, key.index, &mut memory);
+    memory.extend_from_slice(key.fields);
+    memory
 }
 
 impl<S: Deref<Target: Keyspace>, F: Fn(u32) -> bool> Keyspace for Scratch<S, F> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.space.get(self.stored(key).as_deref().unwrap_or(key))
+    }
+
+    fn copy_value(&self, key: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
+        let stored = self.stored(key);
+        let exists = self.space.copy_value(stored.as_deref().unwrap_or(key), out);
+        self.reuse(stored);
+        exists
     }
 
     fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
@@ -68,8 +101,8 @@ impl<S: Deref<Target: Keyspace>, F: Fn(u32) -> bool> Keyspace for Scratch<S, F> 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         match self.stored(from) {
             Some(Cow::Owned(from)) => {
-                self.space
-                    .scan(&from, &in_other_copy(to), &mut |key, row| each(&in_other_copy(key), row))
+                let to = in_other_copy(to, Vec::new());
+                self.space.scan(&from, &to, &mut self.with_original_keys(each))
             }
             Some(Cow::Borrowed(_)) | None => self.space.scan(from, to, each),
         }
@@ -78,9 +111,8 @@ impl<S: Deref<Target: Keyspace>, F: Fn(u32) -> bool> Keyspace for Scratch<S, F> 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
         match self.stored(from) {
             Some(Cow::Owned(from)) => {
-                self.space.scan_backward(&from, &in_other_copy(to), &mut |key, row| {
-                    each(&in_other_copy(key), row)
-                })
+                let to = in_other_copy(to, Vec::new());
+                self.space.scan_backward(&from, &to, &mut self.with_original_keys(each))
             }
             Some(Cow::Borrowed(_)) | None => self.space.scan_backward(from, to, each),
         }
@@ -93,11 +125,20 @@ impl<S: Deref<Target: Keyspace>, F: Fn(u32) -> bool> Keyspace for Scratch<S, F> 
 
 impl<S: DerefMut<Target: KeyspaceMut>, F: Fn(u32) -> bool> KeyspaceMut for Scratch<S, F> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-        self.stored(key).map_or(Ok(()), |key| self.space.put(&key, value))
+        let stored = self.stored(key);
+        let result = stored.as_ref().map_or(Ok(()), |key| self.space.put(key, value));
+        self.reuse(stored);
+        result
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
         self.stored(key).map_or(Ok(()), |key| self.space.delete(&key))
+    }
+
+    fn expect(&mut self, key: &[u8]) {
+        let stored = self.stored(key);
+        stored.iter().for_each(|key| self.space.expect(key));
+        self.reuse(stored);
     }
 }
 
