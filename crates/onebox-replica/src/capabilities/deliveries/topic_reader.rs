@@ -45,6 +45,8 @@ struct Stream {
     records: Vec<FetchedRecord>,
     next: ByPartition<u64>,
     checked_at: u64,
+    /// The [late offsets](continuity::find_late_offsets) of the last check, which were harmless.
+    late_offsets: ByPartition<u64>,
 }
 
 impl TopicReader {
@@ -64,18 +66,23 @@ impl TopicReader {
         fetch: &Fetch,
         broker: &mut dyn Broker,
     ) -> Result<FetchedRecords, Failure> {
-        let kept = self.stream.take().and_then(|stream| stream.advance(&fetch.row));
+        let mut kept = self.stream.take().and_then(|stream| stream.advance(&fetch.row));
         if let Some(id) = fetch.row.retrying {
             return read_parked(fetch, id, broker);
         }
         let checked_at = kept.as_ref().map(|it| it.checked_at);
         let checked_at = checked_at.filter(|at| now < at + CHECK_INTERVAL && !needs_check(fetch));
-        let is_routine = kept.is_some() && !needs_check(fetch);
-        if checked_at.is_none()
-            && !(is_routine && continuity::looks_unchanged(&fetch.row, broker)?)
-            && let Some(change) = check_partitions(fetch, broker)?
-        {
-            return Ok(change);
+        if checked_at.is_none() {
+            let mut is_unchanged = false;
+            if let Some(stream) = kept.as_mut().filter(|_| !needs_check(fetch))
+                && let Some(late) = continuity::find_late_offsets(&fetch.row, broker)?
+            {
+                is_unchanged = late.is_empty() || late == stream.late_offsets;
+                stream.late_offsets = late;
+            }
+            if !is_unchanged && let Some(change) = check_partitions(fetch, broker)? {
+                return Ok(change);
+            }
         }
         let mut stream = kept.map_or_else(|| Stream::open(&fetch.row, broker), Ok)?;
         stream.checked_at = checked_at.unwrap_or(now);
@@ -123,6 +130,7 @@ impl Stream {
             records: Vec::new(),
             next: row.offsets.clone(),
             checked_at: 0,
+            late_offsets: ByPartition::new(),
         })
     }
 

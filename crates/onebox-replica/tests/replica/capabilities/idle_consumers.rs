@@ -15,6 +15,8 @@ const MINUTE: u64 = 60_000_000;
 struct Topic {
     end: u64,
     time_ms: u64,
+    /// The last offset has a marker with a later timestamp.
+    has_marker: bool,
     downloads: u32,
 }
 
@@ -32,7 +34,9 @@ impl Broker for Topic {
         &[]
     }
     fn first_after(&mut self, times_ms: &ByPartition<u64>) -> Result<ByPartition<u64>, Failure> {
-        Ok(times_ms.iter().filter(|it| *it.1 < self.time_ms).map(|it| (*it.0, 0)).collect())
+        let marker = self.has_marker.then_some(self.end - 1);
+        let first = |time_ms: u64| if time_ms < self.time_ms { Some(0) } else { marker };
+        Ok(times_ms.iter().filter_map(|it| Some((*it.0, first(*it.1)?))).collect())
     }
     fn fingerprints(
         &mut self,
@@ -40,7 +44,9 @@ impl Broker for Topic {
     ) -> Result<ByPartition<Vec<Fingerprint>>, Failure> {
         self.downloads += ranges.len() as u32;
         let read = |range: &Range<u64>| {
-            (range.start..range.end.min(self.end)).map(|it| self.fingerprint(it)).collect()
+            (range.start..range.end.min(self.end - u64::from(self.has_marker)))
+                .map(|it| self.fingerprint(it))
+                .collect()
         };
         Ok(ranges.iter().map(|(partition, range)| (*partition, read(range))).collect())
     }
@@ -59,10 +65,11 @@ impl Broker for Topic {
 }
 
 #[test]
-fn only_the_first_check_downloads_a_record_until_the_topic_is_replaced() {
-    for (end, time_ms) in [(END - 1, 7), (END, 8)] {
-        let mut topic = Topic { end: END, time_ms: 7, downloads: 0 };
-        let anchor = Anchor { from: 0, last: Some(topic.fingerprint(END - 1)), time_ms_max: 7 };
+fn only_the_first_checks_download_a_record_until_the_topic_is_replaced() {
+    for (end, time_ms, has_marker) in [(END - 1, 7, false), (END, 8, false), (END, 8, true)] {
+        let mut topic = Topic { end: END, time_ms: 7, has_marker, downloads: 0 };
+        let last = Some(topic.fingerprint(END - 1 - u64::from(has_marker)));
+        let anchor = Anchor { from: 0, last, time_ms_max: 7 };
         let (offsets, anchors) = ([(0, END)].into(), [(0, anchor)].into());
         let row = Consumer { offsets, anchors, ..Consumer::default() };
         let fetch = Fetch { consumer: "in".to_owned(), row, has_anchors: true, limit: 1 };
@@ -71,7 +78,7 @@ fn only_the_first_check_downloads_a_record_until_the_topic_is_replaced() {
             let fetched = reader.read(minute * MINUTE, &fetch, &mut topic).unwrap();
             assert!(fetched.lost_offsets.is_empty(), "{fetched:?}");
         }
-        assert_eq!(topic.downloads, 1);
+        assert_eq!(topic.downloads, 1 + u32::from(has_marker));
         (topic.end, topic.time_ms) = (end, time_ms);
         assert_eq!(reader.read(5 * MINUTE, &fetch, &mut topic).unwrap().lost_offsets.len(), 1);
     }

@@ -59,9 +59,15 @@ pub(super) fn find_changes(
     Ok(changes.collect())
 }
 
-/// Returns true if the offsets and timestamps of a topic fit a consumer. This downloads no record.
-/// It misses a new topic of the same length without later timestamps, until that topic grows.
-pub(super) fn looks_unchanged(row: &Consumer, broker: &mut dyn Broker) -> Result<bool, Failure> {
+/// Returns the first passed offsets whose timestamps are later than the anchors, or `None` if the
+/// topic does not fit a consumer. Such an offset has a marker, an aborted record or a new record.
+///
+/// This downloads no record. It misses a new topic of the same length with the same result, until
+/// that topic grows.
+pub(super) fn find_late_offsets(
+    row: &Consumer,
+    broker: &mut dyn Broker,
+) -> Result<Option<ByPartition<u64>>, Failure> {
     let bounds = broker.bounds()?;
     let fits = |(partition, next): (&u32, &u64)| match bounds.get(partition) {
         Some(bounds) => (bounds.start..=bounds.end).contains(next),
@@ -69,11 +75,13 @@ pub(super) fn looks_unchanged(row: &Consumer, broker: &mut dyn Broker) -> Result
     };
     let is_known = |partition| row.offsets.contains_key(partition);
     if !row.offsets.iter().all(fits) || !bounds.keys().chain(broker.leaderless()).all(is_known) {
-        return Ok(false);
+        return Ok(None);
     }
     let anchors = row.anchors.iter().filter(|(partition, _)| bounds.contains_key(partition));
-    let later = broker.first_after(&anchors.map(|(it, at)| (*it, at.time_ms_max)).collect())?;
-    Ok(later.iter().all(|(partition, offset)| *offset >= row.offsets[partition]))
+    // A broker that cannot search by time can still return records.
+    let later = broker.first_after(&anchors.map(|(it, at)| (*it, at.time_ms_max)).collect()).ok();
+    let is_passed = |(partition, offset): &(u32, u64)| *offset < row.offsets[partition];
+    Ok(later.map(|it| it.into_iter().filter(is_passed).collect()))
 }
 
 /// Returns the result of a fetch whose consumer cannot continue in some partitions.
