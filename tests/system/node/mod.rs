@@ -6,5 +6,6 @@ pub(crate) mod full_disk;
 pub(crate) mod kill;
 pub(crate) mod log_output;
 pub(crate) mod overload;
+pub(crate) mod rest;
 pub(crate) mod shutdown;
 pub(crate) mod startup;

@@ -164,7 +164,11 @@ impl EventFeed {
     ///
     /// # Errors
     /// The tenant does not exist, or belongs to another partition.
-    pub(crate) async fn tenant(&self, name: &str) -> Result<TenantId, Refusal> {
+    pub(crate) async fn tenant(
+        &self,
+        handle: &PartitionHandle,
+        name: &str,
+    ) -> Result<TenantId, Refusal> {
         let receiver = {
             let mut tenants = lock(&self.tenants);
             if let Some(id) = tenants.ids.get(name) {
@@ -174,11 +178,17 @@ impl EventFeed {
             tenants.wanted.push((name.to_owned(), sender));
             receiver
         };
+        handle.end_rest();
         // A replica that has stopped has no further ticks.
         match tokio::time::timeout(READ_TIME_MAX, receiver).await {
             Ok(Ok(found)) => found,
             Ok(Err(_)) | Err(_) => Err(stopping()),
         }
+    }
+
+    /// Returns true if a reader waits for [`Self::find_tenants`].
+    pub(crate) fn awaits_tick(&self) -> bool {
+        !lock(&self.tenants).wanted.is_empty()
     }
 
     /// Reads the ids of unknown tenants from the state of the partition.

@@ -53,7 +53,7 @@ pub(crate) async fn open_messages(
     let tenant = match handle.check_not_erased(&sent.tenant) {
         Err(Refusal { code: Code::NotFound, .. }) => None,
         Err(refusal) => return Err(refusal),
-        Ok(()) => Some(handle.events.tenant(&sent.tenant).await?),
+        Ok(()) => Some(handle.events.tenant(handle, &sent.tenant).await?),
     };
     let view = TenantView::of(handle, tenant.unwrap_or(TenantId::DEFAULT))?;
     let task = erased::spawn_blocking(move || -> Outcome<StoredMessages> {

@@ -219,6 +219,13 @@ impl TurnScheduler {
         if inbox.has_only_reads() { self.run_turn(inbox) } else { self.wake(inbox) }
     }
 
+    /// Causes a turn without an input, after which the host decides again whether the replica rests.
+    pub(crate) fn request_turn(&self) {
+        let mut inbox = self.inbox();
+        inbox.needs_turn = true;
+        self.wake(inbox);
+    }
+
     pub(crate) fn waiting_inputs(&self) -> usize {
         self.inbox().inputs.len()
     }
@@ -323,7 +330,7 @@ impl TurnScheduler {
             unpark(&self.tick_thread);
         }
         inbox.is_in_turn = false;
-        inbox.needs_turn = needs_turn;
+        inbox.needs_turn |= needs_turn;
         self.wake(inbox);
     }
 

@@ -115,6 +115,6 @@ async fn search(
 pub(super) async fn id_in(handle: &PartitionHandle, tenant: &str) -> Outcome<TenantId> {
     match handle.is_remote() || handle.is_on_gateway_node() {
         true => handle.read_on_holder(HolderRead::Tenant(tenant.to_owned())).await.map(TenantId),
-        false => handle.events.tenant(tenant).await,
+        false => handle.events.tenant(handle, tenant).await,
     }
 }

@@ -126,7 +126,7 @@ async fn read(handle: &PartitionHandle, request: HolderRequest) -> Outcome<Reply
     Ok(match request.read {
         Some(HolderRead::Tenant(name)) => {
             handle.check_not_erased(&name)?;
-            done(handle.events.tenant(&name).await?.0)
+            done(handle.events.tenant(handle, &name).await?.0)
         }
         Some(HolderRead::Residence(id)) => {
             let (name, residence) = residences::find(handle, TenantId(id)).await?;

@@ -29,6 +29,11 @@ const CLIENT_TICK: Duration = Duration::from_millis(25);
 const RESTING_CLIENT_TICK: Duration = Duration::from_secs(1);
 
 impl PartitionHandle {
+    /// Ends the rest of the replica, if a reader of events awaits its next tick.
+    pub(crate) fn end_rest(&self) {
+        self.scheduler.request_turn();
+    }
+
     /// Delivers queued replies. Enforces deadlines, timeouts and retries, even while the scheduler
     /// is busy. Runs as long as the node.
     pub(crate) async fn run_request_ticks(self: Arc<PartitionHandle>) {

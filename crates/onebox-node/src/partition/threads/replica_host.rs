@@ -72,6 +72,9 @@ impl ReplicaHost {
             self.effects.handle.watched.follow(&mut self.replica, clock.uptime);
         }
         self.ticks_per_batch = self.replica.ticks_per_batch(clock, self.tick_micros);
+        if self.ticks_per_batch > 1 && self.effects.handle.events.awaits_tick() {
+            self.ticks_per_batch = 1;
+        }
         let serving = self.replica.status().serving_leader;
         if serving != self.serving {
             self.serving = serving;
