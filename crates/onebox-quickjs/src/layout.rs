@@ -9,7 +9,7 @@ use std::{ptr, slice};
 
 use rquickjs_sys as js;
 
-const OBJECT_CLASS: u16 = 1;
+pub(crate) const OBJECT_CLASS: u16 = 1;
 const ARRAY_CLASS: u16 = 2;
 /// A bit of [`Object::flags`]: the items are in one block.
 const IS_DENSE: u8 = 1 << 4;
@@ -50,7 +50,8 @@ pub(crate) struct Shape {
     pub(crate) capacity: c_int,
     pub(crate) count: c_int,
     deleted: c_int,
-    next_and_prototype: [*mut c_void; 2],
+    next: *mut c_void,
+    prototype: *mut c_void,
 }
 
 /// `JSShapeProperty`.
@@ -121,6 +122,16 @@ pub(crate) unsafe fn properties<'a>(
         let first = shape.add(1).cast::<u32>().add((*shape).hash_mask as usize + 1);
         Some((slice::from_raw_parts(first.cast(), count), (*object).values.cast_const()))
     }
+}
+
+/// Returns the prototype of an ordinary object.
+///
+/// # Safety
+/// The value is valid.
+#[inline(always)]
+pub(crate) unsafe fn prototype(value: js::JSValue) -> Option<*mut c_void> {
+    // SAFETY: Each object has a shape.
+    unsafe { Some((*(*object_of_class(value, OBJECT_CLASS)?).shape).prototype) }
 }
 
 /// Returns the first items of an array without holes.
@@ -225,7 +236,7 @@ mod tests {
             ("({ a: 1, b: 'x' })", "x", Some(vec![Name(1), Name(2)])),
             ("({ b: 'x', get a() { return 1; } })", "x", None),
             ("({ get b() { return 'x'; } })", "x", None),
-            ("({ __proto__: { b: 'x' } })", "x", Some(vec![])),
+            ("({ __proto__: { b: 'x' } })", "x", None),
             ("Object.freeze({ b: 'x' })", "x", None),
             ("new Proxy({ b: 'y' }, { get: () => 'x' })", "x", None),
             ("it = { b: 'x', a: 1 }; delete it.b; it", "undefined", None),

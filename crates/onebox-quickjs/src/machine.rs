@@ -95,6 +95,8 @@ pub struct Machine {
     /// QuickJS has a pointer to it, which a `Box` would not allow.
     shared: Rc<Shared>,
     pub(crate) names: Vec<js::JSAtom>,
+    /// `Object.prototype`, which is never freed.
+    pub(crate) plain_prototype: *mut std::ffi::c_void,
     pub(crate) templates: Templates,
     strings: LastingStrings,
     root: Cell<js::JSValue>,
@@ -177,11 +179,13 @@ impl Machine {
                 |name: &str| js::JS_NewAtomLen(context, name.as_ptr().cast(), name.len() as _);
             let (names, root) = (names.map(atom).collect(), Cell::new(js::JS_UNDEFINED));
             let (templates, strings) = Default::default();
+            let plain_prototype = js::JS_GetClassProto(context, crate::layout::OBJECT_CLASS.into());
             let machine = Machine {
                 context,
                 runtime,
                 shared,
                 names,
+                plain_prototype: js::JS_VALUE_GET_PTR(plain_prototype),
                 templates,
                 strings,
                 root,

@@ -273,13 +273,18 @@ impl<'m> Value<'m> {
     }
 
     /// Passes the position in a list of names to `found`, for each own property. Returns false if
-    /// the list lacks one, or if only a script can enumerate this value.
+    /// the list lacks one, or if this value is no plain object.
     #[inline]
     pub fn find_names<L: Iterator<Item = Name>>(
         &self,
         list: impl Fn() -> L,
         mut found: impl FnMut(usize),
     ) -> bool {
+        // SAFETY: The value is valid.
+        let prototype = self.readable().and_then(|it| unsafe { layout::prototype(it) });
+        if prototype != Some(self.machine.plain_prototype) {
+            return false;
+        }
         // SAFETY: The object is valid, and the property is copied before the callbacks run.
         let property =
             |at| unsafe { Some(layout::properties(self.readable()?)?.0.get(at).copied()) };

@@ -33,8 +33,8 @@ functions! {
 functions! {
     /// A function of the runtime.
     Entry:
-    Start Finish Run Apply KeysOf ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf PreparedStep
-    Convert Restore ConvertRow SetField Compact DateDifferences ToHandle FromHandle
+    Start Finish Run Apply KeysOf HiddenKeysOf ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf
+    PreparedStep Convert Restore ConvertRow SetField Compact DateDifferences ToHandle FromHandle
     Retention Begin Advance Work CleanUp Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

@@ -147,13 +147,19 @@ impl Session {
         }
         changed.clear();
         let mut unknown = None;
-        for name in self.helper(Entry::KeysOf, [object])?.items()? {
-            self.with_text(&name?, |name| {
-                match shape.fields.iter().position(|it| self.name_in_script(it) == name) {
-                    Some(position) => changed.push(position),
-                    None => _ = unknown.get_or_insert_with(|| name.to_owned()),
-                }
-            })?;
+        // A class may have further getters and methods.
+        for (names, must_be_fields) in [(Entry::KeysOf, true), (Entry::HiddenKeysOf, false)] {
+            for name in self.helper(names, [object])?.items()? {
+                self.with_text(&name?, |name| {
+                    match shape.fields.iter().position(|it| self.name_in_script(it) == name) {
+                        Some(position) => changed.push(position),
+                        None if must_be_fields => {
+                            unknown.get_or_insert_with(|| name.to_owned());
+                        }
+                        None => {}
+                    }
+                })?;
+            }
         }
         Ok(unknown)
     }

@@ -233,10 +233,21 @@ const root = {
   Repair: () => refusing(Reflect.get(globalThis, "oneboxRepair"), tx),
   Apply(position, event) {
     const code = appliers[position];
-    if (!code) throw new Error("the event has no apply()");
+    if (!code) {
+      throw new Error(`${schema?.events[position][0]} has no apply(); an empty one is enough`);
+    }
     code(tx, event);
   },
   KeysOf: (changes) => Object.keys(changes ?? {}),
+  /** The names that an object has beyond its keys, such as the getters of its class. */
+  HiddenKeysOf(changes) {
+    const names = new Set();
+    for (let it = changes; it && it !== Object.prototype; it = Object.getPrototypeOf(it)) {
+      for (const name of Object.getOwnPropertyNames(it)) names.add(name);
+    }
+    for (const name of ["constructor", ...Object.keys(changes ?? {})]) names.delete(name);
+    return [...names];
+  },
   ToMap: (/** @type {Foreign[]} */ entries) => new Map(entries.map((it) => [it.key, it.value])),
   FromMap: (map) => map instanceof Map && Array.from(map, ([key, value]) => ({ key, value })),
   ToJson: JSON.stringify,
