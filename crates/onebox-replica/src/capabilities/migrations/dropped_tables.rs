@@ -11,7 +11,7 @@ use onebox_service::migration::step::{Action, KeyRange, Quantum};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, Schema, TenantId, Time};
 
-use super::steps::take_migration_step;
+use super::steps::{is_quiet, take_migration_step};
 use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refuse};
 use crate::is_removed;
 use crate::tenants::directory;
@@ -29,6 +29,8 @@ pub(crate) struct Wipe {
     position: Vec<u8>,
     /// The tick from which the next step may run.
     step_at: u64,
+    /// The partition had no writes at the last step, so the next one waits for no tick.
+    pub(super) hurries: bool,
 }
 
 /// Lists the tables that a switch away from a module leaves behind.
@@ -80,8 +82,10 @@ pub(crate) fn exportable_rows(
 
 /// Executes one step, if a table is due. Commits thus pace the deletions.
 pub(super) fn step(leader: &mut impl LeaderContext, dropped: &[DroppedTable]) -> Result<(), Fault> {
-    let ticks = leader.ticks();
-    if dropped.is_empty() || ticks < leader.entry().memory.migrations.wipe.step_at {
+    let (ticks, uptime) = (leader.ticks(), leader.clock().uptime);
+    let wipe = &mut leader.entry().memory.migrations.wipe;
+    let is_due = std::mem::take(&mut wipe.hurries) || ticks >= wipe.step_at;
+    if dropped.is_empty() || !is_due {
         return Ok(());
     }
     let now = leader.log_time();
@@ -93,7 +97,8 @@ pub(super) fn step(leader: &mut impl LeaderContext, dropped: &[DroppedTable]) ->
         wipe = Wipe { table: table.clone(), ..Wipe::default() };
     }
     wipe.advance(&mut entry)?;
-    entry.memory.migrations.wipe = Wipe { step_at: ticks + 1, ..wipe };
+    let hurries = is_quiet(&mut entry, uptime);
+    entry.memory.migrations.wipe = Wipe { step_at: ticks + 1, hurries, ..wipe };
     Ok(())
 }
 

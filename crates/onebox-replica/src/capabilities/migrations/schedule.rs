@@ -31,7 +31,8 @@ const STEP_ROWS_MIN: u64 = 4;
 /// Executes the next steps, if this turn can seal an entry.
 pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let (ticks, uptime) = (leader.ticks(), leader.clock().uptime);
-    if !leader.entry().memory.migrations.schedule.is_due(ticks, uptime)
+    let memory = &leader.entry().memory.migrations;
+    if !(memory.schedule.is_due(ticks, uptime) || memory.wipe.hurries)
         || !leader.can_take_freeing_step()
         || is_migration_held(&leader.entry())
     {

@@ -58,7 +58,8 @@ fn work(listings: &[Listing]) -> Option<Step> {
         let is_replaying = progress.phase() == Phase::Old;
         events += if is_replaying { tenant.last_event } else { progress.events.last_event };
     }
-    if converted > 0 {
+    // Small tenants fill their tables while the events of a large one are replayed.
+    if converted > 0 && !(1..events).contains(&replayed) {
         // The number of old rows is unknown, so the share counts tenants.
         let phases = Vec::from_iter(migrating_tenants(listings).map(|(_, _, it)| it.phase()));
         let is_working =
@@ -139,6 +140,9 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
         let stage = match partition.stage() {
             Stage::Idle if Migration::after(schema, *active_version).is_some() => {
                 "the migration is not started".to_owned()
+            }
+            Stage::Idle if partition.dropped.iter().any(|it| it.wipe_at == 0) => {
+                "no migration is pending; unused rows are being deleted".to_owned()
             }
             Stage::Idle => "no migration is pending".to_owned(),
             Stage::Running if partition.deployment().is_some() => match partition.wants_new {
