@@ -11,6 +11,7 @@ import argparse
 import http.client
 import json
 import os
+import random
 import shutil
 import socket
 import statistics
@@ -26,6 +27,7 @@ HERE = Path(__file__).resolve().parent
 ENV = {"PATH": f"{HERE.parents[1]}/target/node_modules/.bin:{os.environ['PATH']}"}
 # The events of one request of a bulk load.
 BATCH = 1_000
+TRANSFERS_PER_BATCH = 8_000
 OWN_EVENTS = 3
 # A node flushes after five idle seconds.
 SETTLE_SECONDS = 7
@@ -63,7 +65,8 @@ class Node:
         command = [str(self.server), "serve", "--data", "data", *listen]
         # A node needs room for one segment of each partition.
         room = {"ONEBOX_DISK_FREE_MIN": str(partitions << 26)} if partitions > 1 else {}
-        env = self.env | room | {"ONEBOX_SERVICE": "service.onebox"}
+        is_pushed = (self.folder / "service.onebox").exists()
+        env = self.env | room | ({"ONEBOX_SERVICE": "service.onebox"} if is_pushed else {})
         with subprocess.Popen(command, cwd=self.folder, env=env) as process:
             try:
                 self.pid = process.pid
@@ -97,6 +100,19 @@ class Node:
     def book(self, events: int) -> None:
         for first in range(0, events, BATCH):
             self.call("/v1/book", {"first": first, "count": min(BATCH, events - first)})
+
+    def rebuild(self, events: int, query: str) -> float:
+        """Returns the events per second. The query counts the events in the new table."""
+        time.sleep(SETTLE_SECONDS)
+        began = time.monotonic()
+        self.run(f"migrate start --at {self.at}")
+        self.run(f"migrate switch --at {self.at}")
+        seconds = time.monotonic() - began
+        self.link.close()
+        [[found]] = json.loads(self.call("/onebox/v1/admin/sql", {"query": query}))["rows"]
+        if int(found) != events:
+            raise RuntimeError(f"the rebuilt table has {found} of {events} events")
+        return events / seconds
 
     def processor_seconds(self) -> float:
         threads = Path(f"/proc/{self.pid}/task").glob("*/schedstat")
@@ -183,17 +199,30 @@ def rebuild(server: Path, options: argparse.Namespace) -> Figures:
         for source in (node.folder / "journal.proto", node.folder / "src/journal.ts"):
             source.write_text(source.read_text().replace("// v2 ", ""))
         node.run(f"push --at {node.at}")
-        time.sleep(SETTLE_SECONDS)
-        began = time.monotonic()
-        node.run(f"migrate start --at {node.at}")
-        node.run(f"migrate switch --at {node.at}")
-        rebuilt = time.monotonic() - began
-        node.link.close()
-        query = {"query": "select sum(bookings) from activity"}
-        [[bookings]] = json.loads(node.call("/onebox/v1/admin/sql", query))["rows"]
-        if int(bookings) != options.rebuilt:
-            raise RuntimeError(f"the rebuilt table has {bookings} bookings")
-    return {"written/s": options.rebuilt / written, "rebuilt/s": options.rebuilt / rebuilt}
+        rate = node.rebuild(options.rebuilt, "select sum(bookings) from activity")
+    return {"written/s": options.rebuilt / written, "rebuilt/s": rate}
+
+
+def ledger(_: Path, options: argparse.Namespace) -> Figures:
+    def batch(first: int) -> list[object]:
+        numbers = range(first, first + TRANSFERS_PER_BATCH)
+        ends = ((it, *random.sample(accounts, 2)) for it in numbers)
+        return [{"id": f"t{it:010}", "from": a, "to": b, "amount": 1} for it, a, b in ends]
+
+    accounts, count = [f"a{it:07}" for it in range(100_000)], options.transfers
+    old, new = (it.resolve() for it in options.ledgers)
+    with tempfile.TemporaryDirectory(prefix="history-") as area:
+        node = Node(old, Path(area))
+        with node.serving(partitions=1):
+            for first in range(0, len(accounts), BATCH):
+                ids = accounts[first : first + BATCH]
+                opened = [{"id": it, "currency": "EUR", "mayBeNegative": True} for it in ids]
+                node.call("/v1/accounts", {"accounts": opened})
+            for first in range(0, count, TRANSFERS_PER_BATCH):
+                node.call("/v1/transfers:batch", {"transfers": batch(first)[: count - first]})
+        node.server = new
+        with node.serving():
+            return {"rebuilt/s": node.rebuild(count, "select sum(paid) from turnovers")}
 
 
 def rest(server: Path, _: argparse.Namespace) -> Figures:
@@ -205,7 +234,7 @@ def rest(server: Path, _: argparse.Namespace) -> Figures:
 
 
 PARTS: dict[str, Callable[[Path, argparse.Namespace], Figures]] = {
-    part.__name__: part for part in (queue, neighbors, rebuild, rest)
+    part.__name__: part for part in (queue, neighbors, rebuild, ledger, rest)
 }
 
 
@@ -214,14 +243,20 @@ def main() -> None:
     parser.add_argument("server", type=Path)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"default: {' '.join(PARTS)}")
     parser.add_argument("--baseline", type=Path, help="another server, which takes turns")
-    sizes = {"queued": 500_000, "others": 10_000_000, "rebuilt": 300_000, "rounds": 3}
+    ledgers = "the Rust ledger, without and with ledger.patch; the part `ledger` needs them"
+    parser.add_argument("--ledgers", nargs=2, type=Path, metavar=("OLD", "NEW"), help=ledgers)
+    sizes = {"queued": 500_000, "others": 10_000_000, "rebuilt": 300_000}
+    sizes |= {"transfers": 1_000_000, "rounds": 3}
     for name, default in sizes.items():
         parser.add_argument(f"--{name}", type=int, default=default, help="default: %(default)s")
     options = parser.parse_intermixed_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"there is no part {unknown.pop()!r}; choose from {', '.join(PARTS)}")
+    if "ledger" in options.parts and not options.ledgers:
+        parser.error("the part 'ledger' needs --ledgers")
+    parts = options.parts or [it for it in PARTS if it != "ledger" or options.ledgers]
     servers = [it.resolve() for it in (options.server, options.baseline) if it]
-    for name in options.parts or PARTS:
+    for name in parts:
         rounds = []
         for number in range(1, options.rounds + 1):
             print(f"{name}: round {number}", flush=True)
