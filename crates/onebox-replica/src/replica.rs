@@ -27,6 +27,7 @@ mod leadership;
 mod maintenance;
 mod messages;
 mod open;
+mod pace;
 mod read;
 pub mod reader_queue;
 mod readiness;

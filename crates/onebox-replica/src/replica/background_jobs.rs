@@ -15,6 +15,7 @@ use onebox_store::state::{Flushed, Retired, ScrubJob, ScrubProgress, State, View
 
 use super::admission::Queue;
 use super::job::Job;
+use super::pace::Pace;
 use super::token_loading::TokenLoading;
 use crate::consensus::Consensus;
 use crate::executor::Executor;
@@ -35,10 +36,6 @@ const IDLE_FLUSH_BYTES_MIN: usize = 4 << 20;
 const FREEING_FLUSH_TICKS: u64 = 20;
 /// On a nearly full disk, deletions are flushed once they free this fraction of `disk_free_min`.
 const FREED_DIVISOR: u64 = 16;
-/// During a flush, writes go at most so fast that they would reach `dirty_bytes_max` in this time.
-const ROOM_LASTS_MICROS: u64 = 500_000;
-/// The writes of a tick may always use so many bytes of the room below that limit.
-const ROOM_PER_TICK_BYTES_MIN: usize = 64 << 10;
 /// Rows of the checkpoint that are scrubbed per tick.
 const SCRUB_ROWS_PER_TICK: usize = 8_000;
 
@@ -81,10 +78,7 @@ struct Flushes {
     log_bytes: u64,
     /// The tick of the last new entry. `None` if that entry is newer than the last turn.
     written_at: Option<u64>,
-    /// The dirty bytes above which writes wait for the next tick, or for the end of this flush.
-    dirty_bytes_paced: Option<usize>,
-    /// The uptime of the last tick.
-    paced_at: u64,
+    pace: Pace,
     /// The first tick for the next flush that only frees space.
     freeing_at: u64,
 }
@@ -163,24 +157,14 @@ impl BackgroundJobs {
         self.flush.held.is_some()
     }
 
-    /// Allots the room for the writes of a tick. The room shrinks while a flush lasts, so that
-    /// writes slow down instead of stopping at the limit.
+    /// Allots the room for the writes of a tick.
     pub(crate) fn pace_writes(&mut self, state: &State, limits: &Limits, uptime: u64) {
-        let flush = &mut self.flush;
-        let micros = uptime.saturating_sub(std::mem::replace(&mut flush.paced_at, uptime));
-        // A large request has also used the room of the following ticks.
-        let used = state.dirty_bytes().min(flush.dirty_bytes_paced.unwrap_or(usize::MAX));
-        let room = limits.dirty_bytes_max.saturating_sub(used) as u128;
-        let allotted =
-            room * u128::from(micros.min(ROOM_LASTS_MICROS)) / u128::from(ROOM_LASTS_MICROS);
-        let allotted = (allotted as usize).max(ROOM_PER_TICK_BYTES_MIN);
-        flush.dirty_bytes_paced = flush.running.then(|| used + allotted);
+        self.flush.pace.tick(state.dirty_bytes(), limits.dirty_bytes_max, uptime);
     }
 
     /// Returns true if the writes of this tick have used their room.
     pub(crate) fn are_writes_ahead(&self, state: &State) -> bool {
-        self.flush.running
-            && self.flush.dirty_bytes_paced.is_some_and(|paced| state.dirty_bytes() > paced)
+        self.flush.pace.is_exceeded(|| state.dirty_bytes())
     }
 
     /// Returns true if the last flush failed because the disk was full.
@@ -245,7 +229,8 @@ impl BackgroundJobs {
             state.request_flush();
         }
         let job = state.begin_flush()?;
-        (self.flush.running, self.flush.dirty_bytes_paced) = (true, None);
+        self.flush.running = true;
+        self.flush.pace.begin_flush(state.dirty_bytes());
         self.flush.log_bytes = 0;
         self.flush.held = Some((state.applied().index, Job::Flush(Box::new(job))));
         self.release_flush(synced)
@@ -261,7 +246,7 @@ impl BackgroundJobs {
     /// Records a successful flush. Returns the memory to free.
     pub(crate) fn flushed(&mut self, flushed: Flushed, state: &mut State) -> Retired {
         (self.flush.running, self.flush.postponed) = (false, false);
-
+        self.flush.pace.end_flush();
         state.flushed(flushed)
     }
 
@@ -274,6 +259,7 @@ impl BackgroundJobs {
         ticks: u64,
     ) -> Option<Notice> {
         self.flush.running = false;
+        self.flush.pace.end_flush();
         self.flush.retry_at = ticks + FLUSH_RETRY_TICKS;
         state.flush_failed();
         let is_first = !std::mem::replace(&mut self.flush.postponed, true);
