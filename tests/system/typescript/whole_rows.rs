@@ -17,6 +17,9 @@ const writes = {
   updates: (it) => it.update(1, { id: 1, code: "" }),
   hasGetters: (it) => it.update(1, new (class { code = "b"; get cents() { return 7; } get tax() {} })()),
   inherits: (it) => it.update(1, Object.create({ expires: 3 })),
+  hasSetter: (it) => it.update(1, new (class { code = "b"; set expires(value) {} })()),
+  passesFunction: (it) => it.update(1, () => ({ code: "b" })),
+  passesMap: (it) => it.update(1, new Map([["code", "b"]])),
   clears: (it) => it.update(1, { expires: undefined, percent: undefined }),
   switches: (it) => it.update(1, { percent: 0 }),
   setsBoth: (it) => it.update(1, { cents: 1, percent: 1 }),
@@ -38,11 +41,14 @@ feature(Write, (tx, request) => {
 /// The written row, or a part of the error.
 type Expected = Result<&'static str, &'static str>;
 
-const IN_EVERY_EDITION: [(&str, Expected); 13] = [
+const IN_EVERY_EDITION: [(&str, Expected); 16] = [
     ("copies", Ok("id=1 code= expires=9 cents=5")),
     ("updates", Ok("id=1 code= expires=9 cents=5")),
     ("hasGetters", Ok("id=1 code=b expires=9 cents=7")),
     ("inherits", Ok("id=1 code=a expires=3 cents=5")),
+    ("hasSetter", Ok("id=1 code=b expires=9 cents=5")),
+    ("passesFunction", Err("pass the changes as an object")),
+    ("passesMap", Err("pass the changes as an object")),
     ("clears", Ok("id=1 code=a cents=5")),
     ("switches", Ok("id=1 code=a expires=9 percent=0")),
     ("setsBoth", Err("has both cents and percent")),

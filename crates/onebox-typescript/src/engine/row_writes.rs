@@ -13,7 +13,7 @@ use super::host::Arguments;
 use super::operation::{Entry, of_property};
 use super::session::Session;
 use super::values::Encoded;
-use crate::message::shape::{Field, Shape};
+use crate::message::shape::Field;
 use crate::message::spans::INLINE_FIELDS;
 use crate::schema::table::Table;
 
@@ -101,7 +101,7 @@ impl Session {
         }
         let object = &arguments[2].item(key_fields as u32)?;
         let mut changed = Positions::new();
-        let unknown = self.find_changed(shape, object, &mut changed)?;
+        let unknown = self.find_changed(table, object, &mut changed)?;
         // Without own properties, the check of all fields names the problem.
         let only = Some(&changed[..]).filter(|it| !it.is_empty());
         let changes = self.encode_fields(shape, object, only)?;
@@ -137,19 +137,27 @@ impl Session {
     /// Lists the fields that an object names. Returns its first name that is no field.
     fn find_changed<'m>(
         &'m self,
-        shape: &Shape,
+        table: &Table,
         object: &Js<'m>,
         changed: &mut Positions,
     ) -> Result<Option<String>, Stopped> {
+        let shape = &*table.layout.row;
         let names = || shape.fields.iter().map(|it| of_property(it.property));
         if object.find_names(names, |position| changed.push(position)) {
             return Ok(None);
         }
         changed.clear();
         let mut unknown = None;
+        let hidden = self.helper(Entry::HiddenKeysOf, [object])?;
+        if hidden.kind() == onebox_quickjs::Kind::Absent {
+            return self
+                .refuse_update(table, "pass the changes as an object, like { field: value }");
+        }
         // A class may have further getters and methods.
-        for (names, must_be_fields) in [(Entry::KeysOf, true), (Entry::HiddenKeysOf, false)] {
-            for name in self.helper(names, [object])?.items()? {
+        for (names, must_be_fields) in
+            [(self.helper(Entry::KeysOf, [object])?, true), (hidden, false)]
+        {
+            for name in names.items()? {
                 self.with_text(&name?, |name| {
                     match shape.fields.iter().position(|it| self.name_in_script(it) == name) {
                         Some(position) => changed.push(position),

@@ -239,13 +239,19 @@ const root = {
     code(tx, event);
   },
   KeysOf: (changes) => Object.keys(changes ?? {}),
-  /** The names that an object has beyond its keys, such as the getters of its class. */
+  /**
+   * The names that an object has beyond its keys, such as the getters of its class. Returns nothing
+   * for a function or a built-in class, whose `name` or `size` is no change.
+   */
   HiddenKeysOf(changes) {
+    if (Object.prototype.toString.call(changes) !== "[object Object]") return undefined;
     const names = new Set();
     for (let it = changes; it && it !== Object.prototype; it = Object.getPrototypeOf(it)) {
-      for (const name of Object.getOwnPropertyNames(it)) names.add(name);
+      for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(it))) {
+        if (property.get || !property.set) names.add(name);
+      }
     }
-    for (const name of ["constructor", ...Object.keys(changes ?? {})]) names.delete(name);
+    for (const name of ["constructor", ...Object.keys(changes)]) names.delete(name);
     return [...names];
   },
   ToMap: (/** @type {Foreign[]} */ entries) => new Map(entries.map((it) => [it.key, it.value])),
