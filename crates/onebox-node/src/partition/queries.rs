@@ -96,6 +96,7 @@ impl ReaderPool {
             match watchdog.tick(uptime, &reader.running, || reader.thread.charged()) {
                 // Other queries of the tenant are not delayed, because another thread runs them.
                 Some(Action::Refuse(report)) => {
+                    lock(&self.queue).add_endless(uptime, report.clone());
                     reports.push(SlowRequest { held_micros: 0, ..report })
                 }
                 _ if let Some(report) = watchdog.hold_if_blocked(&reader.running) => {
@@ -135,7 +136,7 @@ impl Readers {
     ) -> (Readers, ReaderPool) {
         let threads = threads.max(1);
         let (wake, wakes) = bounded(threads);
-        let queue = Arc::new(Mutex::new(ReaderQueue::new(threads)));
+        let queue = Arc::new(Mutex::new(ReaderQueue::<Query>::new(threads)));
         let start = {
             let queue = Arc::clone(&queue);
             let (handle, service, events) =
@@ -146,12 +147,25 @@ impl Readers {
                     (wakes.clone(), Arc::clone(&handle), Arc::clone(&service), on_fault.clone());
                 let run = move || {
                     reader.thread.set_current();
-                    let next = || lock(&queue).begin(handle.uptime(), reader.number);
+                    let next = || {
+                        let (now, mut queue) = (handle.uptime(), lock(&queue));
+                        let query = queue.begin(now, reader.number)?;
+                        let method = service.schema().info(query.method).name;
+                        Some((queue.is_endless(now, &query.tenant, method, &query.body), query))
+                    };
                     // A replaced thread can leave queries without a message.
                     for () in std::iter::once(()).chain(wakes) {
-                        while let Some(query) = next() {
+                        while let Some((is_endless, query)) = next() {
                             let started = handle.uptime();
-                            execute_query(query, &handle, &*service, budget, &reader, &on_fault);
+                            if is_endless {
+                                // The replica refuses the next attempt.
+                                let reply = Reply::Retry("the same query has not ended");
+                                handle.on_reply(query.token, reply, query.view.position().index);
+                            } else {
+                                execute_query(
+                                    query, &handle, &*service, budget, &reader, &on_fault,
+                                );
+                            }
                             lock(&queue).end(reader.number, handle.uptime() - started);
                             if reader.is_replaced.load(Ordering::Acquire) {
                                 return;

@@ -5,8 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::limits::READER_RESERVE_MICROS;
+use crate::limits::{READER_RESERVE_MICROS, SECOND};
+use crate::protocol::slow_requests::{SlowRequest, hash_body};
 use crate::tenants::fair_queue::{Class, FairQueue, Queued, Size};
+
+/// The time for which the queue may still have copies of a refused query.
+const COPIES_MICROS: u64 = 30 * SECOND;
 
 /// See the module's documentation. Readers have unique numbers. Times are in microseconds.
 #[derive(Debug)]
@@ -18,13 +22,15 @@ pub struct ReaderQueue<T> {
     last_tenant: Option<String>,
     /// One reader is reserved for other tenants until this time.
     shared_until: u64,
+    /// Queries that did not end, and the times of their refusals.
+    endless: Vec<(SlowRequest, u64)>,
 }
 
 impl<T: Queued> ReaderQueue<T> {
     /// Returns an empty queue for this number of readers.
     pub fn new(readers: usize) -> ReaderQueue<T> {
-        let (waiting, running) = Default::default();
-        ReaderQueue { waiting, readers, running, last_tenant: None, shared_until: 0 }
+        let (waiting, running, endless) = Default::default();
+        ReaderQueue { waiting, readers, running, last_tenant: None, shared_until: 0, endless }
     }
 
     /// See [`FairQueue::has_room`].
@@ -53,10 +59,42 @@ impl<T: Queued> ReaderQueue<T> {
         Some(query)
     }
 
+    /// Notes a query that did not end. Its client has repeated it before the replica refused it.
+    pub fn add_endless(&mut self, now: u64, query: SlowRequest) {
+        self.endless.retain(|(_, at)| now < at + COPIES_MICROS);
+        self.endless.push((query, now));
+    }
+
+    /// Returns true if a query would take another reader forever.
+    pub fn is_endless(&self, now: u64, tenant: &str, method: &str, body: &[u8]) -> bool {
+        let mut recent = self.endless.iter().filter(|(_, at)| now < at + COPIES_MICROS);
+        recent.any(|(it, _)| {
+            it.tenant == tenant && it.method == method && it.body_hash == hash_body(body)
+        })
+    }
+
     /// Charges the tenant of a reader whose query has ended, or that was replaced.
     pub fn end(&mut self, reader: usize, micros: u64) {
         if let Some((tenant, class)) = self.running.remove(&reader) {
             self.waiting.charge(&tenant, class, micros);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Query;
+
+    #[test]
+    fn only_the_copies_of_an_endless_query_are_withheld() {
+        let mut queue = ReaderQueue::<Query>::new(2);
+        let (tenant, method) = ("acme".to_owned(), "List".to_owned());
+        let body_hash = hash_body(b"all");
+        queue.add_endless(0, SlowRequest { tenant, method, body_hash, ..SlowRequest::default() });
+        assert!(queue.is_endless(SECOND, "acme", "List", b"all"));
+        assert!(!queue.is_endless(SECOND, "acme", "List", b"one"));
+        assert!(!queue.is_endless(SECOND, "other", "List", b"all"));
+        assert!(!queue.is_endless(COPIES_MICROS, "acme", "List", b"all"));
     }
 }
