@@ -288,8 +288,8 @@ mod tests {
                 assert_eq!(text(Ok(evaluate(&machine, source, &string))), expected, "{source}");
             }
         }
-        // SAFETY: The value is valid.
         assert_eq!(
+            // SAFETY: The value is valid.
             unsafe { ascii(evaluate(&machine, "'a' + 1", &machine.undefined()).raw) },
             Some("a1")
         );

@@ -22,7 +22,7 @@ fn a_resting_node_wakes_for_readers_of_events_and_for_an_endless_request() {
     let mut command = command_of(&[], ENDLESS_SERVICE, &[]);
     // An abort may leave a core file.
     command.current_dir(folder.join(""));
-    let server = Server::try_serve(command, &folder.join("data")).until_ready();
+    let server = Server::try_serve(command, folder.join("data")).until_ready();
     create_tenant(&mut server.connect());
     thread::sleep(IDLE_TIME);
 
