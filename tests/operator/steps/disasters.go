@@ -42,6 +42,11 @@ func (w *world) decline(m *cluster.Machine) {
 		w.require(w.Mount(m, cluster.BrokenStore))
 	}
 	if w.flip() {
+		if !w.Topology.Archive && w.partitions() == 1 {
+			// The new voters of a partition lack its first events for a moment. These would be lost.
+			addPartition(w)
+			w.await(w.Healthy)
+		}
 		moveTenant(w)
 	}
 	w.linger()
