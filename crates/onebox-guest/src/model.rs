@@ -228,7 +228,12 @@ impl Model {
                     prefix.iter().fold(scan.to_owned(), |name, field| format!("{name}_{field}"))
                 };
                 let find = |name: &String| fields.iter().find(|field| field.name == *name).cloned();
-                let fields = prefix.iter().filter_map(find).collect();
+                // A lookup takes one item of a list.
+                let single = |field: Field| match field.shape {
+                    Shape::Repeated => Field { shape: Shape::Plain, ..field },
+                    _ => field,
+                };
+                let fields = prefix.iter().filter_map(find).map(single).collect();
                 let is_unique = is_unique && is_whole;
                 lookups.push(Lookup { name, index, fields, is_unique, import: "scan" });
             }

@@ -25,6 +25,7 @@ mod renamed;
 mod rules;
 pub(crate) mod sendable;
 mod service;
+mod sums;
 pub(crate) mod tables;
 mod times;
 mod types;

@@ -8,7 +8,7 @@ use protox::file::{File, FileResolver};
 use crate::compatibility::Rules;
 use crate::declaration::Declaration;
 pub use crate::generate::sendable::sendable_methods;
-pub use crate::generate::tables::{Lookup, lookups};
+pub use crate::generate::tables::{Lookup, lookups, ranges};
 pub use crate::lock::TablePast;
 pub use crate::lock::edition::check_lock_files;
 use crate::lock::{Lock, LockFile};

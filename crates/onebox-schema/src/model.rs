@@ -248,9 +248,9 @@ impl Index {
         self.fields.iter().any(|field| field.is_optional || field.kind == KeyKind::Time)
     }
 
-    /// Returns false if the last field is personal, and thus has no order.
-    pub fn has_ranges(&self) -> bool {
-        self.fields.last().is_some_and(|field| !field.is_personal)
+    /// Returns the position of the list among the fields.
+    pub fn list(&self) -> Option<usize> {
+        self.fields.iter().position(|field| field.is_list)
     }
 }
 
@@ -263,6 +263,8 @@ pub struct KeyField {
     /// The field is declared `optional`. A time can be absent without that.
     pub is_optional: bool,
     pub is_personal: bool,
+    /// The field is `repeated`, and `kind` is that of its items.
+    pub is_list: bool,
 }
 
 /// The Rust type of a key field.

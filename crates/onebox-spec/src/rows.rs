@@ -16,16 +16,30 @@ pub(crate) fn given_row(
     bytes: Vec<u8>,
 ) -> Result<GivenRow, String> {
     let row = decode(catalogue.message(table.row), &bytes)?;
-    let key = pack(&row, table.key, Absence::Never);
-    let index_keys = table.indexes.iter().map(|index| {
-        let fields = pack(&row, index.fields, index.absence);
-        [&fields[..], if index.unique && !has_null(&fields) { &[] } else { &key[..] }].concat()
-    });
-    let index_keys = index_keys.collect();
+    let key = pack(&row, table.key, Absence::Never, None);
+    let mut index_keys = Vec::new();
+    for (number, index) in (1..).zip(table.indexes) {
+        let list = index.list.and_then(|at| row.get_field_by_name(index.fields[at].name));
+        let items = match list.as_deref().and_then(Value::as_list) {
+            Some(items) => Vec::from_iter(items.iter().map(Some)),
+            None => vec![None],
+        };
+        for item in items {
+            let fields = pack(&row, index.fields, index.absence, item);
+            let end = if index.unique && !has_null(&fields) { &[] } else { &key[..] };
+            index_keys.push((number, [&fields[..], end].concat()));
+        }
+    }
     Ok(GivenRow { table: table.id, message: table.row, bytes, key, index_keys })
 }
 
-fn pack(row: &DynamicMessage, fields: &[FieldInfo], absence: Absence) -> Vec<u8> {
+/// `item` takes the place of a list.
+fn pack(
+    row: &DynamicMessage,
+    fields: &[FieldInfo],
+    absence: Absence,
+    item: Option<&Value>,
+) -> Vec<u8> {
     let has_nulls =
         !matches!(absence, Absence::Never | Absence::NullSince { version: u32::MAX, .. });
     let mut key = Vec::new();
@@ -33,7 +47,7 @@ fn pack(row: &DynamicMessage, fields: &[FieldInfo], absence: Absence) -> Vec<u8>
         let declared = row.descriptor().get_field_by_name(field.name);
         let declared = declared.expect("a row has the fields of its keys");
         let is_null = has_nulls && declared.supports_presence() && !row.has_field(&declared);
-        match &*row.get_field(&declared) {
+        match item.filter(|_| declared.is_list()).unwrap_or(&row.get_field(&declared)) {
             Value::Message(_) if is_null => key.extend_from_slice(Timestamp::ABSENT),
             _ if is_null => key.push(NULL),
             Value::Bool(value) => pack_onto(value, &mut key),

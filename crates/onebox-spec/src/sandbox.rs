@@ -489,10 +489,8 @@ impl Sandbox {
     pub fn write_rows(&mut self, spec: &Spec, tenant: &SpecTenant) -> Result<(), InvalidSpec> {
         for row in &spec.rows {
             self.has_direct_writes = true;
-            let entries = row.index_keys.iter().map(|fields| (fields, &row.key));
-            for (index, (fields, value)) in
-                (0..).zip([(&row.key, &row.bytes)].into_iter().chain(entries))
-            {
+            let entries = row.index_keys.iter().map(|(index, fields)| (*index, fields, &row.key));
+            for (index, fields, value) in [(0, &row.key, &row.bytes)].into_iter().chain(entries) {
                 let head = keyspace::key(tenant.id, row.table, index, &());
                 self.executor.state_mut().put(&[&head[..], fields].concat(), value)?;
             }

@@ -36,7 +36,7 @@ use onebox_service::key_fields::KeyFields;
 pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
 pub use onebox_service::outside_call::{EndpointRequest, HttpCall};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
-pub use onebox_service::table::{Absence, AbsentKey};
+pub use onebox_service::table::{Absence, AbsentKey, NumberEncoding};
 use onebox_service::workflow::{Wake, Workflow};
 pub use onebox_service::{
     self, Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,

@@ -402,11 +402,14 @@ pub(super) fn index_infos(table: &Table, version: u32) -> String {
         };
         format!(
             "onebox_private::IndexInfo {{ name: {:?}, fields: &[{}], unique: {}, personal: {}, \
-             absence: onebox_private::Absence::{absence} }},",
+             absence: onebox_private::Absence::{absence}, list: {} }},",
             index.name,
             field_infos(&index.fields),
             index.has_unique_entries(),
-            index.personal_elements()
+            index.personal_elements(),
+            index.list().map_or("::core::option::Option::None".to_owned(), |at| {
+                format!("::core::option::Option::Some({at})")
+            })
         )
     };
     let infos = String::from_iter(table.indexes.iter().map(index));

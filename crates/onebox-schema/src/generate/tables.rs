@@ -15,6 +15,7 @@ pub(crate) fn text(model: &Model, public: &Model) -> String {
         }
         text.push_str(&row_text(model, table, public));
         text.push_str(&accessor_text(model, table));
+        text.push_str(&super::sums::text(model, table));
         let accessor = model.rust_accessor(table);
         let _ = writeln!(
             methods,
@@ -50,13 +51,22 @@ fn canvas_text(model: &Model, Table { id, public_name, row, .. }: &Table) -> Str
 fn row_text(model: &Model, table: &Table, public: &Table) -> String {
     let mut indexes = String::new();
     for (position, index) in table.indexes.iter().enumerate() {
-        let packed = tuple(index.fields.iter().map(|field| indexed_value("self", field)));
-        let _ = writeln!(
-            indexes,
-            "each({}, {}, onebox_private::packed(&{packed}));",
+        let value = |field: &KeyField| match field.kind {
+            _ if !field.is_list => indexed_value("self", field),
+            KeyKind::Text => "item.as_str()".to_owned(),
+            KeyKind::Bytes => "item.as_slice()".to_owned(),
+            _ => "*item".to_owned(),
+        };
+        let call = format!(
+            "each({}, {}, onebox_private::packed(&{}));",
             position + 1,
-            index.has_unique_entries()
+            index.has_unique_entries(),
+            tuple(index.fields.iter().map(value))
         );
+        let _ = match index.list().map(|at| names::field(&index.fields[at].name)) {
+            Some(list) => writeln!(indexes, "for item in &self.{list} {{ {call} }}"),
+            None => writeln!(indexes, "{call}"),
+        };
     }
     format!(
         "impl onebox_private::Row for {row} {{\n\
@@ -191,6 +201,15 @@ pub fn lookups<'m>(table: &'m Table) -> Vec<Lookup<'m>> {
     lookups
 }
 
+/// Returns a lookup by the range of the last field for each of [`lookups`]. Skips personal fields,
+/// which have no order, and names that are taken.
+pub fn ranges<'m>(lookups: &[Lookup<'m>]) -> Vec<Lookup<'m>> {
+    let ranges = lookups.iter().map(|it| Lookup { name: format!("{}_range", it.name), ..*it });
+    let is_free = |range: &Lookup<'_>| lookups.iter().all(|other| other.name != range.name);
+    let has_order = |range: &Lookup<'_>| range.fields.last().is_some_and(|it| !it.is_personal);
+    ranges.filter(is_free).filter(has_order).collect()
+}
+
 /// Returns the name of an index in lower_snake_case. It yields to the functions of every table.
 fn lookup_name(table: &Table, index: &Index) -> String {
     let spelled = |index: &Index| names::snake(&names::spellable(&index.name));
@@ -215,11 +234,8 @@ fn accessor_text(model: &Model, table: &Table) -> String {
         methods.push_str(&lookup_text(row, lookup));
     }
     methods.push_str(&range_text(row, "range", 0, &table.key));
-    for (position, index) in table.indexes.iter().enumerate() {
-        let name = format!("{}_range", lookups[position].name);
-        if index.has_ranges() && lookups.iter().all(|other| other.name != name) {
-            methods.push_str(&range_text(row, &name, position + 1, &index.fields));
-        }
+    for range in ranges(&lookups) {
+        methods.push_str(&range_text(row, &range.name, range.index, range.fields));
     }
     for (number, _) in added_indexes(table) {
         let name = &lookups[number as usize - 1].name;

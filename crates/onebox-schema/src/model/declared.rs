@@ -55,6 +55,12 @@ pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>
     let is_given =
         |it: &&KeyField| it.name == options.owner || request.get_field_by_name(&it.name).is_some();
     let (selected, others) = fields.split_at(fields.iter().take_while(is_given).count());
+    if let Some(list) = others.iter().find(|field| field.is_list && is_list) {
+        return Err(format!(
+            "the index has a row once for each item of `{}`; select one item in the request",
+            list.name
+        ));
+    }
     let is_selected = |name: &str| selected.iter().any(|field| field.name == name);
     let listed = Vec::from_iter(fields.iter().map(|field| &field.name[..])).join(", ");
     for field in request.fields() {
@@ -62,6 +68,9 @@ pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>
             "page_size" | "page_token" if is_list => check_omissible(&field)?,
             name if name == options.owner => {
                 return Err(format!("`{name}` is the caller's name; remove it from the request"));
+            }
+            name if selected.iter().any(|it| it.is_list && it.name == name) => {
+                check_like_item(&field, table)?;
             }
             name if is_selected(name) => check_like_row(&field, table)?,
             name => {
@@ -181,6 +190,13 @@ fn require(
         Some(it) if is_singular(&it) && !is_optional(&it) && kinds.contains(&it.kind()) => Ok(()),
         Some(_) | None => Err(format!("{} needs the field `{written} {name}`", message.name())),
     }
+}
+
+/// Checks that a field of the request is one item of the row's list with the same name.
+fn check_like_item(field: &FieldDescriptor, table: &Table) -> Result<(), String> {
+    let kind = table.row.get_field_by_name(field.name()).expect("the row has the list").kind();
+    let written = super::type_text(table.row.package_name(), &kind);
+    require(field.parent_message(), field.name(), (&written, &[kind]))
 }
 
 /// Checks that the row has a field with the same name and the same Rust type.

@@ -56,7 +56,7 @@ pub fn equal_indexes(table: &Table, source: &Table) -> Vec<u32> {
 }
 
 fn same(one: &[KeyField], other: &[KeyField]) -> bool {
-    let described = |field: &KeyField| (field.name.clone(), field.kind, field.is_optional);
+    let described = |it: &KeyField| (it.name.clone(), it.kind, it.is_optional, it.is_list);
     one.iter().map(described).eq(other.iter().map(described))
 }
 

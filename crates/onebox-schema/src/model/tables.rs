@@ -122,6 +122,9 @@ fn read_one(
              into an index"
         ));
     }
+    if let Some(KeyField { name, .. }) = key.iter().find(|field| field.is_list) {
+        return Err(format!("the key contains the list `{name}`; put the list into an index"));
+    }
     let mut indexes: Vec<Index> = Vec::new();
     for index in options.index {
         if index.fields.is_empty() {
@@ -150,6 +153,7 @@ fn read_one(
         let since_version = index.since_version.max(1);
         let index = Index { name, fields, unique: index.unique, since_version };
         check_since_version(&index, newest_version)?;
+        check_list(&index)?;
         indexes.push(index);
     }
     let origin = match (options.rebuilt_in_version, options.converted_from) {
@@ -204,6 +208,23 @@ fn check_since_version(index: &Index, newest: u32) -> Result<(), String> {
     Ok(())
 }
 
+fn check_list(index: &Index) -> Result<(), String> {
+    let Some(at) = index.list() else { return Ok(()) };
+    let problem = if index.fields[at + 1..].iter().any(|field| field.is_list) {
+        "have a second list; give each list its own index"
+    } else if index.unique {
+        "be unique; store the items as the rows of another table"
+    } else if index.fields.iter().any(|field| field.is_personal) {
+        "have a personal field; store the items as the rows of another table"
+    } else {
+        return Ok(());
+    };
+    Err(format!(
+        "index `{}` has the list `{}`, and cannot {problem}",
+        index.name, index.fields[at].name
+    ))
+}
+
 fn key_fields(
     row: &MessageDescriptor,
     names: &[String],
@@ -234,10 +255,10 @@ fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField
             known.join(", ")
         ));
     };
-    if !is_singular(&field) {
+    if !is_singular(&field) && !field.is_list() {
         return Err(format!(
-            "the {what} contains `{name}`, which is repeated, a map or in a oneof; use only single \
-             fields outside of a oneof"
+            "the {what} contains `{name}`, which is a map or in a oneof; use a field outside of a \
+             oneof"
         ));
     }
     let kind = match field.kind() {
@@ -264,5 +285,6 @@ fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField
         kind,
         is_optional: is_optional(&field),
         is_personal: options::field(&field).personal,
+        is_list: field.is_list(),
     })
 }

@@ -12,7 +12,7 @@ use std::panic::{RefUnwindSafe, resume_unwind};
 
 use prost::Message;
 
-use crate::author::table::{Entry, Index, legacy};
+use crate::author::table::{Entry, Index, add_item_entry, each_entry, legacy};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{FILL_NEXT_ROW, FILL_NEXT_TENANT};
@@ -202,14 +202,18 @@ impl AddedIndex {
                 info: self.info,
             };
             let key = |entry: Entry| keyspace::join(tenant, self.table, self.number, &entry.fields);
-            let entry = Entry::new(index, false, fields.clone(), primary);
-            let (entry, other) = legacy::forms(index, entry, primary, version);
-            if let Some(other) = other
-                && space.get(&key(other))?.is_some()
-            {
-                continue;
+            let mut entries = Vec::new();
+            each_entry(self.info, fields, |it| entries.push(it.to_vec()));
+            for fields in entries {
+                let entry = Entry::new(index, false, fields, primary);
+                let (entry, other) = legacy::forms(index, entry, primary, version);
+                if let Some(other) = other
+                    && space.get(&key(other))?.is_some()
+                {
+                    continue;
+                }
+                space.put(&key(entry), primary)?;
             }
-            space.put(&key(entry), primary)?;
         }
         if let Some(primary) = next {
             space.put(&position, &primary)?;
@@ -297,8 +301,11 @@ impl fmt::Debug for AddedIndex {
 /// Returns the encoded fields of index `number` for an encoded row.
 fn indexed_fields<R: Row>(row: &[u8], number: u32) -> Result<Vec<u8>, String> {
     let mut found = Vec::new();
+    let is_list = R::INDEXES.get(number as usize - 1).is_some_and(|index| index.list.is_some());
     R::decode(row).map_err(|error| error.to_string())?.pack_indexes(&mut |index, _, fields| {
-        if index == number {
+        if index == number && is_list {
+            add_item_entry(&fields, &mut found);
+        } else if index == number {
             found = fields;
         }
     });

@@ -527,6 +527,8 @@ pub struct IndexInfo {
     pub personal: u32,
     /// The stored form of absent values.
     pub absence: crate::table::Absence,
+    /// The position among `fields` of a list, each of whose items has an entry.
+    pub list: Option<usize>,
 }
 
 /// A field of a key or an index.

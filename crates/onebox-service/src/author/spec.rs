@@ -82,8 +82,8 @@ pub struct GivenRow {
     pub bytes: Vec<u8>,
     /// The encoded primary key.
     pub key: Vec<u8>,
-    /// The encoded key of the row's entry in each index.
-    pub index_keys: Vec<Vec<u8>>,
+    /// The number of the index and the encoded key of each of the row's entries.
+    pub index_keys: Vec<(u32, Vec<u8>)>,
 }
 
 /// The expected result of a spec.

@@ -8,8 +8,10 @@
 //! | `(tenant, table, 0, primary key...)` | the encoded row |
 //! | `(tenant, table, n, indexed fields...)` for a unique index that was not added later | the encoded primary key |
 //! | `(tenant, table, n, indexed fields..., primary key...)` for other indexes, and if a field is absent | the encoded primary key |
+//!
+//! An index on a list has an entry for each distinct item, which takes the place of the list.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::marker::PhantomData;
 use std::ops::{Bound, ControlFlow, RangeBounds};
 
@@ -18,11 +20,14 @@ use prost::Message;
 
 pub use self::absence::{Absence, AbsentKey, lacks_field};
 pub(crate) use self::index::Index;
+pub use self::items::add_item_entry;
+pub(crate) use self::items::each_entry;
 use self::legacy::FormerTimes;
 pub use self::older_entries::OlderEntries;
 pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
 use self::spellings::Spellings;
 pub use self::spellings::{INDEX_LOADING, PERSONS_PER_VALUE_MAX};
+pub use self::totals::{NumberEncoding, Total};
 use crate::author::tx::{ScanPage, abort_with};
 use crate::storage::key_fields::{KeyFields, NULL, elements, has_null};
 use crate::storage::keyspace::{self, Bytes, Direction};
@@ -32,10 +37,12 @@ mod absence;
 mod duplicates;
 mod index;
 pub mod inspection;
+mod items;
 pub(crate) mod legacy;
 mod older_entries;
 mod page;
 mod spellings;
+mod totals;
 
 /// Number of rows in the first page of a scan. Each following page is four times larger.
 const SCAN_PAGE_FIRST: usize = 16;
@@ -43,6 +50,8 @@ const SCAN_PAGE_FIRST: usize = 16;
 const SCAN_PAGE_MAX: usize = 1024;
 /// A page of wider rows ends early, because no budget bounds the rows that are only read ahead.
 const SCAN_PAGE_BYTES_PER_ROW: usize = 1024;
+/// The most index entries of a row that a write compares in pairs. A list can have many more.
+const COMPARED_ENTRIES_MAX: usize = 32;
 
 /// A value or tuple of values that can be encoded as a key: integers, bools, `&str`, `&[u8]`.
 pub trait Key: TuplePack {}
@@ -70,7 +79,8 @@ pub trait Row: Message + Default {
     /// Appends the encoded primary key.
     fn pack_key(&self, out: &mut Vec<u8>);
     /// Calls `each` for every index. The arguments are the number of the index (starting at 1),
-    /// true for a unique index, and the encoding of the indexed fields of this row.
+    /// true for a unique index, and the encoding of the indexed fields of this row. An index on a
+    /// list has one call for each item.
     fn pack_indexes(&self, each: &mut dyn FnMut(u32, bool, Vec<u8>));
     #[doc(hidden)]
     fn absent_key(&self) -> Option<AbsentKey> {
@@ -231,6 +241,11 @@ impl<R: Row> Iterator for Scan<'_, R> {
 
     fn next(&mut self) -> Option<R> {
         self.cursor.next(self.read).map(|row| decode(&row))
+    }
+
+    /// Reads no row, and uses little of the budget.
+    fn count(self) -> usize {
+        self.cursor.count(self.read)
     }
 }
 
@@ -445,10 +460,10 @@ impl<F: Fn(u32) -> Index> Indexes<F> {
             let convert = |it: Entry| legacy::fresh(rows, find(it.index), it, primary);
             fresh = fresh.into_iter().map(convert).collect();
         }
+        keep_changes(&mut stale, &mut fresh);
         for entry in &fresh {
             let index = find(entry.index);
-            let is_checked =
-                index.is_guarded() && rows.is_of_new_request() && !stale.contains(entry);
+            let is_checked = index.is_guarded() && rows.is_of_new_request();
             if is_checked && !index.admit(rows, entry, primary) {
                 duplicate(rows, index, self.table);
             }
@@ -457,10 +472,10 @@ impl<F: Fn(u32) -> Index> Indexes<F> {
         if rows.access().keeps_duplicates {
             return duplicates::replace_entries(rows, table, primary, &stale, &fresh);
         }
-        for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
+        for entry in &stale {
             rows.delete_raw(table, entry.index, &entry.fields);
         }
-        for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
+        for entry in &fresh {
             let taken = entry.unique
                 && rows
                     .get(table, entry.index, &|out| out.extend_from_slice(&entry.fields))
@@ -470,6 +485,34 @@ impl<F: Fn(u32) -> Index> Indexes<F> {
             }
             rows.put_raw(table, entry.index, &entry.fields, primary);
         }
+    }
+}
+
+/// Removes the entries that both rows have. Keeps the order, on which the hash of the written rows
+/// depends.
+#[inline]
+fn keep_changes(stale: &mut Vec<Entry>, fresh: &mut Vec<Entry>) {
+    if stale.len().max(fresh.len()) > COMPARED_ENTRIES_MAX {
+        return keep_changes_of_many(stale, fresh);
+    }
+    fresh.retain(|entry| {
+        stale.iter().position(|old| old == entry).map(|at| stale.remove(at)).is_none()
+    });
+}
+
+#[cold]
+fn keep_changes_of_many(stale: &mut Vec<Entry>, fresh: &mut Vec<Entry>) {
+    let [old, new] = [&stale, &fresh].map(|entries| BTreeSet::from_iter(entries.iter().cloned()));
+    stale.retain(|entry| !new.contains(entry));
+    fresh.retain(|entry| !old.contains(entry));
+}
+
+/// Removes the entries of the repeated items of lists.
+#[inline]
+pub(crate) fn keep_distinct(indexes: &[IndexInfo], entries: &mut Vec<Entry>) {
+    if indexes.iter().any(|index| index.list.is_some()) {
+        entries.sort_unstable();
+        entries.dedup();
     }
 }
 
@@ -523,7 +566,7 @@ impl RowEntries {
 }
 
 /// An index entry of a row.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
     pub(crate) index: u32,
     unique: bool,
@@ -566,6 +609,7 @@ fn entries_of_version<R: Row>(version: &impl Fn() -> u32, row: &R, primary: &[u8
         }
         entries.push(Entry::new(index, unique, fields, primary));
     });
+    keep_distinct(R::INDEXES, &mut entries);
     entries
 }
 

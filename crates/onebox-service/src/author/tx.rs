@@ -28,6 +28,10 @@ use crate::{
 
 /// The initial size of the buffer for rows.
 const ROW_BYTES_TYPICAL: usize = 256;
+/// Rows that are only counted, summed or passed to SQL, and cost as much as one scanned row.
+pub const SKIMMED_ROWS_PER_STEP: usize = 8;
+/// Bytes of such rows that cost as much as one byte of a decoded row.
+pub const SKIMMED_BYTES_PER_BYTE: usize = 16;
 
 /// Read access to the rows of one tenant. The generated table accessors, for example
 /// `tx.locations()`, use this trait.
@@ -93,6 +97,10 @@ pub trait Read {
 pub enum ScanPage {
     First,
     Further,
+    /// The rows are counted or summed. They cost little, and their personal values stay sealed.
+    Counted,
+    /// The rows cost as little as counted ones, and have their personal values.
+    Selected,
 }
 
 /// The state that [`Tx`], [`Reader`] and [`Rows`] share.
@@ -102,6 +110,8 @@ pub(crate) struct Access {
     has_read_time: Cell<bool>,
     /// The page that a scan reads ahead.
     page_ahead: Cell<Option<ScanPage>>,
+    /// The counted and selected rows of all scans.
+    skimmed_rows: Cell<usize>,
     meter: Meter,
     /// The active version of `apply`. `None` until the request reads it. The version cannot change
     /// during a request.
@@ -138,6 +148,7 @@ impl Access {
             now: context.now,
             has_read_time: Cell::new(false),
             page_ahead: Cell::new(None),
+            skimmed_rows: Cell::new(0),
             meter,
             version: Cell::new(version),
             newest_event: Cell::new((FIRST_VERSION, EventId(0))),
@@ -285,8 +296,11 @@ impl Access {
                 return self.note("miss", key);
             }
             self.note("read", key);
-            self.charge(Resource::Bytes, value.len());
-            match &self.personal {
+            let page = self.page_ahead.get();
+            let is_skimmed = matches!(page, Some(ScanPage::Counted | ScanPage::Selected));
+            let bytes = if is_skimmed { value.len() / SKIMMED_BYTES_PER_BYTE } else { value.len() };
+            self.charge(Resource::Bytes, bytes);
+            match self.personal.as_ref().filter(|_| page != Some(ScanPage::Counted)) {
                 None => found(value),
                 Some(personal) => found(&personal.read(user, keyspace, key, value)),
             }
@@ -308,6 +322,13 @@ impl Access {
     fn charge_scanned(&self, bytes: usize) {
         self.charge(Resource::ScanSteps, 1);
         self.charge(Resource::Bytes, bytes);
+    }
+
+    #[inline]
+    fn charge_skimmed(&self, bytes: usize) {
+        let before = self.skimmed_rows.replace(self.skimmed_rows.get() + 1);
+        self.charge(Resource::ScanSteps, before.is_multiple_of(SKIMMED_ROWS_PER_STEP).into());
+        self.charge(Resource::Bytes, bytes / SKIMMED_BYTES_PER_BYTE);
     }
 
     fn read_ahead(&self, page: ScanPage, scan: &mut dyn FnMut()) {
@@ -336,10 +357,12 @@ impl Access {
         self.check_key(from.len().saturating_sub(1));
         or_abort(direction.scan(keyspace, (from, to), &mut |key, value| {
             self.note("scan", key);
-            if page_ahead.is_none() {
-                self.charge_scanned(value.len());
+            match page_ahead {
+                None => self.charge_scanned(value.len()),
+                Some(ScanPage::Counted | ScanPage::Selected) => self.charge_skimmed(value.len()),
+                Some(ScanPage::First | ScanPage::Further) => {}
             }
-            match &self.personal {
+            match self.personal.as_ref().filter(|_| page_ahead != Some(ScanPage::Counted)) {
                 None => each(key, value),
                 Some(personal) => each(key, &personal.read(user, keyspace, key, value)),
             }

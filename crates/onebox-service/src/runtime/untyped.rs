@@ -6,7 +6,10 @@ use std::ops::RangeBounds;
 use std::panic::resume_unwind;
 
 pub use super::unguessable::{SECRET_OF_SPECS, derive_hash_key, draw_entropy};
-use crate::author::table::{AbsentKey, Cursor, Entry, Index, Indexes, keys_of_range, row_of_entry};
+use crate::author::table::{
+    AbsentKey, Cursor, Entry, Index, Indexes, NumberEncoding, Total, each_entry, keep_distinct,
+    keys_of_range, row_of_entry,
+};
 use crate::platform::message::MessageSent;
 use crate::platform::outside_call::{EndpointCalled, prepared_request, record_call};
 use crate::platform::timer::AnyRequest;
@@ -18,7 +21,8 @@ use crate::{
     TableInfo, To, Tx,
 };
 
-/// The encoded primary key of a row, and then the encoded fields of each index.
+/// The encoded primary key of a row, and then the encoded fields of each index. See
+/// [`add_item_entry`](crate::table::add_item_entry) for an index on a list.
 pub type RowKeys = Vec<Vec<u8>>;
 
 /// A table.
@@ -107,12 +111,19 @@ pub(crate) fn entries_of_version(
 ) -> Vec<Entry> {
     let is_active =
         |index: &u32| Index::of(table, *index).added.is_none_or(|it| version() >= it.since_version);
-    (1..keys.len() as u32).filter(is_active).map(|index| entry(table, keys, index)).collect()
+    let mut entries = Vec::with_capacity(keys.len() - 1);
+    for index in (1..keys.len() as u32).filter(is_active) {
+        add_entries(Index::of(table, index), keys, &mut entries);
+    }
+    keep_distinct(table.indexes, &mut entries);
+    entries
 }
 
-fn entry(table: &TableInfo, keys: &RowKeys, index: u32) -> Entry {
-    let unique = index == 0 || table.indexes[index as usize - 1].unique;
-    Entry::new(Index::of(table, index), unique, keys[index as usize].clone(), &keys[0])
+fn add_entries(index: Index, keys: &RowKeys, entries: &mut Vec<Entry>) {
+    let unique = index.info.is_none_or(|info| info.unique);
+    each_entry(index.info, &keys[index.number as usize], |fields| {
+        entries.push(Entry::new(index, unique, fields.to_vec(), &keys[0]));
+    });
 }
 
 /// Like [`crate::Scan`].
@@ -158,6 +169,16 @@ impl Scan {
         self.cursor.next(read)
     }
 
+    /// Returns the number of the remaining rows.
+    pub fn count(self, read: &dyn Read) -> usize {
+        self.cursor.count(read)
+    }
+
+    /// Adds up the field with a number in the remaining rows.
+    pub fn sum(self, read: &dyn Read, number: u32, encoding: NumberEncoding) -> Total {
+        self.cursor.sum(read, number, encoding)
+    }
+
     /// Like [`crate::Scan::page`].
     pub fn page(mut self, read: &dyn Read, size: i64, token: &str) -> Outcome<Page<Vec<u8>>> {
         self.cursor.page(read, self.prefix_bytes, (size, token), <[u8]>::to_vec)
@@ -170,9 +191,10 @@ impl Scan {
     }
 
     fn key_of(&self, read: &dyn Read, row: &[u8]) -> Vec<u8> {
-        let info = self.table.info();
-        let keys = self.table.keys(row);
-        Index::of(info, self.index).key_of(read, entry(info, &keys, self.index), &keys[0])
+        let index = Index::of(self.table.info(), self.index);
+        let (keys, mut entries) = (self.table.keys(row), Vec::new());
+        add_entries(index, &keys, &mut entries);
+        self.cursor.position(read, (index, self.prefix_bytes), entries, &keys[0])
     }
 }
 

@@ -31,7 +31,7 @@ struct Voucher {
 }
 
 const fn index(fields: &'static [FieldInfo], absence: Absence) -> IndexInfo {
-    IndexInfo { name: "", fields, unique: true, personal: 0, absence }
+    IndexInfo { name: "", fields, unique: true, personal: 0, list: None, absence }
 }
 
 fn packed(field: impl KeyFields) -> Vec<u8> {

@@ -17,8 +17,14 @@ use onebox_service::{
 
 use crate::fixture::{SCHEMA, TestKeyspace, UNLIMITED, context};
 
-const INDEX: IndexInfo =
-    IndexInfo { name: "", fields: &[], unique: false, personal: 0, absence: Absence::Never };
+const INDEX: IndexInfo = IndexInfo {
+    name: "",
+    fields: &[],
+    unique: false,
+    personal: 0,
+    list: None,
+    absence: Absence::Never,
+};
 
 /// A row of the old table 1, or of the new table 2. The first index is the remainder by 7. The
 /// second one has a time that is always absent, and that version 1 writes as 1970.

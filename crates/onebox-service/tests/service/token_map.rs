@@ -25,6 +25,7 @@ static LOGINS: TableInfo = TableInfo {
         fields: &[],
         unique: false,
         personal: 1,
+        list: None,
         absence: Absence::Never,
     }],
     added_indexes: &[],

@@ -24,7 +24,7 @@ macro_rules! index {
         IndexInfo {
             name: $name,
             unique: $unique,
-            personal: 0,
+            personal: 0, list: None,
             absence: onebox_service::table::Absence::Never,
             fields: &[$(FieldInfo { name: $field }),+],
         }

@@ -79,10 +79,12 @@ impl Session {
         let cannot = |action: &str| self.fail(format!("{place} cannot {action}"));
         let time = |Time(micros)| machine.bigint(i128::from(micros) * 1_000);
         match (operation, scope) {
-            (Get | Scan | Next | Page | IsComplete, scope) => scope.read().map_or_else(
-                || cannot("read rows"),
-                |read| self.read_table(read, operation, arguments),
-            ),
+            (Get | Scan | Next | Page | Count | Sum | IsComplete, scope) => {
+                scope.read().map_or_else(
+                    || cannot("read rows"),
+                    |read| self.read_table(read, operation, arguments),
+                )
+            }
             (Put | Update | Delete, Scope::Apply(rows)) => {
                 self.write_table(rows, operation, arguments)
             }

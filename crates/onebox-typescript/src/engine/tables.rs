@@ -7,13 +7,14 @@ use std::ops::Bound;
 
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
 use onebox_service::keyspace::Direction;
+use onebox_service::table::NumberEncoding;
 use onebox_service::{PageTokens, Read, Rows, untyped};
 
 use super::host::Arguments;
 use super::operation::Operation;
 use super::session::Session;
 use super::values::natural;
-use crate::message::shape::{Integer, Kind};
+use crate::message::shape::{Encoding, Field, Integer, Kind, Label};
 use crate::schema::table::Table;
 
 /// The scans that have begun, by table and number. The budget of a request bounds them.
@@ -80,12 +81,31 @@ impl Session {
                     machine.array(page.rows.iter().map(|row| self.decode(&table.layout.row, row)));
                 return machine.array([rows, machine.string(&page.next_page_token)]);
             }
+            Operation::Count => return Ok(self.number(self.scan(read, arguments)?.count(read))),
+            Operation::Sum => return self.sum(read, arguments),
             Operation::IsComplete => {
                 return Ok(machine.boolean(untyped::is_complete(read, table.info, index)));
             }
             other => unreachable!("{other:?} reads no table"),
         };
         row.map_or(Ok(machine.undefined()), |row| self.decode(&table.layout.row, &row))
+    }
+
+    /// Takes a scan and the name of a field. A sum of 64-bit integers is a `bigint`.
+    fn sum<'m>(&'m self, read: &dyn Read, arguments: &Arguments<'m>) -> Result<Js<'m>, Stopped> {
+        let (table, name) = (self.index(arguments)?.0, self.text(&arguments[6])?);
+        let mut fields = table.layout.row.fields.iter();
+        let field = fields.find(|it| self.schema.shapes.properties[it.property] == name);
+        let Some((field, encoding)) = field.and_then(|it| Some((it, number_encoding(it)?))) else {
+            return self
+                .fail(format!("cannot sum {name}: it is no number of table {}", table.name));
+        };
+        let total = self.scan(read, arguments)?.sum(read, field.number, encoding);
+        match field.kind {
+            Kind::Integer(Integer { bits: 64, .. }) => self.machine().bigint(total.integer),
+            Kind::Integer(_) => Ok(self.machine().number(total.integer as f64)),
+            _ => Ok(self.machine().number(total.real)),
+        }
     }
 
     pub(super) fn write_table<'m>(
@@ -219,4 +239,17 @@ impl Session {
         }
         Ok(key)
     }
+}
+
+fn number_encoding(field: &Field) -> Option<NumberEncoding> {
+    Some(match field.kind {
+        _ if matches!(field.label, Label::List | Label::PackedList | Label::Map) => return None,
+        Kind::Integer(Integer { encoding: Encoding::Zigzag, .. }) => NumberEncoding::Zigzag,
+        Kind::Integer(Integer { is_signed: false, .. }) => NumberEncoding::Unsigned,
+        Kind::Integer(Integer { bits: 64, .. }) => NumberEncoding::Signed64,
+        Kind::Integer(_) => NumberEncoding::Signed32,
+        Kind::Float => NumberEncoding::Float,
+        Kind::Double => NumberEncoding::Double,
+        _ => return None,
+    })
 }

@@ -118,7 +118,13 @@ export interface Scan<Row> extends IteratorObject<Row, undefined> {
   after(row: Input<Row>): Scan<Row>;
   /** Returns up to 1,000 rows. A size of 0 means 50. The last page has an empty token. */
   page(pageSize: number, pageToken: string): { rows: Row[]; nextPageToken: string };
+  /** Counts the rows without reading them. */
+  count(): number;
+  /** Adds up a field without building the rows. An absent value adds nothing. */
+  sum<Field extends NumberField<Row>>(field: Field): NonNullable<Row[Field]>;
 }
+type NumberField<Row> = keyof Row &
+  { [Field in keyof Row]-?: NonNullable<Row[Field]> extends number | bigint ? Field : never }[keyof Row];
 
 /** `from` and `through` include their value. `after` and `before` exclude it. */
 export type Range<T> = { from?: T; after?: T; through?: T; before?: T };

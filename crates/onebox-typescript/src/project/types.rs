@@ -258,8 +258,8 @@ impl Names {
     }
 
     fn key_type(&self, table: &Table, field: &KeyField) -> String {
-        let field = table.row.get_field_by_name(&field.name).expect("the row has its keys");
-        self.field_or_handle(&field, false)
+        let declared = table.row.get_field_by_name(&field.name).expect("the row has its keys");
+        self.field_or_handle(&declared, false).trim_end_matches("[]").to_owned()
     }
 
     fn labels(&self, table: &Table, fields: &[KeyField]) -> Vec<String> {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use onebox_schema::load::{TablePast, lookups};
+use onebox_schema::load::{TablePast, lookups, ranges};
 use onebox_schema::model::{self, Backfill, KeyField, KeyKind, Model};
 use onebox_service::migration::outline::{FieldOutline, KeyOutline, TableOutline};
 use onebox_service::migration::{Conversion, Origin, Source};
-use onebox_service::table::{Absence, AbsentKey, lacks_field};
+use onebox_service::table::{Absence, AbsentKey, add_item_entry, lacks_field};
 use onebox_service::untyped::{self, RowKeys};
 use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
 
@@ -44,6 +44,8 @@ pub(crate) struct Layout {
     pub(crate) row: ShapeRef,
     /// The positions of the fields of the primary key, and then those of each index.
     pub(crate) keys: Vec<Vec<usize>>,
+    /// For each of these keys, the position of its list among its fields.
+    lists: Vec<Option<usize>>,
 }
 
 /// A function of a table in a script.
@@ -74,7 +76,8 @@ pub(super) fn load(
         let row = shapes.of(&table.row);
         let positions =
             |fields: &[KeyField]| fields.iter().map(|it| row.position(&it.name)).collect();
-        Layout { row, keys: key_fields(table).map(positions).collect() }
+        let lists = key_fields(table).map(|fields| fields.iter().position(|it| it.is_list));
+        Layout { row, keys: key_fields(table).map(positions).collect(), lists: lists.collect() }
     }));
     let since_version = model.edition_since_version;
     let infos = &*Vec::from_iter(
@@ -126,13 +129,17 @@ pub(crate) fn accessors(table: &model::Table) -> Vec<Accessor> {
         add(&format!("{prefix}{}", lookup.name), kind, lookup.index, lookup.fields.len());
     }
     for (number, index) in (1..).zip(&table.indexes) {
-        let name = &lookups[number - 1].name;
-        if index.has_ranges() {
-            add(&format!("{name}_range"), Access::Range, number, index.fields.len() - 1);
-        }
         if index.since_version > 1 {
-            add(&format!("{name}_is_complete"), Access::IsComplete, number, 0);
+            add(
+                &format!("{}_is_complete", lookups[number - 1].name),
+                Access::IsComplete,
+                number,
+                0,
+            );
         }
+    }
+    for range in ranges(&lookups) {
+        add(&range.name, Access::Range, range.index, range.fields.len() - 1);
     }
     all
 }
@@ -168,6 +175,7 @@ fn info(
         unique: it.has_unique_entries(),
         personal: it.personal_elements(),
         absence: absence(it, edition_since_version),
+        list: it.list(),
     };
     let indexes = &*Vec::from_iter(table.indexes.iter().map(index)).leak();
     let (name, layout) = (leak(&table.name), layout.clone());
@@ -226,7 +234,29 @@ impl Layout {
     ) -> Option<()> {
         key.clear();
         key.reserve(32);
-        for &at in &self.keys[index] {
+        let positions = &self.keys[index][..];
+        let Some(list) = self.lists[index] else {
+            return self.add_fields(&span_at, (index, positions), key);
+        };
+        let field = &self.row.fields[positions[list]];
+        for item in self.row.decode(span_at(positions[list])).ok()?[positions[list]].items() {
+            let mut entry = Vec::new();
+            self.add_fields(&span_at, (index, &positions[..list]), &mut entry)?;
+            item.pack(&field.kind, &mut entry);
+            self.add_fields(&span_at, (index, &positions[list + 1..]), &mut entry)?;
+            add_item_entry(&entry, key);
+        }
+        Some(())
+    }
+
+    #[inline]
+    fn add_fields<'r>(
+        &self,
+        span_at: &impl Fn(usize) -> &'r [u8],
+        (index, positions): (usize, &[usize]),
+        key: &mut Vec<u8>,
+    ) -> Option<()> {
+        for &at in positions {
             if self.row.briefs[at] == Brief::Number
                 && let number @ ..0x8000_0000 = after_tag(span_at(at)).0
             {

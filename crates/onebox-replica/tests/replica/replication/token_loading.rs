@@ -25,6 +25,7 @@ static INDEXED: Schema = Schema {
             fields: &[],
             unique: true,
             personal: 1,
+            list: None,
             absence: Absence::Never,
         }],
         added_indexes: &[],

@@ -9,6 +9,7 @@ use super::Entry;
 use crate::storage::keyspace;
 use crate::{Read, Rows};
 
+/// No entry is both stale and fresh.
 #[cold]
 pub(super) fn replace_entries(
     rows: &mut Rows<'_>,
@@ -21,7 +22,7 @@ pub(super) fn replace_entries(
         let read = || rows.get(table, entry.index, &|out| out.extend_from_slice(&entry.fields));
         entry.unique.then(read).flatten()
     };
-    for entry in stale.iter().filter(|entry| !fresh.contains(entry)) {
+    for entry in stale {
         if holder(rows, entry).is_some_and(|holder| *holder != *primary) {
             rows.delete_raw(table, entry.index, &[&entry.fields[..], primary].concat());
             continue;
@@ -32,7 +33,7 @@ pub(super) fn replace_entries(
             rows.put_raw(table, entry.index, &entry.fields, &next);
         }
     }
-    for entry in fresh.iter().filter(|entry| !stale.contains(entry)) {
+    for entry in fresh {
         let end = if holder(rows, entry).is_some() { primary } else { &[] };
         rows.put_raw(table, entry.index, &[&entry.fields[..], end].concat(), primary);
     }

@@ -112,18 +112,43 @@ impl<R: Row> Scan<'_, R> {
         let index = Index::of_row::<R>(self.cursor.index);
         let mut primary = Vec::new();
         row.pack_key(&mut primary);
-        // The primary key has no other fields.
-        let mut entry = Entry::new(index, false, Vec::new(), &primary);
+        let mut entries = Vec::new();
         row.pack_indexes(&mut |number, unique, fields| {
             if number == index.number {
-                entry = Entry::new(index, unique, fields, &primary);
+                entries.push(Entry::new(index, unique, fields, &primary));
             }
         });
-        index.key_of(self.read, entry, &primary)
+        self.cursor.position(self.read, (index, self.prefix_bytes), entries, &primary)
     }
 }
 
 impl Cursor {
+    /// Returns the key at which the scan visits a row with these entries.
+    pub(crate) fn position(
+        &self,
+        read: &dyn Read,
+        (index, prefix_bytes): (Index, usize),
+        mut entries: Vec<Entry>,
+        primary: &[u8],
+    ) -> Vec<u8> {
+        let Some(list) = index.info.and_then(|info| info.list) else {
+            // The primary key has no other fields.
+            let own = || Entry::new(index, false, Vec::new(), primary);
+            return index.key_of(read, entries.pop().unwrap_or_else(own), primary);
+        };
+        let prefix = &self.from[..prefix_bytes];
+        let keys = entries.into_iter().map(|entry| index.key_of(read, entry, primary));
+        let mut keys = Vec::from_iter(keys.filter(|key| key.starts_with(prefix)));
+        keys.dedup();
+        let name = index.info.map_or("", |info| info.fields[list].name);
+        assert!(
+            keys.len() == 1,
+            "cannot continue after a row that has no single position in the scan of {name}; pass a \
+             row with exactly one of the selected items, or use page()"
+        );
+        keys.swap_remove(0)
+    }
+
     pub(crate) fn page<R>(
         &mut self,
         read: &dyn Read,

@@ -43,8 +43,19 @@ class Scan extends /** @type {Foreign} */ (Iterator) {
     return { rows, nextPageToken };
   }
 
+  count() {
+    this.#checkIsUnused();
+    return host.Count(...this.#selection, this.#isReversed, this.#after);
+  }
+
+  /** @param {string} field */
+  sum(field) {
+    this.#checkIsUnused();
+    return host.Sum(...this.#selection, this.#isReversed, this.#after, field);
+  }
+
   #checkIsUnused() {
-    if (this.#cursor) throw new Error("call reverse(), after() and page() before the first row");
+    if (this.#cursor) throw new Error("call the functions of a scan before its first row");
   }
 }
 

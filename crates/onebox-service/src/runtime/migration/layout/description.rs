@@ -247,13 +247,14 @@ fn info(table: &'static Table, outline: &TableOutline, messages: &'static Messag
     let fields = |names: &'static [String]| {
         &*Vec::from_iter(names.iter().map(|name| FieldInfo { name })).leak()
     };
-    let indexes = table.indexes.iter().map(|index| {
+    let indexes = table.indexes.iter().zip(&outline.keys[1..]).map(|(index, key)| {
         let times = index.former_times.iter().map(|(element, field)| (*element as usize, *field));
         IndexInfo {
             name: &index.name,
             fields: fields(&index.fields),
             unique: index.is_unique && index.since_version.is_none(),
             personal: index.personal,
+            list: messages.list_in(&table.row, key),
             absence: match index.null_since {
                 0 => Absence::Never,
                 1 => Absence::Null,

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
+use prost::bytes::Buf;
 use prost::encoding::decode_varint;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto as Field, FileDescriptorSet};
@@ -13,6 +14,7 @@ use crate::Timestamp;
 use crate::author::personal::encoding::{NESTING_MAX, Value, fields};
 use crate::key_fields::{KeyFields, NULL};
 use crate::migration::outline::{FieldOutline, KeyOutline};
+use crate::table::add_item_entry;
 
 /// The messages of a schema and its imports.
 pub(super) struct Messages {
@@ -106,10 +108,36 @@ impl Messages {
         Some(self.declared.get(message)?.field.iter().map(outline).collect())
     }
 
+    /// Returns the position of the list among the fields of an index.
+    pub(super) fn list_in(&self, message: &str, key: &KeyOutline) -> Option<usize> {
+        let is_list =
+            |it: &u32| self.field(message, *it).is_some_and(|it| it.label() == Label::Repeated);
+        key.fields.iter().position(is_list)
+    }
+
     /// Encodes the fields of a row in the primary key (index 0) or in an index.
     pub(super) fn key(&self, message: &str, index: u32, key: &KeyOutline, row: &[u8]) -> Vec<u8> {
+        let Some(at) = self.list_in(message, key) else {
+            return self.single_fields(message, index, &key.fields, row);
+        };
+        let [before, after] = [&key.fields[..at], &key.fields[at + 1..]]
+            .map(|numbers| self.single_fields(message, index, numbers, row));
+        let kind = self.field(message, key.fields[at]).expect("the list exists").r#type();
+        let mut entries = Vec::new();
+        for (_, value) in fields(row).filter(|it| it.0 == key.fields[at]) {
+            each_item(kind, value, |bits, bytes| {
+                let mut entry = before.clone();
+                append(kind, bits, bytes, &mut entry);
+                entry.extend_from_slice(&after);
+                add_item_entry(&entry, &mut entries);
+            });
+        }
+        entries
+    }
+
+    fn single_fields(&self, message: &str, index: u32, numbers: &[u32], row: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(32);
-        for &number in &key.fields {
+        for &number in numbers {
             let field = self.field(message, number).expect("the row has the fields of its keys");
             match fields(row).filter(|it| it.0 == number).last() {
                 None if index > 0 && field.r#type() == Type::Message => {
@@ -206,6 +234,25 @@ fn has_room(kind: Type, bits: u64) -> bool {
         Type::Uint32 | Type::Sint32 => u32::try_from(bits).is_ok(),
         Type::Int32 => i32::try_from(bits as i64).is_ok(),
         _ => true,
+    }
+}
+
+/// Passes the bits or the bytes of each item in one occurrence of a list, which can be packed.
+fn each_item(kind: Type, value: Value<'_>, mut each: impl FnMut(u64, &[u8])) {
+    let mut packed = match (kind, value) {
+        (_, Value::Number(bits)) => return each(bits, &[]),
+        (Type::String | Type::Bytes | Type::Message, Value::Delimited(item)) => {
+            return each(0, item);
+        }
+        (_, Value::Delimited(packed)) => packed,
+    };
+    while !packed.is_empty() {
+        let bits = match kind {
+            Type::Fixed32 | Type::Sfixed32 => packed.get_u32_le().into(),
+            Type::Fixed64 | Type::Sfixed64 => packed.get_u64_le(),
+            _ => decode_varint(&mut packed).expect("the row is valid"),
+        };
+        each(bits, &[]);
     }
 }
 
