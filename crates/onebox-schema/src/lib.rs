@@ -35,6 +35,7 @@ pub mod options;
 #[doc(hidden)]
 pub mod public_names;
 mod source;
+mod sql;
 mod stored_parts;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,8 @@ pub struct Compiled {
     pub lock: String,
     /// The proto files that were read, including imports.
     pub files: Vec<PathBuf>,
+    /// The statements in SQL that read whole tables.
+    pub warnings: Vec<SchemaError>,
 }
 
 /// An error in a schema: where it is, what is wrong and how to fix it.
@@ -170,12 +173,14 @@ fn compile_sources(
     if let Some(release) = &locked.release {
         compatibility::personal::check_new_marks(release, &locked.built, &public)?;
     }
+    let warnings = sql::check(&public, &descriptors)?;
     descriptors.extend(stored_parts::encoded(&locked, public.versions.0));
     descriptors.extend(layouts::encoded(&locked, &model));
     let rust = generate::module(&model, &public, &copies, locked.built.draft)?;
     let fingerprints = if schema_lock::has_open_layout(&lock) { "" } else { &fingerprints };
     let lock = schema_lock::with_fingerprints(&lock, fingerprints);
-    Ok(Compiled { package: model.package.clone(), rust, lock, descriptors, files: sources.files })
+    let package = model.package.clone();
+    Ok(Compiled { package, rust, lock, descriptors, files: sources.files, warnings })
 }
 
 /// Checks a schema against the committed lock, which also selects the ids of its tables. Returns the

@@ -15,7 +15,7 @@ use crate::lock::{Lock, LockFile};
 use crate::model::{self, Model, Origin, Table};
 use crate::source::own_requests::{self, RequestCopy};
 use crate::source::{self, Sources};
-use crate::{SchemaErrors, compatibility, next_lock, public_names};
+use crate::{SchemaError, SchemaErrors, compatibility, next_lock, public_names};
 
 /// A valid schema.
 pub struct Checked {
@@ -81,6 +81,11 @@ impl Checked {
         lock: Option<&str>,
     ) -> Result<Checked, SchemaErrors> {
         Checked::new(Texts(texts), name, lock, Deployment::Push)
+    }
+
+    /// Checks the methods with the option `sql`, and returns their warnings.
+    pub fn check_sql(&self) -> Result<Vec<SchemaError>, SchemaErrors> {
+        crate::sql::check(&self.public, &self.descriptors)
     }
 
     pub fn draft(&self) -> u32 {

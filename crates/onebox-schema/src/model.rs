@@ -122,6 +122,13 @@ pub struct Method {
     pub limits: LimitOptions,
 }
 
+impl Method {
+    /// Returns true if the option `sql` implements the method.
+    pub fn is_sql(&self) -> bool {
+        !crate::options::method(&self.descriptor).sql.is_empty()
+    }
+}
+
 /// An HTTP route of a method.
 pub struct Route {
     pub verb: Verb,

@@ -55,6 +55,7 @@ pub(crate) fn method(method: &MethodDescriptor) -> MethodOptions {
     let mut options: MethodOptions = option(&method.options(), "onebox.method").unwrap_or_default();
     options.read_only |=
         options.get.is_some() || options.list.is_some() || !options.get_run.is_empty();
+    options.read_only |= !options.sql.is_empty();
     // Browsers, caches and crawlers repeat a GET, so it must not write.
     let is_get = |rule: &HttpRule| matches!(rule.pattern, Some(http_rule::Pattern::Get(_)));
     options.read_only |=

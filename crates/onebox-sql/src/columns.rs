@@ -180,6 +180,13 @@ pub(crate) fn wrapped_field(message: &MessageDescriptor) -> Option<FieldDescript
 }
 
 impl Column {
+    /// Describes a field of a request, whose value is a parameter.
+    #[cfg(feature = "sqlite")]
+    pub(crate) fn of_parameter(field: FieldDescriptor) -> Column {
+        let kind = type_of(&field, false);
+        Column { name: field.name().to_owned(), kind, field, has_defaults: true, is_key: false }
+    }
+
     pub(crate) fn cell(&self, row: &DynamicMessage) -> Cell {
         let field = &self.field;
         if field.supports_presence() && !row.has_field(field) && !self.is_key {

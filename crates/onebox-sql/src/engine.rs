@@ -1,26 +1,30 @@
 //! Runs a query: checks its text, offers the tables to SQLite, and collects the result.
 
+mod declared;
 mod event_table;
 mod exactness;
 mod key_range;
 mod output;
+mod reads;
 mod row_decoder;
 mod row_table;
 mod scan;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
-use onebox_service::{Outcome, TableInfo};
+use onebox_service::{Outcome, TableInfo, added_index};
 use prost_reflect::DescriptorPool;
 use serde_json::{Value, json};
 
+pub use self::declared::DeclaredQueries;
 use self::event_table::EventTable;
 use self::output::Output;
+use self::reads::{Reads, Rejection, Rejections};
 use self::row_table::{RowTable, TableSchema};
+use self::scan::unreadable;
 use crate::limits::SQL_TEXT_BYTES_MAX;
-use crate::sqlite::{self, invalid, memory};
+use crate::sqlite::{Connection, invalid, memory};
 use crate::table::{Definition, Execution, Table};
 use crate::{Query, is_blank, rewrite, split_statement};
 
@@ -61,20 +65,26 @@ impl Engine {
         check_text(query.text)?;
         let text = exactness::with_exact_literals(query.text);
         let _limit = memory::Limit::set(query.memory_bytes_max);
-        let reads = Reads {
-            query,
-            rows: Cell::new(0),
-            trusts_time_order: Cell::new(true),
-            coerced_texts: RefCell::default(),
-            hides_comparisons: rewrite::hides_comparisons(query.text),
+        let is_complete = |table: &TableInfo, index| {
+            added_index::is_complete(table, index, query.rows, query.tenant).map_err(unreadable)
         };
-        loop {
-            let rejections = reads.rejections();
-            let result = self.execute(&text, &reads);
-            if reads.rejections() == rejections {
-                return result;
+        // `EXPLAIN` opens no cursor, and must show the plan that would run.
+        let mut rejections = Rejections::new();
+        for table in self.infos.iter().filter(|it| !it.added_indexes.is_empty()) {
+            for index in 1..=table.indexes.len() as u32 {
+                if !is_complete(table, index)? {
+                    rejections.insert(Rejection::Incomplete { table: table.id, index });
+                }
             }
         }
+        let reads = Reads {
+            query,
+            is_complete: &is_complete,
+            rows: Cell::new(0),
+            rejections: RefCell::new(rejections),
+            hides_comparisons: rewrite::hides_comparisons(query.text),
+        };
+        reads.until_accepted(|| self.execute(&text, &reads))
     }
 
     fn execute(&self, text: &str, reads: &Reads<'_>) -> Outcome<Vec<u8>> {
@@ -85,15 +95,21 @@ impl Engine {
         );
         let mut tables = Vec::from_iter(rows.iter().map(|table| table as &dyn Table));
         tables.extend(events.iter().map(|table| table as &dyn Table));
-        let execution = Execution::new(reads.query.check_interrupt);
+        let execution = Execution::new(&tables, None, reads.query.check_interrupt);
         let mut output = Output::new(reads.query.rows_max);
-        let rewrite = || {
+        let columns = Connection::default().enter(&execution, |session| {
+            let mut statement = session.prepare(text)?;
+            if session.parameter_count(statement) > 0 {
+                return Err(invalid("the query has a parameter; write its value into the text"));
+            }
+            let names = Vec::from_iter(session.columns(statement).into_iter().map(|it| it.name));
             let definitions = Vec::from_iter(tables.iter().map(|it| it.definition()));
-            let text =
-                rewrite::by_value(reads.query.text, &definitions, reads.query.check_interrupt)?;
-            Ok(text.map(|it| exactness::with_exact_literals(&it)))
-        };
-        let columns = sqlite::run(text, &rewrite, &tables, &execution, &mut |row| output.add(row));
+            let Query { text, check_interrupt, .. } = reads.query;
+            if let Some(text) = rewrite::by_value(text, &definitions, check_interrupt)? {
+                statement = session.prepare(&exactness::with_exact_literals(&text))?;
+            }
+            session.read(statement, &mut |row| output.add(row)).map(|()| names)
+        });
         // A large integer also explains errors, such as that of a JSON function about a blob.
         exactness::check(text, &tables, &execution.take_large_sources())?;
         Ok(output.finish(&columns?, reads.rows.get()))
@@ -111,28 +127,6 @@ impl Engine {
                 events: names.map(|name| event_table::definition(&pool, name)).collect(),
             }
         })
-    }
-}
-
-/// The state that the cursors of a query share.
-struct Reads<'r> {
-    query: &'r Query<'r>,
-    /// The rows and events that the cursors have passed to SQLite.
-    rows: Cell<u64>,
-    /// Edition 2026 stores an absent time as 1970, but SQL sorts NULL first. A sorted scan
-    /// that meets such a time clears this flag and fails. SQLite then sorts in a second execution.
-    trusts_time_order: Cell<bool>,
-    /// The tables and positions of text columns that the query compares with numbers. '1' and '01'
-    /// can then be equal, so the next execution passes no condition on them to an index.
-    coerced_texts: RefCell<BTreeSet<(u32, usize)>>,
-    /// See [`rewrite::hides_comparisons`].
-    hides_comparisons: bool,
-}
-
-impl Reads<'_> {
-    /// Counts the reasons for which scans have rejected an index.
-    fn rejections(&self) -> usize {
-        usize::from(!self.trusts_time_order.get()) + self.coerced_texts.borrow().len()
     }
 }
 

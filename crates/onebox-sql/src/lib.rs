@@ -1,7 +1,8 @@
 //! Runs read-only SQL over the rows and events of one tenant. SQLite parses, plans and executes a
 //! query, and reads the rows through virtual tables. docs/internals/sql.md explains the design.
 //!
-//! The caller provides the thread, the clock and the frozen rows: see [`Query`].
+//! The caller provides the thread, the clock and the frozen rows: see [`Query`]. A method with the
+//! option `sql` runs within its request instead: see [`DeclaredQueries`].
 //!
 //! Each module imports only from the rows above its own.
 //!
@@ -11,11 +12,11 @@
 //! | `legacy` | the JSON of rows in edition 2026 |
 //! | [`columns`] | the columns of a table, also for the mirror and for exports |
 //! | [`limits`], `query`, `tokens` | the inputs of a query |
-//! | `value`, `decimal`, `conversion`, `shapes` | values, and their types in the schema |
+//! | `value`, `decimal`, `conversion`, `lists`, `shapes` | values, and their types in the schema |
 //! | `sum`, `plan`, `table` | the safe types that SQLite's callbacks use |
 //! | `sqlite` | all unsafe code, with the argument for it |
 //! | `rewrite` | comparisons by value, for the numbers and times that JSON has as texts |
-//! | `engine` | the virtual tables, and the result as JSON |
+//! | `engine` | the virtual tables, the result as JSON, and the queries that a schema declares |
 
 pub mod columns;
 #[cfg(feature = "sqlite")]
@@ -26,6 +27,8 @@ mod decimal;
 mod engine;
 mod legacy;
 pub mod limits;
+#[cfg(feature = "sqlite")]
+mod lists;
 #[cfg(feature = "sqlite")]
 mod plan;
 mod query;
@@ -45,7 +48,7 @@ mod tokens;
 #[cfg(feature = "sqlite")]
 mod value;
 
-pub use engine::Engine;
+pub use engine::{DeclaredQueries, Engine};
 pub use onebox_service::keyspace::Direction;
 pub use query::{Event, EventBatches, Events, Query};
 pub use tokens::{is_blank, split_statement};

@@ -22,3 +22,11 @@ pub const SQL_PATTERN_BYTES_MAX: usize = 1 << 10;
 pub const SQL_NESTING_MAX: usize = 1_000;
 /// The texts and types that a node copies to determine the types in a SQL query.
 pub const SQL_REWRITE_BYTES_MAX: usize = 32 << 20;
+/// The memory of a method in SQL, with its sorts and temporary tables.
+pub const SQL_METHOD_MEMORY_BYTES_MAX: usize = 32 << 20;
+/// Instructions of SQLite in a method that cost as much as one scanned row.
+pub const SQL_INSTRUCTIONS_PER_STEP: usize = 250;
+/// Optional filters in one statement of a method.
+pub const SQL_OPTIONAL_FILTERS_MAX: usize = 32;
+/// Prepared statements of one schema that a thread keeps.
+pub const SQL_STATEMENTS_MAX: usize = 1_024;

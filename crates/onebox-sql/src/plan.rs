@@ -1,6 +1,7 @@
 //! Selects the key or index with which a query reads one table.
 //!
-//! Invariant: a plan returns at least the wanted rows. SQLite checks each condition again.
+//! Invariant: a plan returns at least the wanted rows. SQLite checks each condition again, except
+//! for the exact ones.
 
 use crate::Direction;
 
@@ -20,6 +21,8 @@ pub(crate) enum Operator {
     AtLeast,
     Below,
     AtMost,
+    /// The function `contains`.
+    Contains,
 }
 
 /// A comparison of a column with a value that is known when the scan begins.
@@ -53,6 +56,10 @@ pub(crate) struct IndexColumn {
     pub(crate) column: usize,
     /// The index finds all values that SQL regards as equal.
     pub(crate) has_equality: bool,
+    /// The index finds no other values, so SQLite need not read the row to check them.
+    pub(crate) is_exact: bool,
+    /// The index has the items of this column.
+    pub(crate) is_list: bool,
     pub(crate) has_ranges: bool,
     /// The index sorts the column as SQL does.
     pub(crate) has_order: bool,
@@ -60,12 +67,14 @@ pub(crate) struct IndexColumn {
     pub(crate) has_ties: bool,
 }
 
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Plan {
     pub(crate) index: u32,
     pub(crate) index_name: &'static str,
     /// Equalities for the first columns of the index, and then bounds for the next column.
     pub(crate) conditions: Vec<Condition>,
+    /// The number of the first conditions that only the index checks.
+    pub(crate) exact: usize,
     /// The equalities cover all columns of the index.
     pub(crate) is_lookup: bool,
     /// Present if a scan in this direction has the wanted order.
@@ -81,18 +90,24 @@ pub(crate) fn best(indexes: &[Index], wanted: &Wanted) -> Plan {
         let sorts = !wanted.order.is_empty() && !saves_sort;
         plan.cost + if sorts { plan.rows * SORT_COST } else { 0.0 }
     };
-    let plans = indexes.iter().map(|index| plan(index, wanted));
+    let plans = indexes.iter().filter_map(|index| plan(index, wanted));
     plans.min_by(|a, b| cost(a).total_cmp(&cost(b))).expect("each table has a primary key")
 }
 
-fn plan(index: &Index, wanted: &Wanted) -> Plan {
+/// Returns `None` for an index on a list without a wanted item, which has no row exactly once.
+fn plan(index: &Index, wanted: &Wanted) -> Option<Plan> {
     let find = |of: &IndexColumn, operators: &[Operator]| {
         let mut conditions = wanted.conditions.iter().copied().filter(|_| of.has_equality);
         conditions.find(|it| it.column == of.column && operators.contains(&it.operator))
     };
-    let mut conditions =
-        Vec::from_iter(index.columns.iter().map_while(|it| find(it, &[Operator::Equal])));
+    let equality = |of: &IndexColumn| {
+        find(of, &[if of.is_list { Operator::Contains } else { Operator::Equal }])
+    };
+    let mut conditions = Vec::from_iter(index.columns.iter().map_while(equality));
     let (fixed, free) = index.columns.split_at(conditions.len());
+    if free.iter().any(|it| it.is_list) {
+        return None;
+    }
     if let Some(next) = free.first().filter(|next| next.has_ranges) {
         conditions.extend(find(next, &[Operator::Above, Operator::AtLeast]));
         conditions.extend(find(next, &[Operator::Below, Operator::AtMost]));
@@ -103,15 +118,16 @@ fn plan(index: &Index, wanted: &Wanted) -> Plan {
         columns => EQUAL_ROWS / (columns as f64).powi(3),
     };
     let rows = 1.0 + equal_rows * BOUND_SHARE.powi((conditions.len() - fixed.len()) as i32);
-    Plan {
+    Some(Plan {
         index: index.number,
         index_name: index.name,
         conditions,
+        exact: fixed.iter().take_while(|it| it.is_exact).count(),
         is_lookup: free.is_empty(),
         order: direction(fixed, free, &wanted.order),
         rows,
         cost: index.seek_cost + rows * index.row_cost,
-    }
+    })
 }
 
 fn direction(
@@ -119,7 +135,7 @@ fn direction(
     free: &[IndexColumn],
     order: &[(usize, Direction)],
 ) -> Option<Direction> {
-    let terms = order.iter().filter(|(column, _)| fixed.iter().all(|it| it.column != *column));
+    let terms = order.iter().filter(|(column, _)| fixed.iter().all(|it| it.is_list || it.column != *column));
     let (_, direction) = *terms.clone().next()?;
     if free.iter().any(|it| it.has_ties) && terms.clone().count() > free.len() {
         return None;

@@ -1,9 +1,11 @@
 //! The safe interface of a virtual table, and the state that the callbacks of one query share.
 
-use std::cell::RefCell;
+use std::any::Any;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use onebox_service::untyped::RequestAccess;
 use onebox_service::{Code, Outcome, Refusal};
 
 use crate::plan::{Index, Plan};
@@ -37,7 +39,13 @@ pub(crate) trait Cursor {
 }
 
 pub(crate) struct Execution<'e> {
+    pub(crate) tables: &'e [&'e dyn Table],
+    /// Present in a declared query.
+    pub(crate) request: Option<&'e dyn RequestAccess>,
     pub(crate) check_interrupt: &'e dyn Fn() -> Outcome<()>,
+    pub(crate) is_preparing: Cell<bool>,
+    /// The first panic of a callback. A request also unwinds at the end of its budget.
+    panic: Cell<Option<Box<dyn Any + Send>>>,
     /// The first error of a callback. SQLite itself receives only a code.
     failure: RefCell<Option<Refusal>>,
     /// The columns and functions that have returned a large integer.
@@ -45,9 +53,17 @@ pub(crate) struct Execution<'e> {
 }
 
 impl<'e> Execution<'e> {
-    pub(crate) fn new(check_interrupt: &'e dyn Fn() -> Outcome<()>) -> Execution<'e> {
+    pub(crate) fn new(
+        tables: &'e [&'e dyn Table],
+        request: Option<&'e dyn RequestAccess>,
+        check_interrupt: &'e dyn Fn() -> Outcome<()>,
+    ) -> Execution<'e> {
         Execution {
+            tables,
+            request,
             check_interrupt,
+            is_preparing: Cell::new(false),
+            panic: Cell::new(None),
             failure: RefCell::default(),
             large_sources: RefCell::default(),
         }
@@ -58,10 +74,20 @@ impl<'e> Execution<'e> {
         let failure = match catch_unwind(AssertUnwindSafe(body)) {
             Ok(Ok(value)) => return Some(value),
             Ok(Err(refusal)) => refusal,
-            Err(_) => Refusal::platform(Code::Internal, "the query panicked; see the node's log"),
+            Err(panic) => {
+                self.panic.set(self.panic.take().or(Some(panic)));
+                Refusal::platform(Code::Internal, "the query panicked; see the node's log")
+            }
         };
         self.failure.borrow_mut().get_or_insert(failure);
         None
+    }
+
+    /// Continues the unwinding that a callback has begun.
+    pub(crate) fn resume_panic(&self) {
+        if let Some(panic) = self.panic.take() {
+            resume_unwind(panic);
+        }
     }
 
     pub(crate) fn take_failure(&self) -> Option<Refusal> {

@@ -31,6 +31,14 @@ impl<'v> Value<'v> {
         i64::try_from(number).map_or(Value::Large(number), Value::Integer)
     }
 
+    /// Returns about the size of the value in a message.
+    pub(crate) fn bytes(self) -> usize {
+        match self {
+            Value::Text(bytes) | Value::Blob(bytes) => bytes.len(),
+            Value::Null | Value::Integer(_) | Value::Large(_) | Value::Real(_) => 8,
+        }
+    }
+
     pub(crate) fn of_blob(blob: &'v [u8]) -> Value<'v> {
         let is_marked = blob.len() == BLOB_BYTES && blob.ends_with(&*MARK);
         is_marked.then(|| parse(&blob[..DIGITS])).flatten().map_or(Value::Blob(blob), Value::Large)

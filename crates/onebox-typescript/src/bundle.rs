@@ -70,6 +70,7 @@ pub(crate) fn needs_format_6(model: &Model) -> bool {
         || model.methods.iter().any(|it| it.timer_key().is_some() || it.names_published_fields())
         || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.has_optional_field())
         || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.list().is_some())
+        || model.methods.iter().any(|it| it.is_sql())
         || model.imports.iter().any(needs_format_6)
 }
 

@@ -87,6 +87,7 @@ pub(crate) fn location() -> Result<PathBuf, String> {
 fn build(folder: &Path) -> Result<Bundle, String> {
     let mut schema = read_schema(folder)?;
     let checked = schema.check().map_err(|errors| errors.to_string())?;
+    checked.check_sql().map_err(|errors| errors.to_string())?;
     let (lock, types) = (checked.lock.clone(), types::text(&checked.model)?);
     let is_current = schema.lock.replace(lock.clone()).is_some_and(|old| old == lock);
     let is_ci = env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false"));

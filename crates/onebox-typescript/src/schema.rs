@@ -17,15 +17,15 @@ mod webhook;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
-use onebox::private::ContractRules;
+use onebox::private::{ContractRules, DeclaredQueries, RequestAccess};
 use onebox_schema::load::Checked;
 use onebox_schema::model::{Edition, Hook, Model, Piece};
 use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
 use onebox_service::personal::PersonalFields;
-use onebox_service::{Code, EventId, EventInfo, Refusal, RefusalInfo, Schema};
+use onebox_service::{Code, EventId, EventInfo, MethodId, Outcome, Refusal, RefusalInfo, Schema};
 
 use self::method::Method;
 use self::table::Table;
@@ -60,6 +60,7 @@ pub(crate) struct LoadedSchema {
     pub(crate) targets: BTreeMap<String, Target>,
     /// Their messages have the public names.
     pub(crate) hooks: BTreeMap<String, (Hook, [ShapeRef; 2])>,
+    sql: OnceLock<DeclaredQueries>,
 }
 
 pub(crate) struct Event {
@@ -161,6 +162,7 @@ impl LoadedSchema {
             refusals,
             imported_refusals,
             tables,
+            sql: OnceLock::new(),
         }
     }
 
@@ -174,8 +176,20 @@ impl LoadedSchema {
             return Ok(request);
         };
         let position = self.methods.iter().position(|it| it.name == method.name);
-        let id = onebox_service::MethodId(position.expect("the schema has the method") as u16);
+        let id = MethodId(position.expect("the schema has the method") as u16);
         rules.check_secrets(id, request)
+    }
+
+    /// Runs a method with the option `sql`. The encoding of the response is not canonical.
+    pub(crate) fn run_sql(
+        &self,
+        method: MethodId,
+        access: &dyn RequestAccess,
+        request: &[u8],
+    ) -> Outcome<Vec<u8>> {
+        let Schema { tables, descriptors, service, .. } = self.info;
+        let queries = self.sql.get_or_init(|| DeclaredQueries::new(tables, descriptors, service));
+        queries.run(self.info.info(method).name, access, request)
     }
 
     pub(crate) fn table(&self, id: u32) -> &Table {

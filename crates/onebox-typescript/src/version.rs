@@ -175,6 +175,7 @@ impl Service for Version {
                 )?;
                 Ok(method.response.encode(&response))
             }
+            Body::Sql => canonical_response(method, &self.loaded.run_sql(id, reader, request)?),
             Body::GetRun { workflow, fields } => {
                 let info = &self.schema().methods[*workflow];
                 let run = untyped::visible_run(

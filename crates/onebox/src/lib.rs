@@ -23,7 +23,7 @@ pub use onebox_service::{
     Convert, Duration, EncodedEvent, Entropy, Event, EventId, Feature, Key, Method, MethodId,
     Missed, NewRows, Outcome, Page, PageTokens, PersonErased, Prepare, Protection, Query, Read,
     Reader, Refusal, RefusalMessage, Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable,
-    Service, Signer, Spec, Struct, StructValue, Table, TenantId, Text, Time, Timestamp, To, Tx,
+    Service, Signer, Spec, SqlQuery, Struct, StructValue, Table, TenantId, Text, Time, Timestamp, To, Tx,
     refuse, spec,
 };
 pub use onebox_simulator::{

@@ -37,13 +37,15 @@ pub use onebox_service::migration::{Conversion, Lifetime, Origin, Source};
 pub use onebox_service::outside_call::{EndpointRequest, HttpCall};
 pub use onebox_service::prepare::{Preparation, Prepare, PreparedMethod};
 pub use onebox_service::table::{Absence, AbsentKey, NumberEncoding};
+pub use onebox_service::untyped::RequestAccess;
 use onebox_service::workflow::{Wake, Workflow};
 pub use onebox_service::{
     self, Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
     IndexInfo, Method, MethodId, MethodInfo, MethodLimits, Outcome, Query, Read, Reader, Refusal,
     RefusalInfo, RefusalMessage, ReplyRequest, Request, Route, Row, Rows, Scan, Schema, Sendable,
-    Service, Spec, Table, TableInfo, Timestamp, Tx, Verb, prost_with_text, wire, workflow,
+    Service, Spec, SqlQuery, Table, TableInfo, Timestamp, Tx, Verb, prost_with_text, wire, workflow,
 };
+pub use onebox_sql::DeclaredQueries;
 pub use pbjson;
 pub use prost;
 use prost::Message;
@@ -144,6 +146,19 @@ pub fn run_workflow<W: Workflow + Feature>(tx: &mut Tx<'_>, request: &[u8]) -> O
 pub fn run_query<Q: Query>(reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
     let ask = decode_request::<Q>(request)?;
     Ok(Q::run(reader, ask)?.encode_to_vec())
+}
+
+/// Runs the statements of the method `M`, which has the option `sql`.
+///
+/// # Errors
+/// A single row is missing, or a value does not fit its field.
+pub fn run_sql<M: Method>(
+    queries: &DeclaredQueries,
+    access: &dyn RequestAccess,
+    request: &M::Request,
+) -> Outcome<M::Response> {
+    let response = queries.run(M::NAME, access, &request.encode_to_vec())?;
+    Ok(M::Response::decode(&response[..]).expect("the response has the method's type"))
 }
 
 /// Runs the step `read` of the feature `P` on an encoded request.

@@ -1,4 +1,4 @@
-//! Generates the queries of the methods with the option `get` or `list`.
+//! Generates the queries of the methods with the option `get`, `list` or `sql`.
 
 use super::tables::{field_value, indexed_value, tuple};
 use crate::model::declared::{self, Declared};
@@ -24,7 +24,35 @@ pub(crate) fn text(model: &Model) -> String {
             check = index_check_text(&declared),
         ))
     });
-    queries.collect()
+    String::from_iter(queries) + &sql_text(model)
+}
+
+fn sql_text(model: &Model) -> String {
+    let methods = model.methods.iter().filter(|method| method.is_sql()).map(|method| {
+        format!(
+            "impl {name} {{\n\
+             /// Runs the SQL of this method within a feature or a query.\n\
+             pub fn select(access: &impl onebox_private::RequestAccess, request: &{request}) -> \
+             onebox_private::Outcome<{response}> {{ \
+             onebox_private::run_sql::<Self>(&ONEBOX_SQL, access, request) }}\n}}\n\
+             impl onebox_private::Query for {name} {{\n\
+             fn run(reader: &onebox_private::Reader<'_>, request: Self::Request) -> \
+             onebox_private::Outcome<Self::Response> {{ Self::select(reader, &request) }}\n\
+             fn specs() -> ::std::vec::Vec<onebox_private::Spec> {{ \
+             <Self as onebox_private::SqlQuery>::specs() }}\n}}\n",
+            name = model.rust_path(method.descriptor.full_name()),
+            request = model.rust_path(method.descriptor.input().full_name()),
+            response = model.rust_path(method.descriptor.output().full_name()),
+        )
+    });
+    match String::from_iter(methods) {
+        methods if methods.is_empty() => methods,
+        methods => format!(
+            "{methods}static ONEBOX_SQL: ::std::sync::LazyLock<onebox_private::DeclaredQueries> = \
+             ::std::sync::LazyLock::new(|| onebox_private::DeclaredQueries::new(SCHEMA.tables, \
+             SCHEMA.descriptors, SCHEMA.service));\n"
+        ),
+    }
 }
 
 /// Refuses requests until an added index is complete. A read before its version would panic.

@@ -104,6 +104,12 @@ pub trait Query: Method {
     fn specs() -> Vec<Spec>;
 }
 
+/// The part of a method with the option `sql` that its author writes. onebox implements the query.
+pub trait SqlQuery: Method {
+    /// Returns the specs of this method. Return `Vec::new()` if there are none yet.
+    fn specs() -> Vec<Spec>;
+}
+
 /// A message with the option `(onebox.event)`, which the log stores. Generated code implements this
 /// trait.
 pub trait Event: Message + Default + 'static {

@@ -22,7 +22,7 @@ use crate::runtime::migration::fill::Follower;
 use crate::runtime::migration::progress::PartitionProgress;
 use crate::runtime::migration::shape::Shape;
 use crate::runtime::personal::{self, ErasedValues, PersonalFields, Respelling};
-pub use crate::runtime::read_access::with_reader;
+pub use crate::runtime::read_access::{with_reader, without_rows};
 use crate::runtime::read_access::{self, with_reader_of};
 use crate::runtime::workflow::Wake;
 use crate::storage::keyspace::{PLATFORM_TABLE, split};

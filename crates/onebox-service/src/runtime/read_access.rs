@@ -1,12 +1,13 @@
 //! Opens the tables of a tenant for reading, with the version of `apply` that serves the tenant.
 
-use crate::author::context::Context;
+use crate::author::context::{Context, unlimited};
 use crate::author::pushed::active_schema;
 use crate::author::tx::Access;
 use crate::runtime::migration::shape::Shape;
 use crate::runtime::personal::{self, PersonalFields};
+use crate::storage::keyspace::EachRow;
 use crate::values::failure::{Failure, guarded};
-use crate::{Keyspace, Reader, Schema, Service};
+use crate::{ANONYMOUS, Bytes, Fault, Keyspace, Reader, Schema, Service, TenantId, Time};
 
 /// Calls `read` with the read access that a query has.
 ///
@@ -20,6 +21,21 @@ pub fn with_reader<T>(
 ) -> Result<T, Failure> {
     let fields = personal::active_fields(service, keyspace)?;
     with_reader_of(service, (active_schema(service, keyspace)?, fields), keyspace, context, read)
+}
+
+/// Calls `read` with the access to empty tables.
+pub fn without_rows<T>(read: impl FnOnce(&Reader<'_>) -> T) -> T {
+    struct Empty;
+    impl Keyspace for Empty {
+        fn get(&self, _: &[u8]) -> Result<Option<Bytes>, Fault> {
+            Ok(None)
+        }
+
+        fn scan(&self, _: &[u8], _: &[u8], _: &mut EachRow<'_>) -> Result<(), Fault> {
+            Ok(())
+        }
+    }
+    read(&Reader::new(&Empty, &ANONYMOUS, Access::new(&unlimited(TenantId(1), Time(0)), None)))
 }
 
 /// Like [`with_reader`], for a caller that has the active schema.

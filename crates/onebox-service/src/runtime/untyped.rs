@@ -17,7 +17,7 @@ use crate::storage::keyspace::{self, Direction};
 pub use crate::values::failure::is_value_taken;
 use crate::values::failure::{Abort, or_abort};
 use crate::{
-    Bytes, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource, Rows,
+    Bytes, Caller, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource, Rows,
     TableInfo, To, Tx,
 };
 
@@ -265,6 +265,24 @@ pub fn call_endpoint(
 /// Ends the request with a refusal.
 pub fn abort(refusal: Refusal) -> ! {
     resume_unwind(Box::new(Abort::Refused(refusal)))
+}
+
+/// The access of a feature or a query.
+pub trait RequestAccess: Read {
+    /// Returns the sender of the request.
+    fn caller(&self) -> &Caller;
+}
+
+impl RequestAccess for Tx<'_> {
+    fn caller(&self) -> &Caller {
+        Tx::caller(self)
+    }
+}
+
+impl RequestAccess for Reader<'_> {
+    fn caller(&self) -> &Caller {
+        Reader::caller(self)
+    }
 }
 
 /// Access to the rows of the platform, outside of the budget of a request.

@@ -7,7 +7,7 @@ use onebox_service::{EventId, Outcome};
 use prost_reflect::DescriptorPool;
 use prost_reflect::prost_types::Timestamp;
 
-use super::Reads;
+use super::reads::Reads;
 use crate::columns::write_sortable;
 use crate::conversion::Domain;
 use crate::plan::{Index, IndexColumn, Operator, Plan};
@@ -74,6 +74,8 @@ impl Table for EventTable<'_> {
         let columns = vec![IndexColumn {
             column: 0,
             has_equality: true,
+            is_exact: false,
+            is_list: false,
             has_ranges: true,
             has_order: true,
             has_ties: false,

@@ -39,7 +39,8 @@ impl KeyRange {
         for (condition, value) in plan.conditions.iter().zip(arguments) {
             let (kind, operator) = (&fields[condition.column].kind, condition.operator);
             match operator {
-                Operator::Equal => {
+                Operator::Equal if is_word_for_integer(kind, *value) => return KeyRange::Empty,
+                Operator::Equal | Operator::Contains => {
                     if pack(kind, *value, &mut prefix).is_none() {
                         return KeyRange::Between(prefix.clone(), end_of_prefix(prefix));
                     }
@@ -58,6 +59,30 @@ impl KeyRange {
         let from = from.unwrap_or_else(|| [&prefix[..], first].concat());
         KeyRange::between(from, to.unwrap_or_else(|| end_of_prefix(prefix)))
     }
+}
+
+/// Returns true if the keys with a value are exactly those that SQLite would accept.
+pub(super) fn is_exact(kind: &Kind, operator: Operator, value: Value<'_>) -> bool {
+    match (kind, value) {
+        (_, Value::Null) => true,
+        // SQL has only the first name of a number.
+        (Kind::Enum(values), Value::Text(name)) => {
+            let value = str::from_utf8(name).ok().and_then(|it| values.get_value_by_name(it));
+            value.is_some_and(|it| values.get_value(it.number()) == Some(it))
+        }
+        // `contains` compares digits as a text.
+        (_, Value::Text(_)) if is_integer(kind) && operator == Operator::Contains => false,
+        _ => is_word_for_integer(kind, value) || pack(kind, value, &mut Vec::new()).is_some(),
+    }
+}
+
+fn is_integer(kind: &Kind) -> bool {
+    !matches!(kind, Kind::String | Kind::Bytes | Kind::Bool | Kind::Enum(_) | Kind::Message(_))
+}
+
+/// Such a text, like the name of a caller that is no user, equals no integer.
+fn is_word_for_integer(kind: &Kind, value: Value<'_>) -> bool {
+    is_integer(kind) && matches!(value, Value::Text(text) if !text.iter().any(u8::is_ascii_digit))
 }
 
 fn bound(prefix: &[u8], kind: &Kind, operator: Operator, value: Value<'_>) -> Option<Vec<u8>> {

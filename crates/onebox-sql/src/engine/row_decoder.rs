@@ -18,13 +18,14 @@ pub(super) struct Field {
     number: u32,
     pub(super) kind: Kind,
     is_nullable: bool,
+    pub(super) is_list: bool,
 }
 
 impl Field {
     pub(super) fn new(column: Column) -> Field {
         let (number, kind) = (column.field.number(), column.field.kind());
         let is_nullable = column.field.supports_presence() && !column.is_key;
-        Field { column, number, kind, is_nullable }
+        Field { is_list: column.field.is_list(), column, number, kind, is_nullable }
     }
 }
 

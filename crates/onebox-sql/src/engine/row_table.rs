@@ -2,19 +2,19 @@
 //!
 //! Invariant: every key that a cursor reads begins with the query's tenant and the table.
 
-use onebox_service::keyspace::pack_head;
+use onebox_service::keyspace::{pack_head, unpack_first};
 use onebox_service::migration::Origin;
 use onebox_service::table::Absence;
-use onebox_service::{Code, FieldInfo, Outcome, Refusal, TableInfo, added_index};
+use onebox_service::{Code, FieldInfo, Outcome, Refusal, TableInfo};
 use prost_reflect::{DescriptorPool, Kind};
 
-use super::Reads;
-use super::key_range::KeyRange;
+use super::key_range::{KeyRange, is_exact};
+use super::reads::{Reads, Rejection};
 use super::row_decoder::{Field, RowDecoder};
 use super::scan::{Scan, unreadable};
 use crate::Direction;
 use crate::columns::{Layout, free_name, is_valid, type_name};
-use crate::plan::{Index, IndexColumn, Plan};
+use crate::plan::{Index, IndexColumn, Operator, Plan};
 use crate::shapes::Shape;
 use crate::sqlite::memory::Reservation;
 use crate::table::{Cursor, Definition, Table};
@@ -27,7 +27,7 @@ const INDEXED_ROW_COST: f64 = 4.0;
 
 /// The part of a table that all queries share.
 pub(super) struct TableSchema {
-    info: &'static TableInfo,
+    pub(super) info: &'static TableInfo,
     fields: Vec<Field>,
     pub(super) definition: Definition,
     /// The declared columns of each secondary index.
@@ -80,7 +80,34 @@ impl TableSchema {
     }
 
     fn is_text(&self, column: usize) -> bool {
-        self.definition.columns[column].1 == "TEXT"
+        self.definition.columns[column].1 == "TEXT" && !self.fields[column].is_list
+    }
+
+    /// Fails for a table that a migration has yet to fill, or has replaced.
+    fn check_version(&self, version: u32) -> Outcome<()> {
+        let TableInfo { name, lifetime, .. } = self.info;
+        let reason = match (lifetime.origin, lifetime.replaced_in) {
+            (_, Some(end)) if version >= end => format!("is replaced in version {end}"),
+            (Origin::Rebuilt(start), _) if version < start => format!("begins in version {start}"),
+            _ => return Ok(()),
+        };
+        let message = format!(
+            "table {name} {reason}, and this tenant uses version {version}; see `migrate status`"
+        );
+        Err(Refusal::platform(Code::FailedPrecondition, message))
+    }
+
+    /// Reads an unsigned integer of an encoded primary key, if it begins with such integers.
+    fn integer_of_key(&self, mut key: &[u8], column: usize) -> Option<u64> {
+        for at in &self.definition.key {
+            let kind = &self.fields[*at].kind;
+            matches!(kind, Kind::Uint32 | Kind::Uint64 | Kind::Fixed32 | Kind::Fixed64).then_some(())?;
+            let number = unpack_first(&mut key)?;
+            if *at == column {
+                return Some(number);
+            }
+        }
+        None
     }
 
     fn corrupt(&self) -> Refusal {
@@ -96,34 +123,23 @@ pub(super) struct RowTable<'t> {
 }
 
 impl RowTable<'_> {
-    /// Fails for a table that a migration has yet to fill, or has replaced.
-    fn check_version(&self) -> Outcome<()> {
-        let (TableInfo { name, lifetime, .. }, version) =
-            (self.schema.info, self.reads.query.version);
-        let reason = match (lifetime.origin, lifetime.replaced_in) {
-            (_, Some(end)) if version >= end => format!("is replaced in version {end}"),
-            (Origin::Rebuilt(start), _) if version < start => format!("begins in version {start}"),
-            _ => return Ok(()),
-        };
-        let message = format!(
-            "table {name} {reason}, and this tenant uses version {version}; see `migrate status`"
-        );
-        Err(Refusal::platform(Code::FailedPrecondition, message))
-    }
-
     fn index(&self, number: u32, name: &'static str) -> Index {
         let info = number.checked_sub(1).map(|at| &self.schema.info.indexes[at as usize]);
         let has_ties = info.is_some_and(|it| it.unique && it.absence == Absence::Null);
         let columns = self.schema.columns_of(number).map(|column| {
             // A key sorts an enum by its number, and SQL by its name.
             let has_ranges = !matches!(self.schema.fields[column].kind, Kind::Enum(_));
-            let is_trusted = !self.schema.is_time(column) || self.reads.trusts_time_order.get();
-            let is_coerced =
-                self.reads.coerced_texts.borrow().contains(&(self.schema.info.id, column));
+            let (table, is_time) = (self.schema.info.id, self.schema.is_time(column));
+            let is_trusted = !is_time || !self.reads.has(Rejection::TimeOrder);
+            let is_coerced = self.reads.has(Rejection::Coerced { table, column });
             let is_hidden = self.reads.hides_comparisons && self.schema.is_text(column);
+            let is_exact = !is_time && !self.reads.has(Rejection::Inexact { table, column });
+            let is_list = self.schema.fields[column].is_list;
             IndexColumn {
                 column,
-                has_equality: !is_coerced && !is_hidden,
+                has_equality: !is_coerced && !is_hidden && (is_exact || !is_list),
+                is_exact,
+                is_list,
                 has_ranges,
                 has_order: has_ranges && is_trusted,
                 has_ties,
@@ -140,14 +156,12 @@ impl Table for RowTable<'_> {
     }
 
     fn indexes(&self) -> Outcome<Vec<Index>> {
-        self.check_version()?;
-        let (info, query) = (self.schema.info, self.reads.query);
+        self.schema.check_version(self.reads.query.version)?;
+        let info = self.schema.info;
         let mut indexes = vec![self.index(0, "key")];
         // The entries of a personal field are tokens, which have neither its value nor its order.
         for (number, index) in (1..).zip(info.indexes).filter(|(_, index)| index.personal == 0) {
-            if added_index::is_complete(info, number, query.rows, query.tenant)
-                .map_err(unreadable)?
-            {
+            if !self.reads.has(Rejection::Incomplete { table: info.id, index: number }) {
                 indexes.push(self.index(number, index.name));
             }
         }
@@ -208,23 +222,26 @@ impl RowCursor<'_> {
         self.memory.resize(self.scan.memory_bytes() + row_bytes)
     }
 
-    /// See [`Reads::coerced_texts`].
-    fn check_arguments(&self, plan: &Plan, arguments: &[Value<'_>]) -> Outcome<()> {
-        for (condition, value) in plan.conditions.iter().zip(arguments) {
-            if matches!(value, Value::Integer(_) | Value::Real(_))
-                && self.schema.is_text(condition.column)
-            {
-                self.reads
-                    .coerced_texts
-                    .borrow_mut()
-                    .insert((self.schema.info.id, condition.column));
-                return Err(Refusal::platform(Code::Internal, "an index of texts has no numbers"));
+    /// Fails if the plan would miss rows or return wrong ones. The query then gets another plan.
+    fn check_plan(&self, plan: &Plan, arguments: &[Value<'_>]) -> Outcome<()> {
+        let (schema, table) = (self.schema, self.schema.info.id);
+        if !schema.info.added_indexes.is_empty() && !(self.reads.is_complete)(schema.info, plan.index)? {
+            return self.reads.reject(Rejection::Incomplete { table, index: plan.index });
+        }
+        for (position, (condition, value)) in plan.conditions.iter().zip(arguments).enumerate() {
+            let (column, operator) = (condition.column, condition.operator);
+            if matches!(value, Value::Integer(_) | Value::Real(_)) && schema.is_text(column) {
+                return self.reads.reject(Rejection::Coerced { table, column });
+            }
+            let must_be_exact = position < plan.exact || operator == Operator::Contains;
+            if must_be_exact && !is_exact(&schema.fields[column].kind, operator, *value) {
+                return self.reads.reject(Rejection::Inexact { table, column });
             }
         }
         Ok(())
     }
 
-    /// See [`Reads::trusts_time_order`].
+    /// See [`Rejection::TimeOrder`].
     fn check_time_order(&mut self) -> Outcome<()> {
         self.load()?;
         let row = if self.index == 0 { self.scan.value() } else { &self.indexed_row };
@@ -232,21 +249,21 @@ impl RowCursor<'_> {
         if times.all(|time| time.is_some_and(|time| time.seconds > 0 && is_valid(&time))) {
             return Ok(());
         }
-        self.reads.trusts_time_order.set(false);
-        Err(Refusal::platform(Code::Internal, "the index does not have the order of its times"))
+        self.reads.reject(Rejection::TimeOrder)
     }
 }
 
 impl Cursor for RowCursor<'_> {
     fn start(&mut self, plan: &Plan, arguments: &[Value<'_>]) -> Outcome<()> {
-        self.check_arguments(plan, arguments)?;
+        self.schema.check_version(self.reads.query.version)?;
+        self.check_plan(plan, arguments)?;
         let (schema, mut head) = (self.schema, Vec::with_capacity(32));
         pack_head(self.reads.query.tenant, schema.info.id, plan.index, &mut head);
         let keys = KeyRange::of(head, &schema.fields, plan, arguments);
         self.scan.start(keys, plan.order.unwrap_or(Direction::Forward));
         self.index = plan.index;
         self.sorted_times.clear();
-        if plan.order.is_some() && self.reads.trusts_time_order.get() {
+        if plan.order.is_some() && !self.reads.has(Rejection::TimeOrder) {
             self.sorted_times
                 .extend(schema.columns_of(plan.index).filter(|it| schema.is_time(*it)));
         }
@@ -271,6 +288,12 @@ impl Cursor for RowCursor<'_> {
 
     fn value(&mut self, column: usize) -> Outcome<Value<'_>> {
         if !self.is_loaded {
+            // An index entry has the primary key, which a join often needs alone.
+            if self.index != 0
+                && let Some(number) = self.schema.integer_of_key(self.scan.value(), column)
+            {
+                return Ok(Value::unsigned(number.into()));
+            }
             self.load()?;
         }
         let row = if self.index == 0 { self.scan.value() } else { &self.indexed_row };

@@ -45,11 +45,12 @@ pub(super) fn parse(text: &str) -> Outcome<Vec<Node<'_>>> {
 }
 
 impl<'t> Node<'t> {
-    /// Long operators and the literals of blobs consist of several tokens.
+    /// Long operators, parameters and the literals of blobs consist of several tokens.
     fn continues_with(&self, rest: &str) -> bool {
         let is_joined = |it: &str| LONG_OPERATORS.contains(&it) || it.eq_ignore_ascii_case("x'");
         self.rest.len() == self.length + rest.len()
-            && self.rest.get(..=self.length).is_some_and(is_joined)
+            && (self.rest.get(..=self.length).is_some_and(is_joined)
+                || self.text() == "?" && rest.starts_with(|it: char| it.is_ascii_digit()))
     }
 
     pub(super) fn text(&self) -> &'t str {

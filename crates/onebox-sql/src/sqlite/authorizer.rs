@@ -5,14 +5,16 @@ use std::ffi::{c_char, c_int, c_void};
 use onebox_service::{Outcome, Refusal};
 use rusqlite::ffi;
 
-use super::{invalid, string};
-use crate::table::Execution;
+use super::{execution, invalid, string};
 
 /// The beginnings of the functions that load code, take pointers, or run statements of their own.
 const REFUSED_FUNCTIONS: [&str; 5] = ["load_extension", "fts", "rtree", "sqlcipher", "sqlite_log"];
 
+/// The beginnings of the functions that a declared query cannot use.
+const UNSTABLE_FUNCTIONS: [&str; 2] = ["random", "sqlite_"];
+
 pub(super) unsafe extern "C" fn authorize(
-    execution: *mut c_void,
+    _data: *mut c_void,
     action: c_int,
     first: *const c_char,
     second: *const c_char,
@@ -20,9 +22,17 @@ pub(super) unsafe extern "C" fn authorize(
     _view: *const c_char,
 ) -> c_int {
     // SAFETY: Point 2 of the argument. SQLite passes texts or null.
-    let (execution, first, second) =
-        unsafe { (&*execution.cast::<Execution<'_>>(), string(first), string(second)) };
-    let permitted = execution.guard(|| check(action, &first.to_lowercase(), &second));
+    let (execution, first, second) = unsafe { (execution(), string(first), string(second)) };
+    let permitted = execution.guard(|| {
+        let is_unstable = action == ffi::SQLITE_FUNCTION
+            && UNSTABLE_FUNCTIONS.iter().any(|it| second.starts_with(it));
+        if is_unstable && execution.request.is_some() {
+            return Err(invalid(format!(
+                "{second}() can differ between two runs on the same rows; pass a value in the request"
+            )));
+        }
+        check(action, &first.to_lowercase(), &second)
+    });
     permitted.map_or(ffi::SQLITE_DENY, |()| ffi::SQLITE_OK)
 }
 

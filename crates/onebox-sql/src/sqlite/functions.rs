@@ -1,25 +1,28 @@
 //! The SQL functions for large integers and decimals, and those that a rewritten query calls.
 
-use std::ffi::{CStr, c_int, c_void};
+use std::ffi::{CStr, c_int};
+use std::ptr::null_mut;
 
 use onebox_service::{Outcome, Refusal};
 use rusqlite::ffi::{self, sqlite3_context as Context};
 
-use super::{invalid, memory, values};
+use super::{execution, invalid, memory, values};
 use crate::conversion::{self, Conversion, Domain};
+use crate::lists;
 use crate::sum::{DecimalSum, Sum};
-use crate::table::Execution;
 use crate::value::Value;
 
 type Arguments = *mut *mut ffi::sqlite3_value;
-type Function = unsafe extern "C" fn(*mut Context, c_int, Arguments);
+pub(super) type Function = unsafe extern "C" fn(*mut Context, c_int, Arguments);
 type Finish = unsafe extern "C" fn(*mut Context);
 
 /// # Safety
-/// The connection is open, and the [`Execution`] outlives it.
-pub(super) unsafe fn register(database: *mut ffi::sqlite3, execution: *mut c_void) -> c_int {
-    let flags = ffi::SQLITE_UTF8 | ffi::SQLITE_DETERMINISTIC;
-    let scalars: [(&CStr, c_int, Function); 5] = [
+/// The connection is open.
+pub(super) unsafe fn register(database: *mut ffi::sqlite3, is_declared: bool) -> c_int {
+    let (flags, data) = (ffi::SQLITE_UTF8 | ffi::SQLITE_DETERMINISTIC, null_mut());
+    let of_requests = is_declared.then_some((c"has_role", 1, has_role as Function));
+    let scalars: [(&CStr, c_int, Function); 6] = [
+        (lists::CONTAINS, 2, contains),
         (c"uint", 1, uint),
         (c"digits", 1, digits),
         (c"approximate", 1, approximate),
@@ -32,17 +35,17 @@ pub(super) unsafe fn register(database: *mut ffi::sqlite3, execution: *mut c_voi
     ];
     // SAFETY: The caller guarantees it.
     unsafe {
-        let scalars = scalars.into_iter().map(|(name, count, function)| {
+        let scalars = scalars.into_iter().chain(of_requests).map(|(name, count, function)| {
             let (name, function) = (name.as_ptr(), Some(function));
             ffi::sqlite3_create_function_v2(
-                database, name, count, flags, execution, function, None, None, None,
+                database, name, count, flags, data, function, None, None, None,
             )
         });
         let sums = sums.into_iter().map(|(name, steps, value)| {
             let (name, value) = (name.as_ptr(), Some(value));
             let [add, remove] = steps.map(Some);
             ffi::sqlite3_create_window_function(
-                database, name, 1, flags, execution, add, value, value, remove, None,
+                database, name, 1, flags, data, add, value, value, remove, None,
             )
         });
         scalars.chain(sums).find(|code| *code != ffi::SQLITE_OK).unwrap_or(ffi::SQLITE_OK)
@@ -54,9 +57,9 @@ pub(super) unsafe fn register(database: *mut ffi::sqlite3, execution: *mut c_voi
 /// # Safety
 /// The context is that of a running function of this module.
 unsafe fn call<'v>(context: *mut Context, name: &str, body: impl FnOnce() -> Outcome<Value<'v>>) {
-    // SAFETY: `register` has made the execution the user data.
+    // SAFETY: A function runs only during a session.
     unsafe {
-        let execution = &*ffi::sqlite3_user_data(context).cast::<Execution<'_>>();
+        let execution = execution();
         match execution.guard(body) {
             // NULL is the default, and the step of an aggregate must not set a result.
             Some(Value::Null) => {}
@@ -123,6 +126,26 @@ unsafe extern "C" fn convert(context: *mut Context, _: c_int, arguments: Argumen
             let (conversion, domain) =
                 known.ok_or_else(|| invalid("onebox_convert() is internal"))?;
             conversion.apply(*domain, values::read(*arguments.add(2))?, buffer)
+        });
+    }
+}
+
+pub(super) unsafe extern "C" fn contains(context: *mut Context, _: c_int, arguments: Arguments) {
+    // SAFETY: SQLite passes the context and the two arguments of this call.
+    unsafe {
+        call(context, "contains", || {
+            lists::contains(values::read(*arguments)?, values::read(*arguments.add(1))?)
+        });
+    }
+}
+
+unsafe extern "C" fn has_role(context: *mut Context, _: c_int, arguments: Arguments) {
+    // SAFETY: SQLite passes the context and the arguments of this call.
+    unsafe {
+        call(context, "has_role", || {
+            let role = conversion::text_of(values::read(*arguments)?).unwrap_or_default();
+            let has_role = execution().request.is_some_and(|it| it.caller().has_role(&role));
+            Ok(Value::Integer(has_role.into()))
         });
     }
 }

@@ -1,6 +1,6 @@
 //! Passes values and arrays between SQLite and Rust.
 
-use std::ffi::c_int;
+use std::ffi::{c_char, c_int};
 
 use onebox_service::Outcome;
 use rusqlite::ffi;
@@ -41,10 +41,6 @@ pub(super) unsafe fn read<'v>(value: *mut ffi::sqlite3_value) -> Outcome<Value<'
 /// # Safety
 /// The context is that of the running callback.
 pub(super) unsafe fn set_result(context: *mut ffi::sqlite3_context, value: Value<'_>) {
-    // SQLite rejects the largest length before it reads a byte.
-    let length = |bytes: &[u8]| c_int::try_from(bytes.len()).unwrap_or(c_int::MAX);
-    // An empty slice can have a dangling pointer.
-    let start = |bytes: &[u8]| if bytes.is_empty() { c"".as_ptr() } else { bytes.as_ptr().cast() };
     let copy = ffi::SQLITE_TRANSIENT();
     // SAFETY: SQLite copies the bytes before it returns.
     unsafe {
@@ -59,6 +55,39 @@ pub(super) unsafe fn set_result(context: *mut ffi::sqlite3_context, value: Value
             Value::Blob(blob) => set_blob(blob),
         }
     }
+}
+
+/// # Safety
+/// The statement is prepared, and does not run.
+pub(super) unsafe fn bind(
+    statement: *mut ffi::sqlite3_stmt,
+    number: c_int,
+    value: Value<'_>,
+) -> c_int {
+    let copy = ffi::SQLITE_TRANSIENT();
+    // SAFETY: SQLite copies the bytes before it returns.
+    unsafe {
+        let bind_blob =
+            |it: &[u8]| ffi::sqlite3_bind_blob(statement, number, start(it).cast(), length(it), copy);
+        match value {
+            Value::Null => ffi::sqlite3_bind_null(statement, number),
+            Value::Integer(integer) => ffi::sqlite3_bind_int64(statement, number, integer),
+            Value::Large(integer) => bind_blob(&large_blob(integer)),
+            Value::Real(real) => ffi::sqlite3_bind_double(statement, number, real),
+            Value::Text(it) => ffi::sqlite3_bind_text(statement, number, start(it), length(it), copy),
+            Value::Blob(blob) => bind_blob(blob),
+        }
+    }
+}
+
+/// SQLite rejects the largest length before it reads a byte.
+fn length(bytes: &[u8]) -> c_int {
+    c_int::try_from(bytes.len()).unwrap_or(c_int::MAX)
+}
+
+/// An empty slice can have a dangling pointer.
+fn start(bytes: &[u8]) -> *const c_char {
+    if bytes.is_empty() { c"".as_ptr() } else { bytes.as_ptr().cast() }
 }
 
 /// # Safety

@@ -1,18 +1,17 @@
 //! Connects a [`Table`] to SQLite, as an eponymous virtual table without a method that writes.
 //! SQLite connects only the tables that a statement names.
 
-use std::cell::RefCell;
-use std::ffi::{c_char, c_int, c_void};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::ptr::from_ref;
 
 use onebox_service::Outcome;
 use rusqlite::ffi::{self, sqlite3_vtab, sqlite3_vtab_cursor};
 
 use super::values::{self, array};
-use super::{c_string, string};
-use crate::Direction;
+use super::{FIRST_PLAN, Plans, c_string, execution, functions, string};
+use crate::{Direction, lists};
 use crate::columns::quoted;
-use crate::plan::{self, Condition, Index, Operator, Plan, Wanted};
+use crate::plan::{self, Condition, Operator, Plan, Wanted};
 use crate::table::{Cursor, Definition, Execution, Table};
 
 static METHODS: ffi::sqlite3_module = ffi::sqlite3_module {
@@ -27,68 +26,71 @@ static METHODS: ffi::sqlite3_module = ffi::sqlite3_module {
     xEof: Some(is_at_end),
     xColumn: Some(column),
     xRowid: Some(rowid),
+    xFindFunction: Some(find_function),
     // SAFETY: The other fields are optional functions. Their number depends on the version.
     ..unsafe { std::mem::zeroed() }
 };
 
-pub(super) struct Module<'m> {
-    table: &'m dyn Table,
-    definition: &'m Definition,
-    execution: &'m Execution<'m>,
-    /// SQLite names a plan by its position.
-    plans: RefCell<Vec<Plan>>,
+pub(super) struct Module {
+    /// The position of the table in each execution.
+    position: usize,
+    plans: Plans,
 }
 
 #[repr(C)]
 struct Connected<'m> {
     base: sqlite3_vtab,
-    module: &'m Module<'m>,
-    indexes: Vec<Index>,
+    module: &'m Module,
 }
 
 #[repr(C)]
 struct Opened<'m> {
     base: sqlite3_vtab_cursor,
-    module: &'m Module<'m>,
+    module: &'m Module,
+    execution: &'m Execution<'m>,
+    definition: &'m Definition,
     cursor: Box<dyn Cursor + 'm>,
     has_row: bool,
 }
 
-impl<'m> Module<'m> {
-    pub(super) fn new(table: &'m dyn Table, execution: &'m Execution<'m>) -> Module<'m> {
-        Module { table, definition: table.definition(), execution, plans: RefCell::default() }
+impl Module {
+    pub(super) fn new(position: usize, plans: Plans) -> Module {
+        Module { position, plans }
     }
 
     /// # Safety
     /// The connection is open, and closes before this module moves or is dropped.
-    pub(super) unsafe fn register(&self, database: *mut ffi::sqlite3) -> Outcome<c_int> {
-        let (name, module) = (c_string(self.definition.name)?, from_ref(self).cast_mut().cast());
+    pub(super) unsafe fn register(&self, database: *mut ffi::sqlite3, name: &str) -> Outcome<c_int> {
+        let (name, module) = (c_string(name)?, from_ref(self).cast_mut().cast());
         // SAFETY: SQLite copies the name.
         Ok(unsafe {
             ffi::sqlite3_create_module_v2(database, name.as_ptr(), &METHODS, module, None)
         })
     }
 
-    fn call(&self, body: impl FnOnce() -> Outcome<()>) -> c_int {
-        self.execution.guard(body).map_or(ffi::SQLITE_ERROR, |()| ffi::SQLITE_OK)
-    }
-
-    /// SQLite needs the key to recognize a row that two terms of an `OR` return.
-    fn declaration(&self) -> String {
-        let Definition { columns, key, .. } = self.definition;
-        let key = Vec::from_iter(key.iter().map(|column| quoted(&columns[*column].0))).join(", ");
-        let columns = columns.iter().map(|(name, kind)| format!("{} {kind}, ", quoted(name)));
-        format!("CREATE TABLE x ({}PRIMARY KEY ({key})) WITHOUT ROWID", String::from_iter(columns))
+    fn table<'e>(&self, execution: &Execution<'e>) -> &'e dyn Table {
+        execution.tables[self.position]
     }
 
     fn store(&self, plan: Plan) -> c_int {
-        let mut plans = self.plans.borrow_mut();
+        let (mut plans, plan) = (self.plans.borrow_mut(), (self.position, plan));
         let position = plans.iter().position(|known| *known == plan).unwrap_or_else(|| {
             plans.push(plan);
             plans.len() - 1
         });
-        position as c_int
+        (FIRST_PLAN + position) as c_int
     }
+}
+
+fn call(execution: &Execution<'_>, body: impl FnOnce() -> Outcome<()>) -> c_int {
+    execution.guard(body).map_or(ffi::SQLITE_ERROR, |()| ffi::SQLITE_OK)
+}
+
+/// SQLite needs the key to recognize a row that two terms of an `OR` return.
+fn declaration(Definition { columns, key, .. }: &Definition) -> String {
+    let key = Vec::from_iter(key.iter().map(|column| quoted(&columns[*column].0))).join(", ");
+    let columns = columns.iter().map(|(name, kind)| format!("{} {kind}, ", quoted(name)));
+    format!("CREATE TABLE x ({}PRIMARY KEY ({key})) WITHOUT ROWID", String::from_iter(columns))
 }
 
 unsafe extern "C" fn connect(
@@ -101,18 +103,35 @@ unsafe extern "C" fn connect(
 ) -> c_int {
     // SAFETY: Points 2 and 3 of the argument.
     unsafe {
-        let module = &*module.cast::<Module<'_>>();
-        let describe = || Ok((module.table.indexes()?, c_string(&module.declaration())?));
-        let Some((indexes, declaration)) = module.execution.guard(describe) else {
-            return ffi::SQLITE_ERROR;
-        };
+        let (module, execution) = (&*module.cast::<Module>(), execution());
+        let describe = || c_string(&declaration(module.table(execution).definition()));
+        let Some(declaration) = execution.guard(describe) else { return ffi::SQLITE_ERROR };
         let code = ffi::sqlite3_declare_vtab(database, declaration.as_ptr());
         if code == ffi::SQLITE_OK {
-            let connected = Connected { base: sqlite3_vtab::default(), module, indexes };
+            let connected = Connected { base: sqlite3_vtab::default(), module };
             *table = Box::into_raw(Box::new(connected)).cast();
         }
         code
     }
+}
+
+/// Lets `xBestIndex` see `contains(column, value)` as a constraint.
+unsafe extern "C" fn find_function(
+    _table: *mut sqlite3_vtab,
+    count: c_int,
+    name: *const c_char,
+    function: *mut Option<functions::Function>,
+    _data: *mut *mut c_void,
+) -> c_int {
+    // SAFETY: SQLite passes a name, and a place for the function.
+    unsafe {
+        let name = CStr::from_ptr(name).to_bytes();
+        if count != 2 || !name.eq_ignore_ascii_case(lists::CONTAINS.to_bytes()) {
+            return 0;
+        }
+        *function = Some(functions::contains);
+    }
+    ffi::SQLITE_INDEX_CONSTRAINT_FUNCTION
 }
 
 unsafe extern "C" fn disconnect(table: *mut sqlite3_vtab) -> c_int {
@@ -128,13 +147,14 @@ unsafe extern "C" fn best_index(
     // SAFETY: Point 3 of the argument. There is one usage for each constraint, and the assertion
     // keeps the position among them. SQLite frees the name, which it has allocated.
     unsafe {
-        let Connected { module, indexes, .. } = &*table.cast::<Connected<'_>>();
-        module.call(|| {
-            let plan = plan::best(indexes, &wanted(info));
+        let (module, execution) = ((*table.cast::<Connected<'_>>()).module, execution());
+        call(execution, || {
+            let plan = plan::best(&module.table(execution).indexes()?, &wanted(info));
             let (info, name) = (&mut *info, c_string(plan.index_name)?);
             for (argument, condition) in (1..).zip(&plan.conditions) {
                 assert!(condition.position < info.nConstraint as usize);
-                (*info.aConstraintUsage.add(condition.position)).argvIndex = argument;
+                let usage = &mut *info.aConstraintUsage.add(condition.position);
+                (usage.argvIndex, usage.omit) = (argument, (argument <= plan.exact as c_int).into());
             }
             info.orderByConsumed = plan.order.is_some().into();
             (info.estimatedRows, info.estimatedCost) = (plan.rows as i64, plan.cost);
@@ -157,8 +177,10 @@ unsafe fn wanted(info: *mut ffi::sqlite3_index_info) -> Wanted {
         let conditions =
             constraints.filter(|(_, it)| it.usable != 0).filter_map(|(position, it)| {
                 let (operator, column) = (operator(it.op)?, it.iColumn.try_into().ok()?);
-                let collation = string(ffi::sqlite3_vtab_collation(info, position as c_int));
-                collation.eq_ignore_ascii_case("binary").then_some(Condition {
+                let is_binary = operator == Operator::Contains
+                    || string(ffi::sqlite3_vtab_collation(info, position as c_int))
+                        .eq_ignore_ascii_case("binary");
+                is_binary.then_some(Condition {
                     position,
                     column,
                     operator,
@@ -180,6 +202,7 @@ fn operator(code: u8) -> Option<Operator> {
         ffi::SQLITE_INDEX_CONSTRAINT_GE => Operator::AtLeast,
         ffi::SQLITE_INDEX_CONSTRAINT_LT => Operator::Below,
         ffi::SQLITE_INDEX_CONSTRAINT_LE => Operator::AtMost,
+        ffi::SQLITE_INDEX_CONSTRAINT_FUNCTION => Operator::Contains,
         _ => return None,
     })
 }
@@ -190,11 +213,12 @@ unsafe extern "C" fn open(
 ) -> c_int {
     // SAFETY: Point 3 of the argument.
     unsafe {
-        let module = (*table.cast::<Connected<'_>>()).module;
-        module.call(|| {
-            let (base, cursor) = (sqlite3_vtab_cursor::default(), module.table.open());
-            *opened =
-                Box::into_raw(Box::new(Opened { base, module, cursor, has_row: false })).cast();
+        let (module, execution) = ((*table.cast::<Connected<'_>>()).module, execution());
+        call(execution, || {
+            let (base, table) = (sqlite3_vtab_cursor::default(), module.table(execution));
+            let (definition, cursor) = (table.definition(), table.open());
+            let new = Opened { base, module, execution, definition, cursor, has_row: false };
+            *opened = Box::into_raw(Box::new(new)).cast();
             Ok(())
         })
     }
@@ -215,11 +239,11 @@ unsafe extern "C" fn filter(
 ) -> c_int {
     // SAFETY: Points 3 and 4 of the argument.
     unsafe {
-        let Opened { module, cursor, has_row, .. } = &mut *opened.cast::<Opened<'_>>();
-        module.call(|| {
+        let Opened { module, execution, cursor, has_row, .. } = &mut *opened.cast::<Opened<'_>>();
+        call(execution, || {
             let arguments = array(arguments, count).iter().map(|value| values::read(*value));
             let arguments = arguments.collect::<Outcome<Vec<_>>>()?;
-            cursor.start(&module.plans.borrow()[plan as usize], &arguments)?;
+            cursor.start(&module.plans.borrow()[plan as usize - FIRST_PLAN].1, &arguments)?;
             cursor.advance().map(|found| *has_row = found)
         })
     }
@@ -227,8 +251,8 @@ unsafe extern "C" fn filter(
 
 unsafe extern "C" fn next(opened: *mut sqlite3_vtab_cursor) -> c_int {
     // SAFETY: Point 3 of the argument.
-    let Opened { module, cursor, has_row, .. } = unsafe { &mut *opened.cast::<Opened<'_>>() };
-    module.call(|| cursor.advance().map(|found| *has_row = found))
+    let Opened { execution, cursor, has_row, .. } = unsafe { &mut *opened.cast::<Opened<'_>>() };
+    call(execution, || cursor.advance().map(|found| *has_row = found))
 }
 
 unsafe extern "C" fn is_at_end(opened: *mut sqlite3_vtab_cursor) -> c_int {
@@ -243,11 +267,11 @@ unsafe extern "C" fn column(
 ) -> c_int {
     // SAFETY: Points 3 and 4 of the argument.
     unsafe {
-        let Opened { module, cursor, has_row, .. } = &mut *opened.cast::<Opened<'_>>();
-        module.call(|| {
+        let Opened { execution, definition, cursor, has_row, .. } = &mut *opened.cast::<Opened<'_>>();
+        call(execution, || {
             if *has_row {
                 let value = cursor.value(column as usize)?;
-                module.execution.observe(&module.definition.columns[column as usize].0, value);
+                execution.observe(&definition.columns[column as usize].0, value);
                 values::set_result(context, value);
             }
             Ok(())

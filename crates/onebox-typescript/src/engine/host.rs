@@ -85,6 +85,9 @@ impl Session {
                     |read| self.read_table(read, operation, arguments),
                 )
             }
+            (Select, Scope::Feature(tx)) => self.select(*tx, arguments),
+            (Select, Scope::Query(reader)) => self.select(*reader, arguments),
+            (Select, _) => cannot("run SQL"),
             (Put | Update | Delete, Scope::Apply(rows)) => {
                 self.write_table(rows, operation, arguments)
             }

@@ -19,7 +19,7 @@ macro_rules! functions {
 functions! {
     /// A function of the host.
     Operation:
-    Get Scan Next Page Count Sum IsComplete Put Update Delete EncodeToken DecodeToken
+    Get Scan Next Page Count Sum IsComplete Select Put Update Delete EncodeToken DecodeToken
     Load Intl ConvertText RandomBytes Secrets DateRules RejectDate
     DryRun Attempt EventCount KeepRefusal FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log

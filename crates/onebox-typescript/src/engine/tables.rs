@@ -15,6 +15,7 @@ use super::operation::Operation;
 use super::session::Session;
 use super::values::natural;
 use crate::message::shape::{Encoding, Field, Integer, Kind, Label};
+use crate::schema::method::Body;
 use crate::schema::table::Table;
 
 /// The scans that have begun, by table and number. The budget of a request bounds them.
@@ -105,6 +106,24 @@ impl Session {
             Kind::Integer(Integer { bits: 64, .. }) => self.machine().bigint(total.integer),
             Kind::Integer(_) => Ok(self.machine().number(total.integer as f64)),
             _ => Ok(self.machine().number(total.real)),
+        }
+    }
+
+    /// Takes a method with the option `sql`, and its request. Returns the response, or else the code
+    /// and the text of a refusal.
+    pub(super) fn select<'m>(
+        &'m self,
+        access: &dyn untyped::RequestAccess,
+        arguments: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let (id, machine) = (self.own_method(&arguments[0])?, self.machine());
+        let method = &self.schema.methods[usize::from(id.0)];
+        if !matches!(method.body, Body::Sql) {
+            return self.fail(format!("cannot select {}: it lacks the option sql", method.name));
+        }
+        match self.schema.run_sql(id, access, &self.encode(&method.request, &arguments[1])?) {
+            Ok(response) => machine.array([self.decode(&method.response, &response)]),
+            Err(it) => machine.array([it.code.name(), &it.message].map(|it| machine.string(it))),
         }
     }
 

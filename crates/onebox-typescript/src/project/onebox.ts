@@ -187,7 +187,12 @@ export interface Group {
 /** The access of a query. */
 export interface Reader extends Tables {
   caller(): Caller;
+  /** Runs a method with the option `sql` for this caller. In a feature, it sees the recorded events. */
+  select<T, R>(method: Method<T, R> & Sql, request: Input<T>): R;
 }
+
+/** A method with the option `sql`. */
+export type Sql = { readonly sql: true };
 
 /** A method that lacks the option `timer`. */
 export type NoTimer = {

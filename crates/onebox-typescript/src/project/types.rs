@@ -44,7 +44,9 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
             let (descriptor, request) = (&method.descriptor, method.descriptor.input());
             let prepared = crate::schema::prepared::field_of(&request)
                 .map_or_else(String::new, |it| format!(" & onebox.Prepared<{}>", names.field(&it)));
-            let timers = timer_type(owner, method);
+            let is_selectable = method.is_sql() && std::ptr::eq(owner, model);
+            let timers =
+                if is_selectable { " & onebox.Sql".to_owned() } else { timer_type(owner, method) };
             let _ = writeln!(
                 text,
                 "\n{}export const {} = {:?} as onebox.Method<{}, {}>{prepared}{timers};",

@@ -36,6 +36,7 @@ pub(crate) enum Body {
     Workflow { output: ShapeRef, fields: [u32; 5] },
     GetRun { workflow: usize, fields: [u32; 5] },
     Declared(Declared),
+    Sql,
 }
 
 impl Method {
@@ -48,6 +49,7 @@ impl Method {
                 Body::Workflow { output: shapes.of(&run.output), fields: run.numbers }
             }
             _ if !method.read_only => Body::Feature,
+            _ if method.is_sql() => Body::Sql,
             _ => Declared::of(model, method, shapes).map_or(Body::Query, Body::Declared),
         };
         let reads_runs = |it: &model::Method| match workflow {
@@ -74,7 +76,7 @@ impl Method {
             Body::Feature => "feature",
             Body::Query => "query",
             Body::Workflow { .. } => "workflow",
-            Body::GetRun { .. } | Body::Declared(_) => "declared",
+            Body::GetRun { .. } | Body::Declared(_) | Body::Sql => "declared",
         }
     }
 

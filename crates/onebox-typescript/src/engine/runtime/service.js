@@ -112,6 +112,10 @@ const tx = {
   now: host.Now,
   version: host.Version,
   caller: () => callerOf(host.Caller()),
+  select(method, request) {
+    const result = host.Select(method, request);
+    return result.length === 1 ? result[0] : api.refuse(...result);
+  },
   newId: host.NewId,
   random: host.Random,
   record: host.Record,

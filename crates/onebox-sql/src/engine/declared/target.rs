@@ -1,0 +1,190 @@
+//! Maps the columns of a statement to the fields of a response.
+//!
+//! Invariant: each column has a field, and each field of an item has a column. A surplus column
+//! could be a value that the author believes to return.
+
+use onebox_service::{Code, Outcome, Refusal};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
+
+use super::fields::{accepts, convert};
+use super::method::find_field;
+use crate::sqlite::{ResultColumn, invalid};
+use crate::value::Value;
+
+type Reflected = prost_reflect::Value;
+
+pub(super) struct Target {
+    /// The field that receives the rows, or `None` for the response itself.
+    field: Option<FieldDescriptor>,
+    /// The type of a row, or `None` if its only column is the value.
+    item: Option<MessageDescriptor>,
+    /// For each column, the fields that lead from the item to its value.
+    paths: Vec<Vec<FieldDescriptor>>,
+}
+
+/// The rows of one execution.
+pub(super) struct Rows<'t> {
+    target: &'t Target,
+    items: Vec<Reflected>,
+    items_max: usize,
+    has_more: bool,
+}
+
+impl Target {
+    pub(super) fn new(
+        response: &MessageDescriptor,
+        field: Option<&FieldDescriptor>,
+        columns: &[ResultColumn],
+    ) -> Outcome<Target> {
+        if let Some(map) = field.filter(|it| it.is_map()) {
+            let advice = "select it as a column, with json_group_object";
+            return Err(invalid(format!("`{}` is a map; {advice}", map.name())));
+        }
+        let item = match field.map(FieldDescriptor::kind) {
+            None => Some(response.clone()),
+            Some(Kind::Message(item)) if !item.package_name().starts_with("google.") => Some(item),
+            Some(_) => None,
+        };
+        let paths = match (&item, field, columns) {
+            (Some(item), ..) => Outcome::from_iter(columns.iter().map(|it| path_of(item, it)))?,
+            (None, Some(field), [only]) => check_type(field, only, false).map(|()| Vec::new())?,
+            (None, ..) => return Err(invalid("the field has single values; select one column")),
+        };
+        let target = Target { field: field.cloned(), item, paths };
+        if let Some(item) = target.item.as_ref().filter(|_| field.is_some()) {
+            check_filled(item, &Vec::from_iter(target.paths.iter().map(Vec::as_slice)), "")?;
+        }
+        Ok(target)
+    }
+
+    /// Returns the paths from the response to the values that the statement sets.
+    pub(super) fn filled(&self) -> Vec<&[FieldDescriptor]> {
+        match &self.field {
+            Some(field) => vec![std::slice::from_ref(field)],
+            None => self.paths.iter().map(Vec::as_slice).collect(),
+        }
+    }
+
+    pub(super) fn begin(&self, items_max: usize) -> Rows<'_> {
+        Rows { target: self, items: Vec::new(), items_max, has_more: false }
+    }
+}
+
+impl Rows<'_> {
+    /// Returns false at the end of a page.
+    pub(super) fn add(&mut self, row: &[Value<'_>]) -> Outcome<bool> {
+        let Target { field, item, paths } = self.target;
+        if self.items.len() == self.items_max {
+            self.has_more = true;
+            return Ok(false);
+        }
+        if !self.items.is_empty() && !field.as_ref().is_some_and(FieldDescriptor::is_list) {
+            let message = "a statement of the method has several rows for one value; add LIMIT 1";
+            return Err(Refusal::platform(Code::Internal, message));
+        }
+        self.items.push(match (item, field) {
+            (Some(item), _) => {
+                let mut message = DynamicMessage::new(item.clone());
+                for (path, value) in paths.iter().zip(row).filter(|it| *it.1 != Value::Null) {
+                    let last = path.last().expect("a column has a field");
+                    set(&mut message, path, convert(last, *value, true)?);
+                }
+                Reflected::Message(message)
+            }
+            (None, Some(field)) if row[0] != Value::Null => convert(field, row[0], false)?,
+            // An empty list stands for NULL, which leaves a field unset, and is no item.
+            (None, _) => Reflected::List(Vec::new()),
+        });
+        Ok(true)
+    }
+
+    /// Moves the rows into the response. Returns true if another page follows.
+    pub(super) fn finish(mut self, response: &mut DynamicMessage) -> Outcome<bool> {
+        let field = self.target.field.as_ref();
+        let is_required = field.is_none_or(|it| !it.is_list() && it.containing_oneof().is_none());
+        if self.items.is_empty() && is_required {
+            let name = field.map_or("row".into(), |it| it.name().replace('_', " "));
+            return Err(Refusal::platform(Code::NotFound, format!("there is no such {name}")));
+        }
+        self.items.retain(|item| item.as_list().is_none());
+        match field {
+            Some(list) if list.is_list() => response.set_field(list, Reflected::List(self.items)),
+            Some(field) => self.items.into_iter().for_each(|it| response.set_field(field, it)),
+            None => self.items.into_iter().for_each(|row| merge(row, response)),
+        }
+        Ok(self.has_more)
+    }
+}
+
+/// A nested message stays absent if all its columns are NULL, as after a `LEFT JOIN`.
+fn set(message: &mut DynamicMessage, path: &[FieldDescriptor], value: Reflected) {
+    match path {
+        [] => {}
+        [field] => message.set_field(field, value),
+        [field, rest @ ..] => {
+            let inner = message.get_field_mut(field).as_message_mut();
+            set(inner.expect("a path leads through messages"), rest, value);
+        }
+    }
+}
+
+fn merge(part: Reflected, whole: &mut DynamicMessage) {
+    let Reflected::Message(mut part) = part else { return };
+    for (field, value) in part.take_fields() {
+        match whole.has_field(&field).then(|| whole.get_field_mut(&field).as_message_mut()) {
+            Some(Some(inner)) => merge(value, inner),
+            Some(None) | None => whole.set_field(&field, value),
+        }
+    }
+}
+
+/// Resolves the name of a column, like `author.name`.
+fn path_of(item: &MessageDescriptor, column: &ResultColumn) -> Outcome<Vec<FieldDescriptor>> {
+    let (mut path, mut parent) = (Vec::new(), Some(item.clone()));
+    let misnamed = |why: &str| invalid(format!("column `{}`: {why}", column.name));
+    for name in column.name.split('.') {
+        let message = parent.ok_or_else(|| misnamed("a dot must follow a single message"))?;
+        let field = find_field(&message, name)
+            .map_err(|it| misnamed(&format!("{}; name the column with AS", it.message)))?;
+        parent = field.kind().as_message().filter(|_| !field.is_list() && !field.is_map()).cloned();
+        path.push(field);
+    }
+    check_type(path.last().expect("a name has a part"), column, true).map(|()| path)
+}
+
+fn check_type(field: &FieldDescriptor, column: &ResultColumn, is_whole: bool) -> Outcome<()> {
+    if accepts(field, &column.kind, is_whole) {
+        return Ok(());
+    }
+    Err(invalid(format!(
+        "column `{}` is {}, which does not fit the field `{}` of {}; change the field, or CAST it",
+        column.name,
+        column.kind,
+        field.name(),
+        field.parent_message().name()
+    )))
+}
+
+/// Checks that each field of a message has exactly one of these paths.
+pub(super) fn check_filled(
+    message: &MessageDescriptor,
+    paths: &[&[FieldDescriptor]],
+    prefix: &str,
+) -> Outcome<()> {
+    for field in message.fields() {
+        let own = Vec::from_iter(paths.iter().filter(|it| it[0] == field).map(|it| &it[1..]));
+        let name = format!("{prefix}{}", field.name());
+        match (&own[..], field.kind()) {
+            ([], _) => {
+                let advice = "select it, or NULL, with that name";
+                return Err(invalid(format!("no column sets the field `{name}`; {advice}")));
+            }
+            ([[]], _) => {}
+            (_, Kind::Message(inner)) if own.iter().all(|it| !it.is_empty()) => {
+                check_filled(&inner, &own, &format!("{name}."))?;
+            }
+            _ => return Err(invalid(format!("two columns set the field `{name}`; remove one"))),
+        }
+    }
+    Ok(())
+}
