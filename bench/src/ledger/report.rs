@@ -10,7 +10,7 @@ use super::figures::{COLUMNS, Figures};
 
 const INTRODUCTION: &str = "# Benchmark results
 
-`cargo xtask bench` writes this page, except for the section on overload.
+`cargo xtask bench` writes this page, up to the section on order entry.
 [README.md](README.md) describes the method, the columns and the limits of the comparison.
 Compare figures only within one section.
 ";
