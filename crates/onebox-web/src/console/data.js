@@ -5,7 +5,7 @@ import { difference, recorded, recordingNote } from "./changes.js";
 import { rowCount } from "./counts.js";
 import { jsonName, lookupControls, selectionOf } from "./lookup.js";
 import {
-  card, count, fields, h, input, link, note, pager, shown, table, toolbar, url,
+  brief, card, count, fields, h, input, link, note, pager, table, toolbar, url,
 } from "./view.js";
 
 export const showsChanges = true;
@@ -41,7 +41,7 @@ async function list(info, route) {
   return [
     isLookup && note(`Rows with these values: ${rowCount(tenant, selection, { toEnd: true })}`),
     card(null, table(rows, {
-      ...Object.fromEntries(names.map(field => [field, ({ row }) => shown(row?.[field])])),
+      ...Object.fromEntries(names.map(field => [field, ({ row }) => brief(row?.[field])])),
       "": ({ key }) => link("History", { page: "data", tenant, table: info.name, key }),
     }, search ? "None of the searched rows matches." : empty)),
     search && note(`Rows searched: ${count(searched)}.`, next && " The next page searches more."),

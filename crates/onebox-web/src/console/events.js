@@ -2,7 +2,8 @@
 
 import { operate } from "./api.js";
 import {
-  card, count, fields, input, link, note, pager, shortName, shown, table, tabs, time, toolbar,
+  brief, card, count, fields, input, link, note, pager, shortName, shown, table, tabs, time,
+  toolbar,
 } from "./view.js";
 
 const SHOWN_MAX = 50;
@@ -31,7 +32,7 @@ export async function render({ tenant, type = "", search = "", from }, schema) {
       Number: ({ sequence }) => count(sequence),
       Time: event => time(event.time),
       Type: event => shortName(event.type),
-      Data: ({ data }) => fields(data),
+      Data: ({ data }) => fields(data, brief),
       Request: ({ method, request, position, caller }) => [
         request ? link(method, { page: "requests", request, position }) : method,
         caller && [" by ", shown(caller)],

@@ -3,7 +3,9 @@
 // Only the user starts a query. A link or a refresh never does.
 
 import { operate } from "./api.js";
-import { card, count, duration, h, input, note, route, shown, table, toolbar } from "./view.js";
+import {
+  brief, card, count, duration, h, input, note, route, shown, table, toolbar,
+} from "./view.js";
 
 /** @typedef {string | number | null} Cell */
 /** @typedef {{ columns: string[], rows: Cell[][], hasMore: boolean, rowsRead: number }} Result */
@@ -87,7 +89,7 @@ function outcome({ result, error, micros }) {
   // `table` takes an object, which cannot hold two columns with one name.
   const cell = (/** @type {Cell} */ value, /** @type {number} */ at) =>
     h("td", { "data-label": columns[at] },
-      h("div", {}, value === null ? h("small", {}, "NULL") : shown(value)));
+      h("div", {}, value === null ? h("small", {}, "NULL") : brief(value)));
   return [
     h("p.note", { role: "status" },
       `${count(rows.length)} ${rows.length === 1 ? "row" : "rows"} in ${duration(micros)}. `,

@@ -2,8 +2,8 @@
 
 import { operate } from "./api.js";
 import {
-  action, badge, card, duration, fields, input, link, note, pager, shortName, shown, table, tabs,
-  time, toolbar,
+  action, badge, brief, card, duration, fields, input, link, note, pager, shortName, shown, table,
+  tabs, time, toolbar,
 } from "./view.js";
 
 export async function render({ tenant, failed = "", from }) {
@@ -19,7 +19,7 @@ export async function render({ tenant, failed = "", from }) {
       ],
       Request: ({ type }) => shortName(type),
       Data: ({ data, run, purpose }) =>
-        run ? [`${purpose} `, link(`run ${run}`, { page: "workflows", run })] : fields(data),
+        run ? [`${purpose} `, link(`run ${run}`, { page: "workflows", run })] : fields(data, brief),
       State: ({ failures, error }) =>
         failures ? [badge(`failed ${failures}×`, "bad"), note(shown(error))] : badge("waiting"),
       "": ({ id, failures, type, data, run }) => toolbar(

@@ -3,6 +3,9 @@
 const SVG = new Set(["svg", "g", "path", "rect", "circle", "text", "title"]);
 const HANDLERS = ["onclick", "onchange", "oninput", "onkeydown", "onsubmit"];
 const TEXT_LENGTH_MAX = 2_000;
+const CELL_LENGTH_MAX = 80;
+/** An id, a number, an address or a time. */
+const SINGLE_WORD = /^\S{1,48}$/;
 
 /** Creates an element like `div.card`. Skips children that are null or false. */
 export function h(selector, attributes, ...children) {
@@ -105,16 +108,28 @@ export function bar(share, start = 0) {
   return h("svg.bar", {}, h("rect", { x: `${start * 100}%`, width, height: "100%", rx: 3 }));
 }
 
-export function fields(message) {
+/** Shows a message on a page of its own. With `show = brief`, it fits into a list. */
+export function fields(message, show = shown) {
   return h("span.fields", {}, Object.entries(message ?? {}).map(([name, value]) =>
-    h("span", {}, h("small", {}, `${name} `), shown(value))));
+    h("span", {}, h("small", {}, `${name} `), show(value))));
 }
 
 /** Shows any value of a tenant. The element isolates characters that reverse the text. */
 export function shown(value) {
-  const text = typeof value === "string" ? value : JSON.stringify(value) ?? "";
-  return h("bdi", {}, text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text);
+  const text = textOf(value);
+  return h("bdi", { class: SINGLE_WORD.test(text) && "word" }, cut(text, TEXT_LENGTH_MAX));
 }
+
+/** Shows a value in a list. The tooltip of a long text has more of it. */
+export function brief(value) {
+  const text = textOf(value);
+  if (text.length <= CELL_LENGTH_MAX) return shown(text);
+  return h("bdi.long", { title: cut(text, TEXT_LENGTH_MAX) }, cut(text, CELL_LENGTH_MAX));
+}
+
+const textOf = value => (typeof value === "string" ? value : JSON.stringify(value) ?? "");
+const cut = (text, length) =>
+  text.length > length ? `${text.slice(0, length).replace(/[\ud800-\udbff]$/, "")}…` : text;
 
 /** A button that runs a command. It asks its `question` first, or explains its `refusal`. */
 export function action(text, { question, refusal, tone }, run) {
