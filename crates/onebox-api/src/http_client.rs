@@ -243,6 +243,7 @@ impl HttpClient {
         let mut builder = Request::builder()
             .method(&request.method)
             .uri(format!("{address}{}", request.path))
+            .header(header::ACCEPT, onebox_contract::dialect::STANDARD_MEDIA_TYPE)
             .header(header::CONTENT_TYPE, request.media_type());
         if let Some(service) = &self.service {
             builder = builder.header(header::HOST, format!("{service}.localhost"));

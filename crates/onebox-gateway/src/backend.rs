@@ -16,7 +16,7 @@ use std::time::Duration;
 use onebox_service::attempt::WatchId;
 use onebox_service::delivery::{DeliveryCommand, DeliveryResponse, EventsPage, ReadEvents};
 use onebox_service::usage::{Quota, QuotaChange, UsageReport};
-use onebox_service::{ANONYMOUS, Caller, Code, MethodId, Refusal, Service};
+use onebox_service::{ANONYMOUS, Caller, Code, MethodId, Refusal, Service, Signer};
 use prometheus_client::registry::Registry;
 
 use crate::backend::admin_request::AdminRequest;
@@ -203,6 +203,11 @@ pub trait Backend: Send + Sync + 'static {
     /// The refusal for a missing or an invalid token.
     fn authenticate(&self, _token: Option<&str>) -> Result<Access, Refusal> {
         Ok(Access { caller: ANONYMOUS.clone(), tenants: Vec::new() })
+    }
+
+    /// Returns the signer of the tokens of logins, or `None` if this node issues none.
+    fn login_signer(&self) -> Option<Signer> {
+        None
     }
 
     /// Adds the metrics of the node to those of the gateway.

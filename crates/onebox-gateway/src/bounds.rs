@@ -3,8 +3,10 @@
 //! Each call, body and response holds a permit of a counter while it uses memory. This layer knows
 //! no route and no protocol.
 
+pub(crate) mod client_address;
 pub(crate) mod connections;
 pub(crate) mod delivery;
+pub(crate) mod guesses;
 pub(crate) mod issuer_settings;
 pub(crate) mod limiter;
 pub(crate) mod limits;

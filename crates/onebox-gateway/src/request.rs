@@ -5,6 +5,9 @@
 
 pub(crate) mod body;
 pub(crate) mod compression;
+pub(crate) mod conventions;
+pub(crate) mod cookie;
+pub(crate) mod dialect;
 pub(crate) mod foreign_fields;
 pub(crate) mod foreign_json;
 pub(crate) mod foreign_records;

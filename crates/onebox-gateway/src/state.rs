@@ -7,6 +7,7 @@ pub(crate) mod certificates;
 pub(crate) mod gateway;
 pub(crate) mod index;
 pub(crate) mod live_queries;
+pub(crate) mod logins;
 pub(crate) mod metrics;
 pub(crate) mod publications;
 pub(crate) mod webhook_certificates;

@@ -74,7 +74,8 @@ fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
     for file in &compiled.files {
         println!("cargo::rerun-if-changed={}", file.display());
     }
-    for warning in contract_rules::warnings(&compiled.descriptors).iter().chain(&compiled.warnings) {
+    for warning in contract_rules::warnings(&compiled.descriptors).iter().chain(&compiled.warnings)
+    {
         println!("cargo::warning={warning}");
     }
     if let Some(warning) = upgrade::reminder(&compiled.descriptors) {

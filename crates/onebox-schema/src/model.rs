@@ -18,11 +18,13 @@ pub(crate) mod backfills;
 pub mod calls;
 pub mod contract_rules;
 pub mod declared;
+pub mod dialect;
 mod events;
 pub mod functions;
 mod hooks;
 mod imports;
 mod key_fields;
+mod logins;
 mod messages;
 mod migrations;
 pub(crate) mod names;
@@ -377,6 +379,8 @@ fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaE
     retired::check(&model, &mut errors);
     rules::check(&model, &mut errors);
     timers::check(&model, &mut errors);
+    dialect::check(&model, &mut errors);
+    logins::check(&model, &mut errors);
     // The model lacks invalid tables.
     if errors.is_empty() {
         key_fields::check(&model, &mut errors);

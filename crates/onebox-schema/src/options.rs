@@ -45,6 +45,9 @@ impl FieldOptions {
             public_name: String::new(),
             key_of: Vec::new(),
             backfill: None,
+            header: String::new(),
+            login_token: false,
+            login_account: false,
             ..self.clone()
         };
         rules != FieldOptions::default()

@@ -18,7 +18,11 @@ fn located(method: &Method, text: &str) -> SchemaError {
 }
 
 #[cfg(not(feature = "sql"))]
-fn check_methods(_: &Model, _: &[u8], methods: &[&Method]) -> Result<Vec<SchemaError>, SchemaErrors> {
+fn check_methods(
+    _: &Model,
+    _: &[u8],
+    methods: &[&Method],
+) -> Result<Vec<SchemaError>, SchemaErrors> {
     let advice = "the build must check its SQL; in Cargo.toml, add `features = [\"sql\"]` to the \
                   build dependency onebox-schema";
     Err(located(methods[0], advice).into())

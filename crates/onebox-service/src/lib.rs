@@ -56,6 +56,7 @@ pub use interfaces::{attempt, request_rules, usage, webhook};
 pub use legacy::released_texts;
 pub use platform::calendar::{self, Calendar, Weekday};
 pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
+pub use platform::login::{self, Login, LoginEnded, LoginIssued};
 pub use platform::message::{ReplyRequest, Sendable, To};
 pub use platform::person_erasure::PersonErased;
 pub use platform::script::{Hook, ScriptInstalled};

@@ -11,6 +11,7 @@ pub mod delivery_rows;
 pub(crate) mod events;
 pub mod journal;
 pub mod kafka;
+pub mod login;
 pub mod message;
 pub mod ordering;
 pub mod outside_call;

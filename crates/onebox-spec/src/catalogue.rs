@@ -9,7 +9,7 @@ use onebox_service::outside_call::EndpointCalled;
 use onebox_service::script::ScriptInstalled;
 use onebox_service::service::RefusalInfo;
 use onebox_service::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
-use onebox_service::{Event, EventId, MethodId, PersonErased, Schema};
+use onebox_service::{Event, EventId, LoginEnded, LoginIssued, MethodId, PersonErased, Schema};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, key_len};
 use prost_reflect::{
@@ -21,7 +21,9 @@ static PLATFORM_EVENTS_FILE: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/onebox.platform_events.descriptors"));
 
 /// The ids and names of these events.
-const PLATFORM_EVENTS: [(EventId, &str); 16] = [
+const PLATFORM_EVENTS: [(EventId, &str); 18] = [
+    (LoginIssued::ID, LoginIssued::NAME),
+    (LoginEnded::ID, LoginEnded::NAME),
     (PersonErased::ID, PersonErased::NAME),
     (SpecStep::ID, SpecStep::NAME),
     (WorkflowAdvanced::ID, WorkflowAdvanced::NAME),

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use onebox_contract::logins::MarkedField;
+use onebox_service::login::token::{Claims, TOKEN_OF_SPECS};
 use onebox_service::spec::{Spec, Then};
 use onebox_service::{Fault, Service};
 
@@ -181,9 +183,22 @@ pub(crate) fn compare(
     expected: &Then,
     got: Then,
 ) -> SpecResult {
-    let differences = difference::between(catalogue, spec, expected, &got);
+    let (expected, got) =
+        (without_ticket(catalogue, spec, expected.clone()), without_ticket(catalogue, spec, got));
+    let differences = difference::between(catalogue, spec, &expected, &got);
     if differences.is_empty() {
         return Ok(());
     }
     Err(Box::new(SpecFailure { mode, message: String::new(), got: Some(got), differences }))
+}
+
+/// The ticket of a login has its number, which no author could state.
+fn without_ticket(catalogue: &Catalogue, spec: &Spec, mut result: Then) -> Then {
+    if let Then::Returns { response, .. } = &mut result
+        && let Some(field) = MarkedField::token(&catalogue.response(spec.method))
+        && Claims::of_ticket(&field.read(response)).is_some()
+    {
+        *response = field.replace(response, TOKEN_OF_SPECS);
+    }
+    result
 }

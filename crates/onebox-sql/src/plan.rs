@@ -135,7 +135,9 @@ fn direction(
     free: &[IndexColumn],
     order: &[(usize, Direction)],
 ) -> Option<Direction> {
-    let terms = order.iter().filter(|(column, _)| fixed.iter().all(|it| it.is_list || it.column != *column));
+    let terms = order
+        .iter()
+        .filter(|(column, _)| fixed.iter().all(|it| it.is_list || it.column != *column));
     let (_, direction) = *terms.clone().next()?;
     if free.iter().any(|it| it.has_ties) && terms.clone().count() > free.len() {
         return None;

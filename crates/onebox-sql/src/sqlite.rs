@@ -154,7 +154,12 @@ impl Session<'_> {
             ] {
                 ffi::sqlite3_limit(database, limit, value as c_int);
             }
-            ffi::sqlite3_progress_handler(database, PROGRESS_INSTRUCTIONS, Some(progress), null_mut());
+            ffi::sqlite3_progress_handler(
+                database,
+                PROGRESS_INSTRUCTIONS,
+                Some(progress),
+                null_mut(),
+            );
             self.check(functions::register(database, is_declared))?;
             let authorize = Some(authorizer::authorize as _);
             self.check(ffi::sqlite3_set_authorizer(database, authorize, null_mut()))?;
@@ -174,8 +179,13 @@ impl Session<'_> {
         self.execution.is_preparing.set(true);
         // SAFETY: The connection is open, and finalizes the statement, which may be null.
         unsafe {
-            let code =
-                ffi::sqlite3_prepare_v2(self.database(), text.as_ptr(), -1, &mut statement, null_mut());
+            let code = ffi::sqlite3_prepare_v2(
+                self.database(),
+                text.as_ptr(),
+                -1,
+                &mut statement,
+                null_mut(),
+            );
             self.execution.is_preparing.set(false);
             self.connection.statements.push(statement);
             self.check(code)?;
@@ -208,7 +218,12 @@ impl Session<'_> {
     }
 
     /// Sets the parameter with a number from 1 on, unless the statement lacks it.
-    pub(crate) fn bind(&self, statement: Statement, number: usize, value: Value<'_>) -> Outcome<()> {
+    pub(crate) fn bind(
+        &self,
+        statement: Statement,
+        number: usize,
+        value: Value<'_>,
+    ) -> Outcome<()> {
         if number > self.parameter_count(statement) {
             return Ok(());
         }

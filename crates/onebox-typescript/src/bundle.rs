@@ -71,6 +71,7 @@ pub(crate) fn needs_format_6(model: &Model) -> bool {
         || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.has_optional_field())
         || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.list().is_some())
         || model.methods.iter().any(|it| it.is_sql())
+        || onebox_schema::model::dialect::is_declared(model)
         || model.imports.iter().any(needs_format_6)
 }
 

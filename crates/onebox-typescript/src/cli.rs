@@ -200,6 +200,7 @@ fn needs_project(matches: &ArgMatches) -> bool {
 fn open() -> Result<Project, String> {
     let project = Project::open()?;
     warn_of_ignored_rules(&project.version);
+    project.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     let program = &project.version.program;
     let (_, missing) = program.test_session()?;
     project::warn_of_legacy_workflows(program);
@@ -220,7 +221,7 @@ fn warn_of_ignored_rules(version: &Version) {
 }
 
 /// Returns a summary.
-fn check(Project { folder, version }: &Project) -> Result<String, String> {
+fn check(Project { folder, version, .. }: &Project) -> Result<String, String> {
     folder.as_deref().map_or(Ok(()), |it| crate::project::check_globals(it, &version.program))?;
     let mut findings = project::check_built_ins(&version.program);
     findings.extend(project::error_of_workflows(&version.program));

@@ -18,6 +18,7 @@ mod hooks;
 pub(crate) mod host;
 mod legacy;
 mod literals;
+mod logins;
 mod objects;
 pub(crate) mod one_off;
 pub(crate) mod operation;

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::{env, fs};
 
 use onebox_input::schema_lock::{fingerprints, with_fingerprints};
+use onebox_schema::SchemaError;
 use onebox_schema::load::check_lock_files;
 
 pub(crate) use self::built_ins::check_built_ins;
@@ -59,6 +60,8 @@ pub(crate) struct Project {
     /// `None` if the service comes from a bundle.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) version: Arc<Version>,
+    /// The statements in SQL that read whole tables.
+    pub(crate) warnings: Vec<SchemaError>,
 }
 
 impl Project {
@@ -66,15 +69,14 @@ impl Project {
     pub(crate) fn open() -> Result<Project, String> {
         let path = location()?;
         if path.is_dir() {
-            return Ok(Project {
-                version: Version::load(&build(&path)?.to_code()?)?,
-                folder: Some(path),
-            });
+            let mut warnings = Vec::new();
+            let version = Version::load(&build(&path, &mut warnings)?.to_code()?)?;
+            return Ok(Project { version, folder: Some(path), warnings });
         }
         let version =
             fs::read(&path).map_err(|it| it.to_string()).and_then(|code| Version::load(&code));
         let failed = |why| format!("cannot use {} from ONEBOX_SERVICE: {why}", path.display());
-        Ok(Project { folder: None, version: version.map_err(failed)? })
+        Ok(Project { folder: None, version: version.map_err(failed)?, warnings: Vec::new() })
     }
 }
 
@@ -84,10 +86,10 @@ pub(crate) fn location() -> Result<PathBuf, String> {
     path.map_or(Ok(".".into()), onebox_input::path::read)
 }
 
-fn build(folder: &Path) -> Result<Bundle, String> {
+fn build(folder: &Path, warnings: &mut Vec<SchemaError>) -> Result<Bundle, String> {
     let mut schema = read_schema(folder)?;
     let checked = schema.check().map_err(|errors| errors.to_string())?;
-    checked.check_sql().map_err(|errors| errors.to_string())?;
+    *warnings = checked.check_sql().map_err(|errors| errors.to_string())?;
     let (lock, types) = (checked.lock.clone(), types::text(&checked.model)?);
     let is_current = schema.lock.replace(lock.clone()).is_some_and(|old| old == lock);
     let is_ci = env::var("CI").is_ok_and(|value| !matches!(&value[..], "" | "0" | "false"));

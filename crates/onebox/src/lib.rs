@@ -20,11 +20,11 @@ pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
 pub use onebox_service::outside_call::EndpointRequest;
 pub use onebox_service::{
     Address, Apply, BadRequest, Caller, Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Code,
-    Convert, Duration, EncodedEvent, Entropy, Event, EventId, Feature, Key, Method, MethodId,
-    Missed, NewRows, Outcome, Page, PageTokens, PersonErased, Prepare, Protection, Query, Read,
-    Reader, Refusal, RefusalMessage, Request, Row, Rows, Scan, Schema, ScriptInstalled, Sendable,
-    Service, Signer, Spec, SqlQuery, Struct, StructValue, Table, TenantId, Text, Time, Timestamp, To, Tx,
-    refuse, spec,
+    Convert, Duration, EncodedEvent, Entropy, Event, EventId, Feature, Key, Login, LoginEnded,
+    LoginIssued, Method, MethodId, Missed, NewRows, Outcome, Page, PageTokens, PersonErased,
+    Prepare, Protection, Query, Read, Reader, Refusal, RefusalMessage, Request, Row, Rows, Scan,
+    Schema, ScriptInstalled, Sendable, Service, Signer, Spec, SqlQuery, Struct, StructValue, Table,
+    TenantId, Text, Time, Timestamp, To, Tx, refuse, spec,
 };
 pub use onebox_simulator::{
     Call, CallResult, Operation, ProviderCall, ProviderResponse, Random, SentMessage, Workload,

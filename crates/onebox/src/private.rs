@@ -43,7 +43,8 @@ pub use onebox_service::{
     self, Apply, BadRequest, Canvas, Code, Event, EventId, EventInfo, Feature, FieldInfo, Hook,
     IndexInfo, Method, MethodId, MethodInfo, MethodLimits, Outcome, Query, Read, Reader, Refusal,
     RefusalInfo, RefusalMessage, ReplyRequest, Request, Route, Row, Rows, Scan, Schema, Sendable,
-    Service, Spec, SqlQuery, Table, TableInfo, Timestamp, Tx, Verb, prost_with_text, wire, workflow,
+    Service, Spec, SqlQuery, Table, TableInfo, Timestamp, Tx, Verb, prost_with_text, wire,
+    workflow,
 };
 pub use onebox_sql::DeclaredQueries;
 pub use pbjson;

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub(crate) struct Limiter {
     used: AtomicUsize,
     max: usize,
-    /// The limiter of which this one is a half. Each permit counts in both.
+    /// The limiter of which this one is a part. Each permit counts in both.
     whole: Option<Arc<Limiter>>,
 }
 
@@ -30,8 +30,17 @@ impl Limiter {
 
     /// Returns a limiter for at most one half of this limit.
     pub(crate) fn half(self: &Arc<Limiter>) -> Arc<Limiter> {
-        let (max, whole) = (self.max.div_ceil(2), Some(Arc::clone(self)));
-        Arc::new(Limiter { used: AtomicUsize::new(0), max, whole })
+        self.part(self.max.div_ceil(2))
+    }
+
+    /// Returns a limiter within this one, for at most so many eighths of the outermost limit.
+    pub(crate) fn eighths(self: &Arc<Limiter>, count: usize) -> Arc<Limiter> {
+        let max = self.with_whole().last().unwrap_or(self).max;
+        self.part((max as u128 * count as u128).div_ceil(8) as usize)
+    }
+
+    fn part(self: &Arc<Limiter>, max: usize) -> Arc<Limiter> {
+        Arc::new(Limiter { used: AtomicUsize::new(0), max, whole: Some(Arc::clone(self)) })
     }
 
     /// Returns a permit for `amount`, or `None` if that would exceed the limit.
@@ -66,7 +75,7 @@ impl Limiter {
 
     /// Returns the amount in use, including that of other halves.
     pub(crate) fn in_use_by_all(&self) -> usize {
-        self.whole.as_deref().unwrap_or(self).in_use()
+        self.with_whole().last().unwrap_or(self).in_use()
     }
 
     fn with_whole(&self) -> impl Iterator<Item = &Limiter> {

@@ -29,7 +29,7 @@ pub(crate) const FIELD_OVERHEAD_BYTES: usize = 64;
 pub(crate) const PUBLIC_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The maximum number of unfinished responses to public requests, such as `Health.Watch`.
 pub(crate) const PUBLIC_RESPONSES_MAX: usize = 1_024;
-/// The number of tenants' shares of the limits above which the unused shares are removed.
+/// The number of clients' shares of the limits above which the unused shares are removed.
 pub(crate) const SHARES_MAX: usize = 16_384;
 /// The maximum length of an error message of the gateway, which may repeat text of the client.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 2_048;
@@ -82,6 +82,14 @@ pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The maximum number of specs that run or wait for the thread that runs them. A client usually
 /// sends one spec at a time.
 pub(crate) const SPECS_RUNNING_MAX: usize = 8;
+/// Failed logins for one account from one address, before it must wait.
+pub(crate) const GUESSES_PER_ADDRESS_MAX: u32 = 10;
+/// Failed logins for one account from all addresses, before they must wait.
+pub(crate) const GUESSES_PER_ACCOUNT_MAX: u32 = 100;
+/// Time after which a node forgets one failed login of an account.
+pub(crate) const GUESS_INTERVAL: Duration = Duration::from_secs(60);
+/// Counts of failed logins that a node keeps. Further attempts must wait.
+pub(crate) const GUESSED_ACCOUNTS_MAX: usize = 1_000_000;
 /// The number of events on a page by default.
 pub(crate) const EVENTS_DEFAULT: usize = 100;
 /// The maximum number of events on a page.
@@ -240,6 +248,9 @@ declare_settings! {
         calls_in_flight_max: usize = 16_384,
         /// calls of one public method without a token that a node accepts per second and tenant
         public_requests_per_second: u32 = 100,
+        /// header in which a proxy appends the address of its client, such as X-Forwarded-For; the
+        /// limits of strangers and of failed logins then use that address
+        client_address_header: String = String::new(),
         /// number of client connections; 0 for one per 512 KiB of memory, and at least 2048; the
         /// limit of open files applies, too
         connections_max: usize = 0,
@@ -303,6 +314,12 @@ impl GatewaySettings {
                 "request_timeout_max_ms is {}; it must be at least request_timeout_default_ms, \
                  which is {}",
                 self.request_timeout_max_ms, self.request_timeout_default_ms
+            ));
+        }
+        let header = &self.client_address_header;
+        if !header.is_empty() && header.parse::<http::HeaderName>().is_err() {
+            return Err(format!(
+                "client_address_header is {header:?}; it must be the name of a header"
             ));
         }
         if self.tls_certificate.is_empty() != self.tls_key.is_empty() {

@@ -2,7 +2,9 @@
 //! the answer to JSON.
 
 use bytes::Bytes;
-use http::StatusCode;
+use http::request::Parts;
+use http::{HeaderName, HeaderValue, StatusCode, header};
+use onebox_contract::routes::field_path;
 use onebox_service::{BadRequest, MethodId};
 use tokio::time::Instant;
 
@@ -13,9 +15,15 @@ use crate::protocols::json::{
     Parameters, RoutedRequest, or_empty_object, parse_fields, read_json, response_json,
 };
 use crate::request::body::BodyLimits;
+use crate::request::conventions::MethodConventions;
+use crate::request::cookie;
+use crate::request::dialect::{self, Change};
 use crate::request::problem::Problem;
 use crate::request::routes::RouteMatch;
 use crate::state::gateway::{Content, Gateway, Reply};
+use crate::state::logins::Issued;
+
+type Headers = Vec<(HeaderName, HeaderValue)>;
 
 pub(crate) async fn call(
     gateway: &Gateway,
@@ -28,32 +36,92 @@ pub(crate) async fn call(
     if !info.read_only {
         headers.reject_consistency(info.name)?;
     }
-    let query = parse_fields(request.parts.uri.query().unwrap_or_default())?;
+    let (parts, dialect) = (request.parts, &gateway.conventions.dialect);
+    let own = gateway.conventions.of(method).filter(|_| dialect::applies(parts));
+    let lenient = own.filter(|_| dialect.ignore_unknown);
+    let mut query = parse_fields(parts.uri.query().unwrap_or_default())?;
+    query.retain(|(name, _)| lenient.is_none_or(|it| field_path(&it.request, name).is_some()));
     reject_misplaced_parameters(&query, &request.route, has_body)?;
+    let variables = dialect::header_variables(own.map_or(&[], |it| &it.request_headers), parts)?;
+    query.extend(variables.into_iter().map(|(name, text)| (name.into(), text.into())));
     let deadline = request.started + headers.timeout;
-    let (body, bytes_permit) = if has_body {
+    let (mut body, bytes_permit) = if has_body {
         read_json(gateway, &mut request, deadline).await?
+    } else if lenient.is_some() {
+        let bytes_max = gateway.settings.body_bytes_max;
+        let limits = BodyLimits { bytes_max, in_flight: &gateway.request_bytes, deadline };
+        (Bytes::new(), request.body.read(&limits).await?.1)
     } else {
         read_no_body(gateway, &mut request, deadline).await?
     };
     let place = gateway.wait_for_place(method, &headers, deadline).await?;
+    if let Some(known) = lenient.and_then(|it| without_unknown(it, &request.route, &body)) {
+        body = known.into();
+    }
     let encoded = encode(gateway, &request.route, method, &query, &body)?;
     drop(body);
     let wait = RunWait::of(gateway, method, (&request.parts.headers, &headers), request.started);
     let mut permit = gateway.acquire_call()?;
-    let mut answer = gateway.call(place, method, headers, deadline, encoded).await?;
+    let (mut answer, issued) =
+        gateway.call_for_login(place, method, headers, deadline, encoded).await?;
     drop(bytes_permit);
     if let Some(wait) = wait {
         Box::pin(wait.finish(gateway, &mut answer, &mut permit)).await;
     }
+    let mut headers =
+        issued.map_or_else(Vec::new, |it| login_headers(&dialect.login_cookie, &it, parts));
     let render = |response: Vec<u8>| -> Result<Content, Box<Problem>> {
-        let whole = response_json(gateway, method, &response)?;
+        let mut whole = response_json(gateway, method, &response)?;
+        if let Some(own) = own {
+            whole = adapt(own, dialect.nulls, whole, &mut headers);
+        }
         Ok(match &request.route.transcoding {
             Some(transcoding) => Content { bytes: transcoding.response(whole.bytes), ..whole },
             None => whole,
         })
     };
-    Ok(gateway.node_reply(info.name, answer, render).with_call_permit(permit, info.read_only))
+    let reply = gateway.node_reply(info.name, answer, render);
+    Ok(Reply { headers, ..reply }.with_call_permit(permit, info.read_only))
+}
+
+/// Returns `None` if the body has only known fields.
+fn without_unknown(own: &MethodConventions, route: &RouteMatch<'_>, body: &[u8]) -> Option<String> {
+    let body = str::from_utf8(body).ok()?;
+    match route.transcoding.as_ref().and_then(|it| it.body_field()) {
+        Some(field) => dialect::change_field(field, body, Change::RemoveUnknown),
+        None => dialect::change_message(&own.request, body, Change::RemoveUnknown),
+    }
+}
+
+/// Gives a response the status, the nulls and the headers of the dialect.
+fn adapt(
+    own: &MethodConventions,
+    has_nulls: bool,
+    response: Content,
+    headers: &mut Headers,
+) -> Content {
+    if !has_nulls && own.response_headers.is_empty() {
+        return Content { status: own.status, ..response };
+    }
+    let mut json = String::from_utf8(response.bytes).expect("JSON is UTF-8");
+    if has_nulls {
+        json = dialect::change_message(&own.response, &json, Change::AddNulls).unwrap_or(json);
+    }
+    headers.extend(dialect::take_headers(&own.response_headers, &mut json));
+    Content { status: own.status, bytes: json.into_bytes() }
+}
+
+fn login_headers(
+    cookie_name: &str,
+    Issued { token, expires_at }: &Issued,
+    parts: &Parts,
+) -> Headers {
+    let seconds = expires_at.saturating_sub(jiff::Timestamp::now().as_second().unsigned_abs());
+    let cookie =
+        (!cookie_name.is_empty()).then(|| cookie::set(cookie_name, (token, seconds), parts));
+    let mut headers = vec![(header::CACHE_CONTROL, HeaderValue::from_static("no-store"))];
+    headers.extend(cookie.flatten().map(|value| (header::SET_COOKIE, value)));
+    headers
 }
 
 /// Encodes a request whose fields are all in the URL.

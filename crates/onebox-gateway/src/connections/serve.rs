@@ -7,7 +7,6 @@
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::io::{self, Cursor};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -29,6 +28,7 @@ use tokio_rustls::TlsAcceptor;
 use tower::Service;
 
 use crate::backend::Pending;
+use crate::bounds::client_address::ClientAddress;
 use crate::bounds::connections::{ConnectionLimit, ConnectionPermit};
 use crate::bounds::delivery::UnsentResponses;
 use crate::bounds::limits::{
@@ -87,14 +87,15 @@ async fn serve_until(
             Some(ended) = connections.join_next() => log_panic(ended),
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
-                    let address = by_address.limit(from.ip(), settings.connections_per_address());
-                    let Some(permit) = all.admit(address).map(Arc::new) else {
+                    let address = ClientAddress::new(from.ip());
+                    let limit = by_address.limit(address, settings.connections_per_address());
+                    let Some(permit) = all.admit(limit).map(Arc::new) else {
                         metrics.connections_refused.inc();
                         reject_connection(&stream);
                         continue;
                     };
                     let (router, builder, stop) = (router.clone(), builder.clone(), stop.clone());
-                    let parts = ConnectionParts { router, builder, idle_max, stop, permit };
+                    let parts = ConnectionParts { router, builder, idle_max, stop, permit, address };
                     let tls = tls.as_ref().map(Tls::acceptor);
                     connections.spawn(serve_connection(stream, tls, parts));
                 }
@@ -143,6 +144,7 @@ struct ConnectionParts {
     idle_max: Duration,
     stop: watch::Receiver<()>,
     permit: Arc<ConnectionPermit>,
+    address: ClientAddress,
 }
 
 async fn serve_connection(stream: TcpStream, tls: Option<TlsAcceptor>, mut parts: ConnectionParts) {
@@ -178,7 +180,7 @@ async fn serve_connection(stream: TcpStream, tls: Option<TlsAcceptor>, mut parts
 async fn serve_stream(
     mut reader: impl AsyncRead + Unpin + Send + 'static,
     writer: impl AsyncWrite + Unpin + Send + 'static,
-    ConnectionParts { router, builder, idle_max, mut stop, permit }: ConnectionParts,
+    ConnectionParts { router, builder, idle_max, mut stop, permit, address }: ConnectionParts,
 ) {
     let (read, builder) = tokio::select! {
         detected = tokio::time::timeout(idle_max, detect_protocol(&mut reader)) => match detected {
@@ -193,8 +195,12 @@ async fn serve_stream(
     };
     let stream = TokioIo::new(tokio::io::join(Cursor::new(read).chain(reader), writer));
     let unsent = Arc::new(UnsentResponses::default());
-    let service =
-        TowerToHyperService::new(ConnectionService { router, unsent: unsent.clone(), permit });
+    let service = TowerToHyperService::new(ConnectionService {
+        router,
+        unsent: unsent.clone(),
+        permit,
+        address,
+    });
     let served = builder.serve_connection(stream, service);
     let mut served = std::pin::pin!(served);
     let closing = closing::watch(unsent, idle_max, stop);
@@ -249,6 +255,7 @@ struct ConnectionService {
     router: HttpRouter,
     unsent: Arc<UnsentResponses>,
     permit: Arc<ConnectionPermit>,
+    address: ClientAddress,
 }
 
 impl<B> Service<Request<B>> for ConnectionService
@@ -266,6 +273,7 @@ where
 
     fn call(&mut self, mut request: Request<B>) -> Self::Future {
         request.extensions_mut().insert(self.unsent.clone());
+        request.extensions_mut().insert(self.address);
         if streams::is_accepted(request.headers()) {
             request.extensions_mut().insert(self.permit.clone());
         }
@@ -273,21 +281,16 @@ where
     }
 }
 
-/// The connections of each client address. An IPv6 client usually has a whole network, so these
-/// addresses are counted by their first 64 bits.
+/// The connections of each client address.
 #[derive(Default)]
 struct Addresses {
-    limits: HashMap<IpAddr, ConnectionLimit>,
+    limits: HashMap<ClientAddress, ConnectionLimit>,
     /// The number of addresses after the last removal.
     kept: usize,
 }
 
 impl Addresses {
-    fn limit(&mut self, address: IpAddr, max: usize) -> &ConnectionLimit {
-        let address = match address.to_canonical() {
-            IpAddr::V6(address) => IpAddr::V6((address.to_bits() & !u128::from(u64::MAX)).into()),
-            address @ IpAddr::V4(_) => address,
-        };
+    fn limit(&mut self, address: ClientAddress, max: usize) -> &ConnectionLimit {
         if self.limits.len() >= self.kept + ADDRESSES_MAX {
             self.limits.retain(|_, limit| limit.is_used());
             self.kept = self.limits.len();

@@ -19,8 +19,13 @@ const EXPOSED: &str = "onebox-request-id,onebox-position,onebox-repeated,retry-a
 const VARY: &str = "origin, access-control-request-method, access-control-request-headers";
 
 /// Allows web pages of the origins to call the service. `origins` is `*`, `none`, `local`, or a
-/// list like `https://shop.example, https://admin.example`.
-pub(crate) fn allow_origins(router: Router, origins: &str) -> Router {
+/// list like `https://shop.example, https://admin.example`. `fields` are the headers that carry fields
+/// of responses.
+pub(crate) fn allow_origins(
+    router: Router,
+    origins: &str,
+    fields: impl Iterator<Item = HeaderName>,
+) -> Router {
     let allowed = match origins {
         "" | NONE => return router,
         "*" => AllowOrigin::any(),
@@ -31,7 +36,9 @@ pub(crate) fn allow_origins(router: Router, origins: &str) -> Router {
         .allow_origin(allowed)
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers(Vec::from_iter(EXPOSED.split(',').map(HeaderName::from_static)))
+        .expose_headers(Vec::from_iter(
+            EXPOSED.split(',').map(HeaderName::from_static).chain(fields),
+        ))
         .max_age(PERMISSION_AGE);
     router.layer(cors)
 }

@@ -80,5 +80,6 @@ fn with_layers(gateway: &Arc<Gateway>, pages: Vec<Page>, shares: Arc<Shares>) ->
         let shares = shares.clone();
         Box::pin(async move { Ok(shares.handle(request).await) })
     })));
-    HttpRouter::of_axum(allow_origins(router, &gateway.settings.cors_origins))
+    let fields = gateway.conventions.response_headers();
+    HttpRouter::of_axum(allow_origins(router, &gateway.settings.cors_origins, fields))
 }

@@ -2,7 +2,8 @@
 //!
 //! Tokens for the same tenants share one half of each limit. Tokens for all tenants may use the
 //! whole limits. Public requests, which have no valid token or need none, have separate limits.
-//! Webhooks, and calls of public methods without a token, share a quarter of the limits.
+//! Webhooks, and calls of public methods without a token, share three eighths of the limits, of which
+//! one address gets two. Anybody can sign up, so one user with a login gets half of the tenant's part.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,19 +14,31 @@ use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
+use onebox_service::login;
 
+use crate::backend::Access;
+use crate::bounds::client_address::ClientAddress;
 use crate::bounds::limiter::{Limiter, Permit};
 use crate::bounds::limits::{self, PUBLIC_BYTES_MAX, PUBLIC_RESPONSES_MAX, SHARES_MAX};
 use crate::dispatch::grpc_request;
 use crate::dispatch::request_steps::{handle, pass_on};
 use crate::platform_routes::metrics_page;
+use crate::request::cookie;
 use crate::request::targets::Target;
 use crate::state::gateway::Gateway;
+
+/// The clients that share one copy of the gateway.
+#[derive(PartialEq, Eq, Hash)]
+enum Client {
+    Tenants(Vec<String>),
+    User { tenants: Vec<String>, name: String },
+    Stranger(Option<ClientAddress>),
+}
 
 /// Copies of the gateway that differ only in their limiters.
 pub(crate) struct Shares {
     whole: Arc<Gateway>,
-    by_tenants: Mutex<HashMap<Vec<String>, Arc<Gateway>>>,
+    by_client: Mutex<HashMap<Client, Arc<Gateway>>>,
     public: Arc<Gateway>,
     public_methods: Arc<Gateway>,
     public_responses: Arc<Limiter>,
@@ -43,9 +56,9 @@ impl Shares {
         let public_methods = Arc::new(Gateway {
             live_queries: Arc::default(),
             call_queues: Arc::default(),
-            ..half(&half(&whole))
+            ..part(&whole, |it| it.eighths(3))
         });
-        Shares { whole, by_tenants: Mutex::default(), public, public_methods, public_responses }
+        Shares { whole, by_client: Mutex::default(), public, public_methods, public_responses }
     }
 
     /// Handles a request within the limits of its sender. Each route checks the permissions itself.
@@ -54,11 +67,12 @@ impl Shares {
             return self.limit_public(handle(&self.public, request).await, true);
         }
         let is_safe = request.method().is_safe();
+        let request = self.with_token_of_cookie(request);
         match self.whole.authenticate(request.headers()) {
             Ok(access) if access.tenants.is_empty() => handle(&self.whole, request).await,
-            Ok(access) => handle_in_share(&self.of_tenants(access.tenants), request).await,
+            Ok(access) => handle_in_share(&self.of_token(access), request).await,
             Err(_) if self.calls_public_method(&request) => {
-                handle_in_share(&self.public_methods, request).await
+                handle_in_share(&self.of_stranger(&request), request).await
             }
             Err(_) => {
                 let response = handle(&self.public, request).await;
@@ -93,14 +107,53 @@ impl Shares {
             && method.is_some_and(|method| gateway.schema().info(method).is_public)
     }
 
-    fn of_tenants(&self, mut tenants: Vec<String>) -> Arc<Gateway> {
+    /// A cookie that is invalid or expired counts as absent, because its user cannot remove it.
+    fn with_token_of_cookie(&self, request: Request<Body>) -> Request<Body> {
+        let name = &self.whole.conventions.dialect.login_cookie;
+        if name.is_empty() || request.headers().contains_key(AUTHORIZATION) {
+            return request;
+        }
+        let (mut parts, body) = request.into_parts();
+        if let Some(token) = cookie::authorization(name, &parts) {
+            parts.headers.insert(AUTHORIZATION, token);
+            let access = self.whole.authenticate(&parts.headers);
+            if !access.is_ok_and(|it| login::number_of(&it.caller).is_some()) {
+                parts.headers.remove(AUTHORIZATION);
+            }
+        }
+        Request::from_parts(parts, body)
+    }
+
+    fn of_token(&self, Access { caller, mut tenants }: Access) -> Arc<Gateway> {
         tenants.sort_unstable();
         tenants.dedup();
-        let mut shares = self.by_tenants.lock().unwrap_or_else(PoisonError::into_inner);
-        if shares.len() >= SHARES_MAX && !shares.contains_key(&tenants) {
-            shares.retain(|_, it| Arc::strong_count(it) > 1 || it.response_bytes.in_use() > 0);
+        let user = login::number_of(&caller)
+            .map(|_| Client::User { tenants: tenants.clone(), name: caller.name });
+        let shared = self.of_client(Client::Tenants(tenants), || part(&self.whole, Limiter::half));
+        user.map(|user| self.of_client(user, || part(&shared, Limiter::half))).unwrap_or(shared)
+    }
+
+    fn of_stranger(&self, request: &Request<Body>) -> Arc<Gateway> {
+        let header = &self.whole.settings.client_address_header;
+        let forwarded =
+            (!header.is_empty()).then(|| ClientAddress::in_header(request.headers(), header));
+        let client = forwarded.flatten().or(request.extensions().get().copied());
+        let new = || Gateway { client, ..part(&self.public_methods, |it| it.eighths(2)) };
+        self.of_client(Client::Stranger(client), new)
+    }
+
+    fn of_client(&self, client: Client, new: impl FnOnce() -> Gateway) -> Arc<Gateway> {
+        let mut shares = self.by_client.lock().unwrap_or_else(PoisonError::into_inner);
+        if shares.len() >= SHARES_MAX
+            && shares.len() == shares.capacity()
+            && !shares.contains_key(&client)
+        {
+            // The requests of a user count in the share of its tenant, without a reference to it.
+            shares.retain(|_, it| {
+                Arc::strong_count(it) > 1 || it.response_bytes.in_use() + it.head_bytes.in_use() > 0
+            });
         }
-        Arc::clone(shares.entry(tenants).or_insert_with(|| Arc::new(half(&self.whole))))
+        Arc::clone(shares.entry(client).or_insert_with(|| Arc::new(new())))
     }
 
     /// Counts a response until the client has received it. Above the limit, removes its body. The
@@ -121,14 +174,14 @@ impl Shares {
     }
 }
 
-fn half(whole: &Gateway) -> Gateway {
+fn part(whole: &Gateway, divide: impl Fn(&Arc<Limiter>) -> Arc<Limiter>) -> Gateway {
     Gateway {
-        specs_running: whole.specs_running.half(),
-        request_bytes: whole.request_bytes.half(),
-        head_bytes: whole.head_bytes.half(),
-        response_bytes: whole.response_bytes.half(),
-        calls: whole.calls.half(),
-        streams: whole.streams.half(),
+        specs_running: divide(&whole.specs_running),
+        request_bytes: divide(&whole.request_bytes),
+        head_bytes: divide(&whole.head_bytes),
+        response_bytes: divide(&whole.response_bytes),
+        calls: divide(&whole.calls),
+        streams: divide(&whole.streams),
         read_window: Arc::default(),
         ..Gateway::clone(whole)
     }

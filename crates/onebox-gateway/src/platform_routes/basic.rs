@@ -13,6 +13,7 @@ use crate::protocols::json::{self, RoutedRequest, parse_json};
 use crate::request::permissions::check_admin;
 use crate::request::problem::{Problem, json_string};
 use crate::state::gateway::{Content, Gateway, LOCAL_ID_PREFIX, Reply, time_until};
+use crate::state::logins::check_login;
 
 /// The response to `GET /health/live`: the process is running.
 pub(crate) fn live(query: Option<&str>) -> Content {
@@ -82,6 +83,7 @@ pub(crate) async fn request_outcome(
         )));
     }
     let permit = gateway.acquire_call()?;
+    check_login(gateway, &headers).await?;
     let outcome = if id.starts_with(LOCAL_ID_PREFIX) {
         RequestOutcome::NoEffect
     } else {

@@ -8,7 +8,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::header::{self, HeaderValue};
 use http::request::Parts;
-use http::{HeaderMap, Response, StatusCode};
+use http::{HeaderMap, Method, Response, StatusCode};
 use onebox_service::{BadRequest, Code, MethodId};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
@@ -19,6 +19,7 @@ use crate::bounds::delivery::ResponseGuard;
 use crate::bounds::limiter::Permit;
 use crate::bounds::limits::QUERY_PARAMETERS_MAX;
 use crate::request::body::{BodyLimits, RequestBody};
+use crate::request::dialect;
 use crate::request::headers::{self, PROTOBUF, header_value};
 use crate::request::problem::Problem;
 use crate::request::routes::RouteMatch;
@@ -183,13 +184,14 @@ fn json_error(error: &serde_json::Error, field: String) -> BadRequest {
     BadRequest { problem: problem.to_owned(), field, at: Some((line.max(1), column.max(1))) }
 }
 
-/// Converts a reply to an HTTP response. `head` is true for the HTTP method HEAD.
+/// Converts a reply to an HTTP response. Without `request`, it has no dialect.
 pub(crate) fn response(
     gateway: &Gateway,
     reply: Reply,
     guard: ResponseGuard,
-    head: bool,
+    request: Option<&Parts>,
 ) -> Response<Body> {
+    let head = request.is_some_and(|it| it.method == Method::HEAD);
     let (status, media_type, bytes, problem) = match reply.outcome {
         Ok(content) if [RECEIVE_PATH, READ_EVENTS_PATH].contains(&reply.operation) => {
             (content.status, PROTOBUF, content.bytes, None)
@@ -197,28 +199,42 @@ pub(crate) fn response(
         Ok(content) if !reply.media_type.is_empty() => {
             (content.status, reply.media_type, content.bytes, None)
         }
+        Ok(content) if content.status == StatusCode::NO_CONTENT => {
+            (content.status, "", Vec::new(), None)
+        }
         Ok(content) => (content.status, "application/json", content.bytes, None),
-        Err(problem) => {
-            let json = problem.to_json(gateway.service.as_ref(), &reply.request_id);
-            (problem.status, "application/problem+json", json, Some(problem))
+        Err(mut problem) => {
+            let dialect =
+                request.is_some_and(dialect::applies).then_some(&gateway.conventions.dialect);
+            let (media_type, json) =
+                match dialect.and_then(|it| problem.adapt(it, &reply.request_id)) {
+                    Some(own) => ("application/json", own),
+                    None => (
+                        "application/problem+json",
+                        problem.to_json(&*gateway.service, &reply.request_id),
+                    ),
+                };
+            (problem.status, media_type, json, Some(problem))
         }
     };
     let length = bytes.len();
     let mut response =
         Response::new(if head { Body::empty() } else { Body::from(guard.attach_to(bytes)) });
     *response.status_mut() = status;
-    let response_status = status;
     let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+    if !media_type.is_empty() {
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+    }
+    reply.headers.into_iter().for_each(|(name, value)| _ = headers.append(name, value));
     set_standard_headers(headers, reply.request_id, reply.position);
-    if head {
+    if head && status != StatusCode::NO_CONTENT {
         headers.insert(header::CONTENT_LENGTH, HeaderValue::from(length));
     }
     if reply.repeated {
         headers.insert(headers::REPEATED.clone(), HeaderValue::from_static("true"));
     }
-    if response_status == StatusCode::UNAUTHORIZED {
-        headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    if status == StatusCode::UNAUTHORIZED {
+        headers.insert(header::WWW_AUTHENTICATE, header_value(gateway.scheme().to_owned()));
     }
     if let Some(delay) = problem.as_ref().and_then(|problem| problem.retry_after) {
         headers.insert(header::RETRY_AFTER, HeaderValue::from(round_up_to_seconds(delay)));

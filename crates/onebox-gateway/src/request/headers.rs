@@ -14,6 +14,9 @@ use crate::request::problem::Problem;
 /// The media type of the requests and responses between services.
 pub const PROTOBUF: &str = "application/protobuf";
 
+/// The scheme under which the gateway passes on the token of a cookie.
+pub(crate) const COOKIE_SCHEME: &str = "Onebox-Cookie";
+
 const TENANT_DEFAULT: &str = "default";
 
 /// A request header.
@@ -60,6 +63,8 @@ pub(crate) struct RequestHeaders {
     /// The sender, as its token states.
     pub(crate) caller: Caller,
     pub(crate) trace: Option<TraceContext>,
+    /// The token of the caller's login, unless a cookie hides it from scripts.
+    pub(crate) login_token: Option<String>,
 }
 
 impl RequestHeaders {
@@ -103,7 +108,8 @@ impl RequestHeaders {
         };
         let timeout = parse_timeout(headers, settings)?;
         let trace = TraceContext::of(headers);
-        Ok(RequestHeaders { tenant, key, consistency, timeout, caller: Caller::default(), trace })
+        let (caller, login_token) = (Caller::default(), None);
+        Ok(RequestHeaders { tenant, key, consistency, timeout, caller, trace, login_token })
     }
 
     /// Rejects a consistency header on an operation that does not read the service's state.
@@ -169,13 +175,16 @@ pub(crate) fn shown(text: &str) -> &str {
     &text[..text.floor_char_boundary(SHOWN_BYTES_MAX)]
 }
 
-/// Returns the token in the header `Authorization: Bearer TOKEN`. Two such headers are invalid.
-pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+/// Returns the token in the header `Authorization: Bearer TOKEN`, or after the service's own scheme.
+/// With another scheme, the token is the whole value. Two such headers are invalid.
+pub(crate) fn bearer_token<'h>(headers: &'h HeaderMap, own_scheme: &str) -> Option<&'h str> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let value = values.next()?.to_str().ok().filter(|_| values.next().is_none());
     let value = value.unwrap_or("invalid");
     let (scheme, token) = value.split_once(' ').unwrap_or((value, ""));
-    Some(if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { value })
+    let is_known =
+        ["bearer", own_scheme, COOKIE_SCHEME].iter().any(|it| scheme.eq_ignore_ascii_case(it));
+    Some(if is_known { token.trim() } else { value })
 }
 
 /// Converts text that the gateway or the node created to a header value.

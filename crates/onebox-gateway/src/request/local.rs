@@ -47,7 +47,7 @@ pub(crate) fn is_local_origin(origin: &HeaderValue) -> bool {
 }
 
 /// Returns true for a name or an address of this machine, with or without a port.
-fn is_local_host(host: &str) -> bool {
+pub(crate) fn is_local_host(host: &str) -> bool {
     if host.starts_with("127.0.0.1:") || host.starts_with("localhost:") {
         return true;
     }

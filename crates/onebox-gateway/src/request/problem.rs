@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use http::StatusCode;
+use onebox_contract::dialect::{self, Dialect};
 use onebox_service::request_rules::BrokenRule;
 use onebox_service::{BadRequest, Code, Reason, Refusal, Service};
 use prost::Message;
@@ -128,6 +129,30 @@ impl Problem {
             json.push(b'}');
         }
         json
+    }
+
+    /// Gives the error the status of a dialect. Returns its body there, unless that is the usual one.
+    pub(crate) fn adapt(&mut self, dialect: &Dialect, request_id: &str) -> Option<Vec<u8>> {
+        let Refusal { code, kind, ref message, .. } = self.refusal;
+        let declared =
+            dialect.status_of(code as i32, kind).filter(|_| self.status == status_of(code));
+        self.status = declared.and_then(|it| StatusCode::from_u16(it).ok()).unwrap_or(self.status);
+        let template = dialect.body_of(kind)?;
+        // A body that names the field need not repeat it.
+        let bare = message.split_once(&format!("field {}: ", self.field)).map(|(_, rest)| rest);
+        let message = bare.filter(|_| template.contains("{field")).unwrap_or(message);
+        let last = |name: &str| name.rsplit('.').next().unwrap_or_default().to_owned();
+        let body = dialect::fill(template, |name| match name {
+            "message" => message.to_owned(),
+            "code" => code.name().to_owned(),
+            "status" => self.status.as_str().to_owned(),
+            "reason" => Reason::of(&self.refusal).map_or("", Reason::name).to_owned(),
+            "refusal" => last(kind),
+            "field" => self.field.clone(),
+            "field_name" => last(&self.field),
+            _ => request_id.to_owned(),
+        });
+        Some(body.into_bytes())
     }
 
     /// Returns the message, truncated to fit into a header, and the encoded google.rpc.Status.

@@ -200,7 +200,7 @@ fn bad(field: &str, problem: impl fmt::Display) -> BadRequest {
 }
 
 /// Reads the members of an object in their order.
-struct Members;
+pub(super) struct Members;
 
 impl<'j> Visitor<'j> for Members {
     type Value = Vec<(String, &'j RawValue)>;

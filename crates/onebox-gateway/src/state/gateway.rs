@@ -8,15 +8,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use http::header::HeaderMap;
+use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use http::{StatusCode, Uri};
 use onebox_service::pushed::published_schema;
-use onebox_service::{Caller, Code, MethodId, Reason, Schema, Service};
+use onebox_service::{Caller, Code, MethodId, Reason, Schema, Service, login};
 use tokio::time::Instant;
 
 use crate::backend::spec_runner::SpecRunner;
 use crate::backend::{Access, Answer, Backend, Call, Consistency};
+use crate::bounds::client_address::ClientAddress;
 use crate::bounds::delivery::{ResponseGuard, UnsentResponses};
+use crate::bounds::guesses::Guesses;
 use crate::bounds::limiter::{Limiter, Permit};
 use crate::bounds::limits::{
     FIELD_OVERHEAD_BYTES, GatewaySettings, HEADS_IN_FLIGHT_BYTES_MAX, LONG_REQUEST_BYTES,
@@ -26,13 +28,15 @@ use crate::bounds::origins::LOCAL;
 use crate::bounds::public_rate::PublicRate;
 use crate::bounds::streamed_writes::StreamedWrites;
 use crate::bounds::window::Window;
+use crate::request::conventions::Conventions;
 use crate::request::headers::{self, RequestHeaders, header_value};
 use crate::request::problem::Problem;
 use crate::request::routes::Routes;
-use crate::request::{local, longest_text};
+use crate::request::{cookie, local, longest_text};
 use crate::state::admission::{CallQueues, Place};
 use crate::state::index::index;
 use crate::state::live_queries::LiveQueries;
+use crate::state::logins::{Issued, LoginCall};
 use crate::state::metrics::Metrics;
 use crate::state::webhook_senders::WebhookSenders;
 
@@ -49,6 +53,10 @@ pub(crate) struct Gateway {
     pub(crate) read_window: Arc<Window>,
     pub(crate) settings: GatewaySettings,
     pub(crate) routes: Arc<Routes>,
+    pub(crate) conventions: Arc<Conventions>,
+    /// The address of the stranger to whom this copy belongs.
+    pub(crate) client: Option<ClientAddress>,
+    pub(crate) guesses: Arc<Guesses>,
     /// Runs the specs that clients send. `None` if the node does not accept specs.
     pub(crate) specs: Option<Arc<dyn SpecRunner>>,
     pub(crate) specs_running: Arc<Limiter>,
@@ -78,6 +86,8 @@ pub(crate) struct Reply {
     pub(crate) outcome: Result<Content, Box<Problem>>,
     /// The media type of a success over HTTP, or empty for that of the route.
     pub(crate) media_type: &'static str,
+    /// Further headers of an HTTP response.
+    pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     /// Counts the call as in flight. `None` if there was no call.
     pub(crate) call_permit: Option<Permit>,
     /// True if the gateway may replace the reply by an overload error when too many response bytes
@@ -115,6 +125,9 @@ impl Gateway {
         let specs = backend.specs();
         Gateway {
             routes: Routes::new(schema, specs.is_some()).into(),
+            conventions: Conventions::new(schema).into(),
+            client: None,
+            guesses: Arc::default(),
             index: index(published_schema(&*service), specs.is_some(), &backend.pages()).into(),
             specs,
             specs_running: Limiter::new(SPECS_RUNNING_MAX),
@@ -141,9 +154,9 @@ impl Gateway {
 
     /// Returns a gateway with the current routes of a pushed service, and with the same limiters.
     pub(crate) fn with_current_routes(&self) -> Gateway {
-        let Gateway { routes, index, webhook_senders, .. } =
+        let Gateway { routes, conventions, index, webhook_senders, .. } =
             Gateway::new(Arc::clone(&self.backend), self.settings.clone(), self.metrics.clone());
-        Gateway { routes, index, webhook_senders, ..self.clone() }
+        Gateway { routes, conventions, index, webhook_senders, ..self.clone() }
     }
 
     /// A push can add methods while a request or a stream is open.
@@ -179,7 +192,7 @@ impl Gateway {
     /// Returns true if a call lacks the token that this node requires, and its method is public.
     fn is_public_call(&self, headers: &HeaderMap, method: MethodId) -> bool {
         self.schema().info(method).is_public
-            && headers::bearer_token(headers).is_none()
+            && !headers.contains_key(AUTHORIZATION)
             && self.authenticate(headers).is_err()
     }
 
@@ -207,7 +220,7 @@ impl Gateway {
         let parsed = self.parse_call_headers(headers, method)?;
         let rate = self.settings.public_requests_per_second;
         if !self.is_public_call(headers, method)
-            || self.public_rate.admits(method, &parsed.tenant, rate, Instant::now())
+            || self.public_rate.admits((method, &parsed.tenant), self.client, rate, Instant::now())
         {
             return Ok(parsed);
         }
@@ -227,6 +240,9 @@ impl Gateway {
     ) -> Result<(RequestHeaders, Vec<String>), Box<Problem>> {
         let Access { caller, tenants } = self.authenticate(headers)?;
         let mut parsed = RequestHeaders::parse(headers, &self.settings)?;
+        if login::number_of(&caller).is_some() && !cookie::is_used(headers) {
+            parsed.login_token = self.token_of(headers).map(str::to_owned);
+        }
         parsed.caller = caller;
         match &tenants[..] {
             [] => {}
@@ -239,8 +255,27 @@ impl Gateway {
 
     /// Determines the caller of a request.
     pub(crate) fn authenticate(&self, headers: &HeaderMap) -> Result<Access, Box<Problem>> {
-        let access = self.backend.authenticate(headers::bearer_token(headers));
-        access.map_err(|refusal| Problem::from_refusal(refusal, None))
+        let token = self.token_of(headers);
+        self.backend.authenticate(token).map_err(|refusal| {
+            // The scheme itself may be a misplaced secret.
+            if refusal.code != Code::Unauthenticated || !token.is_some_and(|it| it.contains(' ')) {
+                return Problem::from_refusal(refusal, None);
+            }
+            let message = format!(
+                "header Authorization: its scheme is unknown, or its token has a space; send `{} TOKEN`",
+                self.scheme()
+            );
+            Problem::new(Code::Unauthenticated, message)
+        })
+    }
+
+    fn token_of<'h>(&self, headers: &'h HeaderMap) -> Option<&'h str> {
+        headers::bearer_token(headers, self.scheme())
+    }
+
+    /// Returns the scheme that the clients of this service use.
+    pub(crate) fn scheme(&self) -> &str {
+        Some(&self.conventions.dialect.scheme[..]).filter(|it| !it.is_empty()).unwrap_or("Bearer")
     }
 
     /// Returns a reply to a request that did not reach the node.
@@ -256,6 +291,7 @@ impl Gateway {
             repeated: false,
             outcome,
             media_type: "",
+            headers: Vec::new(),
             call_permit: None,
             replaceable: false,
         }
@@ -281,6 +317,7 @@ impl Gateway {
             repeated,
             outcome,
             media_type: "",
+            headers: Vec::new(),
             call_permit: None,
             replaceable: false,
         }
@@ -351,20 +388,34 @@ impl Gateway {
         deadline: Instant,
         body: Vec<u8>,
     ) -> Result<Answer, Box<Problem>> {
+        Ok(self.call_for_login(place, method, headers, deadline, body).await?.0)
+    }
+
+    /// Like [`call`](Self::call). Also returns the token, if the call has begun a login.
+    pub(crate) async fn call_for_login(
+        &self,
+        place: Place<'_>,
+        method: MethodId,
+        headers: RequestHeaders,
+        deadline: Instant,
+        body: Vec<u8>,
+    ) -> Result<(Answer, Option<Issued>), Box<Problem>> {
         self.authorize(method, &headers.caller)?;
         let deadline = time_until(deadline)?;
         // Repeating a read is harmless, so the node need not store its idempotency key.
         let key = headers.key.filter(|_| !self.schema().info(method).read_only);
         let consistency =
             headers.consistency.map_or(Consistency::Linearizable, |(consistency, _)| consistency);
-        let RequestHeaders { tenant, caller, trace, .. } = headers;
+        let RequestHeaders { tenant, caller, trace, login_token, .. } = headers;
         let long_request = (body.len() >= LONG_REQUEST_BYTES).then(|| body.clone());
-        let call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
+        let mut call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
+        let login = LoginCall::begin(self, &mut call, login_token)?;
         let mut answer = place.call(call).await;
         if let (Err(refusal), Some(request)) = (&mut answer.outcome, long_request) {
             longest_text::add_field(refusal, self.schema(), method, &request);
         }
-        Ok(answer)
+        let issued = login.and_then(|login| login.finish(&mut answer.outcome));
+        Ok((answer, issued))
     }
 
     /// Adds the standard headers to a response of the gRPC health or reflection service.

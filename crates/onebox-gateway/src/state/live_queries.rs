@@ -75,6 +75,7 @@ pub(crate) struct Run {
     /// `None` if the run has no result.
     pub(crate) position: Option<String>,
     pub(crate) ended: Instant,
+    pub(crate) has_login_ended: bool,
 }
 
 /// The last run of a query. `None` before the first one.

@@ -22,6 +22,7 @@ pub struct Metrics {
     streamed_calls: Family<RequestLabels, Counter>,
     import_rows: Family<OutcomeLabels, Counter>,
     webhooks: Family<OutcomeLabels, Counter>,
+    logins: Family<OutcomeLabels, Counter>,
     pub(crate) requests_shed: Counter,
     pub(crate) admission_wait: Histogram,
     pub(crate) live_queries: Gauge,
@@ -48,6 +49,7 @@ impl Default for Metrics {
             streamed_calls: Family::default(),
             import_rows: Family::default(),
             webhooks: Family::default(),
+            logins: Family::default(),
             requests_shed: Counter::default(),
             admission_wait: latency_histogram(),
             live_queries: Gauge::default(),
@@ -92,6 +94,11 @@ impl Metrics {
         self.webhooks.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
+    /// Counts an attempt to log in.
+    pub(crate) fn count_login(&self, outcome: &'static str) {
+        self.logins.get_or_create(&OutcomeLabels { outcome }).inc();
+    }
+
     pub(crate) fn registry(&self) -> Registry {
         let mut registry = Registry::with_prefix("onebox");
         registry.register_with_unit(
@@ -114,6 +121,14 @@ impl Metrics {
             "incoming_webhooks",
             "Incoming webhooks, by outcome: executed, repeated, unverified or failed",
             self.webhooks.clone(),
+        );
+        for outcome in ["issued", "failed", "limited"] {
+            self.logins.get_or_create(&OutcomeLabels { outcome }).inc_by(0);
+        }
+        registry.register(
+            "logins",
+            "Attempts to log in, by outcome: issued, failed or limited",
+            self.logins.clone(),
         );
         registry.register(
             "requests_shed",

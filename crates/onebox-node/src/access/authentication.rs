@@ -1,11 +1,12 @@
-//! Decides who sends a request: from an API key that the cluster issued, or from a JWT of another
-//! issuer.
+//! Decides who sends a request: from an API key or a login that the cluster issued, or from a JWT of
+//! another issuer.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use onebox_gateway::{Access, GatewaySettings, Page};
 use onebox_replica::capabilities::api_keys::ApiKey;
-use onebox_service::{ANONYMOUS, Caller, Code, Edition, Refusal, Schema, Service};
+use onebox_service::login::token::{Claims, is_of_login};
+use onebox_service::{ANONYMOUS, Caller, Code, Edition, Refusal, Schema, Service, Signer};
 
 use crate::access::jwt::Issuers;
 use crate::access::oidc;
@@ -78,6 +79,22 @@ impl Authentication {
         Ok(access)
     }
 
+    /// Like [`authenticate`](Self::authenticate), for the token of a login. The partition of its
+    /// tenant later checks that the login has not ended.
+    pub(crate) fn authenticate_login(
+        &self,
+        token: &str,
+        signer: &Signer,
+        keys: &[ApiKey],
+    ) -> Result<Access, Refusal> {
+        if self.mode == Mode::None {
+            return self.check(None, keys);
+        }
+        let claims = Claims::verify(token, signer, seconds_since_1970())?;
+        let access = Access { caller: claims.caller(), tenants: vec![claims.tenant] };
+        self.shared_callers.check(&access, keys, || Edition::E2027).map(|()| access)
+    }
+
     fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
         let Some(token) = token.filter(|_| self.mode != Mode::None) else {
             return match self.mode {
@@ -91,6 +108,9 @@ impl Authentication {
         };
         match (token.strip_prefix(API_KEY_PREFIX), &self.jwt) {
             (Some(rest), _) => check_api_key(token, rest, keys),
+            _ if is_of_login(token) => {
+                Err(refuse("a second site accepts no login; use the cluster"))
+            }
             (None, Some(jwt)) => jwt.check(token, seconds_since_1970()),
             (None, None) => Err(refuse("the token is not an API key of this cluster")),
         }

@@ -1,4 +1,4 @@
-//! Refuses a JWT whose caller has the name of an API key.
+//! Refuses a JWT or a login whose caller has the name of an API key.
 //!
 //! Rows, runs and idempotency keys store only the name of a caller. A user who signs up as `shop`
 //! would therefore own the data of the key `shop`.
@@ -43,7 +43,7 @@ impl SharedCallers {
             return Ok(());
         }
         let problem = format!(
-            "the caller {name:?} of a JWT has the name of an API key; if both are one caller, add \
+            "the caller {name:?} of a token has the name of an API key; if both are one caller, add \
              the name to gateway.shared_callers"
         );
         if edition() >= Edition::E2027 {

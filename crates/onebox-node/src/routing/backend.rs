@@ -15,7 +15,7 @@ use onebox_service::delivery::{
     SubscriptionCommand,
 };
 use onebox_service::usage::{Quota, QuotaChange, UsageReport};
-use onebox_service::{Caller, Code, Refusal, Service};
+use onebox_service::{Caller, Code, Refusal, Service, Signer, login};
 use onebox_store::LogIndex;
 use prometheus_client::registry::Registry;
 use prost::Message;
@@ -100,6 +100,11 @@ impl Backend for NodeBackend {
         let is_jwt = token.is_some() && !authentication::is_api_key(token);
         let keys = keys.or_else(|| is_jwt.then(|| self.partitions.first().newest_api_keys().1));
         let known = keys.as_deref().unwrap_or_default();
+        if let Some(token) = token.filter(|token| login::token::is_of_login(token))
+            && let Some(signer) = self.login_signer()
+        {
+            return self.authentication.authenticate_login(token, &signer, known);
+        }
         let access = self.authentication.authenticate(token, known, &**self.partitions.service());
         access.map_err(|refusal| {
             if authentication::is_api_key(token)
@@ -110,6 +115,10 @@ impl Backend for NodeBackend {
             }
             refusal
         })
+    }
+
+    fn login_signer(&self) -> Option<Signer> {
+        Some(login::token::signer(|name| self.partitions.first().client_ids.signer(name)))
     }
 
     fn register_metrics(&self, registry: &mut Registry) {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::login;
 use onebox_service::mutant::mutant;
 use onebox_service::personal::{Opener, Sealer, Stored};
 use onebox_service::pushed::{check_again, with_active};
@@ -93,6 +94,11 @@ impl Executor {
         }
         if let Err(refusal) =
             check_again(&*self.writer.service, &self.writer.state, method, (caller, body))?
+        {
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
+        }
+        let (service, state) = (&*self.writer.service, &self.writer.state);
+        if let Err(refusal) = login::check(service, state, (tenant, self.writer.open.time), caller)?
         {
             return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
         }

@@ -41,8 +41,10 @@ pub(crate) fn check(model: &Model) -> Result<(), Vec<SchemaError>> {
 
 /// Returns `None` for a method without the options.
 pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>>, String> {
-    let MethodOptions { get, list, function, sql, get_run, .. } = options::method(&method.descriptor);
-    let has_other_body = get.is_some() || list.is_some() || function.is_some() || !get_run.is_empty();
+    let MethodOptions { get, list, function, sql, get_run, .. } =
+        options::method(&method.descriptor);
+    let has_other_body =
+        get.is_some() || list.is_some() || function.is_some() || !get_run.is_empty();
     if has_other_body && !sql.is_empty() {
         return Err("keep only one of `sql`, `get`, `list`, `get_run` and `function`".to_owned());
     }

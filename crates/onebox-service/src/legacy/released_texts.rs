@@ -83,7 +83,8 @@ fn has_words(reason: Reason, message: &str) -> bool {
         Reason::ValueTaken
         | Reason::IndexLoading
         | Reason::CallKeysUncertain
-        | Reason::CallOfErasedPerson => false,
+        | Reason::CallOfErasedPerson
+        | Reason::LoginEnded => false,
         Reason::KeyTooLong => begins("a value in the request is too long for a table key"),
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::platform::canvas::{CanvasProtected, CanvasWiped, CanvasWritten};
 use crate::platform::journal::{WorkflowAdvanced, WorkflowExpired};
+use crate::platform::login::{LoginEnded, LoginIssued};
 use crate::platform::message::{DeliveryRefused, MessageSent};
 use crate::platform::outside_call::EndpointCalled;
 use crate::platform::timer::{TimerCancelled, TimerFailed, TimerFired, TimerRetried, TimerSet};
@@ -36,6 +37,8 @@ events! {
     WorkflowExpired = 16;
     EndpointCalled = 17;
     PersonErased = 18;
+    LoginIssued = 19;
+    LoginEnded = 20;
 }
 
 /// Applies an event of the platform. Returns false if the event belongs to the service.
@@ -65,6 +68,8 @@ pub(crate) fn apply(event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result
         WorkflowExpired::ID => decoded::<WorkflowExpired>(bytes, rows),
         EndpointCalled::ID => decoded::<EndpointCalled>(bytes, rows),
         PersonErased::ID => decoded::<PersonErased>(bytes, rows),
+        LoginIssued::ID => decoded::<LoginIssued>(bytes, rows),
+        LoginEnded::ID => decoded::<LoginEnded>(bytes, rows),
         EventId(id) if id >= PLATFORM_EVENT_ID_MIN => {
             Err(format!("event {id} of onebox is unknown to this build"))
         }

@@ -14,16 +14,16 @@ use crate::author::personal::sealer::AfterErasure;
 use crate::author::pushed::{active_schema, check_again, with_active};
 use crate::author::service::with_event_name;
 use crate::author::tx::{Access, Ids};
-use crate::platform::events;
 use crate::platform::timer::Timer;
+use crate::platform::{events, login};
 use crate::runtime::function;
 use crate::runtime::migration::SCRATCH_TABLES;
 use crate::runtime::migration::fill::Follower;
 use crate::runtime::migration::progress::PartitionProgress;
 use crate::runtime::migration::shape::Shape;
 use crate::runtime::personal::{self, ErasedValues, PersonalFields, Respelling};
-pub use crate::runtime::read_access::{with_reader, without_rows};
 use crate::runtime::read_access::{self, with_reader_of};
+pub use crate::runtime::read_access::{with_reader, without_rows};
 use crate::runtime::workflow::Wake;
 use crate::storage::keyspace::{PLATFORM_TABLE, split};
 use crate::values::budget::UNLIMITED;
@@ -297,7 +297,8 @@ pub struct QueryUse {
     pub rows: RowCounts,
     /// True if the result can change without a write.
     pub has_read_time: bool,
-    /// True if the request rules have refused or changed the request, which a replay would not do.
+    /// True if the request rules or the check of the login have refused or changed the request, which
+    /// a replay would not do.
     pub is_affected_by_rules: bool,
 }
 
@@ -343,6 +344,15 @@ fn answer_query(
     let counted = with_reader_of(service, schema, keyspace, context, |reader| {
         let mut is_affected_by_rules = false;
         let result = guarded(|| {
+            if arrival == Arrival::New && login::number_of(context.caller).is_some() {
+                is_affected_by_rules = true;
+                login::check(service, keyspace, (context.tenant, context.now), context.caller)?
+                    .map_err(Failure::Refused)?;
+                if login::is_probe(context.caller) {
+                    return Ok(Vec::new());
+                }
+                is_affected_by_rules = false;
+            }
             check_again(service, keyspace, method, (context.caller, request))?
                 .map_err(Failure::Refused)?;
             let mut builds = None;
@@ -380,6 +390,9 @@ pub fn query_standby(
     context: &Context<'_>,
 ) -> Option<Result<Vec<u8>, Failure>> {
     let shape = Shape::of(service, keyspace, context.tenant).ok()??.standby()?;
+    if login::is_probe(context.caller) {
+        return None;
+    }
     // An open watch can outlive the permission of its caller.
     check_again(service, keyspace, method, (context.caller, request)).ok()?.ok()?;
     let (info, fields) = with_active(service, keyspace, method, |it, own| {

@@ -17,8 +17,8 @@ use crate::storage::keyspace::{self, Direction};
 pub use crate::values::failure::is_value_taken;
 use crate::values::failure::{Abort, or_abort};
 use crate::{
-    Bytes, Caller, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource, Rows,
-    TableInfo, To, Tx,
+    Bytes, Caller, EventInfo, Fault, Keyspace, Outcome, Page, Read, Reader, Refusal, Resource,
+    Rows, TableInfo, To, Tx,
 };
 
 /// The encoded primary key of a row, and then the encoded fields of each index. See

@@ -138,6 +138,12 @@ row_numbers! {
     ROW_SEALING = 98 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The ranges of log entries that have the tenant's events, by the last entry of a page.
     EVENT_RANGES = 102 => Stays, Deleted, Impersonal, Skipped, Free, Dropped;
+    /// The logins, by user and number.
+    LOGIN = 104 => Moves, Deleted, Impersonal, Skipped, Counted, Reported("logins");
+    /// The logins, by the time of their expiry.
+    LOGIN_EXPIRY = 105 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
+    /// The number of the newest login.
+    LAST_LOGIN = 106 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 

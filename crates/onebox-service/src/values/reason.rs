@@ -73,6 +73,8 @@ reasons! {
     CallKeysUncertain = 21, "CALL_KEYS_UNCERTAIN", FailedPrecondition;
     /// A run with work for other persons does not catch the failed call of an erased person.
     CallOfErasedPerson = 25, "CALL_OF_ERASED_PERSON", FailedPrecondition;
+    /// The login of the caller has expired or was ended, or its person is erased.
+    LoginEnded = 26, "LOGIN_ENDED", Unauthenticated;
 }
 
 impl Reason {

@@ -184,6 +184,7 @@ fn sequences(plan: &Plan, arguments: &[Value<'_>]) -> RangeInclusive<u64> {
             Operator::AtLeast => first = number,
             Operator::Below => last = number.saturating_sub(1),
             Operator::AtMost => last = number,
+            Operator::Contains => {}
         }
     }
     first.max(1)..=last

@@ -101,7 +101,8 @@ impl TableSchema {
     fn integer_of_key(&self, mut key: &[u8], column: usize) -> Option<u64> {
         for at in &self.definition.key {
             let kind = &self.fields[*at].kind;
-            matches!(kind, Kind::Uint32 | Kind::Uint64 | Kind::Fixed32 | Kind::Fixed64).then_some(())?;
+            matches!(kind, Kind::Uint32 | Kind::Uint64 | Kind::Fixed32 | Kind::Fixed64)
+                .then_some(())?;
             let number = unpack_first(&mut key)?;
             if *at == column {
                 return Some(number);
@@ -225,7 +226,9 @@ impl RowCursor<'_> {
     /// Fails if the plan would miss rows or return wrong ones. The query then gets another plan.
     fn check_plan(&self, plan: &Plan, arguments: &[Value<'_>]) -> Outcome<()> {
         let (schema, table) = (self.schema, self.schema.info.id);
-        if !schema.info.added_indexes.is_empty() && !(self.reads.is_complete)(schema.info, plan.index)? {
+        if !schema.info.added_indexes.is_empty()
+            && !(self.reads.is_complete)(schema.info, plan.index)?
+        {
             return self.reads.reject(Rejection::Incomplete { table, index: plan.index });
         }
         for (position, (condition, value)) in plan.conditions.iter().zip(arguments).enumerate() {

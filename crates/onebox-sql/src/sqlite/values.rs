@@ -67,14 +67,17 @@ pub(super) unsafe fn bind(
     let copy = ffi::SQLITE_TRANSIENT();
     // SAFETY: SQLite copies the bytes before it returns.
     unsafe {
-        let bind_blob =
-            |it: &[u8]| ffi::sqlite3_bind_blob(statement, number, start(it).cast(), length(it), copy);
+        let bind_blob = |it: &[u8]| {
+            ffi::sqlite3_bind_blob(statement, number, start(it).cast(), length(it), copy)
+        };
         match value {
             Value::Null => ffi::sqlite3_bind_null(statement, number),
             Value::Integer(integer) => ffi::sqlite3_bind_int64(statement, number, integer),
             Value::Large(integer) => bind_blob(&large_blob(integer)),
             Value::Real(real) => ffi::sqlite3_bind_double(statement, number, real),
-            Value::Text(it) => ffi::sqlite3_bind_text(statement, number, start(it), length(it), copy),
+            Value::Text(it) => {
+                ffi::sqlite3_bind_text(statement, number, start(it), length(it), copy)
+            }
             Value::Blob(blob) => bind_blob(blob),
         }
     }

@@ -9,10 +9,10 @@ use rusqlite::ffi::{self, sqlite3_vtab, sqlite3_vtab_cursor};
 
 use super::values::{self, array};
 use super::{FIRST_PLAN, Plans, c_string, execution, functions, string};
-use crate::{Direction, lists};
 use crate::columns::quoted;
 use crate::plan::{self, Condition, Operator, Plan, Wanted};
 use crate::table::{Cursor, Definition, Execution, Table};
+use crate::{Direction, lists};
 
 static METHODS: ffi::sqlite3_module = ffi::sqlite3_module {
     iVersion: 1,
@@ -60,7 +60,11 @@ impl Module {
 
     /// # Safety
     /// The connection is open, and closes before this module moves or is dropped.
-    pub(super) unsafe fn register(&self, database: *mut ffi::sqlite3, name: &str) -> Outcome<c_int> {
+    pub(super) unsafe fn register(
+        &self,
+        database: *mut ffi::sqlite3,
+        name: &str,
+    ) -> Outcome<c_int> {
         let (name, module) = (c_string(name)?, from_ref(self).cast_mut().cast());
         // SAFETY: SQLite copies the name.
         Ok(unsafe {
@@ -154,7 +158,8 @@ unsafe extern "C" fn best_index(
             for (argument, condition) in (1..).zip(&plan.conditions) {
                 assert!(condition.position < info.nConstraint as usize);
                 let usage = &mut *info.aConstraintUsage.add(condition.position);
-                (usage.argvIndex, usage.omit) = (argument, (argument <= plan.exact as c_int).into());
+                (usage.argvIndex, usage.omit) =
+                    (argument, (argument <= plan.exact as c_int).into());
             }
             info.orderByConsumed = plan.order.is_some().into();
             (info.estimatedRows, info.estimatedCost) = (plan.rows as i64, plan.cost);
@@ -180,11 +185,7 @@ unsafe fn wanted(info: *mut ffi::sqlite3_index_info) -> Wanted {
                 let is_binary = operator == Operator::Contains
                     || string(ffi::sqlite3_vtab_collation(info, position as c_int))
                         .eq_ignore_ascii_case("binary");
-                is_binary.then_some(Condition {
-                    position,
-                    column,
-                    operator,
-                })
+                is_binary.then_some(Condition { position, column, operator })
             });
         let order = array((*info).aOrderBy, (*info).nOrderBy).iter().map(|term| {
             let direction = if term.desc == 0 { Direction::Forward } else { Direction::Backward };
@@ -267,7 +268,8 @@ unsafe extern "C" fn column(
 ) -> c_int {
     // SAFETY: Points 3 and 4 of the argument.
     unsafe {
-        let Opened { execution, definition, cursor, has_row, .. } = &mut *opened.cast::<Opened<'_>>();
+        let Opened { execution, definition, cursor, has_row, .. } =
+            &mut *opened.cast::<Opened<'_>>();
         call(execution, || {
             if *has_row {
                 let value = cursor.value(column as usize)?;

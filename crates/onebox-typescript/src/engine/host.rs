@@ -135,6 +135,10 @@ impl Session {
             (FindScript | RunScript | InstallScript, _) => cannot("use a hook"),
             (OpenPersonal, Scope::Feature(tx)) => self.open_personal(tx, &arguments[0]),
             (OpenPersonal, _) => cannot("open a personal value"),
+            (LogIn | LogOut | EndLogins, Scope::Feature(tx)) => {
+                self.change_logins(tx, operation, arguments)
+            }
+            (LogIn | LogOut | EndLogins, _) => cannot("begin or end a login"),
             (Group, Scope::Compaction(stream)) => self.use_group(stream, arguments),
             (Group, _) => cannot("use a group"),
             (Now, Scope::Conversion | Scope::Compaction(_)) => cannot("read the time"),

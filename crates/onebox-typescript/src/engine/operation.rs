@@ -24,7 +24,7 @@ functions! {
     DryRun Attempt EventCount KeepRefusal FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
-    OpenPersonal ContinueWith Group
+    OpenPersonal ContinueWith Group LogIn LogOut EndLogins
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange ContinueAs Complete Fail
     ResultArrival SignalArrival DropSleep IsOfFormat4 HasUndoneLocally Rejections

@@ -6,7 +6,7 @@ use onebox_quickjs::{Stopped, Value as Js};
 use onebox_service::dialogue::{SpecStep, StepKind};
 use onebox_service::spec::{Given, Then, empty_spec, with_roles};
 use onebox_service::timer::{AnyRequest, TimerCancelled};
-use onebox_service::{Address, EncodedEvent, MethodId, Spec};
+use onebox_service::{Address, EncodedEvent, LoginEnded, LoginIssued, MethodId, Spec};
 use oxc_sourcemap::SourceMap;
 use prost::Message as _;
 
@@ -120,6 +120,8 @@ impl Session {
         Ok(match call {
             "records" => self.encoded_event(arguments)?,
             "erases" => self.erasure_of_spec(arguments)?.into(),
+            "logsIn" => self.with_login(arguments, LoginIssued::new)?.into(),
+            "logsOut" => LoginEnded::new(self.text(&arguments[0])?).into(),
             "installs" => self.installation(arguments)?.into(),
             "schedules" | "schedulesOn" => self.timer(arguments)?.into(),
             "cancels" => TimerCancelled { request: Some(self.timer_identity(arguments)?) }.into(),

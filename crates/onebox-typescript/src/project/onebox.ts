@@ -51,6 +51,9 @@ type ValueOf<T> = T extends string ? string : Uint8Array;
 /** The id of a person. The kind is optional while the schema has only one. */
 export type Person = [id: bigint | number | string | Uint8Array, ...kind: $PersonKind];
 
+/** The terms of a login. It lasts 30 days by default, and at most 400. */
+export type Login = { roles?: readonly string[]; lifetime?: Duration; kind?: [...$PersonKind, never][0] };
+
 /** A message that the code writes. An omitted field has its default. */
 export type Input<T> = NoInfer<Partly<T>>;
 type Partly<T> = T extends string | Uint8Array
@@ -256,6 +259,12 @@ export interface Tx extends Reader {
   /** Empties all personal fields of a person for ever, also in old events and backups. */
   erasePerson(...person: Person): void;
   isPersonErased(...person: Person): boolean;
+  /** Begins a login under the id of a person. Return the result in a field with `login_token`. */
+  logIn(user: Person[0], how?: Login): string;
+  /** Ends the login of the caller. */
+  logOut(): void;
+  /** Ends all logins of a user. */
+  endLogins(user: Person[0]): void;
   /** Returns the value behind a handle of the workflow, or `undefined` if its person is erased. */
   openPersonal<T>(handle: $Handle<T>): T | undefined;
   /** Executes the next step of large work soon after this request. */
@@ -407,6 +416,10 @@ export interface Spec {
   ): Spec;
   installs(hook: Hook<unknown, unknown>, source: string): Spec;
   erases(...person: Person): Spec;
+  /** The response of a spec has the text `"token"` for the result of `logIn`. */
+  logsIn(user: Person[0], how?: Login): Spec;
+  /** Expects `logOut` or `endLogins`. */
+  logsOut(user: Person[0]): Spec;
   cancels<T>(method: Method<T, unknown>, request: Input<T>): Spec;
   sends<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): Spec;
   /** Expects an outside call, or any call of a workflow. */

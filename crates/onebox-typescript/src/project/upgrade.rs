@@ -63,7 +63,7 @@ fn edit_typescript(folder: &Path) -> Result<(), Box<dyn Error>> {
     let schema = read_schema(folder)?;
     let has_begun = schema.lock.as_deref().is_some_and(has_edition);
     if !has_begun && schema.check()?.model.edition < Edition::NEWEST {
-        build(folder)?;
+        build(folder, &mut Vec::new())?;
         whole_rows::complete_puts(folder)?.iter().try_for_each(|edit| print_line(edit))?;
         if runtime_lock::keeps_first_runtime(folder) {
             runtime_lock::warn_of_node_env(folder)?;

@@ -10,6 +10,8 @@ const METHODS = METHOD_TABLE;
 const DIRECT_PATH = "DIRECT_PREFIX";
 
 const ATTEMPT_MS_MAX = 10000;
+// With this type, a service that imitates another API responds in the forms of onebox.
+const STANDARD_JSON = "application/json, application/vnd.onebox+json";
 // Overlapping writes travel in batches. A larger call is a plain request.
 const BATCHES_MAX = 2;
 const BATCH_CALLS_MAX = 1000;
@@ -110,7 +112,8 @@ export class SERVICE_CLASSClient {
 
   #transport(reads) {
     const send = (url, { verb, path, body }, token, accept, signal) => {
-      const headers = { ...this.#headers(ATTEMPT_MS_MAX, token), ...reads, Accept: accept };
+      const headers = { ...this.#headers(ATTEMPT_MS_MAX, token), ...reads };
+      if (accept !== "application/json") headers.Accept = accept;
       if (body) headers["Content-Type"] = "application/json";
       return (this.#options.fetch ?? fetch)(url + path, { method: verb, headers, body, signal, cache: "no-store" });
     };
@@ -225,7 +228,7 @@ export class SERVICE_CLASSClient {
   }
 
   #headers(leftMs, token) {
-    const headers = { "Onebox-Timeout": `${Math.ceil(Math.min(leftMs, ATTEMPT_MS_MAX))}ms` };
+    const headers = { Accept: STANDARD_JSON, "Onebox-Timeout": `${Math.ceil(Math.min(leftMs, ATTEMPT_MS_MAX))}ms` };
     if (token) headers["Authorization"] = `Bearer ${token}`;
     if (this.#options.tenant) headers["Onebox-Tenant"] = this.#options.tenant;
     return headers;

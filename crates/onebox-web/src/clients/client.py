@@ -481,6 +481,8 @@ METHOD_FUNCTIONS
 
     def _headers(self, left: float) -> dict[str, str]:
         headers = {"Onebox-Timeout": f"{max(int(min(left, _ATTEMPT_MAX) * 1000), 1)}ms"}
+        # With this type, a service that imitates another API responds in the forms of onebox.
+        headers["Accept"] = "application/json, application/vnd.onebox+json"
         if self._token:
             headers["Authorization"] = f"Bearer {self._token}"
         if self._tenant:

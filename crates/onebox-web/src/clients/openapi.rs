@@ -3,10 +3,12 @@
 //! The extension `x-specs` contains the specs of each method, for the page `/docs`. `x-paging`
 //! names the fields of a method with pages.
 
+mod dialect;
 mod parameters;
 
 use std::collections::BTreeMap;
 
+use onebox_contract::dialect::{Dialect, header_fields};
 use onebox_node::{refusal_to_json, webhook_headers};
 use onebox_service::spec::{Given, Spec, Then};
 use onebox_service::webhook::WebhookInfo;
@@ -40,8 +42,9 @@ fn first_sentence(text: &str) -> String {
 /// Returns the OpenAPI document of a service.
 pub(crate) fn document(service: &dyn Service) -> Value {
     let catalogue = &Catalogue::new(service.schema());
-    Describer { service, catalogue, api: &Api::of(catalogue, &OPENAPI), specs: &service.specs() }
-        .document()
+    let dialect = &dialect::service(catalogue).map(|it| Dialect::of(&it)).unwrap_or_default();
+    let (api, specs) = (&Api::of(catalogue, &OPENAPI), &service.specs());
+    Describer { service, catalogue, api, specs, dialect }.document()
 }
 
 /// Adds `x-paging`, descriptions of the parameters, and a link to the next page.
@@ -144,6 +147,7 @@ struct Describer<'d> {
     catalogue: &'d Catalogue,
     api: &'d Api,
     specs: &'d [Spec],
+    dialect: &'d Dialect,
 }
 
 impl Describer<'_> {
@@ -163,6 +167,8 @@ impl Describer<'_> {
         }
         let title = service_class(schema);
         let version = self.catalogue.package().rsplit('.').next().unwrap_or("v1");
+        let schemes = dialect::security_schemes(self.dialect);
+        let security = schemes.keys().map(|name| json!({ name: [] })).chain([json!({})]);
         json!({
             "openapi": "3.1.0",
             "info": { "title": title, "version": version, "description": self.api.about },
@@ -173,10 +179,10 @@ impl Describer<'_> {
                 "schemas": self.schemas(),
                 "parameters": parameters(),
                 "headers": response_headers(),
-                "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
+                "securitySchemes": schemes,
             },
             // Public methods and nodes on loopback need no token.
-            "security": [{ "token": [] }, {}],
+            "security": Vec::from_iter(security),
         })
     }
 
@@ -266,6 +272,8 @@ impl Describer<'_> {
         {
             describe_paging(&mut operation, paging, route);
         }
+        let describe = |field: &_| self.parameter(&Field::of(self.catalogue, field));
+        dialect::adapt(&mut operation, (self.catalogue, self.dialect), method.info, describe);
         operation
     }
 
@@ -426,9 +434,12 @@ impl Describer<'_> {
             return self.field(value, is_sent);
         }
         let (mut properties, mut required) = (Map::new(), Vec::new());
-        for field in message.fields.iter().filter(|field| !omit(field)) {
+        let in_headers = header_fields(&message.descriptor);
+        let is_in_body = |field: &&Field| in_headers.iter().all(|(it, _)| it.name() != field.name);
+        for field in message.fields.iter().filter(|field| !omit(field)).filter(is_in_body) {
             let mut schema = self.field(field, is_sent);
-            if is_sent && !field.rules.required {
+            let can_be_null = self.dialect.nulls && field.shape == Shape::Optional;
+            if if is_sent { !field.rules.required } else { can_be_null } {
                 schema = or_null(schema);
             }
             if !field.about.is_empty() {
@@ -447,7 +458,10 @@ impl Describer<'_> {
             "properties": properties,
             "required": required,
         });
-        if is_sent && !self.api.webhook_types.sent.contains_key(&message.name) {
+        if is_sent
+            && !self.dialect.ignore_unknown
+            && !self.api.webhook_types.sent.contains_key(&message.name)
+        {
             schema["additionalProperties"] = json!(false);
         }
         schema

@@ -20,6 +20,7 @@ use crate::request::permissions::check_import;
 use crate::request::problem::Problem;
 use crate::state::call_traces::reject_streamed;
 use crate::state::gateway::{Gateway, Protocol, forbidden_tenant};
+use crate::state::logins::LoginCall;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -27,7 +28,8 @@ pub(super) enum Kind {
     Writes,
     /// Rows of an import. Other writes would overtake them in the queue of the leader.
     Imports,
-    /// One call that reads before it writes. It runs alone, to keep its place in the stream.
+    /// One call that reads before it writes, or concerns a login. It runs alone, to keep its place in
+    /// the stream.
     Prepared,
 }
 
@@ -53,6 +55,8 @@ pub(super) struct Batch {
     slots_of_writes: Vec<(MethodId, u32)>,
     /// Counts the memory of the batch as response bytes, until the responses replace it.
     _memory: Option<Permit>,
+    /// The token of the caller's login.
+    login_token: Option<String>,
 }
 
 impl Batch {
@@ -99,7 +103,7 @@ impl Batch {
         let mut memory = gateway.empty_response_permit();
         bytes += batch.long_requests.iter().map(|(_, _, copy)| copy.len()).sum::<usize>();
         memory.grow_past_limit(bytes + batch.messages.len() * CALL_OVERHEAD_BYTES);
-        Ok(Batch { _memory: Some(memory), ..batch })
+        Ok(Batch { _memory: Some(memory), login_token: headers.login_token, ..batch })
     }
 
     /// Returns false, and adds nothing, if the call needs another batch.
@@ -111,8 +115,9 @@ impl Batch {
                 let is_import = call.key.as_deref().and_then(ImportRow::decode).is_some();
                 let kind = match gateway.service.preparation(call.method) {
                     Some(_) => Kind::Prepared,
+                    None if is_import && !read_only => Kind::Imports,
+                    None if gateway.conventions.concerns_logins(call.method) => Kind::Prepared,
                     None if read_only => Kind::Reads,
-                    None if is_import => Kind::Imports,
                     None => Kind::Writes,
                 };
                 if self.kind.is_some_and(|earlier| !earlier.overlaps_with(kind)) {
@@ -165,7 +170,29 @@ impl Batch {
 
     /// Passes the calls to the node.
     pub(super) fn start(&mut self, gateway: &Gateway) -> Pending<Vec<BatchAnswer>> {
-        let calls = std::mem::take(&mut self.calls);
+        let mut calls = std::mem::take(&mut self.calls);
+        if let (Some(Kind::Prepared), [call]) = (self.kind, &mut calls[..]) {
+            match LoginCall::begin(gateway, call, self.login_token.take()) {
+                Ok(None) => {}
+                Ok(Some(login)) => {
+                    let answers = call_each(&*gateway.backend, calls);
+                    return Box::pin(async move {
+                        let mut answers = answers.await;
+                        login.finish(&mut answers[0].outcome);
+                        answers
+                    });
+                }
+                Err(problem) => {
+                    self.messages
+                        .iter_mut()
+                        .filter(|it| it.is_ok())
+                        .zip([problem])
+                        .for_each(|(it, why)| *it = Err(why));
+                    (self.long_requests, self.import_rows) = Default::default();
+                    calls.clear();
+                }
+            }
+        }
         match self.kind {
             Some(Kind::Writes | Kind::Imports) => gateway.backend.write_batch(calls),
             Some(Kind::Reads | Kind::Prepared) | None => call_each(&*gateway.backend, calls),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use onebox_service::attempt::WatchId;
 use onebox_service::caller::needs_caller;
-use onebox_service::{Code, MethodId};
+use onebox_service::{Code, MethodId, Reason};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -146,6 +146,8 @@ impl Runs {
     /// Passes an answer to the clients. Returns its position if it is a result.
     fn publish(&self, answer: Answer) -> Option<String> {
         let position = Some(answer.position.clone());
+        let has_login_ended =
+            answer.outcome.as_ref().is_err_and(|it| Reason::LoginEnded.explains(it));
         let (message, position) = match message_of(&self.gateway, self.query.method, answer) {
             Ok(message) => (message, position),
             Err(it) if is_temporary(&it) => {
@@ -158,6 +160,7 @@ impl Runs {
             message,
             position: position.clone(),
             ended: Instant::now(),
+            has_login_ended,
         }));
         position
     }

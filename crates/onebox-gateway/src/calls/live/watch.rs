@@ -4,12 +4,15 @@
 //! Invariants: no result is older than the one before. A shared run has no caller, so its result
 //! cannot contain the rows of one. If the query reads the caller, that run ends without a result,
 //! and each caller gets separate runs.
+//!
+//! A shared run cannot check a login. The watch of a user therefore also follows a *probe*: a query
+//! that reads only the rows of that login, and fails when it ends.
 
 use std::sync::Arc;
 
 use http::HeaderMap;
 use onebox_service::pushed::shared_caller;
-use onebox_service::{Caller, MethodId};
+use onebox_service::{Caller, MethodId, login};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -27,6 +30,7 @@ pub(super) struct Watch {
     query: Query,
     /// `None` until the ordinary request has succeeded. Otherwise a watch would bypass the quota.
     results: Option<Results>,
+    probe: Option<watch::Receiver<Latest>>,
     /// The hash of the last message.
     last: Option<u64>,
 }
@@ -55,7 +59,14 @@ impl Watch {
         let body = request_without_body(gateway, parameters, route, method)?;
         let query =
             Query { tenant: headers.tenant.clone(), method, body, caller: headers.caller.clone() };
-        Ok(Watch { gateway: Arc::clone(gateway), headers, query, results: None, last: None })
+        Ok(Watch {
+            gateway: Arc::clone(gateway),
+            headers,
+            query,
+            results: None,
+            probe: None,
+            last: None,
+        })
     }
 
     pub(super) fn gateway(&self) -> &Gateway {
@@ -80,7 +91,16 @@ impl Watch {
     pub(super) async fn next(&mut self) -> Result<Option<Message>, Box<Problem>> {
         loop {
             let message = if self.results.is_some() {
-                self.next_result().await
+                let mut probe = self.probe.take();
+                let message = tokio::select! {
+                    biased;
+                    has_ended = login_end(&mut probe) => {
+                        return if has_ended { Err(Problem::from_refusal(login::ended(), None)) } else { Ok(None) };
+                    }
+                    message = self.next_result() => message,
+                };
+                self.probe = probe;
+                message
             } else {
                 if self.last.is_some() {
                     tokio::time::sleep(retry_pause()).await;
@@ -122,6 +142,10 @@ impl Watch {
                 let caller =
                     if is_shared { shared_caller(info) } else { self.query.caller.clone() };
                 let latest = subscribe(gateway, Query { caller, ..self.query.clone() });
+                self.probe = login::number_of(&self.query.caller).map(|_| {
+                    let caller = login::probe(&self.query.caller);
+                    subscribe(gateway, Query { caller, body: Vec::new(), ..self.query.clone() })
+                });
                 self.results =
                     Some(Results { latest, is_shared, position, began, result: message.clone() });
                 Ok(message)
@@ -159,4 +183,10 @@ impl Watch {
             }
         }
     }
+}
+
+/// Returns true when a probe finds that its login has ended, and false if the node stops.
+async fn login_end(probe: &mut Option<watch::Receiver<Latest>>) -> bool {
+    let Some(probe) = probe else { return std::future::pending().await };
+    probe.wait_for(|latest| latest.as_ref().is_some_and(|run| run.has_login_ended)).await.is_ok()
 }

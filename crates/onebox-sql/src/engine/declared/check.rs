@@ -28,14 +28,18 @@ impl DeclaredQueries {
         let method = self.method(name)?;
         let (mut targets, mut warnings) = (Vec::new(), Vec::new());
         for select in &method.selects {
-            let place = select.field.as_ref().map_or(String::new(), |it| format!(" of `{}`", it.name()));
+            let place =
+                select.field.as_ref().map_or(String::new(), |it| format!(" of `{}`", it.name()));
             let checked = without_rows(|reader| {
                 self.with_tables(select, reader, |_, execution| {
-                    Connection::default().enter(execution, |it| check(it, execution, method, select))
+                    Connection::default()
+                        .enter(execution, |it| check(it, execution, method, select))
                 })
             });
-            let (target, scanned) = checked
-                .map_err(|it| Refusal { message: format!("the SQL{place}: {}", it.message), ..it })?;
+            let (target, scanned) = checked.map_err(|it| Refusal {
+                message: format!("the SQL{place}: {}", it.message),
+                ..it
+            })?;
             targets.push(target);
             warnings.extend(scanned.into_iter().map(|table| {
                 format!(
@@ -71,7 +75,8 @@ fn check(
         let text = select.text.variant(absent);
         let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
         let text = rewrite::by_value(&text, &definitions, &|| Ok(()))?.unwrap_or(text);
-        let explain = session.prepare(&format!("EXPLAIN QUERY PLAN {}", with_exact_literals(&text)))?;
+        let explain =
+            session.prepare(&format!("EXPLAIN QUERY PLAN {}", with_exact_literals(&text)))?;
         let mut steps = Vec::new();
         session.read(explain, &mut |row| {
             if let Some(Value::Text(step)) = row.last() {

@@ -31,9 +31,15 @@ pub(super) fn accepts(field: &FieldDescriptor, declared: &str, is_whole: bool) -
 }
 
 /// Converts a value that is not NULL. A whole list or map is JSON.
-pub(super) fn convert(field: &FieldDescriptor, value: Value<'_>, is_whole: bool) -> Outcome<Reflected> {
+pub(super) fn convert(
+    field: &FieldDescriptor,
+    value: Value<'_>,
+    is_whole: bool,
+) -> Outcome<Reflected> {
     let converted = match value {
-        Value::Text(json) if is_whole && (field.is_list() || field.is_map()) => collection(field, json),
+        Value::Text(json) if is_whole && (field.is_list() || field.is_map()) => {
+            collection(field, json)
+        }
         _ if is_whole && (field.is_list() || field.is_map()) => None,
         _ => single(&field.kind(), value),
     };
@@ -51,8 +57,12 @@ pub(super) fn convert(field: &FieldDescriptor, value: Value<'_>, is_whole: bool)
 fn single(kind: &Kind, value: Value<'_>) -> Option<Reflected> {
     Some(match kind {
         Kind::Bool => Reflected::Bool(integer(value)? != 0),
-        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Reflected::I32(integer(value)?.try_into().ok()?),
-        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Reflected::I64(integer(value)?.try_into().ok()?),
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => {
+            Reflected::I32(integer(value)?.try_into().ok()?)
+        }
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
+            Reflected::I64(integer(value)?.try_into().ok()?)
+        }
         Kind::Uint32 | Kind::Fixed32 => Reflected::U32(integer(value)?.try_into().ok()?),
         Kind::Uint64 | Kind::Fixed64 => Reflected::U64(integer(value)?.try_into().ok()?),
         Kind::Float => Reflected::F32(real(value)? as f32),
@@ -62,10 +72,12 @@ fn single(kind: &Kind, value: Value<'_>) -> Option<Reflected> {
             Value::Blob(bytes) | Value::Text(bytes) => Reflected::Bytes(bytes.to_vec().into()),
             Value::Null | Value::Integer(_) | Value::Large(_) | Value::Real(_) => return None,
         },
-        Kind::Enum(values) => Reflected::EnumNumber(match values.get_value_by_name(&text(value)?) {
-            Some(named) => named.number(),
-            None => integer(value)?.try_into().ok()?,
-        }),
+        Kind::Enum(values) => {
+            Reflected::EnumNumber(match values.get_value_by_name(&text(value)?) {
+                Some(named) => named.number(),
+                None => integer(value)?.try_into().ok()?,
+            })
+        }
         Kind::Message(message) => Reflected::Message(nested(message, value)?),
     })
 }
@@ -74,7 +86,9 @@ fn integer(value: Value<'_>) -> Option<i128> {
     match value {
         Value::Integer(number) => Some(number.into()),
         Value::Large(number) => number.try_into().ok(),
-        Value::Real(real) if real.fract() == 0.0 && real.abs() < EXACT_FLOAT_END => Some(real as i128),
+        Value::Real(real) if real.fract() == 0.0 && real.abs() < EXACT_FLOAT_END => {
+            Some(real as i128)
+        }
         // JSON has 64-bit integers as texts.
         Value::Text(digits) => parse(digits),
         Value::Null | Value::Real(_) | Value::Blob(_) => None,
@@ -113,7 +127,9 @@ fn nested(message: &MessageDescriptor, value: Value<'_>) -> Option<DynamicMessag
             return DynamicMessage::decode(message.clone(), &time.encode_to_vec()[..]).ok();
         }
         "google.type.Decimal" if !text.starts_with('{') => serde_json::json!({ "value": text }),
-        "google.protobuf.Duration" if parse::<f64>(text.as_bytes()).is_some() => (text + "s").into(),
+        "google.protobuf.Duration" if parse::<f64>(text.as_bytes()).is_some() => {
+            (text + "s").into()
+        }
         _ => serde_json::from_str(&text).unwrap_or(Json::String(text)),
     };
     restore_bools(&Kind::Message(message.clone()), &mut json);
@@ -132,9 +148,12 @@ fn collection(field: &FieldDescriptor, json: &[u8]) -> Option<Reflected> {
 fn restore_bools(kind: &Kind, json: &mut Json) {
     match (kind, json) {
         (Kind::Bool, json @ Json::Number(_)) => *json = (*json != 0).into(),
-        (Kind::Message(message), Json::Object(members)) if message.package_name() != "google.protobuf" => {
+        (Kind::Message(message), Json::Object(members))
+            if message.package_name() != "google.protobuf" =>
+        {
             for (name, member) in members {
-                let field = message.get_field_by_name(name).or(message.get_field_by_json_name(name));
+                let field =
+                    message.get_field_by_name(name).or(message.get_field_by_json_name(name));
                 field.inspect(|field| restore_bools_of(field, member));
             }
         }

@@ -77,7 +77,8 @@ impl<'v> Values<'v> {
             },
             Parameter::Now => {
                 let micros = self.access.now().0;
-                let (seconds, nanos) = ((micros / 1_000_000) as i64, (micros % 1_000_000) as i32 * 1_000);
+                let (seconds, nanos) =
+                    ((micros / 1_000_000) as i64, (micros % 1_000_000) as i32 * 1_000);
                 Value::Text(write_sortable(Timestamp { seconds, nanos }, &mut self.time).as_bytes())
             }
             // One more row shows whether another page follows.
@@ -94,7 +95,12 @@ impl<'v> Values<'v> {
     }
 
     /// Returns a token with the type of a parameter's value, for the search of `exactness`.
-    pub(super) fn stand_in(&mut self, select: &Select, number: usize, page: Option<&Page>) -> String {
+    pub(super) fn stand_in(
+        &mut self,
+        select: &Select,
+        number: usize,
+        page: Option<&Page>,
+    ) -> String {
         match self.get(select.text.parameters[number - 1], page) {
             Ok(Value::Large(_)) => large_name(number),
             Ok(Value::Text(_)) => "''".to_owned(),
@@ -121,7 +127,9 @@ impl Page {
         let size = match usize::try_from(size.unwrap_or(0)) {
             Ok(0) => PAGE_ROWS_DEFAULT,
             Ok(size) => size.min(PAGE_ROWS_MAX),
-            Err(_) => return Err(invalid("field page_size: it is negative; omit it for the default")),
+            Err(_) => {
+                return Err(invalid("field page_size: it is negative; omit it for the default"));
+            }
         };
         // The encoding of a map has no fixed order.
         method.request.fields().filter(|it| it.is_map()).for_each(|it| request.clear_field(&it));

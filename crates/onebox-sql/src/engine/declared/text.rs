@@ -32,7 +32,8 @@ enum Piece {
 
 /// Returns a statement that begins with the earlier views of its method.
 pub(super) fn with_views(select: &str, views: &[(String, String)]) -> String {
-    let without_end = |text: &str| String::from_iter(tokens(text).map(|it| it.1).filter(|it| *it != ";"));
+    let without_end =
+        |text: &str| String::from_iter(tokens(text).map(|it| it.1).filter(|it| *it != ";"));
     if views.is_empty() {
         return without_end(select);
     }

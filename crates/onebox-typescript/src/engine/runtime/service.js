@@ -102,6 +102,11 @@ function personOf(id) {
   return typeof id === "bigint" || Number.isSafeInteger(id) ? String(id) : id;
 }
 
+/** @type {Code} Returns the arguments of `host.LogIn`. */
+function loginOf(id, { roles = [], lifetime, kind } = {}) {
+  return [personOf(id), roles, lifetime, kind];
+}
+
 /** @param {number} millis @returns {(count: number | bigint) => bigint} */
 function unit(millis) {
   return (count) => BigInt(Math.round(Number(count) * millis)) * 1_000_000n;
@@ -132,6 +137,9 @@ const tx = {
   cancelWorkflow: host.CancelWorkflow,
   erasePerson: (id, kind) => host.ErasePerson(personOf(id), kind),
   isPersonErased: (id, kind) => host.IsPersonErased(personOf(id), kind),
+  logIn: (id, how) => host.LogIn(...loginOf(id, how)),
+  logOut: host.LogOut,
+  endLogins: (id) => host.EndLogins(personOf(id)),
   continueWith: (method, request) => host.ContinueWith(host.Now(), method, request),
   runOrUndo(work) {
     /** @type {{ value?: Foreign, error?: unknown }} */

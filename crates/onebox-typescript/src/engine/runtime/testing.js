@@ -13,6 +13,8 @@ const flattened = {
   schedulesOn: (...values) => [onCalendar(...values)],
   sends: (method, request, it) => [[method, request, it?.tenant, ...(it?.reply ?? [])]],
   erases: (id, kind) => [[personOf(id), kind]],
+  logsIn: (id, how) => [loginOf(id, how)],
+  logsOut: (id) => [[personOf(id)]],
   givenErased: (id, kind) => [[personOf(id), kind]],
   calls: (method, request, it) => [[method, request, it?.tenant]],
 };

@@ -95,7 +95,8 @@ class Watch(ABC):
 
     def request(self, token: str) -> httpx.Request:
         request = self._target().request(self._client, self._node, token, self.left())
-        request.headers["Accept"] = "text/event-stream" if request.method == "GET" else "application/json"
+        if request.method == "GET":
+            request.headers["Accept"] = "text/event-stream"
         return request
 
     def accept_stream(self, response: httpx.Response) -> bool:
@@ -109,7 +110,7 @@ class Watch(ABC):
             yield from self._receive(block)
 
     def complete(self, response: httpx.Response) -> Iterator[Any]:
-        self._cause, accepted = "", response.request.headers["Accept"]
+        self._cause, accepted = "", response.request.headers["Accept"].split(",")[0]
         # Some proxies report a stopped node with these statuses.
         is_of_proxy = response.status_code in (404, 500) and "code" not in problem_of(response)
         if is_of_proxy or is_temporary(response):

@@ -1,0 +1,70 @@
+//! The options of a schema that concern its routes: its dialect, and the fields of its logins.
+
+use http::{HeaderName, StatusCode};
+use onebox_contract::dialect::{Dialect, header_fields, success_status};
+use onebox_contract::logins::MarkedField;
+use onebox_service::{MethodId, Schema};
+use prost_reflect::{DescriptorPool, FieldDescriptor, MessageDescriptor, MethodDescriptor};
+
+#[derive(Default)]
+pub(crate) struct Conventions {
+    pub(crate) dialect: Dialect,
+    /// By the id of a method. `None` if only an earlier version of the service has it.
+    methods: Vec<Option<MethodConventions>>,
+}
+
+pub(crate) struct MethodConventions {
+    pub(crate) request: MessageDescriptor,
+    pub(crate) response: MessageDescriptor,
+    pub(crate) status: StatusCode,
+    pub(crate) request_headers: Vec<(FieldDescriptor, HeaderName)>,
+    pub(crate) response_headers: Vec<(FieldDescriptor, HeaderName)>,
+    pub(crate) token: Option<MarkedField>,
+    pub(crate) account: Option<MarkedField>,
+}
+
+impl Conventions {
+    pub(crate) fn new(schema: &Schema) -> Conventions {
+        let pool = DescriptorPool::decode(schema.descriptors).unwrap_or_default();
+        let Some(service) = pool.get_service_by_name(schema.service) else {
+            return Conventions::default();
+        };
+        let declared = |name| service.methods().find(|method| method.name() == name);
+        let methods = schema.methods.iter().map(|it| declared(it.name).map(MethodConventions::of));
+        Conventions { dialect: Dialect::of(&service), methods: methods.collect() }
+    }
+
+    pub(crate) fn of(&self, method: MethodId) -> Option<&MethodConventions> {
+        self.methods.get(usize::from(method.0))?.as_ref()
+    }
+
+    /// Returns true if a method has the token or the account of a login.
+    pub(crate) fn concerns_logins(&self, method: MethodId) -> bool {
+        self.of(method).is_some_and(|it| it.token.is_some() || it.account.is_some())
+    }
+
+    /// Returns the headers that carry fields of responses.
+    pub(crate) fn response_headers(&self) -> impl Iterator<Item = HeaderName> {
+        self.methods.iter().flatten().flat_map(|it| &it.response_headers).map(|it| it.1.clone())
+    }
+}
+
+impl MethodConventions {
+    fn of(method: MethodDescriptor) -> MethodConventions {
+        let (request, response) = (method.input(), method.output());
+        let headers = |message| {
+            let fields = header_fields(message).into_iter();
+            fields.filter_map(|(field, name)| Some((field, name.parse().ok()?))).collect()
+        };
+        let status = success_status(&method).and_then(|it| StatusCode::from_u16(it).ok());
+        MethodConventions {
+            status: status.unwrap_or(StatusCode::OK),
+            request_headers: headers(&request),
+            response_headers: headers(&response),
+            token: MarkedField::token(&response),
+            account: MarkedField::account(&request),
+            request,
+            response,
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Converts requests and responses between the dialect of a service and the JSON of onebox.
+//!
+//! Invariant: the values keep their text and their order, so the parser of the service still
+//! refuses the mistakes in known fields.
+
+use http::request::Parts;
+use http::{HeaderName, HeaderValue, header};
+use onebox_contract::dialect::STANDARD_MEDIA_TYPE;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use serde::Deserializer;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::problem::Problem;
+use super::transcoding::Members;
+
+/// The parser of the service refuses deeper messages.
+const DEPTH_MAX: usize = 128;
+/// A header has no line breaks. Bytes outside of ASCII are always encoded.
+const ENCODED_IN_HEADERS: &AsciiSet = CONTROLS;
+
+/// The change of the members of each message.
+#[derive(Clone, Copy)]
+pub(crate) enum Change {
+    RemoveUnknown,
+    AddNulls,
+}
+
+/// Returns true if a request expects the dialect: it is for a route of the service, and its client is
+/// neither a generated one nor that of a stream.
+pub(crate) fn applies(parts: &Parts) -> bool {
+    let is_standard = |value: &HeaderValue| {
+        value
+            .to_str()
+            .is_ok_and(|it| it.contains(STANDARD_MEDIA_TYPE) || it.contains("text/event-stream"))
+    };
+    let path = parts.uri.path();
+    !path.starts_with("/onebox/")
+        && !path.starts_with("/health/")
+        && !parts.headers.get_all(header::ACCEPT).iter().any(is_standard)
+}
+
+/// Changes the JSON of a message. Returns `None` if it stays the same, or is no object.
+pub(crate) fn change_message(
+    message: &MessageDescriptor,
+    json: &str,
+    change: Change,
+) -> Option<String> {
+    in_message(message, json, change, 0)
+}
+
+/// Like [`change_message`], for the JSON of one field.
+pub(crate) fn change_field(field: &FieldDescriptor, json: &str, change: Change) -> Option<String> {
+    in_field(field, json, change, 0)
+}
+
+fn in_message(
+    message: &MessageDescriptor,
+    json: &str,
+    change: Change,
+    depth: usize,
+) -> Option<String> {
+    if message.package_name() == "google.protobuf" || depth == DEPTH_MAX {
+        return None;
+    }
+    let members = members(json)?;
+    let (mut kept, mut is_changed) = (Vec::new(), false);
+    for (name, value) in &members {
+        match message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name)) {
+            Some(field) => {
+                let changed = in_field(&field, value.get(), change, depth + 1);
+                is_changed |= changed.is_some();
+                kept.push(member(name, changed.as_deref().unwrap_or(value.get())));
+            }
+            None => is_changed = true,
+        }
+    }
+    if let Change::AddNulls = change {
+        let is_absent = |field: &FieldDescriptor| {
+            field.supports_presence()
+                && field.containing_oneof().is_none_or(|oneof| oneof.is_synthetic())
+                && members.iter().all(|(name, _)| name != field.json_name())
+        };
+        let nulls = Vec::from_iter(message.fields().filter(is_absent));
+        is_changed |= !nulls.is_empty();
+        kept.extend(nulls.iter().map(|field| member(field.json_name(), "null")));
+    }
+    is_changed.then(|| format!("{{{}}}", kept.join(",")))
+}
+
+fn in_field(field: &FieldDescriptor, json: &str, change: Change, depth: usize) -> Option<String> {
+    let Kind::Message(mut message) = field.kind() else { return None };
+    let items = if field.is_map() {
+        message = message.map_entry_value_field().kind().as_message()?.clone();
+        members(json)?
+    } else if field.is_list() {
+        let items: Vec<&RawValue> = serde_json::from_str(json).ok()?;
+        items.into_iter().map(|item| (String::new(), item)).collect()
+    } else {
+        return in_message(&message, json, change, depth);
+    };
+    let changed =
+        Vec::from_iter(items.iter().map(|it| in_message(&message, it.1.get(), change, depth)));
+    changed.iter().any(Option::is_some).then_some(())?;
+    let texts = items.iter().zip(&changed).map(|((key, old), new)| {
+        let value = new.as_deref().unwrap_or(old.get());
+        if field.is_map() { member(key, value) } else { value.to_owned() }
+    });
+    let texts = Vec::from_iter(texts).join(",");
+    Some(if field.is_map() { format!("{{{texts}}}") } else { format!("[{texts}]") })
+}
+
+fn members(json: &str) -> Option<Vec<(String, &RawValue)>> {
+    let mut parser = serde_json::Deserializer::from_str(json);
+    let members = parser.deserialize_map(Members).ok()?;
+    parser.end().ok().map(|()| members)
+}
+
+fn member(name: &str, json: &str) -> String {
+    format!("{}:{json}", Value::from(name))
+}
+
+/// Returns the name and the text of each field that a header of the request sets.
+pub(crate) fn header_variables<'h>(
+    fields: &'h [(FieldDescriptor, HeaderName)],
+    parts: &'h Parts,
+) -> Result<Vec<(&'h str, &'h str)>, Box<Problem>> {
+    let mut variables = Vec::new();
+    for (field, name) in fields {
+        let mut values = parts.headers.get_all(name).iter();
+        let Some(value) = values.next() else { continue };
+        let text = str::from_utf8(value.as_bytes()).ok().filter(|_| values.next().is_none());
+        let invalid = || Problem::invalid(format!("header {name}: send it once, as UTF-8"));
+        variables.push((field.name(), text.ok_or_else(invalid)?));
+    }
+    Ok(variables)
+}
+
+/// Removes the fields with a header from the JSON of a response. An empty text gives no header.
+pub(crate) fn take_headers(
+    fields: &[(FieldDescriptor, HeaderName)],
+    json: &mut String,
+) -> Vec<(HeaderName, HeaderValue)> {
+    let (mut headers, mut kept) = (Vec::new(), Vec::new());
+    let Some(members) = members(json).filter(|_| !fields.is_empty()) else { return headers };
+    for (name, value) in members {
+        let Some((_, header)) = fields.iter().find(|(field, _)| field.json_name() == name) else {
+            kept.push(member(&name, value.get()));
+            continue;
+        };
+        let text = serde_json::from_str::<Option<String>>(value.get());
+        let text = text.map_or_else(|_| value.get().to_owned(), Option::unwrap_or_default);
+        let text = utf8_percent_encode(text.trim_ascii(), ENCODED_IN_HEADERS).to_string();
+        let value = HeaderValue::try_from(text).ok().filter(|value| !value.is_empty());
+        headers.extend(value.map(|value| (header.clone(), value)));
+    }
+    *json = format!("{{{}}}", kept.join(","));
+    headers
+}
