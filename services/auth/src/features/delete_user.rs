@@ -1,5 +1,6 @@
 //! Deletes a user.
 
+use onebox::LoginEnded;
 use onebox::prelude::*;
 
 use super::given;
@@ -8,10 +9,11 @@ use crate::*;
 impl Feature for DeleteUser {
     fn run(tx: &mut Tx<'_>, request: DeleteUserRequest) -> Outcome<DeleteUserResponse> {
         let DeleteUserRequest { name } = request;
-        if tx.users().get(&name).is_none() {
+        let Some(user) = tx.users().get(&name) else {
             return refuse(UnknownUser { name });
-        }
+        };
         tx.record(UserDeleted { name });
+        tx.end_logins(user.id);
         Ok(DeleteUserResponse {})
     }
 
@@ -21,7 +23,8 @@ impl Feature for DeleteUser {
                 .given(given::session())
                 .when(DeleteUserRequest { name: "ann".into() })
                 .returns(DeleteUserResponse {})
-                .records([UserDeleted { name: "ann".into() }]),
+                .records([UserDeleted { name: "ann".into() }])
+                .records([LoginEnded::new(1)]),
         ]
     }
 }

@@ -40,25 +40,10 @@ impl Feature for LogIn {
     fn run(tx: &mut Tx<'_>, request: LogInRequest) -> Outcome<LogInResponse> {
         let LogInRequest { name, prepared, .. } = request;
         let PasswordCheck { matched_salt, grant } = prepared.unwrap_or_default();
-        // The timer that removes the row does not fire while outgoing work is paused.
-        let failures = tx
-            .failures()
-            .get(&name)
-            .filter(|row| row.until.is_none_or(|until| until > tx.now().into()));
-        let (policy, failures) = (policy::get(tx), failures.unwrap_or_default());
-        if failures.count >= policy.failures_max {
-            return refuse(LockedOut { until: failures.until });
-        }
-        // The password may have changed since the step `read`.
-        let current = tx.users().get(&name).and_then(|user| user.password);
-        let Some(grant) = grant.filter(|_| current.is_some_and(|hash| hash.salt == matched_salt))
-        else {
-            let until = tx.now() + Duration::from_secs(policy.lockout_seconds.into());
-            let count = failures.count + 1;
-            tx.record(LoginFailed { name: name.clone(), count, until: Some(until) });
-            tx.schedule(until, &ExpireFailuresRequest { name });
+        let Some((_, grant)) = check_password(tx, &name, &matched_salt)?.zip(grant) else {
             return Ok(LogInResponse::default());
         };
+        let policy = policy::get(tx);
         let end = tx.now() + Duration::from_secs(policy.session_seconds.into());
         tx.record(LoggedIn { session: grant.session.clone(), name, expires_at: Some(end) });
         Ok(LogInResponse { tokens: Some(session::issue(tx, grant, end)), needs_new_key: false })
@@ -104,6 +89,30 @@ impl Feature for LogIn {
                 .refused(LockedOut { until: Some(given::time(2)) }),
         ]
     }
+}
+
+/// Returns the user if the step `prepare` has matched the current password. Counts a failure.
+pub(super) fn check_password(
+    tx: &mut Tx<'_>,
+    name: &str,
+    matched_salt: &[u8],
+) -> Outcome<Option<User>> {
+    // The timer that removes the row does not fire while outgoing work is paused.
+    let failures =
+        tx.failures().get(name).filter(|row| row.until.is_none_or(|until| until > tx.now().into()));
+    let (policy, failures) = (policy::get(tx), failures.unwrap_or_default());
+    if failures.count >= policy.failures_max {
+        return refuse(LockedOut { until: failures.until });
+    }
+    // The password may have changed since the step `read`.
+    let matches = |user: &User| user.password.as_ref().is_some_and(|it| it.salt == matched_salt);
+    let user = tx.users().get(name).filter(matches);
+    if user.is_none() {
+        let until = tx.now() + Duration::from_secs(policy.lockout_seconds.into());
+        tx.record(LoginFailed { name: name.into(), count: failures.count + 1, until: Some(until) });
+        tx.schedule(until, &ExpireFailuresRequest { name: name.into() });
+    }
+    Ok(user)
 }
 
 impl Apply for LoginFailed {

@@ -2,9 +2,11 @@
 
 mod create_user;
 mod delete_user;
+mod end_login;
 mod expire_failures;
 mod expire_session;
 mod given;
+mod issue_login;
 mod log_in;
 mod log_out;
 mod refresh;

@@ -1,5 +1,6 @@
 //! Ends all sessions of a user. Their timers remove the rows later.
 
+use onebox::LoginEnded;
 use onebox::prelude::*;
 
 use super::given;
@@ -8,10 +9,11 @@ use crate::*;
 impl Feature for RevokeSessions {
     fn run(tx: &mut Tx<'_>, request: RevokeSessionsRequest) -> Outcome<RevokeSessionsResponse> {
         let RevokeSessionsRequest { name } = request;
-        if tx.users().get(&name).is_none() {
+        let Some(user) = tx.users().get(&name) else {
             return refuse(UnknownUser { name });
-        }
+        };
         tx.record(SessionsRevoked { name });
+        tx.end_logins(user.id);
         Ok(RevokeSessionsResponse {})
     }
 
@@ -21,7 +23,8 @@ impl Feature for RevokeSessions {
                 .given(given::session())
                 .when(RevokeSessionsRequest { name: "ann".into() })
                 .returns(RevokeSessionsResponse {})
-                .records([SessionsRevoked { name: "ann".into() }]),
+                .records([SessionsRevoked { name: "ann".into() }])
+                .records([LoginEnded::new(1)]),
         ]
     }
 }

@@ -1,5 +1,6 @@
 //! Replaces a password.
 
+use onebox::LoginEnded;
 use onebox::prelude::*;
 
 use super::given;
@@ -25,11 +26,12 @@ impl Prepare for SetPassword {
 impl Feature for SetPassword {
     fn run(tx: &mut Tx<'_>, request: SetPasswordRequest) -> Outcome<SetPasswordResponse> {
         let SetPasswordRequest { name, prepared: password, .. } = request;
-        if tx.users().get(&name).is_none() {
+        let Some(user) = tx.users().get(&name) else {
             return refuse(UnknownUser { name });
-        }
+        };
         tx.record(PasswordSet { name: name.clone(), password });
         tx.record(SessionsRevoked { name });
+        tx.end_logins(user.id);
         Ok(SetPasswordResponse {})
     }
 
@@ -48,7 +50,8 @@ impl Feature for SetPassword {
                     name: "ann".into(),
                     password: given::hash("new password"),
                 }])
-                .records([SessionsRevoked { name: "ann".into() }]),
+                .records([SessionsRevoked { name: "ann".into() }])
+                .records([LoginEnded::new(1)]),
             spec("a password needs a user")
                 .given(given::user())
                 .when(set("bob"))
