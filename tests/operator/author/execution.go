@@ -33,8 +33,9 @@ type execution struct {
 	versions, requests int
 	clockAhead         time.Duration
 	// tenant receives all requests. Each of its moves leads to the other of two partitions.
-	tenant string
-	moves  int
+	tenant   string
+	moves    int
+	restores int
 	// circumstances applies to the next push or rollback.
 	circumstances      forms.Circumstances
 	mirror             *cluster.Machine

@@ -61,7 +61,7 @@ func (e *execution) Crash() error {
 func (e *execution) Call(x forms.Exchange) (forms.Object, error) {
 	e.requests++
 	request := cluster.Request{Tenant: e.tenant, Path: "/v1/" + x.Method, Body: x.Request,
-		Key: cmp.Or(x.Key, fmt.Sprint(e.requests))}
+		Key: cmp.Or(x.Key, fmt.Sprint(e.requests)), Headers: x.Headers}
 	var reply cluster.Reply
 	report.Await(e.Report.Patience, func() error {
 		reply = e.Send(request)

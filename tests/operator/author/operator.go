@@ -44,6 +44,7 @@ func (e *execution) Backup() error {
 
 // Restore keeps the keyring of the node.
 func (e *execution) Restore() error {
+	e.restores++
 	e.node.Kill()
 	if err := os.RemoveAll(e.node.Data()); err != nil {
 		return err
@@ -56,6 +57,8 @@ func (e *execution) Restore() error {
 	}
 	return e.operate("resume")
 }
+
+func (e *execution) Restores() int { return e.restores }
 
 func (e *execution) CreateTenant() error {
 	e.tenant = "acme"

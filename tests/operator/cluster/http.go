@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -33,6 +34,8 @@ type Request struct {
 	Token   string
 	Key     string
 	IsStale bool
+	// Headers replace the usual ones.
+	Headers map[string]string
 }
 
 // Reply has the status 0 if no response has arrived.
@@ -118,6 +121,7 @@ func (c *Cluster) open(ctx context.Context, r Request, accept string) (Reply, io
 	if r.IsStale {
 		headers["Onebox-Read"] = "stale"
 	}
+	maps.Copy(headers, r.Headers)
 	sent, err := http.NewRequestWithContext(ctx, method, target.URL()+r.Path, bytes.NewReader(body))
 	if err != nil {
 		panic(err)

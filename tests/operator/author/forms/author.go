@@ -37,6 +37,9 @@ type data struct {
 	effects map[string]int
 	// deletions has the count of these events, by the number of the table.
 	deletions map[int]int
+	// posts has the tags of each post.
+	posts  map[int][]string
+	logins []*login
 	personData
 }
 
@@ -65,7 +68,7 @@ const firstNumbersMax = 19
 func newAuthor(p Plan) *author {
 	a := &author{plan: p, version: 1, lastNumber: firstNumbersMax, data: data{
 		now: Origin, rows: map[string]map[string]row{}, notes: map[string]map[string]int{},
-		effects: map[string]int{}, deletions: map[int]int{},
+		effects: map[string]int{}, deletions: map[int]int{}, posts: map[int][]string{},
 	}}
 	a.program = &program{Version: 1, Is2027: a.has(editions) && !a.has("edition-2026")}
 	for _, f := range a.forms() {

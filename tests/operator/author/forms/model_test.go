@@ -31,6 +31,7 @@ func (r *recorder) CompareMirror() error          { return nil }
 func (r *recorder) Crash() error                  { return nil }
 func (r *recorder) Backup() error                 { return nil }
 func (r *recorder) Restore() error                { return nil }
+func (r *recorder) Restores() int                 { return 0 }
 func (r *recorder) CreateTenant() error           { return nil }
 func (r *recorder) MoveTenant() error             { return nil }
 func (r *recorder) ShowRun(any) (RunView, error)  { return RunView{}, nil }

@@ -74,6 +74,8 @@ type Operator interface {
 	Backup() error
 	// Restore replaces the data of the node by the last backup.
 	Restore() error
+	// Restores returns their number, including those during fills.
+	Restores() int
 	// CreateTenant directs all later requests to a tenant that can move.
 	CreateTenant() error
 	MoveTenant() error
@@ -121,6 +123,8 @@ type Exchange struct {
 	Request Object
 	// Key is the idempotency key, by default a new one.
 	Key string
+	// Headers replace the usual ones, such as the API key.
+	Headers map[string]string
 	// IsAudit keeps the request out of the history.
 	IsAudit bool
 

@@ -55,6 +55,8 @@ var (
 type source struct {
 	methods, messages, code string
 	names                   []string
+	// options has further options of the service.
+	options string
 	// undoes wraps effects in tx.runOrUndo.
 	undoes bool
 }
@@ -117,7 +119,7 @@ func (a *author) files(p *program) Files {
 		"package.json":  packageFile,
 		"tsconfig.json": compilerFile,
 		"shop.proto": fmt.Sprintf(schemaFile,
-			when(p.Is2027, "edition: 2027 ")+p.Persons.Migration.oldestVersion(), p.Version,
+			s.options+when(p.Is2027, "edition: 2027 ")+p.Persons.Migration.oldestVersion(), p.Version,
 			quoted(p.RetiredMethods), s.methods, s.messages),
 		"src/shop.ts": imports("#onebox", api) + imports("#schema", s.names) + s.code,
 	}
