@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 fn main() {
     let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets the variable"));
-    for link in ["members", "office", "provider-webhooks"].map(|name| out.join(name)) {
+    for link in ["members", "office", "provider-webhooks", "queries"].map(|name| out.join(name)) {
         if !link.is_symlink() {
             symlink("../../../test-services", link).expect("the folder is writable");
         }
@@ -22,4 +22,5 @@ fn main() {
     onebox_schema::build("typescript/lookups/typescript/lookups.proto");
     onebox_schema::build("typescript/owners/typescript/office.proto");
     onebox_schema::build("typescript/personal/typescript/members.proto");
+    onebox_schema::build("typescript/queries/typescript/queries.proto");
 }

@@ -58,6 +58,8 @@ var (
 	ClockAdvances = declare("clock-advances")
 	// No process accepts a revoked key.
 	KeysRevoked = declare("keys-revoked")
+	// Each process accepts a login until it ends, and never afterwards.
+	LoginsEnd = declare("logins-end")
 )
 
 // Workflows.

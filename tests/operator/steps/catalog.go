@@ -32,7 +32,7 @@ type kind struct {
 
 var catalog = slices.Concat(faultSteps, diskSteps, restartSteps, memberSteps, tenantSteps,
 	keySteps, versionSteps, defectSteps, workflowSteps, deliverySteps, subscriptionSteps, inputSteps,
-	repairSteps, stagingSteps, tableSteps, personSteps,
+	repairSteps, stagingSteps, tableSteps, personSteps, loginSteps,
 	querySteps, pressureSteps, copySteps, spareSteps, successorSteps, disasterSteps, returnSteps,
 	lastingSteps, carelessSteps, drillSteps)
 

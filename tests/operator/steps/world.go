@@ -35,6 +35,8 @@ type world struct {
 	// erased has the members with a receipt, and destroyedKeys counts all receipts of persons.
 	erased        []person
 	destroyedKeys int
+	// endedLogins has a request with each of their tokens.
+	endedLogins []cluster.Request
 }
 
 // abort is the panic that ends a plan after a violation that leaves nothing to test.

@@ -5,6 +5,7 @@ mod endless_service;
 mod members;
 mod office;
 mod provider_webhooks;
+mod queries;
 
 use std::process::ExitCode;
 
@@ -13,6 +14,7 @@ fn main() -> ExitCode {
         Some("members") => members::main(),
         Some("office") => office::main(),
         Some("provider-webhooks") => provider_webhooks::main(),
+        Some("queries") => queries::main(),
         _ => endless_service::main(),
     }
 }

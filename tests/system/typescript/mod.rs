@@ -27,6 +27,8 @@ mod projects;
 mod provider_calls;
 mod provider_webhooks;
 mod pushes;
+mod queries;
+mod realworld;
 mod repairs;
 mod restored_persons;
 mod run_editions;

@@ -1,7 +1,7 @@
 // Persons with a personal name in a row, an index, a timer, a call and a run.
 import { apply, feature, isFlowError, query, seconds, workflow } from "#onebox";
 import { Enrol, Enrolled, FindMember, Greet, Greeted, Leave } from "#schema";
-import { MailMembers, Members, SendMail } from "#schema";
+import { LogIn, LogOut, MailMembers, Members, SendMail } from "#schema";
 
 feature(Enrol, (tx, member) => {
   tx.record(Enrolled, member);
@@ -35,6 +35,12 @@ workflow(MailMembers, async (flow, { ids }) => {
     }
   }
   return { value };
+});
+
+feature(LogIn, (tx, { id }) => ({ token: tx.logIn(id) }));
+feature(LogOut, (tx) => {
+  tx.logOut();
+  return {};
 });
 
 feature(Leave, (tx, { id }) => {

@@ -8,7 +8,7 @@ use super::{check, header, repository, row, wrapped};
 
 /// The heading of each table, with crates and their limits. A limit is a constant or a field of
 /// `Limits`. `file:NAME` selects one of several constants with the same name.
-const SECTIONS: [(&str, &[(&str, &str)]); 10] = [
+const SECTIONS: [(&str, &[(&str, &str)]); 11] = [
     (
         "Requests",
         &[
@@ -44,6 +44,13 @@ const SECTIONS: [(&str, &[(&str, &str)]); 10] = [
             ("replica", "CALL_REASON_BYTES_MAX LISTED_CALLS_MAX"),
         ],
     ),
+    (
+        "Logins",
+        &[
+            ("service", "LOGINS_PER_USER_MAX LOGIN_ROLES_BYTES_MAX"),
+            ("gateway", "GUESSES_PER_ADDRESS_MAX GUESSES_PER_ACCOUNT_MAX GUESS_INTERVAL"),
+        ],
+    ),
     ("Personal values", &[("service", "OWNERS_MAX SEALING_BYTES_MAX")]),
     ("Workflows", &[("service", "JOURNAL_ENTRIES_MAX JOURNAL_BYTES_MAX")]),
     (
@@ -63,7 +70,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 10] = [
             ("sql", "SQL_RESULT_BYTES_MAX SQL_VALUE_BYTES_MAX SQL_TEXT_BYTES_MAX"),
             ("sql", "SQL_PATTERN_BYTES_MAX"),
             ("sql", "SQL_NESTING_MAX"),
-            ("sql", "SQL_REWRITE_BYTES_MAX"),
+            ("sql", "SQL_REWRITE_BYTES_MAX SQL_METHOD_MEMORY_BYTES_MAX SQL_OPTIONAL_FILTERS_MAX"),
         ],
     ),
     (

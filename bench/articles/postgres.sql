@@ -1,0 +1,20 @@
+-- The tables, the indexes and the rows of `additions.ts`.
+create table users (id text primary key, username text unique, bio text, image text);
+create table follows (follower text, followed text, primary key (follower, followed));
+create table articles (
+  id bigint primary key, slug text unique, author text, title text, description text, body text,
+  tag_list text[], created_at timestamptz default now(), updated_at timestamptz default now());
+create table favorites (article bigint, "user" text, primary key (article, "user"));
+
+insert into users select n, 'user' || n from generate_series(0, 999) n;
+insert into follows select n % 1000, n % 997 from generate_series(1, 20000) n;
+insert into articles
+  select n, 's' || n, n * 7 % 1000, 'Title ' || n, repeat('d', 100), repeat('b', 1000),
+    array['a' || n % 97, 'b' || n % 5]
+  from generate_series(1, :articles) n;
+insert into favorites select n, n * 13 % 1000 from generate_series(1, :articles) n;
+
+create index on articles (author, id);
+create index on articles using gin (tag_list);
+create index on favorites ("user", article);
+vacuum analyze;
