@@ -1,10 +1,10 @@
 -- The tables, the indexes and the rows of `additions.ts`.
-create table users (id text primary key, username text unique, bio text, image text);
-create table follows (follower text, followed text, primary key (follower, followed));
+create table users (id bigint primary key, username text unique, bio text, image text);
+create table follows (follower bigint, followed bigint, primary key (follower, followed));
 create table articles (
-  id bigint primary key, slug text unique, author text, title text, description text, body text,
+  id bigint primary key, slug text unique, author bigint, title text, description text, body text,
   tag_list text[], created_at timestamptz default now(), updated_at timestamptz default now());
-create table favorites (article bigint, "user" text, primary key (article, "user"));
+create table favorites (article bigint, "user" bigint, primary key (article, "user"));
 
 insert into users select n, 'user' || n from generate_series(0, 999) n;
 insert into follows select n % 1000, n % 997 from generate_series(1, 20000) n;

@@ -53,9 +53,9 @@ FILTERS = {
     "offset=0": "true",
 }
 PAGE = """select slug, title, description, tag_list, created_at, updated_at,
-    exists (select 1 from favorites where article = a.id and "user" = '') as favorited,
+    exists (select 1 from favorites where article = a.id and "user" = -1) as favorited,
     (select count(*) from favorites where article = a.id), username, bio, image,
-    exists (select 1 from follows where follower = '' and followed = u.id)
+    exists (select 1 from follows where follower = -1 and followed = u.id)
   from (select * from articles where {} order by id desc limit 20) a
   join users u on u.id = a.author order by a.id desc;"""
 TOTAL = "select count(*) from articles where {};"

@@ -188,7 +188,7 @@ impl Connection {
             headers.insert(name.to_ascii_lowercase(), value.trim().to_owned());
         }
         let length = headers.get("content-length").and_then(|text: &String| text.parse().ok());
-        let length = if status == 304 { Some(0) } else { length };
+        let length = if matches!(status, 204 | 304) { Some(0) } else { length };
         let length = length.ok_or_else(|| malformed("a response without a content-length"))?;
         let mut body = vec![0; length];
         self.stream.read_exact(&mut body)?;

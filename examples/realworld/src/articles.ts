@@ -3,7 +3,7 @@
 import { apply, feature, refuse, specs, time, type Tx } from "#onebox";
 import { ArticleCreated, ArticleDeleted, type ArticleRow, ArticleUpdated, CreateArticle } from "#schema";
 import { DeleteArticle, Favorite, Favorited, GetArticle, ListArticles, Unfavorite } from "#schema";
-import { Unfavorited, UpdateArticle, UserSaved } from "#schema";
+import { Unfavorited, UpdateArticle, Registered } from "#schema";
 import { currentUser } from "./users.ts";
 
 feature(CreateArticle, (tx, { article }) => {
@@ -54,7 +54,7 @@ export function articleOf(tx: Tx, slug: string): ArticleRow {
 }
 
 /** Returns an article or a comment if the caller wrote it. */
-export function owned<Row extends { author: string }>(tx: Tx, row: Row): Row {
+export function owned<Row extends { author: bigint }>(tx: Tx, row: Row): Row {
   return row.author === currentUser(tx).id ? row : refuse("PERMISSION_DENIED", "only the author may do this");
 }
 
@@ -63,11 +63,11 @@ const now = time("2030-01-01T00:00:00Z");
 specs(ListArticles, (spec) => [
   spec("the total counts the matches of all pages")
     .at(now)
-    .given(UserSaved, { id: "1", username: "ann" })
-    .given(ArticleCreated, { id: 1n, slug: "a", author: "1", tagList: ["cats", "dogs"] })
-    .given(ArticleCreated, { id: 2n, slug: "b", author: "1", tagList: ["dogs"] })
-    .given(ArticleCreated, { id: 3n, slug: "c", author: "1" })
-    .given(Favorited, { article: 2n, user: "1" })
+    .given(Registered, { id: 1n, username: "ann" })
+    .given(ArticleCreated, { id: 1n, slug: "a", author: 1n, tagList: ["cats", "dogs"] })
+    .given(ArticleCreated, { id: 2n, slug: "b", author: 1n, tagList: ["dogs"] })
+    .given(ArticleCreated, { id: 3n, slug: "c", author: 1n })
+    .given(Favorited, { article: 2n, user: 1n })
     .when({ tag: "dogs", limit: 1 })
     .returns({
       articles: [
@@ -79,8 +79,8 @@ specs(ListArticles, (spec) => [
 
 specs(DeleteArticle, (spec) => [
   spec("only the author deletes an article")
-    .given(UserSaved, { id: "2", username: "bob" })
-    .given(ArticleCreated, { id: 1n, slug: "a", author: "1" })
+    .given(Registered, { id: 2n, username: "bob" })
+    .given(ArticleCreated, { id: 1n, slug: "a", author: 1n })
     .asUser("2")
     .when({ slug: "a" })
     .refused("PERMISSION_DENIED"),

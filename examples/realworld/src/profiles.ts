@@ -1,7 +1,7 @@
 // Users follow each other.
 
 import { apply, feature, refuse, specs, type Tx } from "#onebox";
-import { Follow, Followed, GetProfile, Unfollow, Unfollowed, UserSaved } from "#schema";
+import { Follow, Followed, GetProfile, Unfollow, Unfollowed, Registered } from "#schema";
 import { currentUser } from "./users.ts";
 
 feature(Follow, (tx, request) => {
@@ -24,9 +24,9 @@ function pair(tx: Tx, username: string): Followed {
 
 specs(Follow, (spec) => [
   spec("the response shows the new state")
-    .given(UserSaved, { id: "1", username: "ann", email: "a" }, { id: "2", username: "bob", email: "b" })
+    .given(Registered, { id: 1n, username: "ann", email: "a" }, { id: 2n, username: "bob", email: "b" })
     .asUser("1")
     .when({ username: "bob" })
     .returns({ profile: { username: "bob", following: true } })
-    .records(Followed, { follower: "1", followed: "2" }),
+    .records(Followed, { follower: 1n, followed: 2n }),
 ]);

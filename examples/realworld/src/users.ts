@@ -2,7 +2,7 @@
 
 import { apply, feature, prepare, refuse, specs, type Tx } from "#onebox";
 import { EmailTaken, GetUser, LogIn, LogOut, Password, Register } from "#schema";
-import { UpdateUser, UsernameTaken, type UserRow, UserSaved } from "#schema";
+import { Registered, UpdateUser, UsernameTaken, type UserRow, UserUpdated } from "#schema";
 
 prepare(LogIn, {
   input: Password,
@@ -30,9 +30,10 @@ prepare(Register, {
 
 feature(Register, (tx, { user, prepared }) => {
   const { username, email } = user!;
-  const row = { id: `${tx.newId()}`, username, email, hash: prepared!.hash, bio: undefined, image: undefined };
-  save(tx, row);
-  return withToken(row, tx.logIn(row.id));
+  checkUnique(tx, { username, email });
+  const id = tx.newId();
+  tx.record(Registered, { id, username, email, hash: prepared!.hash });
+  return withToken(tx.users.get(id)!, tx.logIn(id));
 });
 
 prepare(UpdateUser, {
@@ -42,23 +43,25 @@ prepare(UpdateUser, {
 feature(UpdateUser, (tx, { user, prepared }) => {
   const old = currentUser(tx);
   const row = { ...old, ...user, hash: prepared!.hash || old.hash };
-  save(tx, row);
+  checkUnique(tx, row);
+  tx.record(UserUpdated, row);
   if (row.hash === old.hash) return tx.select(GetUser, {});
   tx.endLogins(row.id);
   return withToken(row, tx.logIn(row.id));
 });
 
-apply(UserSaved, (rows, user) => rows.users.put(user));
+apply(Registered, (rows, user) => rows.users.put({ ...user, bio: undefined, image: undefined }));
+apply(UserUpdated, (rows, user) => rows.users.put(user));
 
 /** An API key is a caller, too, but has no account. */
 export function currentUser(tx: Tx): UserRow {
-  return tx.users.get(tx.caller().name) ?? refuse("UNAUTHENTICATED", "log in as a user");
+  const { name } = tx.caller();
+  return (/^\d+$/.test(name) && tx.users.get(BigInt(name))) || refuse("UNAUTHENTICATED", "log in as a user");
 }
 
-function save(tx: Tx, row: UserRow): void {
+function checkUnique(tx: Tx, row: { id?: bigint; username: string; email: string }): void {
   if ((tx.users.byUsername(row.username) ?? row).id !== row.id) refuse(UsernameTaken, {});
   if ((tx.users.byEmail(row.email) ?? row).id !== row.id) refuse(EmailTaken, {});
-  tx.record(UserSaved, row);
 }
 
 function withToken({ id, email, username, bio, image }: UserRow, token: string) {
@@ -67,25 +70,25 @@ function withToken({ id, email, username, bio, image }: UserRow, token: string) 
 
 // The hash of "right", with the lowest cost.
 const hash = "$argon2id$v=19$m=8,t=1,p=1$SXCSuML4lpc$ii9WhapyokDt4A+/2DCpWw";
-const ann = { id: "1", username: "ann", email: "ann@shop.example" };
+const ann = { id: 1n, username: "ann", email: "ann@shop.example" };
 
 specs(LogIn, (spec) => [
   spec("the password begins a login")
-    .given(UserSaved, { ...ann, hash })
+    .given(Registered, { ...ann, hash })
     .when({ user: { email: ann.email, password: "right" } })
     .returns({ user: { ...ann, token: "token" } })
-    .logsIn("1"),
+    .logsIn(1n),
   spec("another password is refused")
-    .given(UserSaved, { ...ann, hash })
+    .given(Registered, { ...ann, hash })
     .when({ user: { email: ann.email, password: "guess" } })
     .refused("UNAUTHENTICATED"),
 ]);
 
-specs(LogOut, (spec) => [spec("the login ends").asUser("1").when({}).returns({}).logsOut("1")]);
+specs(LogOut, (spec) => [spec("the login ends").asUser("1").when({}).returns({}).logsOut(1n)]);
 
 specs(Register, (spec) => [
   spec("a username is unique")
-    .given(UserSaved, ann)
+    .given(Registered, ann)
     .when({ user: { username: "ann", email: "other@shop.example", password: "x" }, prepared: { hash } })
     .refused(UsernameTaken, {}),
 ]);

@@ -138,7 +138,11 @@ fn a_login_holds_on_every_node_until_it_ends() {
     assert_eq!(token_of(nodes[2], log_in("ann", "right").keyed("login")), second);
     assert_eq!(send(nodes[2], "", log_in("ann", "guess").keyed("login")).status, 401);
 
-    cluster.operate(&["tenant", "create", "other"]).unwrap();
+    let admin = cluster.operate(&["keys", "create", "operator", "--role", "admin"]).unwrap();
+    let create = Request::post("/onebox/v1/tenants", &json!({ "name": "other" }));
+    await_condition("the tenant exists", || {
+        send(&gateway, admin.trim(), create.clone()).status == 201
+    });
     let foreign = Request::get("/api/user").with("Onebox-Tenant", "other");
     assert_eq!(send(&gateway, &first, foreign).status, 403);
     for path in ["/onebox/v1/events", "/onebox/v1/admin/rows?table=users"] {
@@ -182,7 +186,8 @@ fn a_login_holds_on_every_node_until_it_ends() {
 fn guesses_are_limited_and_other_sites_cannot_use_the_cookie() {
     let (_turn, project) = (turn(), example("realworld-strangers"));
     let header = ("ONEBOX_GATEWAY_CLIENT_ADDRESS_HEADER", "X-Forwarded-For");
-    let server = project.serve(&[], &[SETTINGS[0], SETTINGS[1], header]);
+    let server = project
+        .serve(&[], &[SETTINGS[0], SETTINGS[1], header, ("ONEBOX_GATEWAY_CORS_ORIGINS", "none")]);
     let created = send(&server, "", register("ann"));
     let cookie = created.header("set-cookie").unwrap();
     assert!(cookie.contains("; HttpOnly; SameSite=Strict"), "{cookie}");

@@ -21,7 +21,11 @@ fn the_build_names_each_mistake() {
         ("id = :caller", "id = :user", "there is no parameter :user"),
         ("id = :caller", "id = ?", "write a parameter as :name"),
         ("id = :caller", "id = random()", "random"),
-        ("select id from found order by shelf, id", "delete from things", "read-only"),
+        (
+            "select count(*) as total, sum(rank) as ranks from found",
+            "delete from things",
+            "read-only",
+        ),
         ("from found order by shelf, id", "from found", "end its statement with ORDER BY"),
         ("(:tag is null or contains(tags, :tag))", "true", "`tag` would have no effect"),
         ("optional string tag", "string tag", ":tag is never null"),
