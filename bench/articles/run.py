@@ -22,7 +22,7 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "order-entry"))
 
-from systems import Onebox, Postgres, run
+from systems import ENV, Onebox, Postgres, run
 
 BATCH = 500
 METHODS = """
@@ -150,6 +150,7 @@ def main() -> None:
     parser.add_argument("--articles", type=int, default=100_000, help="default: %(default)s")
     parser.add_argument("--seconds", type=int, default=2, help="of a round; default: %(default)s")
     options = parser.parse_args()
+    ENV["ONEBOX_WITHOUT_KEYRING"] = "true"
     with tempfile.TemporaryDirectory(prefix="articles-") as folder:
         area = Path(folder)
         area.chmod(0o755)

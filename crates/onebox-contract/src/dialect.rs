@@ -16,7 +16,7 @@ pub const PLACEHOLDERS: [&str; 8] =
     ["message", "code", "status", "reason", "refusal", "field", "field_name", "request_id"];
 
 /// `HttpOptions` in `onebox/options.proto` describes the fields.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are those of HttpOptions")]
 pub struct Dialect {
     pub scheme: String,
@@ -31,7 +31,7 @@ pub struct Dialect {
 }
 
 /// The options of one refusal.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusalForm {
     /// `None` for that of its code.
     pub status: Option<u16>,

@@ -2,7 +2,7 @@
 //! messages.
 
 use prost::Message;
-use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectMessage, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, Value};
 
 use crate::options;
 
@@ -80,25 +80,4 @@ impl MarkedField {
         };
         replaced().unwrap_or_else(|| encoded.to_vec())
     }
-}
-
-/// Returns an encoding of only the secret fields of a request.
-pub fn secrets_of(request: &MessageDescriptor, encoded: &[u8]) -> Vec<u8> {
-    fn collect(message: &DynamicMessage, out: &mut Vec<u8>) {
-        for (field, value) in message.fields() {
-            if options::flag(&field.options(), "onebox.field", "secret") {
-                let mut alone = DynamicMessage::new(message.descriptor());
-                alone.set_field(&field, value.clone());
-                out.extend(alone.encode_length_delimited_to_vec());
-            } else {
-                let inner = options::items(Some(value)).iter().filter_map(Value::as_message);
-                inner.for_each(|it| collect(it, out));
-            }
-        }
-    }
-    let mut secrets = Vec::new();
-    DynamicMessage::decode(request.clone(), encoded)
-        .iter()
-        .for_each(|it| collect(it, &mut secrets));
-    secrets
 }

@@ -34,14 +34,32 @@ fn check_methods(
     descriptors: &[u8],
     methods: &[&Method],
 ) -> Result<Vec<SchemaError>, SchemaErrors> {
-    let tables = public.tables.iter().filter(|table| table.replaced_in.is_none());
-    let tables = Vec::from_iter(tables.map(table_info)).leak();
+    // Until its migration ends, a table serves only some tenants.
+    let (migrating, tables): (Vec<_>, Vec<_>) = (public.tables.iter())
+        .partition(|table| table.replaced_in.is_some() || public.filled_in(table).is_some());
+    let tables = Vec::from_iter(tables.into_iter().map(table_info)).leak();
     let queries = onebox_sql::DeclaredQueries::new(tables, descriptors, public.service.full_name());
     let (mut warnings, mut errors) = (Vec::new(), Vec::new());
     for method in methods {
         match queries.check(method.descriptor.name()) {
             Ok(texts) => warnings.extend(texts.iter().map(|text| located(method, text))),
-            Err(refusal) => errors.push(located(method, &refusal.message)),
+            Err(refusal) => {
+                let is_missing = |name| {
+                    refusal
+                        .message
+                        .split(';')
+                        .next()
+                        .is_some_and(|it| it.ends_with(&format!("no such table: {name}")))
+                };
+                let advice = migrating.iter().find(|it| is_missing(&it.name)).map(|it| {
+                    format!(
+                        "`{}` is part of a migration; until oldest_version is raised, write a query \
+                         that chooses its table by `reader.version()`",
+                        it.name
+                    )
+                });
+                errors.push(located(method, advice.as_ref().unwrap_or(&refusal.message)));
+            }
         }
     }
     if errors.is_empty() { Ok(warnings) } else { Err(SchemaErrors::new(errors)) }

@@ -8,6 +8,8 @@ use serde_json::Value as Json;
 use crate::value::Value;
 
 pub(crate) const CONTAINS: &CStr = c"contains";
+/// A longer list counts against the budget in each call.
+pub(crate) const FREE_BYTES_MAX: usize = 256;
 
 /// Returns 1 if the JSON of a list has an item, and NULL if an argument is NULL.
 pub(crate) fn contains(list: Value<'_>, wanted: Value<'_>) -> Outcome<Value<'static>> {

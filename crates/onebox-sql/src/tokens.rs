@@ -27,7 +27,7 @@ pub fn is_blank(text: &str) -> bool {
     tokens(text).all(|(kind, token)| kind == Token::Blank || token == ";")
 }
 
-pub(crate) fn tokens(mut text: &str) -> impl Iterator<Item = (Token, &str)> {
+pub(crate) fn tokens(mut text: &str) -> impl Iterator<Item = (Token, &str)> + Clone {
     std::iter::from_fn(move || {
         let (kind, length) = first_token(text)?;
         let (token, rest) = text.split_at(length);

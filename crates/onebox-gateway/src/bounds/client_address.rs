@@ -19,9 +19,9 @@ impl ClientAddress {
 
     /// Reads the address that the nearest proxy has appended. A client can invent the earlier ones.
     pub(crate) fn in_header(headers: &HeaderMap, name: &str) -> Option<ClientAddress> {
-        let last =
-            headers.get_all(name).iter().next_back()?.to_str().ok()?.rsplit(',').next()?.trim();
+        let line = headers.get_all(name).iter().next_back()?.as_bytes();
+        let last = str::from_utf8(line.rsplit(|byte| *byte == b',').next()?).ok()?.trim();
         let with_port = || last.parse::<SocketAddr>().ok().map(|it| it.ip());
-        last.parse().ok().or_else(with_port).map(ClientAddress::new)
+        last.trim_matches(['[', ']']).parse().ok().or_else(with_port).map(ClientAddress::new)
     }
 }

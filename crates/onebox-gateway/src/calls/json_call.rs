@@ -47,10 +47,12 @@ pub(crate) async fn call(
     let deadline = request.started + headers.timeout;
     let (mut body, bytes_permit) = if has_body {
         read_json(gateway, &mut request, deadline).await?
-    } else if lenient.is_some() {
+    } else if let Some(own) = lenient {
         let bytes_max = gateway.settings.body_bytes_max;
         let limits = BodyLimits { bytes_max, in_flight: &gateway.request_bytes, deadline };
-        (Bytes::new(), request.body.read(&limits).await?.1)
+        let (body, permit) = request.body.read(&limits).await?;
+        dialect::reject_known_fields(&own.request, &body)?;
+        (Bytes::new(), permit)
     } else {
         read_no_body(gateway, &mut request, deadline).await?
     };
@@ -69,7 +71,10 @@ pub(crate) async fn call(
         Box::pin(wait.finish(gateway, &mut answer, &mut permit)).await;
     }
     let mut headers =
-        issued.map_or_else(Vec::new, |it| login_headers(&dialect.login_cookie, &it, parts));
+        Headers::from_iter(issued.and_then(|it| cookie_of(&dialect.login_cookie, &it, parts)));
+    if gateway.conventions.concerns_logins(method) {
+        headers.push((header::CACHE_CONTROL, HeaderValue::from_static("no-store")));
+    }
     let render = |response: Vec<u8>| -> Result<Content, Box<Problem>> {
         let mut whole = response_json(gateway, method, &response)?;
         if let Some(own) = own {
@@ -111,17 +116,10 @@ fn adapt(
     Content { status: own.status, bytes: json.into_bytes() }
 }
 
-fn login_headers(
-    cookie_name: &str,
-    Issued { token, expires_at }: &Issued,
-    parts: &Parts,
-) -> Headers {
-    let seconds = expires_at.saturating_sub(jiff::Timestamp::now().as_second().unsigned_abs());
-    let cookie =
-        (!cookie_name.is_empty()).then(|| cookie::set(cookie_name, (token, seconds), parts));
-    let mut headers = vec![(header::CACHE_CONTROL, HeaderValue::from_static("no-store"))];
-    headers.extend(cookie.flatten().map(|value| (header::SET_COOKIE, value)));
-    headers
+fn cookie_of(name: &str, issued: &Issued, parts: &Parts) -> Option<(HeaderName, HeaderValue)> {
+    let now = jiff::Timestamp::now().as_second().unsigned_abs();
+    let value = cookie::set(name, (&issued.token, issued.expires_at.saturating_sub(now)), parts);
+    value.filter(|_| !name.is_empty()).map(|value| (header::SET_COOKIE, value))
 }
 
 /// Encodes a request whose fields are all in the URL.

@@ -11,7 +11,7 @@ use axum::middleware::Next;
 use http::header::{self, HeaderValue};
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode, Version};
-use onebox_service::{Code, MethodId, Reason};
+use onebox_service::{Code, MethodId};
 use tokio::time::Instant;
 
 use crate::backend::trace_context::TRACERESPONSE;
@@ -20,7 +20,6 @@ use crate::calls::{call_stream, live};
 use crate::dispatch::{grpc_request, json_request};
 use crate::platform_routes::events;
 use crate::protocols::{grpc, json, streams};
-use crate::request::cookie;
 use crate::request::problem::Problem;
 use crate::request::routes::RouteMatch;
 use crate::request::targets::{CALLS_PATH, Target};
@@ -77,17 +76,10 @@ pub(crate) async fn handle(gateway: &Arc<Gateway>, request: Request<Body>) -> Re
     gateway.metrics.count_request(reply.operation, code, took);
     log(&reply, protocol, started);
     let trace = call_traces::finish(gateway, &parts.headers, &reply, took);
-    let has_ended_cookie = cookie::is_used(&parts.headers)
-        && reply.outcome.as_ref().is_err_and(|it| Reason::LoginEnded.explains(&it.refusal));
-    let method = has_ended_cookie.then(|| gateway.schema().method(reply.operation));
     let mut response = match protocol {
         Protocol::Grpc => grpc::response(reply, guard),
         Protocol::Json => json::response(gateway, reply, guard, Some(&parts)),
     };
-    if let Some(method) = method {
-        let is_public = method.is_some_and(|it| gateway.schema().info(it).is_public);
-        remove_cookie(gateway, &parts, is_public, &mut response);
-    }
     // The idle connection of a refused watcher would still take one of the last places.
     if response.status() == StatusCode::TOO_MANY_REQUESTS
         && parts.version < Version::HTTP_2
@@ -99,22 +91,6 @@ pub(crate) async fn handle(gateway: &Arc<Gateway>, request: Request<Body>) -> Re
         response.headers_mut().insert(TRACERESPONSE.clone(), trace);
     }
     response
-}
-
-/// Deletes the cookie of an ended login. A browser then repeats a public call as a stranger, so that
-/// it can log in again.
-fn remove_cookie(gateway: &Gateway, parts: &Parts, is_public: bool, response: &mut Response<Body>) {
-    let name = &gateway.conventions.dialect.login_cookie;
-    let Some(removal) = cookie::set(name, ("", 0), parts).filter(|_| !name.is_empty()) else {
-        return;
-    };
-    response.headers_mut().append(header::SET_COOKIE, removal);
-    // A proxy may have removed a prefix of the path.
-    let same = HeaderValue::try_from(format!("?{}", parts.uri.query().unwrap_or_default()));
-    if let Some(same) = same.ok().filter(|_| is_public) {
-        *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
-        response.headers_mut().insert(header::LOCATION, same);
-    }
 }
 
 /// Returns the route of a request for a stream, if the route supports streams, and the method of a

@@ -12,9 +12,10 @@ use axum::body::{Body, HttpBody};
 use axum::middleware::Next;
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
-use http::{Request, Response, StatusCode};
+use http::request::Parts;
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use onebox_service::login;
+use onebox_service::{Reason, login};
 
 use crate::backend::Access;
 use crate::bounds::client_address::ClientAddress;
@@ -26,6 +27,7 @@ use crate::platform_routes::metrics_page;
 use crate::request::cookie;
 use crate::request::targets::Target;
 use crate::state::gateway::Gateway;
+use crate::state::logins::{check_login, repeats_sign_up};
 
 /// The clients that share one copy of the gateway.
 #[derive(PartialEq, Eq, Hash)]
@@ -62,12 +64,16 @@ impl Shares {
     }
 
     /// Handles a request within the limits of its sender. Each route checks the permissions itself.
-    pub(crate) async fn handle(&self, request: Request<Body>) -> Response<Body> {
+    pub(crate) async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         if request.uri().path().starts_with("/health/") {
             return self.limit_public(handle(&self.public, request).await, true);
         }
         let is_safe = request.method().is_safe();
-        let request = self.with_token_of_cookie(request);
+        if !self.whole.conventions.dialect.login_cookie.is_empty()
+            && !request.headers().contains_key(AUTHORIZATION)
+        {
+            request = Box::pin(self.with_token_of_cookie(request)).await;
+        }
         match self.whole.authenticate(request.headers()) {
             Ok(access) if access.tenants.is_empty() => handle(&self.whole, request).await,
             Ok(access) => handle_in_share(&self.of_token(access), request).await,
@@ -95,33 +101,58 @@ impl Shares {
         self.limit_public(pass_on(&self.public, request, next).await, false)
     }
 
-    fn calls_public_method(&self, request: &Request<Body>) -> bool {
-        let (gateway, path) = (&self.whole, request.uri().path());
-        let method = match gateway.routes.find(request.method(), path).map(|route| route.target) {
+    /// Returns true if a request may lack a token.
+    fn is_open(&self, method: &Method, path: &str, has_token: bool) -> bool {
+        let gateway = &self.whole;
+        let method = match gateway.routes.find(method, path).map(|route| route.target) {
             Ok(Target::Method { id, .. }) if gateway.service.webhook(id).is_some() => return true,
             Ok(Target::Method { id, .. }) => Some(id),
-            Ok(Target::Watches) => return !request.headers().contains_key(AUTHORIZATION),
+            Ok(Target::Watches) => return !has_token,
             Ok(_) | Err(_) => grpc_request::method_of(gateway, path),
         };
-        !request.headers().contains_key(AUTHORIZATION)
-            && method.is_some_and(|method| gateway.schema().info(method).is_public)
+        !has_token && method.is_some_and(|method| gateway.schema().info(method).is_public)
     }
 
-    /// A cookie that is invalid or expired counts as absent, because its user cannot remove it.
-    fn with_token_of_cookie(&self, request: Request<Body>) -> Request<Body> {
-        let name = &self.whole.conventions.dialect.login_cookie;
-        if name.is_empty() || request.headers().contains_key(AUTHORIZATION) {
-            return request;
-        }
+    fn calls_public_method(&self, request: &Request<Body>) -> bool {
+        let has_token = request.headers().contains_key(AUTHORIZATION);
+        self.is_open(request.method(), request.uri().path(), has_token)
+    }
+
+    /// A page cannot remove its cookie. A cookie therefore counts as absent if it is invalid or of
+    /// another tenant, and for a public method also if its login has ended.
+    ///
+    /// No response deletes the cookie, because it could overtake the one with the next login.
+    async fn with_token_of_cookie(&self, request: Request<Body>) -> Request<Body> {
         let (mut parts, body) = request.into_parts();
+        let name = &self.whole.conventions.dialect.login_cookie;
         if let Some(token) = cookie::authorization(name, &parts) {
             parts.headers.insert(AUTHORIZATION, token);
-            let access = self.whole.authenticate(&parts.headers);
-            if !access.is_ok_and(|it| login::number_of(&it.caller).is_some()) {
+            if !self.accepts_cookie(&parts).await {
                 parts.headers.remove(AUTHORIZATION);
             }
         }
         Request::from_parts(parts, body)
+    }
+
+    async fn accepts_cookie(&self, parts: &Parts) -> bool {
+        let access = self.whole.authenticate(&parts.headers);
+        let Some(access) = access.ok().filter(|it| login::number_of(&it.caller).is_some()) else {
+            return false;
+        };
+        let share = self.of_token(access);
+        let Ok(headers) = share.parse_headers(&parts.headers) else { return false };
+        if !self.is_open(&parts.method, parts.uri.path(), false) {
+            return true;
+        }
+        let token = share.token_of(&parts.headers).unwrap_or_default();
+        if headers.key.as_ref().is_some_and(|key| repeats_sign_up(token, key)) {
+            return false;
+        }
+        // The request itself meets any other failure again.
+        let Ok(_permit) = share.acquire_call() else { return true };
+        !check_login(&share, &headers)
+            .await
+            .is_err_and(|it| Reason::LoginEnded.explains(&it.refusal))
     }
 
     fn of_token(&self, Access { caller, mut tenants }: Access) -> Arc<Gateway> {

@@ -226,6 +226,7 @@ pub(crate) fn response(
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
     }
     reply.headers.into_iter().for_each(|(name, value)| _ = headers.append(name, value));
+    request.inspect(|request| gateway.conventions.limit_caching(request, headers));
     set_standard_headers(headers, reply.request_id, reply.position);
     if head && status != StatusCode::NO_CONTENT {
         headers.insert(header::CONTENT_LENGTH, HeaderValue::from(length));

@@ -1,16 +1,21 @@
 //! The options of a schema that concern its routes: its dialect, and the fields of its logins.
 
-use http::{HeaderName, StatusCode};
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use onebox_contract::dialect::{Dialect, header_fields, success_status};
 use onebox_contract::logins::MarkedField;
 use onebox_service::{MethodId, Schema};
 use prost_reflect::{DescriptorPool, FieldDescriptor, MessageDescriptor, MethodDescriptor};
+
+use super::cookie;
 
 #[derive(Default)]
 pub(crate) struct Conventions {
     pub(crate) dialect: Dialect,
     /// By the id of a method. `None` if only an earlier version of the service has it.
     methods: Vec<Option<MethodConventions>>,
+    /// The headers of requests on which responses depend.
+    vary: Option<HeaderValue>,
 }
 
 pub(crate) struct MethodConventions {
@@ -31,7 +36,33 @@ impl Conventions {
         };
         let declared = |name| service.methods().find(|method| method.name() == name);
         let methods = schema.methods.iter().map(|it| declared(it.name).map(MethodConventions::of));
-        Conventions { dialect: Dialect::of(&service), methods: methods.collect() }
+        let mut conventions =
+            Conventions { dialect: Dialect::of(&service), methods: methods.collect(), vary: None };
+        conventions.vary = conventions.varying_headers();
+        conventions
+    }
+
+    fn varying_headers(&self) -> Option<HeaderValue> {
+        let methods = || self.methods.iter().flatten();
+        let mut names =
+            Vec::from_iter(methods().flat_map(|it| &it.request_headers).map(|it| it.1.as_str()));
+        let has_own_form = |it: &MethodConventions| !it.response_headers.is_empty();
+        if self.dialect != Dialect::default() || methods().any(has_own_form) {
+            names.push("accept");
+        }
+        names.extend((!self.dialect.login_cookie.is_empty()).then_some("cookie"));
+        names.sort_unstable();
+        names.dedup();
+        HeaderValue::try_from(names.join(", ")).ok().filter(|it| !it.is_empty())
+    }
+
+    /// A cache knows that a response to `Authorization` is private, but not one to a cookie.
+    pub(crate) fn limit_caching(&self, request: &Parts, response: &mut HeaderMap) {
+        let Some(vary) = &self.vary else { return };
+        response.append(header::VARY, vary.clone());
+        if cookie::is_used(&request.headers) {
+            response.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        }
     }
 
     pub(crate) fn of(&self, method: MethodId) -> Option<&MethodConventions> {

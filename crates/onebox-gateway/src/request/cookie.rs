@@ -30,7 +30,7 @@ pub(crate) fn is_used(headers: &HeaderMap) -> bool {
         .is_some_and(|it| it.as_bytes().starts_with(COOKIE_SCHEME.as_bytes()))
 }
 
-/// Returns the value of `Set-Cookie`. A lifetime of 0 deletes the cookie.
+/// Returns the value of `Set-Cookie`.
 pub(crate) fn set(name: &str, (token, seconds): (&str, u64), parts: &Parts) -> Option<HeaderValue> {
     // Safari keeps no secure cookie of `http://localhost`.
     let is_local = host(parts).is_some_and(is_local_host) && !name.starts_with("__");

@@ -5,6 +5,7 @@
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, header};
+use jiff::fmt::rfc2822::{DateTimeParser, DateTimePrinter};
 use onebox_contract::dialect::STANDARD_MEDIA_TYPE;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
@@ -19,6 +20,16 @@ use super::transcoding::Members;
 const DEPTH_MAX: usize = 128;
 /// A header has no line breaks. Bytes outside of ASCII are always encoded.
 const ENCODED_IN_HEADERS: &AsciiSet = CONTROLS;
+/// The headers whose times have the form of RFC 9110, 5.6.7.
+const DATE_HEADERS: [&str; 7] = [
+    "date",
+    "expires",
+    "if-modified-since",
+    "if-unmodified-since",
+    "last-modified",
+    "retry-after",
+    "sunset",
+];
 
 /// The change of the members of each message.
 #[derive(Clone, Copy)]
@@ -121,20 +132,40 @@ fn member(name: &str, json: &str) -> String {
     format!("{}:{json}", Value::from(name))
 }
 
+/// Refuses a body that a route would ignore, if it sets a field of the request.
+pub(crate) fn reject_known_fields(
+    request: &MessageDescriptor,
+    body: &[u8],
+) -> Result<(), Box<Problem>> {
+    let all = str::from_utf8(body).ok().and_then(members).unwrap_or_default();
+    let field =
+        |name: &str| request.get_field_by_json_name(name).or(request.get_field_by_name(name));
+    all.iter().find(|(name, _)| field(name).is_some()).map_or(Ok(()), |(name, _)| {
+        Err(Problem::invalid(format!("this route has no request body; put `{name}` into the URL")))
+    })
+}
+
 /// Returns the name and the text of each field that a header of the request sets.
 pub(crate) fn header_variables<'h>(
     fields: &'h [(FieldDescriptor, HeaderName)],
-    parts: &'h Parts,
-) -> Result<Vec<(&'h str, &'h str)>, Box<Problem>> {
+    parts: &Parts,
+) -> Result<Vec<(&'h str, String)>, Box<Problem>> {
     let mut variables = Vec::new();
-    for (field, name) in fields {
-        let mut values = parts.headers.get_all(name).iter();
-        let Some(value) = values.next() else { continue };
-        let text = str::from_utf8(value.as_bytes()).ok().filter(|_| values.next().is_none());
-        let invalid = || Problem::invalid(format!("header {name}: send it once, as UTF-8"));
-        variables.push((field.name(), text.ok_or_else(invalid)?));
+    for (field, name) in fields.iter().filter(|(_, name)| parts.headers.contains_key(name)) {
+        // Several lines are one list (RFC 9110, 5.3).
+        let lines = Vec::from_iter(parts.headers.get_all(name).iter().map(HeaderValue::as_bytes));
+        let text = String::from_utf8(lines.join(&b", "[..]))
+            .map_err(|_| Problem::invalid(format!("header {name}: it is not UTF-8")))?;
+        let time = is_date(field, name).then(|| DateTimeParser::new().parse_timestamp(&text).ok());
+        variables.push((field.name(), time.flatten().map_or(text, |it| it.to_string())));
     }
     Ok(variables)
+}
+
+/// Returns true for a time that HTTP writes like `Sun, 06 Nov 1994 08:49:37 GMT`.
+fn is_date(field: &FieldDescriptor, name: &HeaderName) -> bool {
+    DATE_HEADERS.contains(&name.as_str())
+        && field.kind().as_message().is_some_and(|it| it.full_name() == "google.protobuf.Timestamp")
 }
 
 /// Removes the fields with a header from the JSON of a response. An empty text gives no header.
@@ -145,12 +176,16 @@ pub(crate) fn take_headers(
     let (mut headers, mut kept) = (Vec::new(), Vec::new());
     let Some(members) = members(json).filter(|_| !fields.is_empty()) else { return headers };
     for (name, value) in members {
-        let Some((_, header)) = fields.iter().find(|(field, _)| field.json_name() == name) else {
+        let Some((field, header)) = fields.iter().find(|(field, _)| field.json_name() == name)
+        else {
             kept.push(member(&name, value.get()));
             continue;
         };
         let text = serde_json::from_str::<Option<String>>(value.get());
         let text = text.map_or_else(|_| value.get().to_owned(), Option::unwrap_or_default);
+        let date = text.parse().ok().filter(|_| is_date(field, header));
+        let date = date.and_then(|it| DateTimePrinter::new().timestamp_to_rfc9110_string(&it).ok());
+        let text = date.unwrap_or(text);
         let text = utf8_percent_encode(text.trim_ascii(), ENCODED_IN_HEADERS).to_string();
         let value = HeaderValue::try_from(text).ok().filter(|value| !value.is_empty());
         headers.extend(value.map(|value| (header.clone(), value)));

@@ -269,7 +269,7 @@ impl Gateway {
         })
     }
 
-    fn token_of<'h>(&self, headers: &'h HeaderMap) -> Option<&'h str> {
+    pub(crate) fn token_of<'h>(&self, headers: &'h HeaderMap) -> Option<&'h str> {
         headers::bearer_token(headers, self.scheme())
     }
 

@@ -1,16 +1,16 @@
 //! The gateway's part in logins: limits guesses, and replaces a ticket by its token.
 //!
-//! Invariant: a stored response yields a token only for a caller with the same secrets. The
-//! idempotency key in the log is therefore a MAC over the caller's key and those secrets.
+//! Invariant: a ticket becomes a token only for the request that has begun its login, or for a
+//! repetition with the same key and the same secret fields.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use onebox_contract::logins::secrets_of;
-use onebox_service::attempt::ImportRow;
 use onebox_service::login::token::Claims;
 use onebox_service::{Code, MethodId, Outcome, Reason, Refusal, Signer, login};
+use ring::digest::{SHA256, digest};
 use tokio::time::Instant;
 
 use super::gateway::Gateway;
@@ -27,6 +27,8 @@ pub(crate) struct LoginCall {
     method: MethodId,
     tenant: String,
     signer: Option<Signer>,
+    proof: String,
+    key_of_stranger: u64,
     /// The token that a response without a new login repeats.
     current: Option<String>,
     guess: Option<(Arc<Guesses>, Guess)>,
@@ -65,20 +67,20 @@ impl LoginCall {
                 Problem::from_refusal(Reason::RateExceeded.refusal(message), Some(wait))
             })
         });
-        let signer = gateway.backend.login_signer();
-        // The marks of an import have their own form, and its responses are not stored.
-        let key = call.key.as_mut().filter(|key| ImportRow::decode(key).is_none());
-        if let Some((key, signer)) = key.zip(signer).filter(|_| own.token.is_some()) {
-            // No claims begin with a zero.
-            let signed =
-                [b"\0", key.as_bytes(), b"\0", &secrets_of(&own.request, &call.body)].concat();
-            *key = format!("login\u{b7}{}", URL_SAFE_NO_PAD.encode(&signer.sign(&signed)[..24]));
+        let is_write = !gateway.schema().info(call.method).read_only;
+        let signer = gateway.backend.login_signer().filter(|_| is_write && own.token.is_some());
+        let proof = signer.map(|signer| proof_of(call, &signer)).unwrap_or_default();
+        if signer.is_some() {
+            login::add_proof(&mut call.caller, &proof);
         }
+        let key_of_stranger = call.key.as_ref().filter(|_| call.caller.name.is_empty());
         Ok(Some(Box::new(LoginCall {
             conventions: Arc::clone(conventions),
             method: call.method,
             tenant: call.tenant.clone(),
             signer,
+            proof,
+            key_of_stranger: key_of_stranger.map_or(0, |key| hash_of_key(key)),
             current,
             guess: guess.transpose()?.map(|guess| (Arc::clone(&gateway.guesses), guess)),
             metrics: gateway.metrics.clone(),
@@ -91,12 +93,22 @@ impl LoginCall {
         let mut issued = None;
         if let (Ok(response), Some(field)) = (&mut *outcome, field) {
             let value = field.read(response);
-            issued = Claims::of_ticket(&value).zip(self.signer).map(|(claims, signer)| Issued {
-                expires_at: claims.expires_at,
-                token: Claims { tenant: self.tenant, ..claims }.sign(&signer),
-            });
-            let current = self.current.as_ref().filter(|_| value.is_empty());
-            if let Some(token) = issued.as_ref().map(|it| &it.token).or(current) {
+            let ticket = Claims::of_ticket(&value);
+            let is_ticket = ticket.is_some();
+            issued = ticket.filter(|it| it.proof == self.proof).zip(self.signer).map(
+                |(ticket, signer)| {
+                    let claims = Claims {
+                        tenant: self.tenant,
+                        proof: String::new(),
+                        key_of_stranger: self.key_of_stranger,
+                        ..ticket
+                    };
+                    Issued { token: claims.sign(&signer), expires_at: claims.expires_at }
+                },
+            );
+            let current = self.current.as_deref().filter(|_| value.is_empty());
+            let token = issued.as_ref().map(|it| &it.token[..]).or(current);
+            if let Some(token) = token.or(is_ticket.then_some("")) {
                 *response = field.replace(response, token);
             }
         }
@@ -111,6 +123,25 @@ impl LoginCall {
         }
         issued.inspect(|_| self.metrics.count_login("issued"))
     }
+}
+
+/// Returns a text that no caller can predict. A retry with the same secret fields has the same one.
+fn proof_of(call: &Call, signer: &Signer) -> String {
+    let key = call.key.clone().unwrap_or_else(|| RandomState::new().hash_one(0).to_string());
+    // No claims begin with a zero.
+    let head = format!("\0{:?}", (&call.tenant, &call.caller.name, key));
+    URL_SAFE_NO_PAD.encode(&signer.sign(&[head.as_bytes(), &call.body].concat())[..18])
+}
+
+fn hash_of_key(key: &str) -> u64 {
+    let hash = digest(&SHA256, key.as_bytes());
+    u64::from_le_bytes(*hash.as_ref().first_chunk().expect("the hash has 32 bytes"))
+}
+
+/// Returns true if a request repeats the call with which a stranger has received this token. Keys
+/// belong to their caller, so the user would execute the call again.
+pub(crate) fn repeats_sign_up(token: &str, key: &str) -> bool {
+    Claims::of_token(token).is_some_and(|claims| claims.key_of_stranger == hash_of_key(key))
 }
 
 /// Returns true if a caller can learn that the guess was wrong, possibly from a later request.

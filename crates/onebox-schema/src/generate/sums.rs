@@ -15,7 +15,7 @@ pub(super) fn text(model: &Model, table: &Table) -> String {
         if declared.contains(&head[..head.find("(self)").unwrap_or(0) + 1]) {
             continue;
         }
-        let sum = if result == "f64" { "real".to_owned() } else { format!("exact({name:?})") };
+        let sum = if result == "f64" { "real" } else { "exact()" };
         declared += &format!("/// Adds up `{name}` of the remaining rows.\n{head};\n");
         defined += &format!(
             "{head} {{ self.total_of({}, onebox_private::NumberEncoding::{encoding}).{sum} }}\n",

@@ -76,7 +76,10 @@ pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>
                 return Err(format!("`{name}` is the caller's name; remove it from the request"));
             }
             name if selected.iter().any(|it| it.is_list && it.name == name) => {
-                check_like_item(&field, table)?;
+                // The request has one item of the list.
+                let kind = table.row.get_field_by_name(field.name()).expect("it is indexed").kind();
+                let written = super::type_text(table.row.package_name(), &kind);
+                require(field.parent_message(), field.name(), (&written, &[kind]))?;
             }
             name if is_selected(name) => check_like_row(&field, table)?,
             name => {
@@ -196,13 +199,6 @@ fn require(
         Some(it) if is_singular(&it) && !is_optional(&it) && kinds.contains(&it.kind()) => Ok(()),
         Some(_) | None => Err(format!("{} needs the field `{written} {name}`", message.name())),
     }
-}
-
-/// Checks that a field of the request is one item of the row's list with the same name.
-fn check_like_item(field: &FieldDescriptor, table: &Table) -> Result<(), String> {
-    let kind = table.row.get_field_by_name(field.name()).expect("the row has the list").kind();
-    let written = super::type_text(table.row.package_name(), &kind);
-    require(field.parent_message(), field.name(), (&written, &[kind]))
 }
 
 /// Checks that the row has a field with the same name and the same Rust type.

@@ -44,6 +44,13 @@ pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
         errors
             .push(model.service.option_error(options::SERVICE, format!("option http: {problem}")));
     }
+    let has_cookie =
+        options::service(&model.service).http.is_some_and(|it| !it.login_cookie.is_empty());
+    // The gateway checks a cookie with a read.
+    if has_cookie && !model.methods.iter().any(|method| method.read_only) {
+        let problem = "option http: `login_cookie` needs a read-only method; add one";
+        errors.push(model.service.option_error(options::SERVICE, problem));
+    }
     for method in &model.methods {
         errors.extend(method_problem(method).map(|problem| {
             let message = format!("method {}: {problem}", method.descriptor.name());

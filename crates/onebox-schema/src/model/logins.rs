@@ -42,6 +42,11 @@ fn problem(method: &Method) -> Option<String> {
             ));
         }
     }
+    let own = options::method(&method.descriptor);
+    if !tokens.is_empty() && (own.workflow || !own.get_run.is_empty()) {
+        let advice = "let it record the verified user, and call `logIn` in a feature";
+        return Some(format!("a workflow cannot return a field with `login_token`; {advice}"));
+    }
     let is_login = method.is_public && !method.read_only && !tokens.is_empty();
     (is_login && contains_secret(&request) && accounts.is_empty()).then(|| {
         "strangers could guess its secret without a limit; mark the field that names the account \

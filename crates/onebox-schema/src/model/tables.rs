@@ -153,7 +153,7 @@ fn read_one(
         let since_version = index.since_version.max(1);
         let index = Index { name, fields, unique: index.unique, since_version };
         check_since_version(&index, newest_version)?;
-        check_list(&index)?;
+        list_problem(&index).map_or(Ok(()), Err)?;
         indexes.push(index);
     }
     let origin = match (options.rebuilt_in_version, options.converted_from) {
@@ -208,8 +208,8 @@ fn check_since_version(index: &Index, newest: u32) -> Result<(), String> {
     Ok(())
 }
 
-fn check_list(index: &Index) -> Result<(), String> {
-    let Some(at) = index.list() else { return Ok(()) };
+fn list_problem(index: &Index) -> Option<String> {
+    let at = index.list()?;
     let problem = if index.fields[at + 1..].iter().any(|field| field.is_list) {
         "have a second list; give each list its own index"
     } else if index.unique {
@@ -217,9 +217,9 @@ fn check_list(index: &Index) -> Result<(), String> {
     } else if index.fields.iter().any(|field| field.is_personal) {
         "have a personal field; store the items as the rows of another table"
     } else {
-        return Ok(());
+        return None;
     };
-    Err(format!(
+    Some(format!(
         "index `{}` has the list `{}`, and cannot {problem}",
         index.name, index.fields[at].name
     ))

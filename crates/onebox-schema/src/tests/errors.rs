@@ -195,9 +195,9 @@ fn keys_and_indexes() {
     check_table(
         "{ id: 1 name: \"rows\" key: [\"parts\"] }",
         expect![[r#"
-        shop.proto:4: table of Row: the key contains `parts`, which is repeated, a map or in
-        a oneof; use only single fields outside of a oneof
-    "#]],
+            shop.proto:4: table of Row: the key contains the list `parts`; put the list into an
+            index
+        "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"rank\"] }",
@@ -209,16 +209,16 @@ fn keys_and_indexes() {
     check_table(
         "{ id: 1 name: \"rows\" key: [\"tags\"] }",
         expect![[r#"
-        shop.proto:4: table of Row: the key contains `tags`, which is repeated, a map or in a
-        oneof; use only single fields outside of a oneof
-    "#]],
+            shop.proto:4: table of Row: the key contains `tags`, which is a map or in a oneof;
+            use a field outside of a oneof
+        "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"left\"] }",
         expect![[r#"
-        shop.proto:4: table of Row: the key contains `left`, which is repeated, a map or in a
-        oneof; use only single fields outside of a oneof
-    "#]],
+            shop.proto:4: table of Row: the key contains `left`, which is a map or in a oneof;
+            use a field outside of a oneof
+        "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"id\", \"id\"] }",
@@ -700,9 +700,10 @@ fn refusals() {
     check(
         &refusal("code: NOT_THERE message: \"no\""),
         expect![[r#"
-        shop.proto:2: invalid value of type 'onebox.RefusalOptions' for option
-        '(onebox.refusal)'; allowed fields: `code` (Code), `message` (string)
-    "#]],
+            shop.proto:2: invalid value of type 'onebox.RefusalOptions' for option
+            '(onebox.refusal)'; allowed fields: `code` (Code), `message` (string), `status`
+            (uint32), `body` (string)
+        "#]],
     );
 }
 

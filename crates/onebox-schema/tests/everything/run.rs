@@ -634,6 +634,7 @@ fn schema_description() {
                             unique: true,
                             personal: 0,
                             absence: Never,
+                            list: None,
                         },
                         IndexInfo {
                             name: "by_colour_big",
@@ -648,6 +649,7 @@ fn schema_description() {
                             unique: false,
                             personal: 0,
                             absence: Never,
+                            list: None,
                         },
                         IndexInfo {
                             name: "by_raw",
@@ -659,6 +661,7 @@ fn schema_description() {
                             unique: false,
                             personal: 0,
                             absence: Never,
+                            list: None,
                         },
                         IndexInfo {
                             name: "by_name",
@@ -670,6 +673,7 @@ fn schema_description() {
                             unique: false,
                             personal: 0,
                             absence: Never,
+                            list: None,
                         },
                     ],
                     added_indexes: [
@@ -739,6 +743,7 @@ fn schema_description() {
                                     ),
                                 ],
                             },
+                            list: None,
                         },
                         IndexInfo {
                             name: "by_from",
@@ -758,6 +763,7 @@ fn schema_description() {
                                     ),
                                 ],
                             },
+                            list: None,
                         },
                     ],
                     added_indexes: [],
@@ -789,6 +795,7 @@ fn schema_description() {
                             unique: true,
                             personal: 0,
                             absence: Null,
+                            list: None,
                         },
                         IndexInfo {
                             name: "by_colour_raw_weight",
@@ -806,6 +813,7 @@ fn schema_description() {
                             unique: false,
                             personal: 0,
                             absence: Null,
+                            list: None,
                         },
                     ],
                     added_indexes: [],

@@ -42,6 +42,8 @@ const PLATFORM_ROLES: [&str; 3] = ["admin", "events", "import"];
 const ROLE_PREFIX: &str = "onebox-login:";
 /// The role of a read that only checks the login of its caller.
 const PROBE_ROLE: &str = "onebox-login-probe";
+/// Begins the role with which a gateway marks a call that may begin a login.
+const PROOF_PREFIX: &str = "onebox-login-proof:";
 
 /// The terms of a login: `Login { roles: &["editor"], ..Login::default() }`.
 #[derive(Debug, Clone, Copy)]
@@ -50,8 +52,9 @@ pub struct Login<'l> {
     pub roles: &'l [&'l str],
     /// Default: 30 days. At most 400 days.
     pub lifetime: Duration,
-    /// The `person_kind` of the id, if the schema has several.
-    pub kind: Option<&'l str>,
+    /// With several kinds of persons, a user is `KIND:ID`, because equal ids must be different
+    /// callers. One kind, named here, can use bare ids instead.
+    pub bare_kind: Option<&'l str>,
 }
 
 impl Login<'_> {
@@ -62,7 +65,7 @@ impl Login<'_> {
 impl Default for Login<'_> {
     fn default() -> Self {
         let lifetime = Duration { seconds: LOGIN_SECONDS_DEFAULT as i64, nanos: 0 };
-        Login { roles: &[], lifetime, kind: None }
+        Login { roles: &[], lifetime, bare_kind: None }
     }
 }
 
@@ -78,7 +81,7 @@ pub struct LoginIssued {
     /// The lifetime.
     #[prost(uint64, tag = "3")]
     pub seconds: u64,
-    /// The kind of the person. Empty if the schema has only one.
+    /// The kind of the person, unless it is the only one or a part of `user`.
     #[prost(string, tag = "4")]
     pub kind: String,
 }
@@ -113,9 +116,14 @@ impl LoginIssued {
     pub fn new(user: impl Display, login: Login<'_>) -> LoginIssued {
         LoginIssued {
             user: user.to_string(),
-            roles: login.roles.iter().map(|role| (*role).to_owned()).collect(),
+            roles: login
+                .roles
+                .iter()
+                .filter(|it| !is_own_role(it))
+                .map(|it| (*it).to_owned())
+                .collect(),
             seconds: login.lifetime.seconds.try_into().unwrap_or(0),
-            kind: login.kind.unwrap_or_default().to_owned(),
+            kind: login.bare_kind.unwrap_or_default().to_owned(),
         }
     }
 
@@ -133,11 +141,8 @@ impl LoginIssued {
             "the roles of a login exceed {LOGIN_ROLES_BYTES_MAX} bytes; keep permissions in a table"
         );
         for role in &self.roles {
-            let is_reserved = PLATFORM_ROLES.contains(&&role[..])
-                || role.starts_with("onebox-")
-                || Address::of_caller(role).is_some();
             assert!(
-                !is_reserved,
+                !is_reserved(role),
                 "a login cannot have the role {role} of onebox; use another name"
             );
         }
@@ -184,15 +189,25 @@ impl Tx<'_> {
     /// result into the response's field with the option `login_token`.
     ///
     /// # Panics
-    /// If a role belongs to the platform, the lifetime is out of range, or the kind is missing.
+    /// If a role belongs to the platform, the lifetime is out of range, or the user lacks its kind.
     #[must_use]
     pub fn log_in(&mut self, user: impl Display, login: Login<'_>) -> String {
         let event = LoginIssued::new(user, login);
         event.assert_is_valid();
         self.require_logins();
-        let is_erased = match login.kind {
-            Some(kind) => self.is_person_of_kind_erased(kind, &event.user),
-            None => self.is_person_erased(&event.user),
+        let kinds =
+            self.with_sealer(|it, _| Ok(Vec::from_iter(it.fields.kinds().map(str::to_owned))));
+        let kinds = kinds.unwrap_or_default();
+        let named =
+            event.user.split_once(':').filter(|(kind, _)| kinds.iter().any(|it| it == kind));
+        let is_erased = match login.bare_kind.map(|kind| (kind, &event.user[..])).or(named) {
+            Some((kind, id)) => self.is_person_of_kind_erased(kind, id),
+            None if kinds.len() < 2 => self.is_person_erased(&event.user),
+            None => panic!(
+                "each kind of person has its own ids; log in a user like \"{}:ID\" (see \
+                 docs/build/logins.md)",
+                kinds[0]
+            ),
         };
         person::check_id(&person::of_kind("user", &event.user)).unwrap_or_else(|it| abort_with(it));
         if is_erased || Address::of_caller(&event.user).is_some() {
@@ -203,6 +218,7 @@ impl Tx<'_> {
             user: event.user.clone(),
             roles: event.roles.clone(),
             expires_at: event.expires_at(self.now()) / 1_000_000,
+            proof: proof_of(self.caller()).to_owned(),
             ..Claims::default()
         };
         self.record(event);
@@ -242,6 +258,26 @@ pub fn number_of(caller: &Caller) -> Option<u64> {
     caller.roles.iter().find_map(|role| role.strip_prefix(ROLE_PREFIX)?.parse().ok())
 }
 
+/// Returns true for a role that only tells the platform about a login.
+pub fn is_own_role(role: &str) -> bool {
+    role.starts_with("onebox-login")
+}
+
+fn is_reserved(role: &str) -> bool {
+    PLATFORM_ROLES.contains(&role)
+        || role.starts_with("onebox-")
+        || Address::of_caller(role).is_some()
+}
+
+/// Passes a text to the tickets of this caller's request. See [`Claims::proof`].
+pub fn add_proof(caller: &mut Caller, proof: &str) {
+    caller.roles.push(format!("{PROOF_PREFIX}{proof}"));
+}
+
+fn proof_of(caller: &Caller) -> &str {
+    caller.roles.last().and_then(|role| role.strip_prefix(PROOF_PREFIX)).unwrap_or_default()
+}
+
 /// Returns the caller of a read that has an empty response while this caller's login is valid.
 pub fn probe(caller: &Caller) -> Caller {
     let mut probe = caller.clone();
@@ -270,7 +306,7 @@ pub fn check(
     let Some(stored) = row.and_then(|row| Stored::decode(&row[..]).ok()) else {
         return Ok(Err(ended()));
     };
-    let roles = caller.roles.iter().filter(|role| !role.starts_with("onebox-"));
+    let roles = caller.roles.iter().filter(|role| !is_own_role(role));
     // A restore may have undone the end of the login.
     let is_valid = roles.eq(&stored.roles)
         && now.0 < stored.expires_at
@@ -296,6 +332,9 @@ fn is_erased(
     tenant: TenantId,
     (kind, id): (&str, &str),
 ) -> Result<bool, Fault> {
+    let is_kind = |it: &str| fields.is_some_and(|fields| fields.kinds().any(|kind| kind == it));
+    let named = id.split_once(':').filter(|(prefix, _)| kind.is_empty() && is_kind(prefix));
+    let (kind, id) = named.unwrap_or((kind, id));
     let kind = Some(kind).filter(|kind| !kind.is_empty());
     let candidates = match fields.map(|fields| (fields, fields.person(kind, id))) {
         None => vec![kind.map_or_else(|| id.to_owned(), |kind| person::of_kind(kind, id))],

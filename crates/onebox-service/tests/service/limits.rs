@@ -80,9 +80,16 @@ fn new_ids_max() {
 fn scan_steps_max() {
     let keyspace =
         check(Budget { scan_steps_max: 7, ..UNLIMITED }, 2, "7 rows scanned", |tx, _| {
-            assert_eq!(items(tx).all().count(), 3)
+            assert_eq!(Vec::from_iter(items(tx).all()).len(), 3)
         });
     assert_eq!(keyspace.steps.get(), 9, "the scan ended at the page that exceeds the budget");
+}
+
+#[test]
+fn eight_counted_rows_cost_one_step() {
+    check(Budget { scan_steps_max: 7, ..UNLIMITED }, 7 * 8 / 3, "7 rows scanned", |tx, _| {
+        assert_eq!(items(tx).all().count(), 3)
+    });
 }
 
 #[test]

@@ -134,7 +134,11 @@ pub(super) unsafe extern "C" fn contains(context: *mut Context, _: c_int, argume
     // SAFETY: SQLite passes the context and the two arguments of this call.
     unsafe {
         call(context, "contains", || {
-            lists::contains(values::read(*arguments)?, values::read(*arguments.add(1))?)
+            let list = values::read(*arguments)?;
+            // Each call parses the list, which may be a long parameter.
+            let is_long = |_: &_| list.bytes() > lists::FREE_BYTES_MAX;
+            execution().request.filter(is_long).inspect(|it| it.charge_scanned(list.bytes()));
+            lists::contains(list, values::read(*arguments.add(1))?)
         });
     }
 }

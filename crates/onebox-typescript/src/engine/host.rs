@@ -258,7 +258,8 @@ impl Session {
         caller @ Caller { name, roles, has_all_roles }: &Caller,
     ) -> Result<Js<'_>, Stopped> {
         let machine = self.machine();
-        let roles = machine.array(roles.iter().map(|role| machine.string(role)));
+        let roles = roles.iter().filter(|role| !onebox_service::login::is_own_role(role));
+        let roles = machine.array(roles.map(|role| machine.string(role)));
         let address = caller.service().into_iter().flat_map(|it| [it.service, it.tenant]);
         let address = machine.array(address.map(|part| machine.string(&part)));
         machine.array([machine.string(name), roles, Ok(machine.boolean(*has_all_roles)), address])

@@ -39,7 +39,7 @@ impl Session {
         let login = Login {
             roles: &Vec::from_iter(roles.iter().map(String::as_str)),
             lifetime: lifetime.unwrap_or(Login::default().lifetime),
-            kind: kind.as_deref(),
+            bare_kind: kind.as_deref(),
         };
         Ok(then(self.text(&arguments[0])?, login))
     }

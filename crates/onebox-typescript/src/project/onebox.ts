@@ -51,8 +51,11 @@ type ValueOf<T> = T extends string ? string : Uint8Array;
 /** The id of a person. The kind is optional while the schema has only one. */
 export type Person = [id: bigint | number | string | Uint8Array, ...kind: $PersonKind];
 
-/** The terms of a login. It lasts 30 days by default, and at most 400. */
-export type Login = { roles?: readonly string[]; lifetime?: Duration; kind?: [...$PersonKind, never][0] };
+/**
+ * The terms of a login. It lasts 30 days by default, and at most 400. With several kinds of persons, a
+ * user is `KIND:ID`. Only the one `bareKind` uses bare ids.
+ */
+export type Login = { roles?: readonly string[]; lifetime?: Duration; bareKind?: [...$PersonKind, never][0] };
 
 /** A message that the code writes. An omitted field has its default. */
 export type Input<T> = NoInfer<Partly<T>>;

@@ -96,6 +96,8 @@ export type Refusal = REFUSAL_TYPES;
 export class Refused extends Error {
   /** The gRPC code, for example `NOT_FOUND`. */
   readonly code: string;
+  /** Details some errors of onebox, for example `LOGIN_ENDED`. */
+  readonly reason?: string;
   /** The typed error, unless the request itself is invalid. */
   readonly refusal?: Refusal;
   /** The invalid field. */

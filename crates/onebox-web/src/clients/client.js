@@ -24,6 +24,7 @@ export class Refused extends Error {
     super(problem.detail);
     this.name = "Refused";
     this.code = problem.code;
+    this.reason = problem.reason;
     this.refusal = problem.refusal;
     this.field = problem.field;
   }

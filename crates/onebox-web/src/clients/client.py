@@ -49,6 +49,8 @@ class Refused(Exception):
         super().__init__(problem.get("detail", ""))
         #: The gRPC code, for example "NOT_FOUND".
         self.code: str = problem.get("code", "UNKNOWN")
+        #: Details some errors of onebox, for example "LOGIN_ENDED". Otherwise None.
+        self.reason: str | None = problem.get("reason")
         #: The invalid field, or None.
         self.field: str | None = problem.get("field")
         refusal = problem.get("refusal")

@@ -14,8 +14,8 @@ pub(crate) const SIMULATED: Simulated =
     Simulated { name: "quotas", command, invariant: "stored bytes are counted exactly", check };
 
 /// The table and index at which each range of counted rows begins and ends; see FORMAT.md.
-const RANGES: [[(u32, u32); 2]; 3] =
-    [[(0, 5), (0, 7)], [(0, 60), (0, 62)], [(1, 0), (u32::MAX, 0)]];
+const RANGES: [[(u32, u32); 2]; 4] =
+    [[(0, 5), (0, 7)], [(0, 60), (0, 62)], [(0, 104), (0, 105)], [(1, 0), (u32::MAX, 0)]];
 
 /// Returns a tight quota, or none.
 fn command(tenant: &str, draw: Draw<'_>) -> PartitionCommand {

@@ -32,9 +32,9 @@ impl Total {
     ///
     /// # Panics
     /// If the sum exceeds that type.
-    pub fn exact<T: TryFrom<i128>>(self, field: &str) -> T {
+    pub fn exact<T: TryFrom<i128>>(self) -> T {
         let sum = self.integer;
-        sum.try_into().unwrap_or_else(|_| panic!("the sum of {field} is {sum}, beyond 64 bits"))
+        sum.try_into().unwrap_or_else(|_| panic!("the sum of a scan is {sum}, beyond 64 bits"))
     }
 
     fn add(&mut self, row: &[u8], number: u32, encoding: NumberEncoding) {

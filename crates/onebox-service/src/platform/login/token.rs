@@ -37,6 +37,13 @@ pub struct Claims {
     /// Seconds since 1970.
     #[prost(uint64, tag = "5")]
     pub expires_at: u64,
+    /// Only in a ticket: a MAC of the request that has begun the login. The gateway signs no other
+    /// ticket, such as one that a caller has invented and a feature repeats.
+    #[prost(string, tag = "6")]
+    pub proof: String,
+    /// Only in a token: a hash of the idempotency key, if a stranger has begun the login.
+    #[prost(fixed64, tag = "7")]
+    pub key_of_stranger: u64,
 }
 
 /// Returns the signer of all tokens of a cluster. No tenant has this name, so no service can sign.
@@ -57,6 +64,12 @@ impl Claims {
     /// Returns `None` for any other text.
     pub fn of_ticket(ticket: &str) -> Option<Claims> {
         Claims::decode(&URL_SAFE_NO_PAD.decode(ticket.strip_prefix(TICKET_PREFIX)?).ok()?[..]).ok()
+    }
+
+    /// Reads a token without checking it.
+    pub fn of_token(token: &str) -> Option<Claims> {
+        let (claims, _) = token.strip_prefix(PREFIX)?.split_once('.')?;
+        Claims::decode(&URL_SAFE_NO_PAD.decode(claims).ok()?[..]).ok()
     }
 
     /// Returns the token.

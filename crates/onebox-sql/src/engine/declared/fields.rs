@@ -46,7 +46,8 @@ pub(super) fn convert(
     // The value may be personal.
     converted.ok_or_else(|| {
         let message = format!(
-            "the statement has a value that does not fit the field `{}` of {}",
+            "the statement has a value that does not fit the field `{}` of {}; check its type, \
+             its range and the names in its JSON",
             field.name(),
             field.parent_message().name()
         );
@@ -132,20 +133,31 @@ fn nested(message: &MessageDescriptor, value: Value<'_>) -> Option<DynamicMessag
         }
         _ => serde_json::from_str(&text).unwrap_or(Json::String(text)),
     };
-    restore_bools(&Kind::Message(message.clone()), &mut json);
+    restore(&Kind::Message(message.clone()), &mut json);
     DynamicMessage::deserialize(message.clone(), json).ok()
 }
 
 fn collection(field: &FieldDescriptor, json: &[u8]) -> Option<Reflected> {
     let mut json = serde_json::from_slice(json).ok()?;
-    restore_bools_of(field, &mut json);
+    restore_field(field, &mut json);
     let whole = serde_json::json!({ field.json_name(): json });
     let mut parent = DynamicMessage::deserialize(field.parent_message().clone(), whole).ok()?;
     Some(parent.take_field(field).unwrap_or_else(|| Reflected::default_value_for_field(field)))
 }
 
-/// `json_object` writes the bools of SQLite as 0 and 1.
-fn restore_bools(kind: &Kind, json: &mut Json) {
+/// `json_object` and `json_group_array` write a column with JSON as a string.
+fn unquote(json: &mut Json, is_wanted: impl Fn(&Json) -> bool) {
+    let inner = json.as_str().and_then(|text| serde_json::from_str(text).ok());
+    inner.into_iter().filter(is_wanted).for_each(|inner| *json = inner);
+}
+
+/// Converts the JSON that SQL has built to that of protobuf. SQLite has bools as 0 and 1.
+fn restore(kind: &Kind, json: &mut Json) {
+    match kind.as_message().map(MessageDescriptor::full_name) {
+        // A string can be the value itself.
+        None | Some("google.protobuf.Value" | "google.protobuf.StringValue") => {}
+        Some(_) => unquote(json, |_| true),
+    }
     match (kind, json) {
         (Kind::Bool, json @ Json::Number(_)) => *json = (*json != 0).into(),
         (Kind::Message(message), Json::Object(members))
@@ -154,20 +166,27 @@ fn restore_bools(kind: &Kind, json: &mut Json) {
             for (name, member) in members {
                 let field =
                     message.get_field_by_name(name).or(message.get_field_by_json_name(name));
-                field.inspect(|field| restore_bools_of(field, member));
+                field.inspect(|field| restore_field(field, member));
             }
         }
         _ => {}
     }
 }
 
-fn restore_bools_of(field: &FieldDescriptor, json: &mut Json) {
+fn restore_field(field: &FieldDescriptor, json: &mut Json) {
+    unquote(json, |it| (field.is_list() && it.is_array()) || (field.is_map() && it.is_object()));
     match (field.kind(), json) {
         (Kind::Message(entry), Json::Object(members)) if field.is_map() => {
             let kind = entry.map_entry_value_field().kind();
-            members.values_mut().for_each(|it| restore_bools(&kind, it));
+            members.values_mut().for_each(|it| restore(&kind, it));
         }
-        (kind, Json::Array(items)) => items.iter_mut().for_each(|it| restore_bools(&kind, it)),
-        (kind, json) => restore_bools(&kind, json),
+        (kind, Json::Array(items)) if field.is_list() => {
+            // A `LEFT JOIN` without a match gives `[null]`.
+            let can_be_null =
+                kind.as_message().is_some_and(|it| it.full_name() == "google.protobuf.Value");
+            items.retain(|item| can_be_null || !item.is_null());
+            items.iter_mut().for_each(|it| restore(&kind, it));
+        }
+        (kind, json) => restore(&kind, json),
     }
 }

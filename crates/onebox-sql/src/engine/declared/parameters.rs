@@ -10,7 +10,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor};
 use super::method::{Method, Select};
 use super::text::large_name;
 use crate::columns::write_sortable;
-use crate::engine::row_decoder::RowDecoder;
+use crate::engine::row_decoder::{Field, RowDecoder};
 use crate::sqlite::invalid;
 use crate::value::Value;
 
@@ -48,6 +48,7 @@ impl Parameter {
 pub(super) struct Values<'v> {
     access: &'v dyn RequestAccess,
     request: &'v [u8],
+    fields: &'v [Field],
     decoder: RowDecoder<'v>,
     time: String,
 }
@@ -60,7 +61,7 @@ impl<'v> Values<'v> {
     ) -> Outcome<Values<'v>> {
         let mut decoder = RowDecoder::new(&method.fields);
         decoder.load(request).ok_or_else(|| invalid("the request cannot be decoded"))?;
-        Ok(Values { access, request, decoder, time: String::new() })
+        Ok(Values { access, request, fields: &method.fields, decoder, time: String::new() })
     }
 
     /// Reads the caller and the time only on demand, because each one changes how a live query runs.
@@ -87,10 +88,13 @@ impl<'v> Values<'v> {
         })
     }
 
-    /// Returns a bit for each of these parameters that is NULL.
+    /// Returns a bit for each of these parameters that is NULL or an empty list.
     pub(super) fn absent(&mut self, parameters: &[Parameter]) -> Outcome<u32> {
         parameters.iter().rev().try_fold(0, |bits, parameter| {
-            Ok(bits << 1 | u32::from(self.get(*parameter, None)? == Value::Null))
+            let is_list = matches!(parameter, Parameter::Field(at) if self.fields[*at].is_list);
+            let value = self.get(*parameter, None)?;
+            Ok(bits << 1
+                | u32::from(value == Value::Null || (is_list && value == Value::Text(b"[]"))))
         })
     }
 

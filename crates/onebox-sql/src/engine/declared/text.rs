@@ -55,6 +55,18 @@ fn after_word<'t>(text: &'t str, word: &str) -> Option<&'t str> {
     is_found.then(|| &text[end..])
 }
 
+/// Returns false if further arguments or a type precede the closing parenthesis.
+fn is_one_expression<'t>(rest: impl Iterator<Item = (Token, &'t str)>) -> bool {
+    let mut depth = 0;
+    for (_, token) in rest {
+        depth += i32::from(token == "(") - i32::from(token == ")");
+        if depth < 0 || (depth == 0 && (token == "," || token.eq_ignore_ascii_case("as"))) {
+            return depth < 0;
+        }
+    }
+    true
+}
+
 /// Stands for a parameter with a large integer in the search of `exactness`.
 pub(super) fn large_name(number: usize) -> String {
     format!("parameter_{number}")
@@ -83,7 +95,7 @@ impl Text {
             // A comment at the end of the text would hide the `LIMIT` of a page.
             let token = if kind == Token::Blank { " " } else { token };
             parsed.pieces.push(Piece::Token(token.to_owned()));
-            if token.eq_ignore_ascii_case("or") {
+            if token.eq_ignore_ascii_case("or") && is_one_expression(rest.clone()) {
                 parsed.find_filter(fields)?;
             }
         }
@@ -110,6 +122,7 @@ impl Text {
         let parameter = self.parameters[number - 1];
         if let Parameter::Field(position) = parameter
             && !fields[position].supports_presence()
+            && !fields[position].is_list()
         {
             let name = fields[position].name();
             return Err(invalid(format!(":{name} is never null; declare the field `optional`")));
@@ -154,7 +167,11 @@ impl Text {
 
     /// Returns the text without the optional filters that have a bit in `absent`.
     pub(super) fn variant(&self, absent: u32) -> String {
-        self.write(absent, |number| format!("?{number} "))
+        self.write(absent, |number| match self.parameters[number - 1] {
+            // With this affinity, the name '7' equals the id 7 in any comparison, also in `IN`.
+            Parameter::Caller => format!("CAST(?{number} AS TEXT) "),
+            _ => format!("?{number} "),
+        })
     }
 
     /// Returns the text with another token in place of each parameter.

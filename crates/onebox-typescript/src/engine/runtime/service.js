@@ -103,8 +103,8 @@ function personOf(id) {
 }
 
 /** @type {Code} Returns the arguments of `host.LogIn`. */
-function loginOf(id, { roles = [], lifetime, kind } = {}) {
-  return [personOf(id), roles, lifetime, kind];
+function loginOf(id, { roles = [], lifetime, bareKind } = {}) {
+  return [personOf(id), roles, lifetime, bareKind];
 }
 
 /** @param {number} millis @returns {(count: number | bigint) => bigint} */

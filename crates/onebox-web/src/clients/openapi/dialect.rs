@@ -100,7 +100,8 @@ fn shape(template: &Value) -> Value {
             json!({ "type": "array", "items": { "anyOf": Vec::from_iter(items.iter().map(shape)) } })
         }
         Value::Object(members) => {
-            let mut schema = json!({ "type": "object" });
+            let required = Vec::from_iter(members.keys().filter(|name| !name.contains('{')));
+            let mut schema = json!({ "type": "object", "required": required });
             for (name, member) in members {
                 match name.contains('{') {
                     true => schema["additionalProperties"] = shape(member),
