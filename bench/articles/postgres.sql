@@ -6,13 +6,13 @@ create table articles (
   tag_list text[], created_at timestamptz default now(), updated_at timestamptz default now());
 create table favorites (article bigint, "user" bigint, primary key (article, "user"));
 
-insert into users select n, 'user' || n from generate_series(0, 999) n;
-insert into follows select n % 1000, n % 997 from generate_series(1, 20000) n;
+insert into users select n, 'user' || n from generate_series(1, 1000) n;
+insert into follows select n % 1000 + 1, n % 997 + 1 from generate_series(1, 20000) n;
 insert into articles
-  select n, 's' || n, n * 7 % 1000, 'Title ' || n, repeat('d', 100), repeat('b', 1000),
+  select n, 's' || n, n * 7 % 1000 + 1, 'Title ' || n, repeat('d', 100), repeat('b', 1000),
     array['a' || n % 97, 'b' || n % 5]
   from generate_series(1, :articles) n;
-insert into favorites select n, n * 13 % 1000 from generate_series(1, :articles) n;
+insert into favorites select n, n * 13 % 1000 + 1 from generate_series(1, :articles) n;
 
 create index on articles (author, id);
 create index on articles using gin (tag_list);

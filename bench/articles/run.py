@@ -47,7 +47,7 @@ FILTERS = {
     "tag=a1": "tag_list @> '{a1}'",
     "tag=b1": "tag_list @> '{b1}'",
     "author=user7": BY_AUTHOR,
-    "author=user7&tag=b1": f"{BY_AUTHOR} and tag_list @> '{{b1}}'",
+    "author=user7&tag=b3": f"{BY_AUTHOR} and tag_list @> '{{b3}}'",
     "favorited=user7": """id in (select article from favorites
         where "user" = (select id from users where username = 'user7'))""",
     "offset=0": "true",

@@ -83,6 +83,7 @@ impl Engine {
             rows: Cell::new(0),
             rejections: RefCell::new(rejections),
             hides_comparisons: rewrite::hides_comparisons(query.text),
+            has_count: false,
         };
         reads.until_accepted(|| self.execute(&text, &reads))
     }

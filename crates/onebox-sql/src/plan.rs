@@ -13,6 +13,8 @@ const EQUAL_ROWS: f64 = 100.0;
 const BOUND_SHARE: f64 = 0.1;
 /// The cost of sorting a row. The unit is one row of a scan.
 const SORT_COST: f64 = 5.0;
+/// The cost of an entry of a secondary index whose row is not read.
+const ENTRY_COST: f64 = 0.5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operator {
@@ -40,6 +42,8 @@ pub(crate) struct Wanted {
     pub(crate) order: Vec<(usize, Direction)>,
     /// The order serves `GROUP BY` or `DISTINCT`.
     pub(crate) is_grouping: bool,
+    /// The query may use no column, as in `count(*)`. SQLite always reports those of the key.
+    pub(crate) uses_only_key: bool,
 }
 
 /// The primary key, which has the number 0, or a secondary index.
@@ -50,6 +54,8 @@ pub(crate) struct Index {
     pub(crate) columns: Vec<IndexColumn>,
     pub(crate) seek_cost: f64,
     pub(crate) row_cost: f64,
+    /// Its entries are smaller than the rows, and can stand for them in a count.
+    pub(crate) serves_counts: bool,
 }
 
 pub(crate) struct IndexColumn {
@@ -79,6 +85,8 @@ pub(crate) struct Plan {
     pub(crate) is_lookup: bool,
     /// Present if a scan in this direction has the wanted order.
     pub(crate) order: Option<Direction>,
+    /// The plan assumes that the query uses no column.
+    pub(crate) is_count: bool,
     pub(crate) rows: f64,
     pub(crate) cost: f64,
 }
@@ -118,6 +126,10 @@ fn plan(index: &Index, wanted: &Wanted) -> Option<Plan> {
         columns => EQUAL_ROWS / (columns as f64).powi(3),
     };
     let rows = 1.0 + equal_rows * BOUND_SHARE.powi((conditions.len() - fixed.len()) as i32);
+    let is_count = index.serves_counts
+        && wanted.uses_only_key
+        && wanted.conditions.is_empty()
+        && wanted.order.is_empty();
     Some(Plan {
         index: index.number,
         index_name: index.name,
@@ -125,8 +137,9 @@ fn plan(index: &Index, wanted: &Wanted) -> Option<Plan> {
         exact: fixed.iter().take_while(|it| it.is_exact).count(),
         is_lookup: free.is_empty(),
         order: direction(fixed, free, &wanted.order),
+        is_count,
         rows,
-        cost: index.seek_cost + rows * index.row_cost,
+        cost: index.seek_cost + rows * if is_count { ENTRY_COST } else { index.row_cost },
     })
 }
 

@@ -1,5 +1,6 @@
 //! Totals, indexes of items, SQL, headers and the terms of logins, in both languages.
 
+mod edges;
 mod mistakes;
 mod random;
 
@@ -95,9 +96,17 @@ fn check_logins(test: &str, binary: &str) {
     assert_eq!(mine(&log_in(7, "clerk", 600).json()), json!({ "name": "seven", "isClerk": true }));
     assert_eq!(mine(&log_in(7, "guest", 600).json())["isClerk"], false);
     assert_eq!(mine(&log_in(8, "clerk", 600).json())["code"], "NOT_FOUND");
-    for role in ["admin", "events", "import", "onebox-login:1"] {
+    for role in ["admin", "events", "import", "service:shop"] {
         assert_eq!(log_in(7, role, 600).code(), "INTERNAL", "{role}");
     }
+    // The outcome of a request has its ticket, as the log does.
+    let first = log_in(7, "clerk", 600);
+    let outcome = format!("/onebox/v1/requests/{}", first.header("onebox-request-id").unwrap());
+    let ticket = server.connect().succeed(&Request::get(outcome))["response"].take();
+    assert!(text(&ticket["token"]).starts_with("unsigned-login:"), "{ticket}");
+    assert_eq!(mine(&ticket)["code"], "UNAUTHENTICATED");
+    assert_eq!(server.connect().succeed(&Request::post("/logins", &ticket))["token"], "");
+
     let short = log_in(7, "clerk", 1).json();
     await_condition("the login expires", || mine(&short)["reason"] == "LOGIN_ENDED");
 
@@ -128,4 +137,11 @@ fn a_login_of_a_script_has_its_roles_and_its_lifetime() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_login_in_rust_has_its_roles_and_its_lifetime() {
     check_logins("queries-rust-logins", RUST);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_simulator_runs_sql_lists_and_logins() {
+    let (_turn, project) = (turn(), Project::of(FOLDER, "queries-simulation"));
+    project.run("simulate --seed 1 --seeds 1 --duration 8s --jobs 1").unwrap();
 }

@@ -98,6 +98,7 @@ fn statuses_and_errors_are_those_of_the_existing_api() {
         (ann, request("POST", "articles", untitled), 422, "title", "required"),
         (ann, request("POST", "articles", mistyped), 422, "title", "string"),
         ("", Request::get("/api/articles?limit=101"), 422, "limit", "100"),
+        (ann, request("DELETE", &path, json!({ "slug": "other" })), 422, "body", "into the URL"),
     ] {
         let reply = send(&server, token, request);
         let message = reply.json()["errors"][field][0].take();
@@ -127,7 +128,9 @@ fn statuses_and_errors_are_those_of_the_existing_api() {
 fn a_login_holds_on_every_node_until_it_ends() {
     let (_turn, project) = (turn(), example("realworld-logins"));
     let cluster = three_nodes(&project);
-    let gateway = Server::gateway(cluster.command(), cluster.server(0)).until_ready();
+    let mut command = cluster.command();
+    command.env(SETTINGS[0].0, SETTINGS[0].1);
+    let gateway = Server::gateway(command, cluster.server(0)).until_ready();
     let nodes = Vec::from_iter(cluster.servers().chain([&gateway]));
     let statuses = |token: &str| Vec::from_iter(nodes.iter().map(|node| status_of(node, token)));
     let first = token_of(&gateway, register("ann").keyed("sign-up"));
@@ -136,7 +139,7 @@ fn a_login_holds_on_every_node_until_it_ends() {
 
     // A known key repeats the token only with the same password.
     assert_eq!(token_of(nodes[2], log_in("ann", "right").keyed("login")), second);
-    assert_eq!(send(nodes[2], "", log_in("ann", "guess").keyed("login")).status, 401);
+    assert_eq!(token_of(nodes[2], log_in("ann", "guess").keyed("login")), "");
 
     let admin = cluster.operate(&["keys", "create", "operator", "--role", "admin"]).unwrap();
     let create = Request::post("/onebox/v1/tenants", &json!({ "name": "other" }));
@@ -170,6 +173,8 @@ fn a_login_holds_on_every_node_until_it_ends() {
         project.run(&format!("restore --from backup --data {data}{flag}")).unwrap();
         let copy = project.serve(&["--data", data], &SETTINGS);
         assert_eq!(status_of(&copy, &second), 401, "{data}");
+        let again = send(&copy, "", register("ann").keyed("sign-up"));
+        assert_eq!(again.repeated(), flag.is_empty(), "{again}");
     }
 
     let mut stream = watch(&second, "/api/tags");
@@ -188,7 +193,7 @@ fn guesses_are_limited_and_other_sites_cannot_use_the_cookie() {
     let header = ("ONEBOX_GATEWAY_CLIENT_ADDRESS_HEADER", "X-Forwarded-For");
     let server = project
         .serve(&[], &[SETTINGS[0], SETTINGS[1], header, ("ONEBOX_GATEWAY_CORS_ORIGINS", "none")]);
-    let created = send(&server, "", register("ann"));
+    let created = send(&server, "", register("ann").keyed("first"));
     let cookie = created.header("set-cookie").unwrap();
     assert!(cookie.contains("; HttpOnly; SameSite=Strict"), "{cookie}");
     let with_cookie = |request: Request| request.with("Cookie", cookie.split(';').next().unwrap());
@@ -203,11 +208,26 @@ fn guesses_are_limited_and_other_sites_cannot_use_the_cookie() {
         assert!(!reply.to_string().contains("obl_"), "{reply}");
     }
 
+    let reply = send(&server, "", with_cookie(Request::get("/api/tags")));
+    assert_eq!(reply.header("cache-control"), Some("no-store"));
+    let foreign = with_cookie(Request::get("/api/tags")).with("Onebox-Tenant", "other");
+    assert_eq!(send(&server, "", foreign).status, 404);
+    // The response was lost after its headers.
+    assert!(send(&server, "", with_cookie(register("ann").keyed("first"))).repeated());
+    send(&server, "", with_cookie(request("POST", "users/logout", Value::Null)));
+    for (request, status) in
+        [(Request::get("/api/user"), 401), (Request::get("/api/tags"), 200), (register("bob"), 201)]
+    {
+        let reply = send(&server, "", with_cookie(request));
+        assert_eq!(reply.status, status, "{reply}");
+        assert_eq!(reply.header("set-cookie").is_some(), status == 201);
+    }
+
     let from = |address, password| {
         send(&server, "", log_in("ann", password).with("X-Forwarded-For", address)).status
     };
     assert_eq!([(); 10].map(|()| from("10.0.0.1", "guess")), [401; 10]);
-    assert_eq!([from("10.0.0.2, 10.0.0.1", "right"), from("10.0.0.2", "right")], [429, 200]);
+    assert_eq!([from("é, 10.0.0.1", "right"), from("10.0.0.2", "right")], [429, 200]);
 }
 
 #[test]

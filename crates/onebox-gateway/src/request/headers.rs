@@ -175,6 +175,12 @@ pub(crate) fn shown(text: &str) -> &str {
     &text[..text.floor_char_boundary(SHOWN_BYTES_MAX)]
 }
 
+/// Returns the stored form of a stranger's idempotency key, which must not occupy that of a user. No
+/// header has a character outside of ASCII.
+pub(crate) fn key_of_stranger(key: &str) -> String {
+    format!("public\u{b7}{key}")
+}
+
 /// Returns the token in the header `Authorization: Bearer TOKEN`, or after the service's own scheme.
 /// With another scheme, the token is the whole value. Two such headers are invalid.
 pub(crate) fn bearer_token<'h>(headers: &'h HeaderMap, own_scheme: &str) -> Option<&'h str> {

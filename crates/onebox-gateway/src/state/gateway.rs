@@ -206,8 +206,7 @@ impl Gateway {
             return self.parse_headers(headers);
         }
         let parsed = RequestHeaders::parse(headers, &self.settings)?;
-        // A stranger must not occupy the key of a user. No header has a character outside of ASCII.
-        let key = parsed.key.map(|key| format!("public\u{b7}{key}"));
+        let key = parsed.key.as_deref().map(headers::key_of_stranger);
         Ok(RequestHeaders { caller: Caller::default(), key, ..parsed })
     }
 

@@ -17,7 +17,7 @@ use super::gateway::Gateway;
 use crate::backend::{Answer, Call, Consistency};
 use crate::bounds::guesses::{Guess, Guesses};
 use crate::request::conventions::Conventions;
-use crate::request::headers::RequestHeaders;
+use crate::request::headers::{self, RequestHeaders};
 use crate::request::problem::Problem;
 use crate::state::metrics::Metrics;
 
@@ -138,10 +138,11 @@ fn hash_of_key(key: &str) -> u64 {
     u64::from_le_bytes(*hash.as_ref().first_chunk().expect("the hash has 32 bytes"))
 }
 
-/// Returns true if a request repeats the call with which a stranger has received this token. Keys
-/// belong to their caller, so the user would execute the call again.
+/// Returns true if a request repeats the call with which a stranger has received this token. Strangers
+/// have their own keys, so the user would execute the call again.
 pub(crate) fn repeats_sign_up(token: &str, key: &str) -> bool {
-    Claims::of_token(token).is_some_and(|claims| claims.key_of_stranger == hash_of_key(key))
+    let hash = hash_of_key(&headers::key_of_stranger(key));
+    Claims::of_token(token).is_some_and(|claims| claims.key_of_stranger == hash)
 }
 
 /// Returns true if a caller can learn that the guess was wrong, possibly from a later request.

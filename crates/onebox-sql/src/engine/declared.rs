@@ -143,6 +143,7 @@ impl DeclaredQueries {
             rows: Cell::new(0),
             rejections: RefCell::default(),
             hides_comparisons: select.hides_comparisons,
+            has_count: select.has_count,
         };
         let tables = Vec::from_iter(self.tables.iter().map(|schema| RowTable { schema, reads }));
         let tables = Vec::from_iter(tables.iter().map(|table| table as &dyn Table));

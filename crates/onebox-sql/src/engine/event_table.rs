@@ -86,6 +86,7 @@ impl Table for EventTable<'_> {
             columns,
             seek_cost: SEEK_COST,
             row_cost: EVENT_COST,
+            serves_counts: false,
         }])
     }
 

@@ -20,6 +20,8 @@ pub(super) enum Rejection {
     Coerced { table: u32, column: usize },
     /// The query compares a column with a value that no key has in that form.
     Inexact { table: u32, column: usize },
+    /// The query uses a column of a table whose rows the plan only counts.
+    UsesColumn,
     /// An added index lacks some rows.
     Incomplete { table: u32, index: u32 },
 }
@@ -35,6 +37,8 @@ pub(super) struct Reads<'r> {
     pub(super) rejections: RefCell<Rejections>,
     /// See [`crate::rewrite::hides_comparisons`].
     pub(super) hides_comparisons: bool,
+    /// The query has `count`, so it may need only the number of a table's rows.
+    pub(super) has_count: bool,
 }
 
 impl Reads<'_> {

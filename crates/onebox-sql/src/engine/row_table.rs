@@ -147,7 +147,16 @@ impl RowTable<'_> {
             }
         });
         let row_cost = if number == 0 { 1.0 } else { INDEXED_ROW_COST };
-        Index { number, name, columns: columns.collect(), seek_cost: SEEK_COST, row_cost }
+        let serves_counts =
+            number != 0 && self.reads.has_count && !self.reads.has(Rejection::UsesColumn);
+        Index {
+            number,
+            name,
+            columns: columns.collect(),
+            seek_cost: SEEK_COST,
+            row_cost,
+            serves_counts,
+        }
     }
 }
 
@@ -177,6 +186,7 @@ impl Table for RowTable<'_> {
             decoder: RowDecoder::new(&self.schema.fields),
             is_loaded: false,
             index: 0,
+            is_count: false,
             indexed_key: Vec::new(),
             indexed_row: Vec::new(),
             sorted_times: Vec::new(),
@@ -193,6 +203,7 @@ struct RowCursor<'c> {
     /// The decoder has the current row. `count(*)` never needs it.
     is_loaded: bool,
     index: u32,
+    is_count: bool,
     /// The key and the row that the current entry of a secondary index refers to.
     indexed_key: Vec<u8>,
     indexed_row: Vec<u8>,
@@ -265,6 +276,7 @@ impl Cursor for RowCursor<'_> {
         let keys = KeyRange::of(head, &schema.fields, plan, arguments);
         self.scan.start(keys, plan.order.unwrap_or(Direction::Forward));
         self.index = plan.index;
+        self.is_count = plan.is_count;
         self.sorted_times.clear();
         if plan.order.is_some() && !self.reads.has(Rejection::TimeOrder) {
             self.sorted_times
@@ -290,6 +302,9 @@ impl Cursor for RowCursor<'_> {
     }
 
     fn value(&mut self, column: usize) -> Outcome<Value<'_>> {
+        if self.is_count {
+            self.reads.reject(Rejection::UsesColumn)?;
+        }
         if !self.is_loaded {
             // An index entry has the primary key, which a join often needs alone.
             if self.index != 0

@@ -153,7 +153,8 @@ unsafe extern "C" fn best_index(
     unsafe {
         let (module, execution) = ((*table.cast::<Connected<'_>>()).module, execution());
         call(execution, || {
-            let plan = plan::best(&module.table(execution).indexes()?, &wanted(info));
+            let table = module.table(execution);
+            let plan = plan::best(&table.indexes()?, &wanted(info, &table.definition().key));
             let (info, name) = (&mut *info, c_string(plan.index_name)?);
             for (argument, condition) in (1..).zip(&plan.conditions) {
                 assert!(condition.position < info.nConstraint as usize);
@@ -175,7 +176,7 @@ unsafe extern "C" fn best_index(
 
 /// # Safety
 /// The argument is that of a running `xBestIndex`.
-unsafe fn wanted(info: *mut ffi::sqlite3_index_info) -> Wanted {
+unsafe fn wanted(info: *mut ffi::sqlite3_index_info, key: &[usize]) -> Wanted {
     // SAFETY: SQLite passes each array with its length.
     unsafe {
         let constraints = array((*info).aConstraint, (*info).nConstraint).iter().enumerate();
@@ -192,7 +193,14 @@ unsafe fn wanted(info: *mut ffi::sqlite3_index_info) -> Wanted {
             (term.iColumn as usize, direction)
         });
         let is_grouping = matches!(ffi::sqlite3_vtab_distinct(info), 1 | 2);
-        Wanted { conditions: conditions.collect(), order: order.collect(), is_grouping }
+        let of_key = key.iter().fold(0, |bits, column| bits | 1 << column.min(&63));
+        let uses_only_key = (*info).colUsed & !of_key == 0;
+        Wanted {
+            conditions: conditions.collect(),
+            order: order.collect(),
+            is_grouping,
+            uses_only_key,
+        }
     }
 }
 

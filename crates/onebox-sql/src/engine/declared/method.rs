@@ -28,6 +28,7 @@ pub(super) struct Select {
     pub(super) is_paged: bool,
     pub(super) may_scan: bool,
     pub(super) hides_comparisons: bool,
+    pub(super) has_count: bool,
 }
 
 impl Method {
@@ -73,6 +74,7 @@ impl Method {
             selects.push(Select {
                 field,
                 hides_comparisons: rewrite::hides_comparisons(&text.variant(0)),
+                has_count: text.has_clause("count"),
                 text,
                 is_paged,
                 may_scan: member("full_scan").as_bool() == Some(true),

@@ -152,7 +152,7 @@ impl Text {
     }
 
     /// Returns true if the statement has a keyword outside of all parentheses.
-    fn has_clause(&self, word: &str) -> bool {
+    pub(super) fn has_clause(&self, word: &str) -> bool {
         let mut depth = 0;
         self.pieces.iter().any(|piece| {
             depth += piece.nesting();

@@ -1,4 +1,4 @@
-import { apply, feature, query, seconds, specs } from "#onebox";
+import { apply, call, feature, query, seconds, specs, workload } from "#onebox";
 import { Add, Find, LogIn, Save, Saved } from "#schema";
 
 feature(Save, (tx, request) => {
@@ -13,7 +13,7 @@ query(Add, (reader, { tag, pageSize, pageToken }) => {
 });
 
 feature(LogIn, (tx, request) => ({
-  token: tx.logIn(request.id, { roles: [request.role], lifetime: seconds(request.seconds) }),
+  token: request.token || tx.logIn(request.id, { roles: [request.role], lifetime: seconds(request.seconds) }),
 }));
 
 apply(Saved, (rows, { things, owners }) => {
@@ -30,3 +30,16 @@ specs(Find, (spec) => [
     .when({ tag: "a" })
     .returns({ ids: [1], total: 1, ranks: 3n }),
 ]);
+
+workload(() => ({
+  next(random) {
+    const tags = ["a", "b", "a"].slice(random.below(4));
+    const thing = { id: random.below(9), name: random.choose(["", "gone"]), tags };
+    return random.choose([
+      call(Save, { things: [thing] }),
+      call(Find, { tag: tags[0] }),
+      call(Add, { tag: tags[0] }),
+      call(LogIn, { id: random.below(3), role: "clerk", seconds: 1 }),
+    ])!;
+  },
+}));

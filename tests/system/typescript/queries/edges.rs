@@ -1,0 +1,125 @@
+//! Statements that are easy to misread, dates in headers, and logins of several kinds of persons.
+
+use serde_json::{Value, json};
+
+use super::{FOLDER, PROTO, Project, save};
+use crate::setup::client::{Request, text};
+use crate::turn;
+
+const MESSAGES: &str = r#"import "google/protobuf/timestamp.proto";
+message Ids { repeated uint32 ids = 1; }
+message Nested { repeated Thing things = 1; repeated uint32 ranks = 2; }
+message Number { optional uint32 n = 1; }
+message Since { google.protobuf.Timestamp at = 1 [(onebox.field).header = "If-Modified-Since"]; }
+message Modified { google.protobuf.Timestamp at = 1 [(onebox.field).header = "Last-Modified"]; }
+message Nothing"#;
+
+fn declare(project: &Project, name: &str, (request, response): (&str, &str), select: &str) {
+    let field = if response == "Ids" { "field: 'ids'" } else { "" };
+    let rpc = format!(
+        "rpc {name}({request}) returns ({response}) {{
+           option (google.api.http) = {{ post: '/{name}' body: '*' }};
+           option (onebox.method).sql = {{ {field} full_scan: true select: {select:?} }};
+         }}\nrpc Save("
+    );
+    project.edit(PROTO, "rpc Save(", &rpc);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn statements_mean_what_they_say() {
+    let (_turn, project) = (turn(), Project::of(FOLDER, "queries-edges"));
+    project.edit(PROTO, "message Nothing", MESSAGES);
+    let nested = "select json_group_array(json_object('id', id, 'tags', tags)) as things, \
+                  json_group_array(rank) as ranks from things where id = 7";
+    let listed =
+        "select id from things where (:ids is null or id in (select value from json_each(:ids)))";
+    let thing = json!({ "shelf": 0, "id": 7, "name": "", "tags": ["a"] });
+    let cases = [
+        ("Nothing", "select id from things where :caller in (id, shelf)", json!({}), json!([7])),
+        (
+            "Nothing",
+            "select id from things where :caller not in (id, shelf)",
+            json!({}),
+            json!([8]),
+        ),
+        ("Nothing", "select id from things where coalesce(id, 0) = :caller", json!({}), json!([7])),
+        (
+            "Number",
+            "select iif(:n is null or id = :n, id, 0) from things",
+            json!({}),
+            json!([7, 8]),
+        ),
+        ("Number", "select max(:n is null or id = :n, 5) from things", json!({}), json!([5, 5])),
+        ("Nothing", "select count(*) from things", json!({}), json!([2])),
+        ("Nothing", "select count(*) from things where id % 7 = 0", json!({}), json!([1])),
+        ("Ids", listed, json!({}), json!([7, 8])),
+        ("Ids", listed, json!({ "ids": [8] }), json!([8])),
+    ];
+    for (number, (request, select, ..)) in cases.iter().enumerate() {
+        declare(&project, &format!("Case{number}"), (request, "Ids"), select);
+    }
+    declare(&project, "Nest", ("Nothing", "Nested"), nested);
+    declare(&project, "Echo", ("Since", "Modified"), "select :at as at");
+    declare(&project, "Costly", ("Ids", "Ids"), "select id from things where contains(:ids, id)");
+    let server = project.serve(&[], &[]);
+    save(&server, json!([thing, { "id": 8 }]));
+    let post = |path: &str, body: &Value| Request::post(path, body);
+    let login = json!({ "id": 7, "role": "clerk", "seconds": 600 });
+    let login = server.connect().succeed(&post("/logins", &login));
+    let bearer = format!("Bearer {}", text(&login["token"]));
+    for (number, (_, select, body, ids)) in cases.iter().enumerate() {
+        let request = post(&format!("/Case{number}"), body).with("Authorization", &bearer);
+        assert_eq!(&server.connect().succeed(&request)["ids"], ids, "{select}");
+    }
+    let nest = server.connect().succeed(&post("/Nest", &json!({})));
+    assert_eq!(nest, json!({ "things": [thing], "ranks": [] }));
+
+    let date = "Sun, 06 Nov 1994 08:49:37 GMT";
+    let echo = server.connect().request(&post("/Echo", &json!({})).with("If-Modified-Since", date));
+    assert_eq!(echo.header("last-modified"), Some(date), "{echo}");
+
+    save(&server, (0..2_000).map(|id| json!({ "id": id })).collect());
+    let long = json!({ "ids": Vec::from_iter(100_000..120_000) });
+    assert_eq!(server.connect().request(&post("/Costly", &long)).code(), "RESOURCE_EXHAUSTED");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn equal_ids_of_two_kinds_are_different_callers() {
+    let (_turn, project) = (turn(), Project::of("tests/system/typescript/owners", "queries-kinds"));
+    let method = r#"rpc Enter(EnterRequest) returns (Entered) {
+        option (google.api.http) = { post: "/enter" body: "*" };
+      }
+      rpc SignUp"#;
+    let messages = "message EnterRequest { string user = 1; bool is_bare = 2; }
+        message Entered { string token = 1 [(onebox.field).login_token = true]; string caller = 2; }
+        message Done";
+    project.edit("office.proto", "rpc SignUp", method);
+    project.edit("office.proto", "message Done", messages);
+    let code = r##"import { feature } from "#onebox"; import { Enter } from "#schema";
+        feature(Enter, (tx, { user, isBare }) => ({
+          caller: tx.caller().name,
+          token: user && tx.logIn(user, { bareKind: isBare ? "customer" : undefined }),
+        }));"##;
+    project.write("src/enter.ts", code);
+    let server = project.serve(&[], &[("ONEBOX_WITHOUT_KEYRING", "true")]);
+    let enter = |body: Value| server.connect().request(&Request::post("/enter", &body)).json();
+    assert!(text(&enter(json!({ "user": "42" }))["detail"]).contains("like \"customer:ID\""));
+    let logins =
+        [json!({ "user": "employee:42" }), json!({ "user": "42", "isBare": true })].map(enter);
+    let callers = || {
+        logins.each_ref().map(|login| {
+            let bearer = format!("Bearer {}", text(&login["token"]));
+            let request = Request::post("/enter", &json!({})).with("Authorization", bearer);
+            server.connect().request(&request).json()["caller"].take()
+        })
+    };
+    assert_eq!(callers(), ["employee:42", "42"]);
+    for (action, expected) in [("dismiss", json!([null, "42"])), ("erase", json!([null, null]))] {
+        server
+            .connect()
+            .succeed(&Request::post("/actions", &json!({ "id": 42, "action": action })));
+        assert_eq!(json!(callers()), expected);
+    }
+}
