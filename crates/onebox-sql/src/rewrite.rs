@@ -26,6 +26,9 @@ use self::syntax::{Input, Node};
 use crate::conversion;
 use crate::table::Definition;
 
+/// `:caller` is cast to this type, which SQLite takes for a text.
+pub(crate) const CALLER_TYPE: &str = "ONEBOX_CALLER_TEXT";
+
 /// Returns the new text, or `None` if the query needs no conversion.
 pub(crate) fn by_value(
     text: &str,

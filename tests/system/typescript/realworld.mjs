@@ -56,6 +56,15 @@ try {
   await page.goto(`${url}/web/`);
   await page.getByText("Logged in as ann.").waitFor();
 
+  // A login beside another write must still set its cookie.
+  const name = await page.evaluate(async () => {
+    const client = new (await import("./client.mjs")).ConduitClient();
+    const user = { username: "bob", email: "bob@x.test", password: "right" };
+    await Promise.all([client.follow({ username: "ann" }), client.register({ user })]);
+    return (await client.getUser()).user.username;
+  });
+  assert.equal(name, "bob");
+
   const [{ value: token }] = await page.context().cookies();
   await page.getByRole("button", { name: "Log out" }).click();
   await submit(page, "Log in", account);

@@ -223,11 +223,19 @@ fn guesses_are_limited_and_other_sites_cannot_use_the_cookie() {
         assert_eq!(reply.header("set-cookie").is_some(), status == 201);
     }
 
-    let from = |address, password| {
-        send(&server, "", log_in("ann", password).with("X-Forwarded-For", address)).status
+    let standard = log_in("bob", "right").with("Accept", "application/vnd.onebox+json");
+    let standard = send(&server, "", standard);
+    assert_eq!(standard.header("set-cookie"), None);
+    let bob = standard.json()["user"]["token"].take();
+
+    let from = |token, address, password| {
+        send(&server, token, log_in("ann", password).with("X-Forwarded-For", address)).status
     };
-    assert_eq!([(); 10].map(|()| from("10.0.0.1", "guess")), [401; 10]);
-    assert_eq!([from("é, 10.0.0.1", "right"), from("10.0.0.2", "right")], [429, 200]);
+    assert_eq!([(); 10].map(|()| from(text(&bob), "10.0.0.1", "guess")), [401; 10]);
+    assert_eq!(
+        [from("", "é, 10.0.0.1", "right"), from(text(&bob), "10.0.0.2", "right")],
+        [429, 200]
+    );
 }
 
 #[test]
@@ -245,4 +253,16 @@ fn a_browser_stays_logged_in_when_the_leader_dies() {
     for node in cluster.servers() {
         await_condition("the node refuses the token", || status_of(node, token.trim()) == 401);
     }
+}
+
+#[test]
+#[ignore = "needs Chromium, esbuild and tsc; run tests/all"]
+fn the_console_cuts_long_texts_and_keeps_ids_on_one_line() {
+    let (_turn, project) = (turn(), example("realworld-console"));
+    let server = project.serve(&[], &SETTINGS[1..]);
+    let (title, body) = ("How to train a very large dragon", "Very carefully. ".repeat(99));
+    let article = json!({ "article": { "title": title, "description": title, "body": body } });
+    let ann = token_of(&server, register("ann"));
+    assert_eq!(send(&server, &ann, request("POST", "articles", article)).status, 201);
+    run(programs::in_chromium("typescript/realworld_console.mjs").arg(server.url())).unwrap();
 }

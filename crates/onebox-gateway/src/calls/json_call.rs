@@ -119,7 +119,9 @@ fn adapt(
 fn cookie_of(name: &str, issued: &Issued, parts: &Parts) -> Option<(HeaderName, HeaderValue)> {
     let now = jiff::Timestamp::now().as_second().unsigned_abs();
     let value = cookie::set(name, (&issued.token, issued.expires_at.saturating_sub(now)), parts);
-    value.filter(|_| !name.is_empty()).map(|value| (header::SET_COOKIE, value))
+    // The library of a generated client may keep cookies, while its program serves many users.
+    let is_wanted = dialect::applies(parts) || parts.headers.contains_key(header::ORIGIN);
+    value.filter(|_| !name.is_empty() && is_wanted).map(|value| (header::SET_COOKIE, value))
 }
 
 /// Encodes a request whose fields are all in the URL.

@@ -75,8 +75,14 @@ impl Shares {
             request = Box::pin(self.with_token_of_cookie(request)).await;
         }
         match self.whole.authenticate(request.headers()) {
-            Ok(access) if access.tenants.is_empty() => handle(&self.whole, request).await,
-            Ok(access) => handle_in_share(&self.of_token(access), request).await,
+            Ok(access) if access.tenants.is_empty() => {
+                let own = self.for_guesses(&self.whole, &request);
+                handle(own.as_ref().unwrap_or(&self.whole), request).await
+            }
+            Ok(access) => {
+                let share = self.of_token(access);
+                handle_in_share(&self.for_guesses(&share, &request).unwrap_or(share), request).await
+            }
             Err(_) if self.calls_public_method(&request) => {
                 handle_in_share(&self.of_stranger(&request), request).await
             }
@@ -164,11 +170,28 @@ impl Shares {
         user.map(|user| self.of_client(user, || part(&shared, Limiter::half))).unwrap_or(shared)
     }
 
-    fn of_stranger(&self, request: &Request<Body>) -> Arc<Gateway> {
+    fn address_of(&self, request: &Request<Body>) -> Option<ClientAddress> {
         let header = &self.whole.settings.client_address_header;
         let forwarded =
             (!header.is_empty()).then(|| ClientAddress::in_header(request.headers(), header));
-        let client = forwarded.flatten().or(request.extensions().get().copied());
+        forwarded.flatten().or(request.extensions().get().copied())
+    }
+
+    /// Returns a copy of a share with the address of a request that may try a password.
+    fn for_guesses(&self, share: &Gateway, request: &Request<Body>) -> Option<Arc<Gateway>> {
+        let (conventions, path) = (&share.conventions, request.uri().path());
+        conventions.has_accounts.then_some(())?;
+        let method = match share.routes.find(request.method(), path).map(|route| route.target) {
+            Ok(Target::Method { id, .. }) => Some(id),
+            Ok(_) | Err(_) => grpc_request::method_of(share, path),
+        };
+        // A stream of calls has no method.
+        let may_guess = method.is_none_or(|method| conventions.concerns_logins(method));
+        may_guess.then(|| Arc::new(Gateway { client: self.address_of(request), ..share.clone() }))
+    }
+
+    fn of_stranger(&self, request: &Request<Body>) -> Arc<Gateway> {
+        let client = self.address_of(request);
         let new = || Gateway { client, ..part(&self.public_methods, |it| it.eighths(2)) };
         self.of_client(Client::Stranger(client), new)
     }

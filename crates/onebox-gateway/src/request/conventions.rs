@@ -14,6 +14,8 @@ pub(crate) struct Conventions {
     pub(crate) dialect: Dialect,
     /// By the id of a method. `None` if only an earlier version of the service has it.
     methods: Vec<Option<MethodConventions>>,
+    /// A method has a field with `login_account`.
+    pub(crate) has_accounts: bool,
     /// The headers of requests on which responses depend.
     vary: Option<HeaderValue>,
 }
@@ -36,8 +38,10 @@ impl Conventions {
         };
         let declared = |name| service.methods().find(|method| method.name() == name);
         let methods = schema.methods.iter().map(|it| declared(it.name).map(MethodConventions::of));
+        let methods = Vec::from_iter(methods);
+        let has_accounts = methods.iter().flatten().any(|it| it.account.is_some());
         let mut conventions =
-            Conventions { dialect: Dialect::of(&service), methods: methods.collect(), vary: None };
+            Conventions { dialect: Dialect::of(&service), methods, has_accounts, vary: None };
         conventions.vary = conventions.varying_headers();
         conventions
     }

@@ -54,7 +54,7 @@ pub(crate) struct Gateway {
     pub(crate) settings: GatewaySettings,
     pub(crate) routes: Arc<Routes>,
     pub(crate) conventions: Arc<Conventions>,
-    /// The address of the stranger to whom this copy belongs.
+    /// The address of the client, if this copy belongs to a stranger or may receive a password.
     pub(crate) client: Option<ClientAddress>,
     pub(crate) guesses: Arc<Guesses>,
     /// Runs the specs that clients send. `None` if the node does not accept specs.

@@ -63,8 +63,12 @@ impl LoginCall {
             let key = (&call.tenant, call.method, account);
             gateway.guesses.begin(key, gateway.client, Instant::now()).map_err(|wait| {
                 gateway.metrics.count_login("limited");
-                let message = "this account has too many failed attempts; this one had no effect; retry later";
-                Problem::from_refusal(Reason::RateExceeded.refusal(message), Some(wait))
+                // With `Retry-After`, a client would wait in silence, as for an overload.
+                let message = format!(
+                    "this account has too many failed attempts; try again in {} seconds",
+                    wait.as_secs() + 1
+                );
+                Problem::new(Code::ResourceExhausted, message)
             })
         });
         let is_write = !gateway.schema().info(call.method).read_only;

@@ -159,8 +159,7 @@ impl LoginEnded {
 impl Apply for LoginIssued {
     fn apply(self, rows: &mut Rows<'_>) {
         let now = rows.now();
-        // A tenant that is erased and created again has no counter, but a later time.
-        let number = (last_number(rows) + 1).max(now.0);
+        let number = next_number(rows, now);
         rows.put_raw(PLATFORM_TABLE, LAST_LOGIN, &[], &number.to_be_bytes());
         let own = logins_of(rows, &self.user);
         for oldest in &own[..own.len().saturating_sub(LOGINS_PER_USER_MAX - 1)] {
@@ -218,11 +217,12 @@ impl Tx<'_> {
             user: event.user.clone(),
             roles: event.roles.clone(),
             expires_at: event.expires_at(self.now()) / 1_000_000,
+            login: next_number(self, self.now()),
             proof: proof_of(self.caller()).to_owned(),
             ..Claims::default()
         };
         self.record(event);
-        Claims { login: last_number(self), ..claims }.ticket()
+        claims.ticket()
     }
 
     /// Ends the login with which the caller has sent this request. A caller without one, as in a
@@ -349,9 +349,11 @@ fn packed(fields: &impl crate::Key) -> Vec<u8> {
     foundationdb_tuple::pack(fields)
 }
 
-fn last_number(read: &dyn Read) -> u64 {
+/// A tenant that is erased and created again has no counter, but a later time.
+fn next_number(read: &dyn Read, now: Time) -> u64 {
     let row = read.get(PLATFORM_TABLE, LAST_LOGIN, &|_| {});
-    row.map_or(0, |row| u64::from_be_bytes(row[..].try_into().expect("the number has 8 bytes")))
+    let last = row.map(|row| u64::from_be_bytes(row[..].try_into().expect("it has 8 bytes")));
+    (last.unwrap_or(0) + 1).max(now.0)
 }
 
 /// Returns the numbers, the oldest first.

@@ -2,6 +2,7 @@
 
 use onebox_service::Outcome;
 
+use super::CALLER_TYPE;
 use super::comparison::{Test, compare, make_sortable, split_term, terms};
 use super::expression::{self, Expression, joined};
 use super::scope::Scope;
@@ -214,7 +215,11 @@ fn cast(mut inner: Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {
         }
         _ => value.make_number(Conversion::Rounded)?,
     };
-    Ok(Expression::new(format!("CAST({} {})", value.sql, inner.text()), shape))
+    let is_caller = target.ends_with(&CALLER_TYPE.to_ascii_lowercase());
+    Ok(Expression {
+        is_caller,
+        ..Expression::new(format!("CAST({} {})", value.sql, inner.text()), shape)
+    })
 }
 
 /// Returns true if a window has a frame like `RANGE 5 PRECEDING`, which computes with its order.

@@ -47,6 +47,14 @@ pub(super) fn compare(mut operands: Vec<&mut Expression>, test: Test) -> Outcome
 }
 
 fn compare_values(operands: Vec<&mut Expression>, test: Test) -> Outcome<()> {
+    // The name '7' of a caller equals the id 7. No affinity converts the values of `json_each`.
+    if test == Test::Equality && operands.iter().any(|it| it.is_caller) {
+        let needs_none = [Shape::Text, Shape::Literal, Shape::IntegerColumn];
+        for operand in operands.into_iter().filter(|it| !it.shapes.are_all(&needs_none)) {
+            operand.convert(Conversion::Digits, Domain::Number);
+        }
+        return Ok(());
+    }
     let all = Shapes::union(operands.iter().map(|it| &it.shapes));
     let is_other_side = |allowed: &[Shape]| {
         let mut fit = operands.iter().map(|it| it.shapes.are_all(allowed));
@@ -82,8 +90,9 @@ fn compare_values(operands: Vec<&mut Expression>, test: Test) -> Outcome<()> {
     if test == Test::Equality && (equals_text || is_uniform) {
         // `min` and `max` have turned the digits into an integer.
         let computed = Shape::Scalar(Domain::Number, Form::Any);
+        let short = Shape::Scalar(Domain::Number, Form::Sortable);
         for operand in operands {
-            if operand.shapes.iter().any(|it| it == computed) {
+            if operand.shapes.iter().any(|it| it == computed || (equals_text && it == short)) {
                 operand.convert(Conversion::Digits, domain);
             }
         }

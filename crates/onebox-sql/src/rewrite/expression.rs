@@ -36,6 +36,8 @@ pub(super) struct Expression {
     pub(super) is_qualified: bool,
     /// [`Scope::expanded`] has replaced the name of that column.
     pub(super) is_expanded: bool,
+    /// The expression is `:caller`.
+    pub(super) is_caller: bool,
     /// The content, if the expression is a text or a number.
     pub(super) literal: Option<String>,
     /// A computed text or number, with [`ANY_TEXT`] and [`ANY_NUMBER`] for its unknown parts.

@@ -7,6 +7,8 @@
 // the field with the items and the largest page size.
 const METHODS = METHOD_TABLE;
 // With the name of a method, the path for a request that its routes cannot carry.
+// A batch cannot set the cookie of a login.
+const LOGINS = LOGIN_METHODS;
 const DIRECT_PATH = "DIRECT_PREFIX";
 
 const ATTEMPT_MS_MAX = 10000;
@@ -160,7 +162,7 @@ export class SERVICE_CLASSClient {
     if (isRead) return this.#send(name, request, options);
     signal?.throwIfAborted();
     try {
-      const line = this.#writes++ > 0 && this.#hasStreams && JSON.stringify({ method, request, idempotencyKey: key });
+      const line = this.#writes++ > 0 && this.#hasStreams && !LOGINS.includes(method) && JSON.stringify({ method, request, idempotencyKey: key });
       if (line && line.length <= BATCH_LINE_CHARS_MAX) {
         const answer = await this.#enqueue(line, options);
         if (answer?.response !== undefined) {

@@ -3,6 +3,7 @@
 
 use std::fmt::Write;
 
+use onebox_contract::logins::MarkedField;
 use onebox_service::Schema;
 use onebox_spec::Catalogue;
 
@@ -75,8 +76,12 @@ pub fn files(schema: &'static Schema) -> [(String, String); 2] {
         signatures.push_str(&generator.signature(method, name));
     }
     table.push('}');
+    let logins =
+        api.methods.iter().filter(|it| MarkedField::token(&it.response.descriptor).is_some());
+    let logins = format!("{:?}", Vec::from_iter(logins.map(|it| it.info.name)));
     let script = named(include_str!("client.js"))
         .replace("DIRECT_PREFIX", &routes::direct_prefix(schema.service))
+        .replace("LOGIN_METHODS", &logins)
         .replace("METHOD_TABLE", &table)
         .replace("  METHOD_FUNCTIONS\n", &functions)
         + MODULES.map(inline).concat().as_str();

@@ -4,6 +4,7 @@ const SVG = new Set(["svg", "g", "path", "rect", "circle", "text", "title"]);
 const HANDLERS = ["onclick", "onchange", "oninput", "onkeydown", "onsubmit"];
 const TEXT_LENGTH_MAX = 2_000;
 const CELL_LENGTH_MAX = 80;
+const LINE_LENGTH_MAX = 26;
 /** An id, a number, an address or a time. */
 const SINGLE_WORD = /^\S{1,48}$/;
 
@@ -123,8 +124,9 @@ export function shown(value) {
 /** Shows a value in a list. The tooltip of a long text has more of it. */
 export function brief(value) {
   const text = textOf(value);
-  if (text.length <= CELL_LENGTH_MAX) return shown(text);
-  return h("bdi.long", { title: cut(text, TEXT_LENGTH_MAX) }, cut(text, CELL_LENGTH_MAX));
+  if (text.length <= LINE_LENGTH_MAX || SINGLE_WORD.test(text)) return h("bdi.word", {}, text);
+  const title = text.length > CELL_LENGTH_MAX && cut(text, TEXT_LENGTH_MAX);
+  return h("bdi.long", { title }, cut(text, CELL_LENGTH_MAX));
 }
 
 const textOf = value => (typeof value === "string" ? value : JSON.stringify(value) ?? "");

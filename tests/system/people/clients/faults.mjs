@@ -16,8 +16,8 @@ function stream(text, { size = Infinity, staysOpen = false } = {}) {
 // Reads a watch until it has used all responses.
 async function check(responses, start) {
   const [requests, results, stop] = [[], [], new AbortController()];
-  const fetch = async (url, { signal, headers }) => {
-    requests.push({ url: new URL(url), signal, isWatch: "Accept" in headers });
+  const fetch = async (url, { signal, cache }) => {
+    requests.push({ url: new URL(url), signal, isWatch: cache === "no-store" });
     return responses.shift() ?? stop.abort();
   };
   const client = new InventoryClient({ urls: ["http://127.0.0.1/a", "http://127.0.0.1/b"], fetch });

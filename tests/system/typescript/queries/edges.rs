@@ -35,6 +35,7 @@ fn statements_mean_what_they_say() {
     let listed =
         "select id from things where (:ids is null or id in (select value from json_each(:ids)))";
     let thing = json!({ "shelf": 0, "id": 7, "name": "", "tags": ["a"] });
+    let seven = json!({ "ids": [7] });
     let cases = [
         ("Nothing", "select id from things where :caller in (id, shelf)", json!({}), json!([7])),
         (
@@ -51,6 +52,18 @@ fn statements_mean_what_they_say() {
             json!([7, 8]),
         ),
         ("Number", "select max(:n is null or id = :n, 5) from things", json!({}), json!([5, 5])),
+        (
+            "Ids",
+            "select value from json_each(:ids) where value = :caller",
+            seven.clone(),
+            json!([7]),
+        ),
+        (
+            "Ids",
+            "select 1 where :caller not in (select value from json_each(:ids))",
+            seven,
+            json!([]),
+        ),
         ("Nothing", "select count(*) from things", json!({}), json!([2])),
         ("Nothing", "select count(*) from things where id % 7 = 0", json!({}), json!([1])),
         ("Ids", listed, json!({}), json!([7, 8])),

@@ -11,6 +11,7 @@ use prost_reflect::FieldDescriptor;
 use super::parameters::Parameter;
 use crate::columns::quoted;
 use crate::limits::SQL_OPTIONAL_FILTERS_MAX;
+use crate::rewrite::CALLER_TYPE;
 use crate::sqlite::invalid;
 use crate::tokens::{Token, tokens};
 
@@ -168,8 +169,8 @@ impl Text {
     /// Returns the text without the optional filters that have a bit in `absent`.
     pub(super) fn variant(&self, absent: u32) -> String {
         self.write(absent, |number| match self.parameters[number - 1] {
-            // With this affinity, the name '7' equals the id 7 in any comparison, also in `IN`.
-            Parameter::Caller => format!("CAST(?{number} AS TEXT) "),
+            // With this affinity, the name '7' equals the id 7, also in `IN`.
+            Parameter::Caller => format!("CAST(?{number} AS {CALLER_TYPE}) "),
             _ => format!("?{number} "),
         })
     }
