@@ -106,7 +106,7 @@ impl Engine {
             let names = Vec::from_iter(session.columns(statement).into_iter().map(|it| it.name));
             let definitions = Vec::from_iter(tables.iter().map(|it| it.definition()));
             let Query { text, check_interrupt, .. } = reads.query;
-            if let Some(text) = rewrite::by_value(text, &definitions, check_interrupt)? {
+            if let Some(text) = rewrite::by_value(text, &definitions, &[], check_interrupt)? {
                 statement = session.prepare(&exactness::with_exact_literals(&text))?;
             }
             session.read(statement, &mut |row| output.add(row)).map(|()| names)

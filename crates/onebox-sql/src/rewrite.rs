@@ -24,21 +24,24 @@ use onebox_service::Outcome;
 use self::scope::{Scope, Work};
 use self::syntax::{Input, Node};
 use crate::conversion;
+use crate::shapes::Shapes;
 use crate::table::Definition;
 
 /// `:caller` is cast to this type, which SQLite takes for a text.
 pub(crate) const CALLER_TYPE: &str = "ONEBOX_CALLER_TEXT";
 
-/// Returns the new text, or `None` if the query needs no conversion.
+/// Returns the new text, or `None` if the query needs no conversion. `parameters` has the shapes of
+/// `?1` and the following ones.
 pub(crate) fn by_value(
     text: &str,
     tables: &[&Definition],
+    parameters: &[Shapes],
     check_interrupt: &dyn Fn() -> Outcome<()>,
 ) -> Outcome<Option<String>> {
     let nodes = syntax::parse(text)?;
     let mut input = Input(&nodes);
     let explain = input.until(Input::is_select).text();
-    let work = Work::new(tables, check_interrupt);
+    let work = Work::new(tables, parameters, check_interrupt);
     let sql = compound::statement(input, &Scope::new(&work))?.sql;
     let is_changed = sql.contains(conversion::FUNCTION) || sql.contains(calls::DECIMAL_SUM);
     Ok(is_changed.then(|| format!("{explain} {sql}")))

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use test_harness::{Cluster, Server, await_condition};
 
 use super::staging::files_with;
-use super::{Project, run};
+use super::{Project, check_error, run};
 use crate::api::events::Stream;
 use crate::setup::client::{Reply, Request, text};
 use crate::setup::programs;
@@ -67,6 +67,8 @@ fn the_example_passes_its_check_without_a_warning() {
     let project = Project::at("examples/realworld", "realworld-check");
     let (_, printed) = test_harness::transcript(project.command(&[]).arg("check"));
     assert_eq!(printed.trim(), "7 specs passed");
+    project.edit("conduit.proto", "select username, bio,", "select email as username, bio,");
+    check_error(project.run("build"), "mark the field `username` of Profile as personal");
 }
 
 #[test]

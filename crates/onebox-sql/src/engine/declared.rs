@@ -232,7 +232,7 @@ fn prepare(
     let mut statement = session.prepare(&exactness::with_exact_literals(&text))?;
     let target = Target::new(&method.response, select.field.as_ref(), &session.columns(statement))?;
     let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
-    if let Some(text) = rewrite::by_value(&text, &definitions, &|| Ok(()))? {
+    if let Some(text) = rewrite::by_value(&text, &definitions, &select.shapes, &|| Ok(()))? {
         statement = session.prepare(&exactness::with_exact_literals(&text))?;
     }
     Ok((statement, target))

@@ -14,7 +14,7 @@ use crate::value::Value;
 
 /// A column, with the properties that its descriptor would have to look up for each row.
 pub(super) struct Field {
-    column: Column,
+    pub(super) column: Column,
     number: u32,
     pub(super) kind: Kind,
     is_nullable: bool,

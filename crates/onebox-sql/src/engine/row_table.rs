@@ -28,7 +28,7 @@ const INDEXED_ROW_COST: f64 = 4.0;
 /// The part of a table that all queries share.
 pub(super) struct TableSchema {
     pub(super) info: &'static TableInfo,
-    fields: Vec<Field>,
+    pub(super) fields: Vec<Field>,
     pub(super) definition: Definition,
     /// The declared columns of each secondary index.
     pub(super) indexes: Vec<Vec<usize>>,
@@ -127,7 +127,10 @@ impl RowTable<'_> {
     fn index(&self, number: u32, name: &'static str) -> Index {
         let info = number.checked_sub(1).map(|at| &self.schema.info.indexes[at as usize]);
         let has_ties = info.is_some_and(|it| it.unique && it.absence == Absence::Null);
-        let columns = self.schema.columns_of(number).map(|column| {
+        let columns = self.schema.columns_of(number).enumerate().map(|(position, column)| {
+            // An entry ends with the key, which can repeat a field. SQLite passes a condition once.
+            let is_first =
+                self.schema.columns_of(number).position(|it| it == column) == Some(position);
             // A key sorts an enum by its number, and SQL by its name.
             let has_ranges = !matches!(self.schema.fields[column].kind, Kind::Enum(_));
             let (table, is_time) = (self.schema.info.id, self.schema.is_time(column));
@@ -138,7 +141,7 @@ impl RowTable<'_> {
             let is_list = self.schema.fields[column].is_list;
             IndexColumn {
                 column,
-                has_equality: !is_coerced && !is_hidden && (is_exact || !is_list),
+                has_equality: is_first && !is_coerced && !is_hidden && (is_exact || !is_list),
                 is_exact,
                 is_list,
                 has_ranges,

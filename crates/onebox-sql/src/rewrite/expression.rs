@@ -268,7 +268,10 @@ fn operand(input: &mut Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {
     match node.kind {
         Token::Number => return Ok(literal(Shape::Other)),
         Token::Text if !input.has(0, ".") => return Ok(literal(Shape::Literal)),
-        Token::Symbol | Token::Blank => return Ok(Expression::new(text.to_owned(), Shape::Other)),
+        Token::Symbol | Token::Blank => {
+            let shapes = scope.work.parameter(text).unwrap_or(Shape::Other.into());
+            return Ok(Expression::new(text.to_owned(), shapes));
+        }
         Token::Text | Token::Word | Token::QuotedName => {}
     }
     if let Some(arguments) = input.group() {

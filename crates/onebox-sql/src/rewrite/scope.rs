@@ -14,6 +14,7 @@ use crate::table::Definition;
 /// The state that all scopes of a query share.
 pub(super) struct Work<'w> {
     pub(super) tables: &'w [&'w Definition],
+    parameters: &'w [Shapes],
     check_interrupt: &'w dyn Fn() -> Outcome<()>,
     bytes: Cell<usize>,
     depth: Cell<usize>,
@@ -22,9 +23,16 @@ pub(super) struct Work<'w> {
 impl<'w> Work<'w> {
     pub(super) fn new(
         tables: &'w [&'w Definition],
+        parameters: &'w [Shapes],
         check_interrupt: &'w dyn Fn() -> Outcome<()>,
     ) -> Work<'w> {
-        Work { tables, check_interrupt, bytes: Cell::new(0), depth: Cell::new(0) }
+        Work { tables, parameters, check_interrupt, bytes: Cell::new(0), depth: Cell::new(0) }
+    }
+
+    /// Returns the shapes of a symbol like `?2`.
+    pub(super) fn parameter(&self, symbol: &str) -> Option<Shapes> {
+        let number: usize = symbol.strip_prefix('?')?.parse().ok()?;
+        self.parameters.get(number.checked_sub(1)?).cloned()
     }
 
     /// Counts a copy. Some rewrites repeat an expression, so nested ones grow exponentially.

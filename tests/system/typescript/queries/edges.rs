@@ -7,6 +7,11 @@ use crate::setup::client::{Request, text};
 use crate::turn;
 
 const MESSAGES: &str = r#"import "google/protobuf/timestamp.proto";
+import "google/protobuf/duration.proto";
+import "google/type/decimal.proto";
+message Long { repeated uint64 ids = 1; }
+message Wait { google.protobuf.Duration time = 1; }
+message Price { google.type.Decimal price = 1; }
 message Ids { repeated uint32 ids = 1; }
 message Nested { repeated Thing things = 1; repeated uint32 ranks = 2; }
 message Number { optional uint32 n = 1; }
@@ -30,12 +35,15 @@ fn declare(project: &Project, name: &str, (request, response): (&str, &str), sel
 fn statements_mean_what_they_say() {
     let (_turn, project) = (turn(), Project::of(FOLDER, "queries-edges"));
     project.edit(PROTO, "message Nothing", MESSAGES);
+    // The entries of this index have `shelf` twice.
+    project.edit(PROTO, r#"fields: ["name"]"#, r#"fields: ["name", "shelf"]"#);
     let nested = "select json_group_array(json_object('id', id, 'tags', tags)) as things, \
                   json_group_array(rank) as ranks from things where id = 7";
     let listed =
         "select id from things where (:ids is null or id in (select value from json_each(:ids)))";
     let thing = json!({ "shelf": 0, "id": 7, "name": "", "tags": ["a"] });
     let seven = json!({ "ids": [7] });
+    let long_ids = json!({ "ids": ["1", "10"] });
     let cases = [
         ("Nothing", "select id from things where :caller in (id, shelf)", json!({}), json!([7])),
         (
@@ -63,6 +71,16 @@ fn statements_mean_what_they_say() {
             "select 1 where :caller not in (select value from json_each(:ids))",
             seven,
             json!([]),
+        ),
+        ("Nothing", "select datetime(:now, '+1 minute') > :now", json!({}), json!([1])),
+        ("Long", "select value from json_each(:ids) where value > 5", long_ids, json!([10])),
+        ("Wait", "select 1 + :time", json!({ "time": "9s" }), json!([10])),
+        ("Price", "select 3 * :price", json!({ "price": { "value": "2" } }), json!([6])),
+        (
+            "Number",
+            "select id from things where name = '' and shelf = :n",
+            json!({ "n": 0 }),
+            json!([7, 8]),
         ),
         ("Nothing", "select count(*) from things", json!({}), json!([2])),
         ("Nothing", "select count(*) from things where id % 7 = 0", json!({}), json!([1])),

@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 
 use onebox_service::execute::without_rows;
 use onebox_service::{Outcome, Refusal};
-use prost_reflect::Kind;
+use prost_reflect::{FieldDescriptor, Kind};
 
 use super::method::{Method, Select};
 use super::parameters::{NEXT_PAGE_TOKEN, PAGE_FIELDS, Parameter};
 use super::target::{Target, check_filled};
 use super::{DeclaredQueries, prepare};
 use crate::engine::exactness::with_exact_literals;
+use crate::engine::row_table::TableSchema;
 use crate::rewrite;
-use crate::sqlite::{Connection, Session, invalid};
+use crate::sqlite::{Connection, ResultColumn, Session, invalid};
 use crate::table::Execution;
 use crate::value::{Value, parse};
 
@@ -33,7 +34,7 @@ impl DeclaredQueries {
             let checked = without_rows(|reader| {
                 self.with_tables(select, reader, |_, execution| {
                     Connection::default()
-                        .enter(execution, |it| check(it, execution, method, select))
+                        .enter(execution, |it| check(it, execution, &self.tables, (method, select)))
                 })
             });
             let (target, scanned) = checked.map_err(|it| Refusal {
@@ -61,10 +62,12 @@ impl DeclaredQueries {
 fn check(
     session: &mut Session<'_>,
     execution: &Execution<'_>,
-    method: &Method,
-    select: &Select,
+    tables: &[TableSchema],
+    (method, select): (&Method, &Select),
 ) -> Outcome<(Target, BTreeSet<&'static str>)> {
     let (_, target) = prepare(session, execution, (method, select), 0)?;
+    let statement = session.prepare(&with_exact_literals(&select.text.variant(0)))?;
+    check_marks(tables, &session.columns(statement), &target)?;
     let mut scanned = BTreeSet::new();
     // A request with several filters can use the index of any one of them.
     let filters = &select.text.filters;
@@ -74,7 +77,8 @@ fn check(
     for absent in filters.iter().map(Some).chain([None]).map(only).filter(|_| !select.may_scan) {
         let text = select.text.variant(absent);
         let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
-        let text = rewrite::by_value(&text, &definitions, &|| Ok(()))?.unwrap_or(text);
+        let text =
+            rewrite::by_value(&text, &definitions, &select.shapes, &|| Ok(()))?.unwrap_or(text);
         let explain =
             session.prepare(&format!("EXPLAIN QUERY PLAN {}", with_exact_literals(&text)))?;
         let mut steps = Vec::new();
@@ -96,6 +100,33 @@ fn check(
         }
     }
     Ok((target, scanned))
+}
+
+/// A feature can return the result, and the log would then keep a value without its mark in clear.
+fn check_marks(tables: &[TableSchema], columns: &[ResultColumn], target: &Target) -> Outcome<()> {
+    let origin = |column: &ResultColumn| {
+        let table = tables.iter().find(|it| it.definition.name == column.origin.0)?;
+        let position = table.definition.columns.iter().position(|it| it.0 == column.origin.1)?;
+        Some(&table.fields[position].column.field)
+    };
+    for (column, field) in columns.iter().zip(target.fields()) {
+        if origin(column).is_some_and(is_personal) && !is_personal(field) {
+            return Err(invalid(format!(
+                "column `{}` is personal; mark the field `{}` of {} as personal, too",
+                column.name,
+                field.name(),
+                field.parent_message().name()
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn is_personal(field: &FieldDescriptor) -> bool {
+    let options = field.options();
+    let own = options.extensions().find(|(it, _)| it.full_name() == "onebox.field");
+    let flag = own.and_then(|(_, it)| it.as_message()?.get_field_by_name("personal")?.as_bool());
+    flag == Some(true)
 }
 
 /// A filter that the statements ignored would return too many rows.

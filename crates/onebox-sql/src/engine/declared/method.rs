@@ -6,9 +6,11 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, MethodDe
 use super::parameters::{NEXT_PAGE_TOKEN, PAGE_FIELDS, Parameter};
 use super::text::{self, Text};
 use crate::columns::Column;
+use crate::conversion::Domain;
 use crate::engine::check_text;
 use crate::engine::row_decoder::Field;
 use crate::rewrite;
+use crate::shapes::{Form, Shape, Shapes};
 use crate::sqlite::invalid;
 
 pub(super) struct Method {
@@ -24,6 +26,8 @@ pub(super) struct Select {
     /// `None` if its columns are fields of the response itself.
     pub(super) field: Option<FieldDescriptor>,
     pub(super) text: Text,
+    /// The types of the parameters of the text.
+    pub(super) shapes: Vec<Shapes>,
     /// onebox adds the `LIMIT` of a page.
     pub(super) is_paged: bool,
     pub(super) may_scan: bool,
@@ -74,6 +78,7 @@ impl Method {
             selects.push(Select {
                 field,
                 hides_comparisons: rewrite::hides_comparisons(&text.variant(0)),
+                shapes: text.parameters.iter().map(|it| shapes_of(*it, &fields)).collect(),
                 has_count: text.has_clause("count"),
                 text,
                 is_paged,
@@ -82,6 +87,21 @@ impl Method {
         }
         let fields = fields.into_iter().map(|it| Field::new(Column::of_parameter(it))).collect();
         Ok(Method { request, fields, response, selects })
+    }
+}
+
+/// A time, an amount or a list compares like a column of its type. Other values need no conversion.
+fn shapes_of(parameter: Parameter, fields: &[FieldDescriptor]) -> Shapes {
+    match parameter {
+        Parameter::Field(at)
+            if fields[at].is_list() || fields[at].kind().as_message().is_some() =>
+        {
+            Shapes::from(Shape::of_column(&Column::of_parameter(fields[at].clone()))).computed()
+        }
+        Parameter::Now => Shape::Scalar(Domain::Time, Form::Sortable).into(),
+        Parameter::Field(_) | Parameter::Caller | Parameter::PageLimit | Parameter::PageOffset => {
+            Shape::Other.into()
+        }
     }
 }
 

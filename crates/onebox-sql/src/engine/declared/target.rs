@@ -65,6 +65,12 @@ impl Target {
         }
     }
 
+    /// Returns the field that receives each column.
+    pub(super) fn fields(&self) -> impl Iterator<Item = &FieldDescriptor> {
+        let only = self.field.as_ref().filter(|_| self.item.is_none());
+        self.paths.iter().filter_map(|path| path.last()).chain(only)
+    }
+
     pub(super) fn begin(&self, items_max: usize) -> Rows<'_> {
         Rows { target: self, items: Vec::new(), items_max, has_more: false }
     }
