@@ -171,7 +171,9 @@ impl Text {
         self.write(absent, |number| match self.parameters[number - 1] {
             // With this affinity, the name '7' equals the id 7, also in `IN`.
             Parameter::Caller => format!("CAST(?{number} AS {CALLER_TYPE}) "),
-            _ => format!("?{number} "),
+            Parameter::Field(_) | Parameter::Now | Parameter::PageLimit | Parameter::PageOffset => {
+                format!("?{number} ")
+            }
         })
     }
 
