@@ -20,6 +20,12 @@ from pathlib import Path
 from systems import HERE, Onebox, Postgres, Round, Sqlite, System, run
 
 NAMES = "typescript,rust,postgres,sqlite,typescript-3,postgres-3"
+TITLES = {
+    "typescript": "onebox in TypeScript",
+    "rust": "onebox in Rust",
+    "postgres": "PostgreSQL",
+    "sqlite": "Node with SQLite",
+}
 # The rows of `orders` and of `receipts` that the load creates for each warehouse.
 LOADED_ROWS = 30_000
 TRIAL_SECONDS = 2
@@ -59,7 +65,8 @@ class Contestant:
         rates = {count: self.measure(count, TRIAL_SECONDS).rate for count in [clients[0], *clients]}
         self.clients = max(rates, key=lambda count: rates[count])
         trials = ", ".join(f"{rate:.0f}/s with {count}" for count, rate in rates.items())
-        print(f"{self.system.name}: loaded in {self.load_seconds:.1f} s; {trials} clients")
+        loaded = f"{self.system.name}: loaded in {self.load_seconds:.1f} s"
+        print(f"{loaded}; {trials} clients", file=sys.stderr)
         self.system.settle(is_last=False)
 
     def measure(self, clients: int, seconds: float) -> Round:
@@ -76,7 +83,8 @@ class Contestant:
         self.seconds_used += after[0] - before[0]
         self.bytes_written += after[1] - before[1]
         micros = (after[0] - before[0]) * 1e6 / result.kinds.total()
-        print(f"round {len(self.rounds)}, {self.system.name}: {result.rate:.0f}/s, {micros:.0f} µs")
+        figures = f"{result.rate:.0f}/s, {micros:.0f} µs"
+        print(f"round {len(self.rounds)}, {self.system.name}: {figures}", file=sys.stderr)
 
     def violations(self) -> list[str]:
         count = self.system.count
@@ -124,6 +132,11 @@ def create(name: str, area: Path, options: argparse.Namespace) -> System:
     return Onebox(*common, (options.binaries.resolve() / binary, project), count)
 
 
+def title(name: str) -> str:
+    kind, _, nodes = name.partition("-")
+    return TITLES[kind] + (", three nodes" if nodes else "") if kind in TITLES else name
+
+
 def report(all: list[Contestant]) -> bool:
     """Prints the table. Returns true if the data of each system is consistent."""
     print("\n| system | clients | per second | p50 ms | p99 ms | CPU µs | bytes written | load s |")
@@ -131,7 +144,7 @@ def report(all: list[Contestant]) -> bool:
     for it in all:
         micros, written = map(it.per_transaction, (it.seconds_used * 1e6, it.bytes_written))
         print(
-            f"| {it.system.name} | {it.clients} | {it.median('rate'):,.0f} "
+            f"| {title(it.system.name)} | {it.clients} | {it.median('rate'):,.0f} "
             f"| {it.median('p50'):.1f} | {it.median('p99'):.1f} "
             f"| {micros:.0f} | {written:,.0f} | {it.load_seconds:.1f} |"
         )
@@ -141,7 +154,6 @@ def report(all: list[Contestant]) -> bool:
 
 
 def main() -> None:
-    sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     options = parse()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     with contextlib.ExitStack() as cleanup:

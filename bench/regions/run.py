@@ -2,8 +2,6 @@
 """Measures the latency of three nodes of the inventory, with delays between them. Linux only.
 
     bench/regions/run.py target/release/inventory
-
-Prints the table of docs/operate/regions.md.
 """
 
 import asyncio

@@ -1,67 +1,58 @@
-//! The benchmarks. `cargo xtask bench NAME` runs one of them, by default `ledger`.
+//! The harness of the benchmarks. Without an argument, it runs all sections, and writes RESULTS.md.
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-mod costs;
-mod dataset;
-mod disk;
-mod etcd;
-mod executor;
-mod functions;
-mod http;
-mod ledger;
-mod load;
-mod meter;
-mod quantiles;
-mod replay;
-mod scripts;
-mod server;
-mod subscribers;
+use clap::{Parser, Subcommand};
 
-/// The names and descriptions of the benchmarks.
-const BENCHMARKS: &str = "\
-ledger       transfers in onebox, PostgreSQL, Redis, SQLite and TigerBeetle (the default)
-http         one node over HTTP/JSON and gRPC, fsync on
-disk         the raw rate of fdatasync
-executor     one partition in this process, with its log in memory
-scripts      a thousand tenants with scripts of their own
-functions    a transfer in Rust, in WebAssembly and in Luau
-subscribers  writes beside a thousand streams of events
-replay       a restart that replays a long log
-etcd         a running etcd over gRPC; bench/etcd starts etcd and this benchmark";
+use self::ledger::Section;
+
+mod ledger;
+mod overload;
+mod page;
+
+/// Runs all sections, and writes bench/RESULTS.md. With a section, it only prints the results.
+#[derive(Parser)]
+#[command(name = "cargo xtask bench", after_help = page::describe_scripts())]
+struct Arguments {
+    #[command(subcommand)]
+    section: Option<Selected>,
+}
+
+#[derive(Subcommand)]
+enum Selected {
+    /// Transfers in both languages, beside TigerBeetle, Redis and PostgreSQL
+    Ledger(ledger::Options),
+    /// Point reads, beside a bare HTTP handler
+    Reads(ledger::Options),
+    /// The instructions and allocations of a write
+    Counts(ledger::Options),
+    /// Ten million transfers, a kill and a new replica
+    Growth(ledger::Options),
+    /// Three nodes under a surge, and with many watches
+    Overload(overload::Options),
+    #[command(external_subcommand)]
+    Script(Vec<String>),
+}
 
 fn main() -> ExitCode {
-    let mut arguments: Vec<String> = std::env::args().skip(1).collect();
-    // Options without the name of a benchmark belong to the default benchmark.
-    if arguments.first().is_none_or(|first| first.starts_with("--") && first != "--help") {
-        arguments.insert(0, "ledger".to_owned());
-    }
-    match arguments[0].as_str() {
-        "ledger" => ledger::run(&arguments),
-        "http" => http::run(&arguments),
-        "disk" => disk::run(&arguments),
-        "executor" => {
-            executor::run();
-            ExitCode::SUCCESS
-        }
-        "scripts" => scripts::run(),
-        "functions" => {
-            functions::run();
-            ExitCode::SUCCESS
-        }
-        "subscribers" => subscribers::run(),
-        "replay" => replay::run(&arguments),
-        "etcd" => etcd::run(&arguments),
-        "serve" => onebox::main(inventory::Inventory),
-        "help" | "--help" | "-h" => {
-            println!("{BENCHMARKS}\n\nNAME --help lists the options of a benchmark.");
-            ExitCode::SUCCESS
-        }
-        other => {
-            eprintln!("there is no benchmark {other}; choose one of these:\n{BENCHMARKS}");
-            ExitCode::from(2)
-        }
-    }
+    let result = match Arguments::parse().section {
+        Some(Selected::Ledger(options)) => return ledger::run(Section::Peers, options),
+        Some(Selected::Reads(options)) => return ledger::run(Section::Reads, options),
+        Some(Selected::Counts(options)) => return ledger::run(Section::Counts, options),
+        Some(Selected::Growth(options)) => return ledger::run(Section::Growth, options),
+        Some(Selected::Overload(options)) => return overload::run(&options),
+        Some(Selected::Script(words)) => page::run_script(&words[0], &words[1..]),
+        None => page::write(),
+    };
+    result
+        .inspect_err(|error| eprintln!("{error}"))
+        .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// Returns the folder of this program, which also has the measured binaries.
+fn binaries() -> PathBuf {
+    std::env::current_exe().expect("the program has a path").with_file_name("")
 }

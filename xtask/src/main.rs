@@ -36,10 +36,9 @@ Releases
               `inventory` among them, it omits the archive.
 
 Benchmarks
-  bench [ledger | executor | replay | http | disk | scripts | subscribers] [ARGUMENTS]
-              Run one benchmark in a release build [default: ledger]. `ledger` compares onebox with
-              other systems and writes bench/RESULTS.md (bench/README.md). `http --nodes 3` measures
-              a cluster; bench/postgres and bench/etcd run its load on those systems.
+  bench [SECTION [ARGUMENTS]]
+              Run all benchmarks in a release build, and write bench/RESULTS.md (bench/README.md).
+              With a section, only print its results. `bench --help` lists the sections.
 
 Simulation (docs/build/simulation.md)
   simulate [ARGUMENTS]
@@ -109,18 +108,20 @@ fn main() -> ExitCode {
 }
 
 fn bench(arguments: &[OsString]) -> ExitCode {
-    // The benchmarks also run the ledger and `onebox-count`.
-    let build = ["build", "--release", "--package", "onebox-bench", "--package", "ledger"];
-    let built = exit_code_of(cargo().args(build));
+    // One build has the harness and all measured binaries, so they share their libraries.
+    let packages = ["onebox-bench", "onebox-cli", "ledger", "wholesale", "payments", "inventory"];
+    let mut build = cargo();
+    build.args(["build", "--release"]).args(packages.map(|name| format!("--package={name}")));
+    let built = exit_code_of(&mut build);
     if built != ExitCode::SUCCESS {
         return built;
     }
-    let mut command = cargo();
-    exit_code_of(
-        command
-            .args(["run", "--quiet", "--release", "--package", "onebox-bench", "--"])
-            .args(arguments),
-    )
+    let target = root().join(env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
+    // The servers of TypeScript need esbuild and tsc.
+    let mut path = root().join("target/node_modules/.bin:").into_os_string();
+    path.push(env::var_os("PATH").unwrap_or_default());
+    let mut harness = Command::new(target.join("release/onebox-bench"));
+    exit_code_of(harness.args(arguments).current_dir(root()).env("PATH", path))
 }
 
 fn drill(name: &str) -> ExitCode {

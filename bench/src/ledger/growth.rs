@@ -1,46 +1,30 @@
-//! The sections `accounts` and `growth`: the cost of a transfer as the data grows, and the time that a
-//! restart and a new replica then need.
+//! The section `growth`: the cost of a transfer as the data grows, and the time that a restart
+//! and a new replica then need.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use onebox_harness::{LocalNode, Process, Signal, http};
 
-use super::chart::Panel;
 use super::figures::Figures;
 use super::nodes::{Nodes, program};
-use super::peers::{ACCOUNTS, BATCH_100, BATCH_8190};
+use super::peers::{BATCH_100, BATCH_8190};
 use super::report::{Report, number};
-use super::systems::System;
 use super::workload::{Cell, Workload};
 use super::{Bench, Result};
 
-const MANY_ACCOUNTS: u64 = 10_000_000;
-
 /// The windows after a restart, and while a replica catches up.
 const WINDOW: Duration = Duration::from_secs(5);
-const RESTART_WINDOWS: usize = 4;
+const RESTART_WINDOWS: usize = 2;
 
 /// The load on a cluster with a new replica, as a share of one node's peak. Both nodes and the
 /// snapshot share the processors.
 const JOIN_SHARE: f64 = 0.1;
 const JOIN_TIME_MAX: Duration = Duration::from_secs(1_800);
 
-pub(super) fn accounts(bench: &Bench, report: &mut Report) -> Result {
-    let (runs, many) = (bench.long_runs(report), bench.workload(MANY_ACCOUNTS));
-    report.note(format!("{}.", many.cell));
-    let loads = [Workload { accounts: ACCOUNTS, ..many }, many];
-    let results = runs.alternate(&loads, |load, run| System::Onebox.measure(bench, *load, run));
-    let [few, many] = loads.map(|load| format!("{} accounts", number(load.accounts as f64)));
-    let rows = report.rows([&few, &many], results);
-    let ratio = rows[1].server_micros / rows[0].server_micros;
-    report.ratio(&format!("processor time, {many} / {few}"), ratio);
-    Ok(())
-}
-
 pub(super) fn transfers(bench: &Bench, report: &mut Report) -> Result {
     let cell = bench.options.cell.unwrap_or(BATCH_8190.with_random_ids());
-    let workload = Workload { cell, ..bench.workload(ACCOUNTS) };
+    let workload = bench.workload(cell);
     report.note(format!("One run. {} accounts, {cell}.", number(workload.accounts as f64)));
     let mut both = LocalNode::on_free_ports(&bench.empty_data()?, 2)?;
     both[0].peers.truncate(1);
@@ -50,12 +34,10 @@ pub(super) fn transfers(bench: &Bench, report: &mut Report) -> Result {
     let mut tenths = Vec::new();
     for end in (1..=10).map(|tenth| bench.options.transfers / 10 * tenth) {
         let label = format!("up to {}", number(end as f64));
-        let figures = report.row(&label, Ok(generator.saturate_until(end)?));
-        tenths.push((number(end as f64), figures));
+        tenths.push(report.row(&label, Ok(generator.saturate_until(end)?)));
     }
-    let (second, last) = (tenths[1].1, tenths[9].1);
+    let (second, last) = (tenths[1], tenths[9]);
     report.ratio("processor time, last tenth / second", last.server_micros / second.server_micros);
-    report.panel(Panel::of("Server CPU", "µs per transfer", &tenths, |row| row.server_micros));
 
     let killed = Instant::now();
     drop(nodes);

@@ -1,41 +1,18 @@
-//! The sections `latency`, `loads`, `reads` and `counts`: one node below its peak, with random ids
-//! and with reads, and the instructions of a write.
+//! The sections `reads` and `counts`: point reads, and the instructions of a write.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use super::figures::{Figures, Runs};
+use super::generator::Generator;
 use super::nodes::Nodes;
-use super::peers::{BATCH_8190, PLAIN_64, bare_http};
+use super::peers::PLAIN_64;
 use super::protocol::Protocol;
 use super::report::Report;
-use super::systems::System;
-use super::workload::{Cell, Workload};
-use super::{Bench, Result};
-use crate::costs;
+use super::workload::Workload;
+use super::{Bench, Result, costs};
 
-const ACCOUNTS: u64 = 100_000;
-
-/// The share of the peak at which latencies are measured.
-const CALM_SHARE: f64 = 0.2;
-
-pub(super) fn latency(bench: &Bench, report: &mut Report) -> Result {
-    let (runs, workload) = (bench.long_runs(report), bench.workload(ACCOUNTS));
-    let (mut peaks, mut calms) = (Vec::new(), Vec::new());
-    for _ in 0..runs.count {
-        let nodes = Nodes::with_accounts(bench, workload)?;
-        let mut generator = nodes.connect(workload)?;
-        let peak = Runs { count: 1, span: runs.span / 2 }.measure(|it| generator.saturate(it))?;
-        // The flushes of the peak need time to end.
-        generator.pace(CALM_SHARE * peak.rate, runs.span / 4, 1, drop)?;
-        generator.pace(CALM_SHARE * peak.rate, runs.span, 1, |figures| calms.push(figures))?;
-        nodes.verify(workload, generator.transfers())?;
-        peaks.push(peak);
-    }
-    report.row(&format!("{}: peak", workload.cell), Ok(Figures::median(&peaks)));
-    let calm = report.row("20 % of the peak", Ok(Figures::median(&calms)));
-    report.ratio("20 % of the peak: p99 / p50", calm.p99_ms / calm.p50_ms);
-    Ok(())
-}
+/// Reads cause no flushes, so their runs can be short.
+const READS_SPAN: Duration = Duration::from_secs(5);
 
 pub(super) fn counts(report: &mut Report) -> Result {
     report.note("Counted by callgrind, with log and flushes, without the network.".to_owned());
@@ -50,12 +27,12 @@ pub(super) fn counts(report: &mut Report) -> Result {
 }
 
 pub(super) fn point_reads(bench: &Bench, report: &mut Report) -> Result {
-    let runs = bench.long_runs(report);
-    let workload = Workload { cell: PLAIN_64, ..bench.workload(ACCOUNTS) };
+    let runs = bench.runs(READS_SPAN, report);
+    let workload = bench.workload(PLAIN_64);
     report.note(format!("{PLAIN_64} read random balances, linearizably. The table counts reads."));
     let results = runs.alternate(&[true, false], |is_onebox, run| {
         if !is_onebox {
-            return bare_http(Protocol::JsonRead, workload, run);
+            return bare_http(workload, run);
         }
         let nodes = Nodes::with_accounts(bench, workload)?;
         let mut generator = nodes.connect_with(Protocol::JsonRead, workload)?;
@@ -66,42 +43,18 @@ pub(super) fn point_reads(bench: &Bench, report: &mut Report) -> Result {
     Ok(())
 }
 
-pub(super) fn variants(bench: &Bench, report: &mut Report) -> Result {
-    let (runs, base) = (bench.long_runs(report), bench.workload(ACCOUNTS));
-
-    let ascending = bench.options.cell.unwrap_or(BATCH_8190);
-    let cells = [ascending, ascending.with_random_ids()];
-    let results = runs.alternate(&cells, |cell, run| {
-        System::Onebox.measure(bench, Workload { cell: *cell, ..base }, run)
-    });
-    let rows = cells.iter().zip(results).map(|(cell, row)| report.row(&cell.to_string(), row).rate);
-    let rates = Vec::from_iter(rows);
-    report.ratio("random ids / ascending ids", rates[1] / rates[0]);
-    reads_beside_writes(bench, Workload { cell: Cell::STREAMS, ..base }, runs, report);
-    Ok(())
-}
-
-/// One further client reads the balance of one account after the other.
-fn reads_beside_writes(bench: &Bench, workload: Workload, runs: Runs, report: &mut Report) {
-    let mut reads = Vec::new();
-    let results = runs.alternate(&[false, true], |has_reader, run| {
-        let nodes = Nodes::with_accounts(bench, workload)?;
-        if !has_reader {
-            return nodes.measure(workload, run);
-        }
-        let has_ended = AtomicBool::new(false);
-        std::thread::scope(|scope| {
-            let reader = scope.spawn(|| nodes.read_until(workload, &has_ended));
-            let writes = nodes.measure(workload, run);
-            has_ended.store(true, Ordering::Relaxed);
-            reads.push(reader.join().expect("the reader does not panic")?);
-            writes
-        })
-    });
-    for (suffix, result) in ["", ", beside a reader"].iter().zip(results) {
-        report.row(&format!("{}{suffix}", workload.cell), result);
-    }
-    if !reads.is_empty() {
-        report.row("the reads of that reader", Ok(Figures::median(&reads)));
-    }
+/// Measures a handler that reads the request and does no work, on as many threads as a node uses.
+fn bare_http(workload: Workload, runs: Runs) -> Result<Figures> {
+    let threads = (std::thread::available_parallelism()?.get() / 2).max(1);
+    let server =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()?;
+    let listener = server.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))?;
+    let address = listener.local_addr()?;
+    let handler = axum::routing::post(|_: bytes::Bytes| async { "{}" });
+    let router = axum::Router::new().route("/v1/balances", handler);
+    server.spawn(async { axum::serve(listener, router).await });
+    let mut generator = Generator::connect(address, Protocol::JsonRead, workload, Vec::new())?;
+    let Figures { rate, p50_ms, p99_ms, pause_ms, .. } =
+        runs.measure(|span| generator.saturate(span))?;
+    Ok(Figures { rate, p50_ms, p99_ms, pause_ms, ..Figures::UNKNOWN })
 }

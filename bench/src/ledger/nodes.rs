@@ -1,24 +1,18 @@
-//! Runs the service `ledger` on one or three nodes, opens its accounts, and verifies them.
+//! Runs the service `ledger` on a node, opens its accounts, and verifies them.
 
 use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
-use onebox_bench::local_replica::Random;
 use onebox_harness::http::{Connection, Request};
-use onebox_harness::{LocalCluster, LocalNode, Signal};
+use onebox_harness::{LocalCluster, LocalNode};
 use onebox_service::Service;
 
-use super::figures::{Figures, Recorder, Runs};
+use super::figures::{Figures, Runs};
 use super::generator::Generator;
 use super::protocol::Protocol;
-use super::relay::Relay;
-use super::usage::Usage;
 use super::workload::{Cell, Workload};
 use super::{Bench, Result};
-use crate::server;
 
 /// The limit of `GetBalances`.
 const ACCOUNTS_PER_REQUEST: u64 = 1000;
@@ -52,50 +46,11 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Starts three voters that reach each other directly, or through `relay`.
-    pub(super) fn cluster(
-        binary: &Path,
-        data: &Path,
-        settings: Settings<'_>,
-        relay: Option<&Relay>,
-    ) -> Result<Nodes> {
-        let mut nodes = LocalNode::on_free_ports(data, 3)?;
-        let mut peers = Vec::new();
-        for node in &nodes {
-            peers.push(match relay {
-                Some(relay) => relay.forward(node.peer_listen)?,
-                None => node.peer_listen,
-            });
-        }
-        nodes.iter_mut().for_each(|node| node.peers.clone_from(&peers));
-        let program = |node: &LocalNode| {
-            let mut command = program(binary, settings);
-            command.env("ONEBOX_PEER_ADDRESS", peers[usize::from(node.number) - 1].to_string());
-            // A new cluster logs many warnings until all nodes have joined.
-            command.env("ONEBOX_LOG_LEVEL", "error");
-            command
-        };
-        Ok(Nodes(LocalCluster::start(::ledger::Ledger.schema(), &nodes, program)?))
-    }
-
-    /// Stops the nodes after they have written all rows to the checkpoint.
-    pub(super) fn shut_down(mut self) {
-        for process in &mut self.0.processes {
-            process.stop = Signal::TERM;
-        }
-    }
-
     pub(super) fn open_accounts(&self, workload: Workload) -> Result {
-        let tenants = (0..workload.accounts).step_by(workload.accounts_per_tenant() as usize);
-        let tenants: Vec<_> = tenants.filter_map(|first| workload.tenant_of(first)).collect();
-        self.in_parallel(&tenants, |connection, name| {
-            let body = format!(r#"{{"name":"{}"}}"#, name.escape_ascii());
-            Ok(connection.call(&Request::post_text("/onebox/v1/tenants", body))?)
-        })?;
         self.in_parallel(&ranges(workload), |connection, range| {
             let account =
                 |n: u64| format!(r#"{{"id":"a{n:07}","currency":"EUR","mayBeNegative":true}}"#);
-            Ok(connection.call(&accounts_request("/v1/accounts", workload, range, account))?)
+            Ok(connection.call(&accounts_request("/v1/accounts", range, account))?)
         })?;
         Ok(())
     }
@@ -104,7 +59,6 @@ impl Nodes {
         let protocol = match workload.cell {
             Cell { batch: 1, depth: 1, .. } => Protocol::Json,
             Cell { batch: 1, .. } => Protocol::GrpcStream,
-            _ if workload.tenants > 1 => return Err("a batch cannot span tenants".into()),
             _ => Protocol::GrpcBatch,
         };
         self.connect_with(protocol, workload)
@@ -116,27 +70,8 @@ impl Nodes {
         Generator::connect(self.0.address, protocol, workload, ids)
     }
 
-    pub(super) fn usage(&self) -> Usage {
-        Usage::read(&self.process_ids())
-    }
-
     fn process_ids(&self) -> Vec<u32> {
         self.0.processes.iter().map(|process| process.id()).collect()
-    }
-
-    /// Reads one balance after the other. Returns only the rate and the latencies.
-    pub(super) fn read_until(&self, workload: Workload, has_ended: &AtomicBool) -> Result<Figures> {
-        let (mut connection, mut random) = (server::connect(&self.0)?, Random(1));
-        let mut recorder = Recorder::new(Vec::new(), 1);
-        while !has_ended.load(Ordering::Relaxed) {
-            let account = random.number() % workload.accounts;
-            let (request, start) =
-                (balances_request(workload, &(account..account + 1)), Instant::now());
-            connection.call(&request)?;
-            recorder.record(Instant::now(), start.elapsed(), 1);
-        }
-        let Figures { rate, p50_ms, p99_ms, pause_ms, .. } = recorder.restart();
-        Ok(Figures { rate, p50_ms, p99_ms, pause_ms, ..Figures::UNKNOWN })
     }
 
     /// Measures the highest throughput, and verifies the balances.
@@ -151,7 +86,8 @@ impl Nodes {
         let step = workload.accounts.div_ceil(VERIFIED_ACCOUNTS_MAX) as usize;
         let sample: Vec<_> = ranges(workload).into_iter().step_by(step).collect();
         let balances = self.in_parallel(&sample, |connection, range| {
-            let response = connection.call(&balances_request(workload, range))?;
+            let request = accounts_request("/v1/balances", range, |n| format!("\"a{n:07}\""));
+            let response = connection.call(&request)?;
             let balance = |(at, account): (usize, u64)| {
                 let text = response["balances"][at]["balance"].as_str();
                 Ok((account, text.ok_or("a response lacks a balance")?.parse::<i64>()?))
@@ -168,7 +104,7 @@ impl Nodes {
         call: impl Fn(&mut Connection, &T) -> Result<R> + Sync,
     ) -> Result<Vec<R>> {
         let client = &|first| -> Result<Vec<R>> {
-            let mut connection = server::connect(&self.0)?;
+            let mut connection = Connection::open(self.0.address)?;
             let items = items.iter().skip(first).step_by(SETUP_CLIENTS);
             items.map(|item| call(&mut connection, item)).collect()
         };
@@ -192,29 +128,13 @@ pub(super) fn program(binary: &Path, settings: Settings<'_>) -> Command {
     command
 }
 
-/// Splits the accounts into ranges that fit into a request and belong to one tenant.
+/// Splits the accounts into ranges that fit into a request.
 fn ranges(workload: Workload) -> Vec<Range<u64>> {
-    let size = workload.accounts_per_tenant();
-    let of_tenant = |tenant: u64| {
-        let end = (tenant + 1) * size;
-        let firsts = (tenant * size..end).step_by(ACCOUNTS_PER_REQUEST as usize);
-        firsts.map(move |first| first..end.min(first + ACCOUNTS_PER_REQUEST))
-    };
-    (0..workload.tenants).flat_map(of_tenant).collect()
+    let firsts = (0..workload.accounts).step_by(ACCOUNTS_PER_REQUEST as usize);
+    firsts.map(|first| first..workload.accounts.min(first + ACCOUNTS_PER_REQUEST)).collect()
 }
 
-fn balances_request(workload: Workload, accounts: &Range<u64>) -> Request {
-    accounts_request("/v1/balances", workload, accounts, |n| format!("\"a{n:07}\""))
-}
-
-fn accounts_request(
-    path: &str,
-    workload: Workload,
-    accounts: &Range<u64>,
-    element: fn(u64) -> String,
-) -> Request {
+fn accounts_request(path: &str, accounts: &Range<u64>, element: fn(u64) -> String) -> Request {
     let elements: Vec<_> = accounts.clone().map(element).collect();
-    let body = format!(r#"{{"accounts":[{}]}}"#, elements.join(","));
-    let tenant = workload.tenant_of(accounts.start).map(|name| name.escape_ascii().to_string());
-    Request::post_text(path, body).with("Onebox-Tenant", tenant.as_deref().unwrap_or("default"))
+    Request::post_text(path, format!(r#"{{"accounts":[{}]}}"#, elements.join(",")))
 }

@@ -5,8 +5,8 @@ use std::io::Write;
 use prost::Message;
 
 use super::Result;
+use super::http1;
 use super::workload::Transfer;
-use crate::load::http1;
 
 /// The size of a `TransferRequest` in protobuf.
 const TRANSFER_BYTES: u8 = 35;
@@ -64,9 +64,6 @@ impl Protocol {
             Protocol::GrpcStream => grpc(out, |out| {
                 out.extend(b"\x0a\x08Transfer\x12");
                 protobuf(first, out);
-                if let Some(tenant) = &first.tenant {
-                    put(out, [b"\x22\x06", tenant]);
-                }
             }),
             Protocol::GrpcBatch => grpc(out, |out| {
                 for transfer in transfers {
@@ -113,9 +110,6 @@ impl Protocol {
 
 fn json(transfer: &Transfer, out: &mut Vec<u8>) {
     out.extend(b"POST /v1/transfers HTTP/1.1\r\nhost: localhost\r\n");
-    if let Some(tenant) = &transfer.tenant {
-        put(out, [b"onebox-tenant: ", tenant, b"\r\n"]);
-    }
     out.extend(b"content-type: application/json\r\ncontent-length: 66\r\n\r\n");
     put(out, [br#"{"id":""#, &transfer.id, br#"","from":""#, &transfer.payer, br#"","to":""#]);
     put(out, [&transfer.payee, br#"","amount":"#, &transfer.amount_digits(), b"}"]);

@@ -1,26 +1,13 @@
-//! Prints the results of a section, and writes them to RESULTS.md. The page keeps its other sections
-//! only if they have the same day, commit and machine.
-
-use std::path::Path;
-use std::{fs, io};
+//! Collects the notes, rows and ratios of a section, and prints them as Markdown.
 
 use super::Result;
-use super::chart::{self, Panel};
 use super::figures::{COLUMNS, Figures};
-
-const INTRODUCTION: &str = "# Benchmark results
-
-`cargo xtask bench` writes this page, up to the section on order entry.
-[README.md](README.md) describes the method, the columns and the limits of the comparison.
-Compare figures only within one section.
-";
 
 #[derive(Default)]
 pub(super) struct Report {
     notes: String,
     rows: String,
     ratios: String,
-    panels: Vec<Panel>,
     has_failed: bool,
 }
 
@@ -69,46 +56,15 @@ impl Report {
         append(&mut self.ratios, &format!("| {label} | {} |", number(ratio)));
     }
 
-    pub(super) fn panel(&mut self, panel: Panel) {
-        self.panels.push(panel);
-    }
-
-    /// Writes the section `title` and its chart `name.svg`. `run` describes the commit and the machine.
-    pub(super) fn write(
-        &self,
-        folder: &Path,
-        run: &str,
-        name: &str,
-        title: &str,
-    ) -> io::Result<()> {
-        fs::create_dir_all(folder)?;
-        let mut body = String::new();
-        if !self.panels.is_empty() {
-            fs::write(folder.join(format!("{name}.svg")), chart::draw(title, &self.panels))?;
-            body = format!("\n![{title}]({name}.svg)\n");
-        }
-        body += &format!("{}\n{}{}", self.ratios, self.notes, self.rows);
-        let path = folder.join("RESULTS.md");
-        let start = format!("{INTRODUCTION}\n{run}\n");
-        let page =
-            fs::read_to_string(&path).ok().filter(|page| page.starts_with(&start)).unwrap_or(start);
-        fs::write(path, replace_section(&page, title, &body))
+    pub(super) fn print(&self) {
+        print!("{}\n{}{}", self.ratios, self.notes, self.rows);
     }
 }
 
+/// Also shows the line as progress.
 fn append(text: &mut String, line: &str) {
-    println!("{line}");
+    eprintln!("{line}");
     text.extend([line, "\n"]);
-}
-
-fn replace_section(page: &str, title: &str, body: &str) -> String {
-    let new = format!("{title}\n{body}");
-    let mut sections: Vec<&str> = page.split("\n## ").collect();
-    match sections.iter_mut().find(|section| section.lines().next() == Some(title)) {
-        Some(section) => *section = &new,
-        None => sections.push(&new),
-    }
-    sections.join("\n## ")
 }
 
 /// Formats a figure with fewer decimals the larger it is.
@@ -131,12 +87,6 @@ pub(super) fn number(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_section_replaces_only_itself() {
-        let page = replace_section("# R\n\n## A\na\n", "B", "b\n");
-        assert_eq!(replace_section(&page, "A", "c\n"), "# R\n\n## A\nc\n\n## B\nb\n");
-    }
 
     #[test]
     fn numbers_are_rounded_and_grouped() {

@@ -1,16 +1,14 @@
 //! Runs one cell on one system. Each cell starts a new server with new accounts.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use onebox_harness::{Process, Signal, WAIT_MAX, free_addresses, output, retry};
 use rustix::process::geteuid;
 
-use super::figures::{Figures, Recorder, Runs};
+use super::figures::{Figures, Runs};
 use super::generator::Generator;
 use super::nodes::Nodes;
 use super::protocol::Protocol;
@@ -22,15 +20,13 @@ const POSTGRES: &str = "fsync=on synchronous_commit=on shared_buffers=512MB wal_
     wal_level=minimal max_wal_senders=0 min_wal_size=2GB max_wal_size=8GB checkpoint_timeout=30min \
     work_mem=64MB jit=off enable_seqscan=off plan_cache_mode=force_generic_plan";
 const REDIS: &str = "appendonly=yes appendfsync=always auto-aof-rewrite-percentage=0 save=";
-const SQLITE: &str = "locking_mode=exclusive journal_mode=wal synchronous=full cache_size=-524288 \
-    wal_autocheckpoint=10000 secure_delete=off temp_store=memory";
 // Its benchmark fails at any refused transfer. The flag `--validate` panics with several clients.
 // It bypasses the cache of the operating system, so its own caches must hold the data of a run.
 const TIGERBEETLE: &str =
     "--cache-grid=4GiB --cache-accounts=512MiB --query-count=0 --id-order=sequential";
 
-pub(super) const GENERIC_SERVER: &str = "onebox-server";
-pub(super) const TYPESCRIPT_LEDGER: (&str, &str) = ("ONEBOX_SERVICE", "services/ledger/typescript");
+const GENERIC_SERVER: &str = "onebox-server";
+const TYPESCRIPT_LEDGER: (&str, &str) = ("ONEBOX_SERVICE", "services/ledger/typescript");
 
 /// A connection commits one transaction at a time, so a deeper pipeline only adds latency.
 const POSTGRES_DEPTH_MAX: u64 = 64;
@@ -44,23 +40,22 @@ const NOBODY: u32 = 65534;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum System {
+    #[value(name = "rust")]
     Onebox,
     /// onebox with the ledger in TypeScript. It needs `onebox-server` beside the ledger.
     Typescript,
     Postgres,
     Redis,
-    Sqlite,
     Tigerbeetle,
 }
 
 impl System {
     pub(super) fn name(self) -> &'static str {
         match self {
-            System::Onebox => "onebox",
+            System::Onebox => "onebox in Rust",
             System::Typescript => "onebox in TypeScript",
             System::Postgres => "PostgreSQL",
             System::Redis => "Redis",
-            System::Sqlite => "SQLite",
             System::Tigerbeetle => "TigerBeetle",
         }
     }
@@ -68,7 +63,6 @@ impl System {
     pub(super) fn supports(self, cell: Cell) -> bool {
         match self {
             System::Onebox | System::Typescript | System::Postgres | System::Redis => true,
-            System::Sqlite => cell.depth == 1,
             System::Tigerbeetle => {
                 cell.depth == 1 && cell.clients <= TIGERBEETLE_CLIENTS_MAX && !cell.has_random_ids
             }
@@ -77,7 +71,7 @@ impl System {
 
     /// Prepares the system for its first cell. Returns its version and its settings.
     pub(super) fn prepare(self, bench: &Bench) -> Result<String> {
-        let folder = &bench.folder.0;
+        let folder = &bench.folder.path();
         let (version, settings) = match self {
             System::Onebox => return Ok("default settings, with a timeout of 60 s".to_owned()),
             System::Typescript => {
@@ -86,12 +80,6 @@ impl System {
             }
             System::Postgres => (prepare_postgres(&folder.join("postgres"))?, POSTGRES),
             System::Redis => (output(Command::new("redis-server").arg("--version"))?, REDIS),
-            System::Sqlite => {
-                fs::write(folder.join("sqlite.c"), include_str!("../../peers/sqlite.c"))?;
-                let arguments = ["-O2", "-o", "sqlite", "sqlite.c", "-lsqlite3"];
-                output(Command::new("cc").args(arguments).current_dir(folder))?;
-                (output(&mut Command::new(folder.join("sqlite")))?, SQLITE)
-            }
             System::Tigerbeetle => {
                 (output(Command::new("tigerbeetle").arg("version"))?, TIGERBEETLE)
             }
@@ -113,9 +101,8 @@ impl System {
                 nodes.measure(workload, runs)
             }
             // The cells share a directory, so that PostgreSQL can recycle its log segments.
-            System::Postgres => postgres(&bench.folder.0.join("postgres"), workload, runs),
+            System::Postgres => postgres(&bench.folder.path().join("postgres"), workload, runs),
             System::Redis => redis(&data, workload, runs),
-            System::Sqlite => sqlite(&bench.folder.0.join("sqlite"), &data, workload, runs),
             System::Tigerbeetle => tigerbeetle(&data, workload, runs),
         }
     }
@@ -184,34 +171,6 @@ fn redis(data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
     let mut load = Generator::connect(address, Protocol::Redis, workload, vec![server.id()])?;
     let figures = runs.measure(|span| load.saturate(span))?;
     workload.verify_text(load.transfers(), &call(&["FCALL", "balances", "0", &accounts])?)?;
-    Ok(figures)
-}
-
-fn sqlite(program: &Path, data: &Path, workload: Workload, runs: Runs) -> Result<Figures> {
-    let Workload { accounts, cell: Cell { batch, hot_percent, .. }, .. } = workload;
-    let mut command = Command::new(program);
-    command.arg(data.join("ledger.db")).arg(format!("PRAGMA {}", SQLITE.replace(' ', ";PRAGMA ")));
-    command.args([accounts, batch, HOT_ACCOUNTS, hot_percent].map(|number| number.to_string()));
-    command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut process = Process::start(&mut command, Signal::KILL)?;
-    let mut input = process.stdin.take().expect("the input is a pipe");
-    let mut lines = BufReader::new(process.stdout.take().expect("it is a pipe")).lines();
-    let mut run = |span: Duration| -> Result<String> {
-        writeln!(input, "{}", span.as_micros())?;
-        Ok(lines.next().ok_or("the SQLite program has ended")??)
-    };
-    let mut transfers = 0;
-    let figures = runs.measure(|span| {
-        let (mut recorder, mut now) = (Recorder::new(vec![process.id()], batch), Instant::now());
-        for micros in run(span)?.split_whitespace() {
-            let latency = Duration::from_micros(micros.parse()?);
-            now += latency;
-            recorder.record(now, latency, 1);
-            transfers += batch;
-        }
-        Ok(Figures { client_micros: f64::NAN, pause_ms: f64::NAN, ..recorder.restart() })
-    })?;
-    workload.verify_text(transfers, &run(Duration::ZERO)?)?;
     Ok(figures)
 }
 

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::meter::TICK_MICROS;
+/// The unit of the times in `/proc/PID/stat`, in microseconds. It is the same on all Linux systems.
+const TICK_MICROS: u64 = 10_000;
 
 #[derive(Default)]
 pub(super) struct Usage {
@@ -40,14 +41,14 @@ impl Usage {
 }
 
 /// Returns the value of the line `name: value` in a file below `/proc`.
-pub(super) fn property(file: &str, name: &str) -> Option<String> {
+pub(crate) fn property(file: &str, name: &str) -> Option<String> {
     let text = fs::read_to_string(format!("/proc/{file}")).ok()?;
     let (_, value) = text.lines().find(|line| line.starts_with(name))?.split_once(':')?;
     Some(value.trim().to_owned())
 }
 
 /// Returns a [`property`] that is a size, in MiB.
-pub(super) fn mib(file: &str, name: &str) -> f64 {
+pub(crate) fn mib(file: &str, name: &str) -> f64 {
     let kib = property(file, name).and_then(|value| value.strip_suffix(" kB")?.parse().ok());
     kib.unwrap_or(f64::NAN) / 1024.0
 }

@@ -71,12 +71,11 @@ impl fmt::Display for Cell {
     }
 }
 
-/// A load and its data. Each tenant owns an equal range of the accounts.
+/// A load and its data.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Workload {
     pub(super) cell: Cell,
     pub(super) accounts: u64,
-    pub(super) tenants: u64,
 }
 
 /// A transfer. All fields have a fixed width, so that encoding only copies bytes.
@@ -86,8 +85,6 @@ pub(super) struct Transfer {
     pub(super) payee: [u8; 8],
     /// From 10 to 99.
     pub(super) amount: u8,
-    /// `None` selects the default tenant.
-    pub(super) tenant: Option<[u8; 6]>,
 }
 
 impl Transfer {
@@ -104,16 +101,7 @@ impl Workload {
             payer: name(b'a', payer),
             payee: name(b'a', payee),
             amount,
-            tenant: self.tenant_of(payer),
         }
-    }
-
-    pub(super) fn accounts_per_tenant(&self) -> u64 {
-        self.accounts / self.tenants
-    }
-
-    pub(super) fn tenant_of(&self, account: u64) -> Option<[u8; 6]> {
-        (self.tenants > 1).then(|| name(b'n', account / self.accounts_per_tenant()))
     }
 
     /// Compares pairs of account and balance with the result of the first `transfers` transfers.
@@ -148,8 +136,7 @@ impl Workload {
         let second = mix(first);
         let is_hot = mix(second) % 100 < self.cell.hot_percent;
         let payer = first % if is_hot { HOT_ACCOUNTS } else { self.accounts };
-        let range = self.accounts_per_tenant();
-        let payee = payer / range * range + (payer + 1 + second % (range - 1)) % range;
+        let payee = (payer + 1 + second % (self.accounts - 1)) % self.accounts;
         (payer, payee, 10 + (number % 90) as u8)
     }
 }
@@ -185,7 +172,7 @@ mod tests {
 
     #[test]
     fn verification_detects_lost_transfers_and_missing_accounts() {
-        let workload = Workload { cell: Cell::SINGLE, accounts: 2, tenants: 1 };
+        let workload = Workload { cell: Cell::SINGLE, accounts: 2 };
         let balances = if workload.draw(0).0 == 0 { "-10 10" } else { "10 -10" };
         assert!(workload.verify_text(1, balances).is_ok());
         assert!(workload.verify_text(2, balances).is_err());
@@ -202,13 +189,12 @@ mod tests {
     }
 
     #[test]
-    fn skewed_transfers_prefer_hot_payers_and_stay_in_their_tenant() {
+    fn skewed_transfers_prefer_hot_payers() {
         let cell = "1x1x1-skewed".parse().unwrap();
-        let workload = Workload { cell, accounts: 10_000, tenants: 100 };
+        let workload = Workload { cell, accounts: 10_000 };
         let mut hot = 0;
         for (payer, payee, _) in (0..10_000).map(|number| workload.draw(number)) {
             assert_ne!(payer, payee);
-            assert_eq!(workload.tenant_of(payer), workload.tenant_of(payee));
             hot += u32::from(payer < HOT_ACCOUNTS);
         }
         assert!((8_800..9_200).contains(&hot), "{hot}");
