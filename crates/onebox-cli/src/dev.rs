@@ -20,6 +20,7 @@ use crate::{legacy, schema, server};
 mod build;
 pub(crate) mod clock;
 mod files;
+mod isolation;
 mod push;
 mod service;
 mod stop;
@@ -30,6 +31,9 @@ const QUIET: Duration = Duration::from_millis(30);
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The folder with the data of the service.
 const DATA: &str = "data";
+
+const PROTECTED_DATA: &str = "./data may be real, because another command has served it, so each \
+    push has all checks. To start with disposable data, stop this command, and move that folder.";
 
 /// What the command waits for.
 enum Event {
@@ -112,7 +116,11 @@ fn develop(
                 // The service releases its port and its data.
                 let next_entry = running.take().and_then(Running::stop);
                 let is_new = !data.exists();
-                match Running::start(&binary, &data, next_entry, &sender)? {
+                let start = Running::start(&binary, &data, next_entry, &sender)?;
+                if is_new {
+                    isolation::mark_as_disposable(&data);
+                }
+                match start {
                     Start::Ready(service) => {
                         let url = service.url();
                         print(&format!(
@@ -134,7 +142,7 @@ fn develop(
             }
         };
         if let Some(service) = running.as_mut().filter(|_| is_pushed && !has_failed) {
-            let failure = push_and_check(service, started, stop)?.err();
+            let failure = push_and_check(service, &data, started, stop)?.err();
             (has_failed, question) = (failure.is_some(), failure.flatten());
         }
         inputs.extend(clock::file(&data));
@@ -179,14 +187,26 @@ fn question_for(errors: &str) -> Option<Question> {
 /// The new code serves before its types and specs are checked.
 fn push_and_check(
     service: &mut Running,
+    data: &Path,
     started: Instant,
     stop: &Stop,
 ) -> Result<Result<(), Option<Question>>, String> {
     let mut warnings = String::new();
-    let push = ["push", "--unchecked", "--accept-loss", "--dev", "--at", &service.url()];
+    // The socket in the directory needs no token.
+    let at = data.to_string_lossy();
+    let mut push = vec!["push", "--dev", "--at", &at];
+    let is_disposable = isolation::is_disposable(data);
+    if is_disposable {
+        push.extend(["--unchecked", "--accept-loss"]);
+    }
     match push::run(&push, Some(&mut warnings))? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
-        Err(question) => return Ok(Err(question)),
+        Err(question) => {
+            if !is_disposable {
+                print(PROTECTED_DATA);
+            }
+            return Ok(Err(question));
+        }
     }
     stop.check()?;
     service.follow_schema()?;

@@ -51,7 +51,8 @@ enum Verb {
     /// Builds and runs the service in this folder, again after each change, and runs its specs
     ///
     /// Prints requests and events as they come in. The service keeps its data in ./data. Settings
-    /// come from environment variables, for example ONEBOX_LISTEN=127.0.0.1:9000.
+    /// come from environment variables, for example ONEBOX_LISTEN=127.0.0.1:9000. The node ignores
+    /// those for peers and for an archive.
     Dev {
         /// Requests for a service without data, one on each line: AddItem {"name": "Apple"}
         #[arg(long, value_name = "FILE")]
@@ -105,7 +106,7 @@ fn main() -> ExitCode {
         Verb::Schema { action: Some(SchemaAction::Reopen), .. } => {
             schema::reopen(Path::new(".")).map_err(|error| error.to_string())
         }
-        Verb::Completions(arguments) => match completions::run(Verb::command(), &arguments) {
+        Verb::Completions(arguments) => match completions::run(with_server_verbs(), &arguments) {
             Ok(code) => return code,
             Err(message) => Err(message),
         },
@@ -120,6 +121,18 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Returns the command line with the names of the generic server's verbs.
+fn with_server_verbs() -> clap::Command {
+    let lists = server::verb_lists().unwrap_or_default();
+    let entries = lists.lines().filter_map(|line| line.strip_prefix("  ")?.split_once(' '));
+    let own = Verb::command();
+    let entries =
+        entries.filter(|(name, _)| !name.is_empty() && own.find_subcommand(name).is_none());
+    Verb::command().subcommands(entries.map(|(name, about)| {
+        clap::Command::new(&*name.to_owned().leak()).about(about.trim().to_owned())
+    }))
 }
 
 /// The generic server prints the help for its own verbs.

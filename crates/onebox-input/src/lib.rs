@@ -13,3 +13,6 @@ mod values;
 pub mod webhook_template;
 
 pub use values::{duration, list, size, switch, token};
+
+/// Marks a data directory that only `onebox dev` has served, so that its rows are disposable.
+pub const DEVELOPMENT_MARK: &str = "only-dev";

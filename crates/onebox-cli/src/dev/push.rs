@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::process::Command;
 
-use super::{Question, print, question_for};
+use super::{Question, isolation, print, question_for};
 use crate::server;
 
 /// Runs a verb of the generic server, and prints its problems. Returns its output, or the question
@@ -13,7 +12,7 @@ pub(super) fn run(
     arguments: &[&str],
     printed: Option<&mut String>,
 ) -> Result<Result<String, Option<Question>>, String> {
-    let ran = Command::new(server::path()).args(arguments).output();
+    let ran = isolation::command(&server::path()).args(arguments).output();
     let ran = ran.map_err(|error| server::cannot_start(&error))?;
     let problems = String::from_utf8_lossy(&ran.stderr);
     if !ran.status.success() {

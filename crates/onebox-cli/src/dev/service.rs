@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Event, Question, clock, print, question_for};
+use super::{Event, Question, clock, isolation, print, question_for};
 
 /// The result of a start.
 pub(super) enum Start {
@@ -45,7 +45,7 @@ impl Running {
         events: &Sender<Event>,
     ) -> Result<Start, String> {
         let from = if data.exists() { next_entry } else { Some(1) };
-        let (seconds_ahead, mut command) = (clock::wanted(data), Command::new(binary));
+        let (seconds_ahead, mut command) = (clock::wanted(data), isolation::command(binary));
         // A service on an older release knows no such setting.
         if seconds_ahead > 0 {
             print(&clock::describe(seconds_ahead));
@@ -145,7 +145,7 @@ impl Running {
 
     /// Sends the requests of a file.
     pub(super) fn send_requests(&self, file: &Path) -> Result<(), String> {
-        let mut call = Command::new(&self.binary);
+        let mut call = isolation::command(&self.binary);
         call.args(["call", "--at", &self.address, "--file"]).arg(file).stdout(Stdio::null());
         // A service that is built with e124071 lacks the flag.
         let help = Command::new(&self.binary).args(["call", "--help"]).output();
@@ -176,7 +176,7 @@ fn follow_events(
     from: Option<u64>,
     next_entry: Arc<AtomicU64>,
 ) -> Result<Child, String> {
-    let mut log = Command::new(binary);
+    let mut log = isolation::command(binary);
     log.args(["log", "--json", "--follow", "--at"]).arg(data);
     if let Some(from) = from {
         log.args(["--from", &from.to_string()]);
@@ -249,7 +249,7 @@ fn print_events(lines: impl Read, next_entry: &AtomicU64) {
 
 /// Runs the specs. Prints their summary, or everything if one failed.
 pub(super) fn run_specs(binary: &Path) -> Result<(), String> {
-    let output = Command::new(binary).arg("spec").output();
+    let output = isolation::command(binary).arg("spec").output();
     let output = output.map_err(|error| format!("cannot run the specs: {error}"))?;
     let text = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);

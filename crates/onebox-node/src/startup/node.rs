@@ -81,6 +81,10 @@ pub fn serve(
     Clocks::set_ahead(settings.clock_ahead_seconds);
     Folder::open(&settings.data)?;
     let mut lock = DirectoryLock::acquire(&settings.data, &format!("serving {}", settings.listen))?;
+    // `onebox dev` always interprets functions. The mark is absent from most directories.
+    if !settings.interpret_functions {
+        let _ = std::fs::remove_file(settings.data.join(onebox_input::DEVELOPMENT_MARK));
+    }
     crate::machine::held_abort::install();
     crate::machine::huge_pages::withhold();
     crate::machine::processor::watch();
