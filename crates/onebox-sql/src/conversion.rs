@@ -62,10 +62,13 @@ pub(crate) enum Conversion {
     NoNumber,
     /// Reverses `Digits`, so `007` stays a text. Returns the digits of a large integer.
     Integer,
+    /// Returns the digits of an integer unchanged, and makes any other text unlike a number. SQLite
+    /// would read `007` as 7 beside a column of integers.
+    Id,
 }
 
 impl Conversion {
-    pub(crate) const ALL: [Conversion; 12] = [
+    pub(crate) const ALL: [Conversion; 13] = [
         Self::Key,
         Self::Bound,
         Self::Operand,
@@ -78,6 +81,7 @@ impl Conversion {
         Self::Digits,
         Self::NoNumber,
         Self::Integer,
+        Self::Id,
     ];
 
     /// Returns the SQL that converts an expression.
@@ -131,6 +135,8 @@ impl Conversion {
                 _ if matches!(value, Value::Large(_)) => text,
                 _ => return Ok(value),
             },
+            Conversion::Id if text.parse::<i128>().is_ok_and(|it| it.to_string() == text) => text,
+            Conversion::Id => format!("#{text}"),
             Conversion::Pack => {
                 let value = if domain == Domain::Number { number(value) } else { value };
                 let is_number = matches!(value, Value::Integer(_) | Value::Real(_));

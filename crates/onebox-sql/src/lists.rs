@@ -5,6 +5,7 @@ use std::ffi::CStr;
 use onebox_service::{Code, Outcome, Refusal};
 use serde_json::Value as Json;
 
+use crate::columns::write_sortable;
 use crate::value::Value;
 
 pub(crate) const CONTAINS: &CStr = c"contains";
@@ -28,9 +29,11 @@ pub(crate) fn contains(list: Value<'_>, wanted: Value<'_>) -> Outcome<Value<'sta
         let message = "contains() needs a list, and then a text or an integer";
         return Err(Refusal::platform(Code::InvalidArgument, message));
     };
+    // A time in SQL has nine decimals, and JSON omits those that are zero.
+    let time = text.parse().ok().filter(|it| write_sortable(*it, &mut String::new()) == text);
     // JSON has 64-bit integers as texts.
     let is_found = items.iter().any(|item| match item {
-        Json::String(item) => *item == text,
+        Json::String(item) => *item == text || (time.is_some() && item.parse().ok() == time),
         Json::Number(item) => item.to_string() == text,
         Json::Bool(item) => u8::from(*item).to_string() == text,
         Json::Null | Json::Array(_) | Json::Object(_) => false,

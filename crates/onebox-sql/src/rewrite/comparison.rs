@@ -49,9 +49,14 @@ pub(super) fn compare(mut operands: Vec<&mut Expression>, test: Test) -> Outcome
 fn compare_values(operands: Vec<&mut Expression>, test: Test) -> Outcome<()> {
     // The name '7' of a caller equals the id 7. No affinity converts the values of `json_each`.
     if test == Test::Equality && operands.iter().any(|it| it.is_caller) {
-        let needs_none = [Shape::Text, Shape::Literal, Shape::IntegerColumn];
-        for operand in operands.into_iter().filter(|it| !it.shapes.are_all(&needs_none)) {
-            operand.convert(Conversion::Digits, Domain::Number);
+        let are_ids = operands.iter().all(|it| it.is_caller || it.shapes.is(Shape::IntegerColumn));
+        for operand in operands {
+            if are_ids && operand.is_caller {
+                let id = Conversion::Id.call(Domain::Number, &operand.sql);
+                operand.sql = format!("CAST({id} AS TEXT)");
+            } else if !are_ids && !operand.shapes.are_all(&[Shape::Text, Shape::Literal]) {
+                operand.convert(Conversion::Digits, Domain::Number);
+            }
         }
         return Ok(());
     }

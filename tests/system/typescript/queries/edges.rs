@@ -1,6 +1,7 @@
 //! Statements that are easy to misread, dates in headers, and logins of several kinds of persons.
 
 use serde_json::{Value, json};
+use test_harness::await_condition;
 
 use super::{FOLDER, PROTO, Project, save};
 use crate::setup::client::{Request, text};
@@ -11,6 +12,7 @@ import "google/protobuf/duration.proto";
 import "google/type/decimal.proto";
 message Long { repeated uint64 ids = 1; }
 message Wait { google.protobuf.Duration time = 1; }
+message Times { repeated google.protobuf.Timestamp all = 1; google.protobuf.Timestamp one = 2; }
 message Price { google.type.Decimal price = 1; }
 message Ids { repeated uint32 ids = 1; }
 message Nested { repeated Thing things = 1; repeated uint32 ranks = 2; }
@@ -44,6 +46,7 @@ fn statements_mean_what_they_say() {
     let thing = json!({ "shelf": 0, "id": 7, "name": "", "tags": ["a"] });
     let seven = json!({ "ids": [7] });
     let long_ids = json!({ "ids": ["1", "10"] });
+    let times = |one: &str| json!({ "all": ["2030-01-02T03:04:05.6Z"], "one": one });
     let cases = [
         ("Nothing", "select id from things where :caller in (id, shelf)", json!({}), json!([7])),
         (
@@ -74,6 +77,8 @@ fn statements_mean_what_they_say() {
         ),
         ("Nothing", "select datetime(:now, '+1 minute') > :now", json!({}), json!([1])),
         ("Long", "select value from json_each(:ids) where value > 5", long_ids, json!([10])),
+        ("Times", "select contains(:all, :one)", times("2030-01-02T03:04:05.600Z"), json!([1])),
+        ("Times", "select contains(:all, :one)", times("2030-01-02T03:04:05Z"), json!([0])),
         ("Wait", "select 1 + :time", json!({ "time": "9s" }), json!([10])),
         ("Price", "select 3 * :price", json!({ "price": { "value": "2" } }), json!([6])),
         (
@@ -113,6 +118,38 @@ fn statements_mean_what_they_say() {
     save(&server, (0..2_000).map(|id| json!({ "id": id })).collect());
     let long = json!({ "ids": Vec::from_iter(100_000..120_000) });
     assert_eq!(server.connect().request(&post("/Costly", &long)).code(), "RESOURCE_EXHAUSTED");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn only_the_digits_of_an_id_name_its_caller() {
+    let (_turn, project) = (turn(), Project::of(FOLDER, "queries-digits"));
+    project.edit(PROTO, "message Nothing", MESSAGES);
+    let conditions = [
+        "id = :caller",
+        ":caller = id",
+        "id in (:caller, shelf)",
+        ":caller in (select id from things)",
+        "id in (:caller, name)",
+    ];
+    for (number, condition) in conditions.iter().enumerate() {
+        let select = format!("select id from things where {condition}");
+        declare(&project, &format!("Case{number}"), ("Nothing", "Ids"), &select);
+    }
+    let server = project.serve(&[], &[]);
+    save(&server, json!([{ "id": 7 }]));
+    for (name, ids) in [("7", json!([7])), ("007", json!([])), ("7e0", json!([]))] {
+        let key = project.run(&format!("keys create {name}")).unwrap();
+        let request = |number| {
+            let bearer = format!("Bearer {}", key.trim());
+            Request::post(format!("/Case{number}"), &json!({})).with("Authorization", bearer)
+        };
+        await_condition("the key is valid", || server.connect().request(&request(0)).status == 200);
+        for (number, condition) in conditions.iter().enumerate() {
+            let found = server.connect().succeed(&request(number));
+            assert_eq!(found["ids"], ids, "{name}: {condition}");
+        }
+    }
 }
 
 #[test]
