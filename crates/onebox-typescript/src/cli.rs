@@ -202,12 +202,18 @@ fn open() -> Result<Project, String> {
     warn_of_ignored_rules(&project.version);
     project.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     let program = &project.version.program;
-    let (_, missing) = program.test_session()?;
+    // A spec with a wrong type fails at its first line, but the compiler names the argument.
+    let with_types = |error: String| match project.folder.as_deref().map(check_types) {
+        Some(Err(types)) => format!("{}\n{types}", error.trim_end()),
+        Some(Ok(())) | None => error,
+    };
+    let (_, missing) = program.test_session().map_err(with_types)?;
     project::warn_of_legacy_workflows(program);
     if !missing.is_empty() {
         eprintln!("warning: the code lacks {}", missing.join(", "));
     }
-    project.version.checked_specs().map(|_| project)
+    project.version.checked_specs().map_err(with_types)?;
+    Ok(project)
 }
 
 fn warn_of_ignored_rules(version: &Version) {

@@ -30,8 +30,11 @@ pub(super) fn config(settings: &KafkaSettings) -> Result<ClientConfig, String> {
         (false, true) => "sasl_ssl",
     };
     // The OpenSSL in the binary does not have the path of this system's authorities.
-    let authority =
-        if settings.tls_authority.is_empty() { "probe" } else { &settings.tls_authority };
+    let of_system = std::env::var("SSL_CERT_FILE").ok().filter(|it| settings.tls && !it.is_empty());
+    let authority = match &settings.tls_authority[..] {
+        "" => of_system.as_deref().unwrap_or("probe"),
+        file => file,
+    };
     let mechanism = settings.sasl_mechanism.to_uppercase();
     let properties = [
         ("client.id", "onebox"),

@@ -113,7 +113,14 @@ impl fmt::Display for PushError {
 /// Builds and pushes the project. The lock keeps only the edits that may have reached the cluster, so
 /// that the author can undo the others.
 pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
-    let path = project::location()?.join(project::LOCK);
+    let location = project::location()?;
+    if location.is_file() && std::path::Path::new(project::LOCK).exists() {
+        let bundle = location.display();
+        eprintln!(
+            "warning: pushing {bundle} from ONEBOX_SERVICE, and not the project in this folder"
+        );
+    }
+    let path = location.join(project::LOCK);
     let before = std::fs::read(&path).ok();
     let mut is_sent = false;
     let project = super::open().map_err(PushError::Failed);

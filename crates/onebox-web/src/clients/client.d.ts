@@ -6,7 +6,7 @@ export interface ClientOptions {
   urls?: string | string[];
   /** The tenant. Default: `default`. */
   tenant?: string;
-  /** An API key or a JWT. */
+  /** An API key, a JWT or the token of a login. */
   token?: string;
   /** The time after which a request fails, with all retries. Default: 30000. */
   timeoutMs?: number;

@@ -156,7 +156,7 @@ fn space_advice(Volume { data, outside, free, lacks_inodes }: Volume, replicas: 
         if can_shorten { "Lower log_replay_bytes_max." } else { "The log cannot become shorter." };
     let mut parts = [
         (data.checkpoint, "rows", "Delete rows, or erase a tenant."),
-        (data.history, "history", "Set up or repair the archive, which takes over the history."),
+        (data.history, "history", "Set up or repair the archive, or lower history_bytes."),
         (data.log, "log", of_log),
         (
             data.other,

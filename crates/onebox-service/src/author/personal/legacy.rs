@@ -259,6 +259,6 @@ fn unknown_person(place: &str) -> Failure {
     Failure::Bug(format!(
         "cannot seal {place}: the request has met no person, or more than {OWNERS_MAX}; set a \
          field with `(onebox.field).person` in the message or in its reply (see \
-         docs/build/personal-data.md)"
+         docs/reference/editions.md)"
     ))
 }
