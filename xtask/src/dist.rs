@@ -215,7 +215,9 @@ fn pack(folder: &Path, archive: &Path) -> Outcome {
     let mut tar = Command::new("tar");
     // The tar of macOS would add a file for each file's attributes.
     tar.env("COPYFILE_DISABLE", "1").current_dir(folder.join(".."));
-    output(tar.arg("-czf").arg(archive).args(folder.file_name()))?;
+    // Unpacked by root, the files would otherwise belong to the user with the builder's id.
+    tar.args(if OS == "macos" { ["--uid=0", "--gid=0"] } else { ["--owner=0", "--group=0"] });
+    output(tar.args(["--numeric-owner", "-czf"]).arg(archive).args(folder.file_name()))?;
     Ok(())
 }
 

@@ -23,6 +23,8 @@ pub(super) fn build(profile: &str, host: &str) -> Outcome<PathBuf> {
     command.env(format!("CARGO_PROFILE_{}_DEBUG", variable(profile)), "false");
     // librdkafka would compile with the headers of this machine's OpenSSL.
     command.env("PKG_CONFIG_LIBDIR", &target).env_remove("PKG_CONFIG_PATH");
+    // These libraries parse outside input, and conda-forge's compiler protects no stack by default.
+    command.envs(["CFLAGS", "CXXFLAGS"].map(|name| (name, "-fstack-protector-strong")));
     if OS == "macos" {
         command.env("MACOSX_DEPLOYMENT_TARGET", "11.0");
     } else {
@@ -68,7 +70,7 @@ fn check_needs(binary: &Path) -> Outcome {
     }
     Err(format!(
         "{} needs {}, which supported systems can lack; run deploy/install-dist-tools, unset \
-         RUSTFLAGS, CFLAGS and LDFLAGS, and delete target/dist-build",
+         RUSTFLAGS and LDFLAGS, and delete target/dist-build",
         binary.display(),
         needs.join(", ")
     )

@@ -31,7 +31,7 @@ pub(super) fn write(folder: &Path, host: &str) -> Outcome {
     let tree = output(cargo().args(tree).args(SELECTION).arg("--color=never"))?;
     let sources = source_folders(host)?;
     let mut notices = INTRODUCTION.to_owned();
-    let mut files_by_text = BTreeMap::new();
+    let mut files_by_text = BTreeMap::<String, BTreeSet<String>>::new();
     for line in BTreeSet::from_iter(tree.lines().map(|line| line.trim_end_matches(" (*)"))) {
         let [package, license, url, _] = Vec::from_iter(line.split('|'))[..] else { continue };
         // Our own crates have a path.
@@ -42,7 +42,18 @@ pub(super) fn write(folder: &Path, host: &str) -> Outcome {
         let source = sources.iter().find(|folder| folder.ends_with(&name));
         let source = source.ok_or_else(|| format!("cargo names no folder for {name}"))?;
         writeln!(notices, "{name}: {license} {url}")?;
-        collect(source, &name, &mut files_by_text)?;
+        let mut own = BTreeMap::new();
+        collect(source, &name, &mut own)?;
+        if own.is_empty() {
+            writeln!(
+                notices,
+                "    Copyright {}",
+                authors(source)?.unwrap_or("its authors".into())
+            )?;
+        }
+        for (text, files) in own {
+            files_by_text.entry(text).or_default().extend(files);
+        }
     }
     for (text, files) in files_by_text {
         writeln!(notices, "\n{}\n{}\n\n{text}", "=".repeat(100), Vec::from_iter(files).join("\n"))?;
@@ -55,6 +66,15 @@ pub(super) fn write(folder: &Path, host: &str) -> Outcome {
         format!("cannot copy {}: {error}; use rustup's Rust", of_rust.display())
     })?;
     Ok(())
+}
+
+/// Returns the authors that the manifest of a package names.
+fn authors(folder: &Path) -> Outcome<Option<String>> {
+    let manifest = fs::read_to_string(folder.join("Cargo.toml"))?;
+    let list = manifest.split_once("\nauthors = [").and_then(|(_, rest)| rest.split_once(']'));
+    let names =
+        Vec::from_iter(list.iter().flat_map(|(list, _)| list.split('"').skip(1).step_by(2)));
+    Ok((!names.is_empty()).then(|| names.join(", ")))
 }
 
 fn source_folders(host: &str) -> Outcome<Vec<PathBuf>> {
