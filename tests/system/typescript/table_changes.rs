@@ -392,6 +392,21 @@ fn a_removed_field_needs_a_flag_and_its_preview_leaves_the_lock() {
     assert_ne!(lock(), deployed);
 }
 
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_write_without_a_removed_field_ends_the_rollback_of_a_released_schema() {
+    let (_turn, project) = (turn(), notes("removed-released-field"));
+    project.run("build").unwrap();
+    project.edit("schema.lock", "edition 2027", "released 1\nedition 2027");
+    let server = project.serve(&[], &[]);
+    server.connect().succeed(&write(1, 0, "a"));
+    project.edit(PROTO, "uint32 stars = 4;", "reserved 4;");
+    project.edit(CODE, "stars: 5", "");
+    project.run_at(&server, "push --unchecked --accept-loss").unwrap();
+    server.connect().succeed(&write(1, 0, "b"));
+    check_error(project.run_at(&server, "rollback"), "a row of table notes");
+}
+
 /// The width of the plan's first column depends on its other lines.
 fn words_of(line: &str) -> String {
     Vec::from_iter(line.split_whitespace()).join(" ")

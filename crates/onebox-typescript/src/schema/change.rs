@@ -108,9 +108,9 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
         if old.is_none() && !matches!(table.info.lifetime.origin, Origin::Empty) {
             continue;
         }
-        new.tables.extend(
-            is_new(old.map(|it| &*it.layout.row), &table.layout.row).then_some(table.info.id),
-        );
+        let is_changed = is_new(old.map(|it| &*it.layout.row), &table.layout.row)
+            || old.is_some_and(|old| way_back::lacks_field(old, table));
+        new.tables.extend(is_changed.then_some(table.info.id));
     }
     for target in now.targets.values() {
         let name = &target.request.public_full_name;

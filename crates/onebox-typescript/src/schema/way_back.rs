@@ -54,13 +54,13 @@ pub(super) fn fit_of_event(old: &Shape, new: &Shape) -> Fit {
     }
 }
 
-/// A write also deletes the value of a removed field, which the previous version needs.
 pub(super) fn fit_of_rows(old: &Table, new: &Table) -> Fit {
-    let [old, new] = [old, new].map(|table| &*table.layout.row);
-    match has_field(new, old, |kept, _| kept.is_none(), &mut Vec::new()) {
-        true => Fit::None,
-        false => fit_of_event(old, new),
-    }
+    if lacks_field(old, new) { Fit::None } else { fit_of_event(&old.layout.row, &new.layout.row) }
+}
+
+/// A write also deletes the value of a removed field, which the previous version needs.
+pub(super) fn lacks_field(old: &Table, new: &Table) -> bool {
+    has_field(&new.layout.row, &old.layout.row, |kept, _| kept.is_none(), &mut Vec::new())
 }
 
 /// Returns the work of the rollback from `now` to `was`, without its module, or the name of a table
