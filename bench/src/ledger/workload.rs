@@ -27,7 +27,6 @@ pub(super) struct Cell {
 impl Cell {
     pub(super) const SINGLE: Cell =
         Cell { clients: 1, depth: 1, batch: 1, hot_percent: 0, has_random_ids: false };
-    pub(super) const STREAMS: Cell = Cell { clients: 4, depth: 2048, ..Cell::SINGLE };
 
     pub(super) const fn skewed(self) -> Cell {
         Cell { hot_percent: 90, ..self }

@@ -94,10 +94,6 @@ impl Generator {
         })
     }
 
-    pub(super) fn add_node(&self, address: SocketAddr) {
-        self.targets.borrow_mut().push(Rc::new(Target { address, idle: RefCell::default() }));
-    }
-
     pub(super) fn remove_node(&self, address: SocketAddr) {
         self.targets.borrow_mut().retain(|target| target.address != address);
     }

@@ -7,7 +7,6 @@ use super::cluster::{Cluster, Program};
 use super::{Result, http};
 
 pub(super) const ACCOUNTS: u64 = 2_000;
-pub(super) const BATCH_TRANSFERS: u64 = 100;
 /// The place of a request's number in the ids of its transfers.
 const PLACEHOLDER: &str = "#________";
 

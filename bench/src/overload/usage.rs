@@ -25,12 +25,6 @@ pub(super) fn resident_mib(process: u32) -> f64 {
     status_mib(process, "VmRSS:")
 }
 
-/// Connections follow the callers, and do not count.
-pub(super) fn files_without_sockets(process: u32) -> f64 {
-    let files = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
-    files.flat_map(|it| fs::read_link(it.path())).filter(|it| it.is_absolute()).count() as f64
-}
-
 pub(super) fn status_mib(process: u32, name: &str) -> f64 {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let kib = status.split_whitespace().skip_while(|word| *word != name).nth(1);
