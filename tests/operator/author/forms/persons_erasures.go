@@ -106,6 +106,16 @@ func (a *author) noteErasure(p *person) {
 		if d.person == p && !d.isSettled {
 			d.isOrphaned = true
 			a.report.Count("erased persons' " + either(d.isBegun, "waiting", "planned") + " calls")
+			a.exposeSuccessors(d)
+		}
+	}
+}
+
+// exposeSuccessors notes that an erasure ends a waiting call, so that its run makes the next ones.
+func (a *author) exposeSuccessors(d *debit) {
+	if b := d.billing; b != nil && d.isBegun && !b.isPaused {
+		for _, next := range b.debits {
+			next.mayBeSent = next.mayBeSent || next.person.isLiving()
 		}
 	}
 }
