@@ -5,6 +5,7 @@
 
 mod editions;
 mod fixtures;
+mod rolling;
 mod typescript;
 
 use std::collections::BTreeSet;

@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use test_harness::{Server, await_condition, try_run};
 
 use crate::http::Client;
+use crate::outside_programs::require;
 use crate::release::Release;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -90,6 +91,12 @@ impl Machine {
         if self.path("archive").exists() {
             self.set("ONEBOX_ARCHIVE", "ARCHIVE");
         }
+    }
+
+    /// Lets the processes find Node, esbuild and tsc.
+    pub(crate) fn use_typescript_tools(&mut self) {
+        let tools = require("typescript", this_build().join("../node_modules/.bin"));
+        self.set("PATH", &format!("{}:{}", tools.display(), env::var("PATH").unwrap_or_default()));
     }
 
     /// Copies a frozen file or folder.

@@ -8,7 +8,7 @@ use crate::activation::Format;
 use crate::machine::{Machine, Process, eventually, free_address, this_build};
 use crate::release::{A8F1F152, E124071, R226E0D70, Release};
 
-fn binaries(release: Release) -> Option<PathBuf> {
+pub(crate) fn binaries(release: Release) -> Option<PathBuf> {
     Some(PathBuf::from(env::var_os("RELEASED_BINARIES")?).join(release.commit))
 }
 

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
-use std::{env, fs, thread};
+use std::{fs, thread};
 
 use super::assert_mails_were_sent_once;
 use super::{ANN, TENANTS, assert_addresses, await_bills, check_lookups, finish_runs, typescript};
 use crate::activation::{Format, select_format};
 use crate::http::Client;
-use crate::machine::{Machine, Process, eventually, free_address, output_of, this_build};
-use crate::outside_programs::require;
+use crate::machine::{Machine, Process, eventually, free_address, output_of};
 use crate::payments::run_at;
 use crate::provider::Provider;
 use crate::release::{Release, tests_of};
@@ -194,8 +193,7 @@ fn finish_waiting_work(client: &Client, run: &str) {
 
 /// Copies the sources of the bundle that is active in the fixture.
 fn copy_deployed_project(machine: &mut Machine, migration: &str) {
-    let tools = require("typescript", this_build().join("../node_modules/.bin"));
-    machine.set("PATH", &format!("{}:{}", tools.display(), env::var("PATH").unwrap_or_default()));
+    machine.use_typescript_tools();
     machine.copy_frozen("typescript", "project");
     machine.copy_frozen(&format!("migrations/{migration}/places.ts"), "project/src");
     let mut sed = Command::new("sed");

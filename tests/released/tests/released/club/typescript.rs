@@ -1,7 +1,6 @@
 //! Runs the service in TypeScript on the generic server: its migrations, its runtime and its
 //! project. In each fixture, only the tenant `acme` has switched to the new table.
 
-use std::env;
 use std::process::Command;
 
 use serde_json::json;
@@ -11,8 +10,7 @@ use crate::activation::Format;
 use crate::answers::{Origin, compare_answers};
 use crate::commands::check_commands;
 use crate::http::Client;
-use crate::machine::{Machine, output_of, this_build};
-use crate::outside_programs::require;
+use crate::machine::{Machine, output_of};
 use crate::payments::run_at;
 use crate::real_release;
 use crate::release::{Release, tests_of};
@@ -123,9 +121,7 @@ fn the_project_is_checked_and_pushed_with_its_runtime(release: Release) {
     let node = machine.serve("serve");
     machine.copy_frozen("typescript", "project");
     machine.set("ONEBOX_SERVICE", "project");
-    let tools = require("typescript", this_build().join("../node_modules/.bin"));
-    let path = env::var("PATH").unwrap_or_default();
-    machine.set("PATH", &format!("{}:{path}", tools.display()));
+    machine.use_typescript_tools();
     // With this variable, a lock that the check would change is an error.
     output_of(machine.command("check").env("CI", "true")).expect("the project passes");
 

@@ -1,14 +1,13 @@
 //! Runs the service in TypeScript on the generic server: its data, its bundles and its project.
 
-use std::{env, fs};
+use std::fs;
 
 use super::{TENANTS, open_and_continue, restore, run_at, unpack};
 use crate::activation::Format;
 use crate::answers::Origin;
 use crate::commands::check_commands;
 use crate::http::Client;
-use crate::machine::{Machine, this_build};
-use crate::outside_programs::require;
+use crate::machine::Machine;
 use crate::release::{Release, tests_of};
 use crate::routes::check_exchanges;
 use crate::strict_reader::StrictReader;
@@ -79,9 +78,7 @@ fn the_project_is_checked_built_and_pushed(release: Release) {
     await_editions(&node.client(), ["second"; 2]);
     machine.copy_frozen("typescript", "project");
     machine.set("ONEBOX_SERVICE", "project");
-    let tools = require("typescript", this_build().join("../node_modules/.bin"));
-    let path = env::var("PATH").unwrap_or_default();
-    machine.set("PATH", &format!("{}:{path}", tools.display()));
+    machine.use_typescript_tools();
     // With this variable, a lock that the check would change is an error.
     machine.set("CI", "true");
     // The command checks the types, the specs, the locks and the open runs.
