@@ -1,4 +1,4 @@
-//! Runs the curl commands of the README, of the tutorial, and of `capacity` and `ledger`, and compares their output.
+//! Runs the curl commands of the example service, of the tutorial, and of `capacity` and `ledger`, and compares their output.
 //!
 //! The commands are in blocks marked `console`. A line that begins with `$ ` is a command, which a
 //! `\` at the end or an open quote continues on the next line. The following lines are its output. The output line
@@ -25,16 +25,15 @@ struct Step {
 }
 
 #[test]
-fn the_readme_shows_the_actual_output() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../README.md");
+fn the_page_of_the_example_shows_the_actual_output() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/start/demo.md");
     let text = std::fs::read_to_string(&path)
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let steps = steps_of(&text);
-    assert!(!steps.is_empty(), "the README has no ```console block with curl in it");
+    assert!(!steps.is_empty(), "the page has no ```console block with curl in it");
     if let Err(difference) = run("readme", INVENTORY, &steps) {
-        panic!("README.md{difference}");
+        panic!("docs/start/demo.md{difference}");
     }
-    eprintln!("README: {} commands answered as written", steps.len());
 }
 
 #[test]
