@@ -12,6 +12,7 @@ import "google/protobuf/duration.proto";
 import "google/type/decimal.proto";
 message Long { repeated uint64 ids = 1; }
 message Wait { google.protobuf.Duration time = 1; }
+message Texts { repeated string ids = 1; }
 message Times { repeated google.protobuf.Timestamp all = 1; google.protobuf.Timestamp one = 2; }
 message Price { google.type.Decimal price = 1; }
 message Ids { repeated uint32 ids = 1; }
@@ -97,7 +98,7 @@ fn statements_mean_what_they_say() {
     }
     declare(&project, "Nest", ("Nothing", "Nested"), nested);
     declare(&project, "Echo", ("Since", "Modified"), "select :at as at");
-    declare(&project, "Costly", ("Ids", "Ids"), "select id from things where contains(:ids, id)");
+    declare(&project, "Costly", ("Texts", "Ids"), "select id from things where contains(:ids, id)");
     let server = project.serve(&[], &[]);
     save(&server, json!([thing, { "id": 8 }]));
     let post = |path: &str, body: &Value| Request::post(path, body);
@@ -116,7 +117,7 @@ fn statements_mean_what_they_say() {
     assert_eq!(echo.header("last-modified"), Some(date), "{echo}");
 
     save(&server, (0..2_000).map(|id| json!({ "id": id })).collect());
-    let long = json!({ "ids": Vec::from_iter(100_000..120_000) });
+    let long = json!({ "ids": vec!["x".repeat(1_000); 140] });
     assert_eq!(server.connect().request(&post("/Costly", &long)).code(), "RESOURCE_EXHAUSTED");
 }
 
@@ -124,7 +125,11 @@ fn statements_mean_what_they_say() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn only_the_digits_of_an_id_name_its_caller() {
     let (_turn, project) = (turn(), Project::of(FOLDER, "queries-digits"));
-    project.edit(PROTO, "message Nothing", MESSAGES);
+    project.edit(
+        PROTO,
+        "message Nothing",
+        "message Ids { repeated uint32 ids = 1; }\nmessage Nothing",
+    );
     let conditions = [
         "id = :caller",
         ":caller = id",
