@@ -173,9 +173,10 @@ fn schema_prints_methods_events_refusals_and_tables() {
 
 #[test]
 fn bench_prints_rates_and_latencies() {
-    let output = inventory(&["spec", "--bench", "--seconds", "1", "cancel"]);
+    let output = inventory(&["spec", "--bench", "--seconds", "1", "cancel", "abandoned"]);
     let stdout = stdout(&output);
     assert!(output.status.success(), "{}", stderr(&output));
+    assert!(!stderr(&output).contains("panicked"), "{}", stderr(&output));
     for expected in
         [" specs/s\n", " events applied/s\n", "SQLite in memory", "microseconds per spec"]
     {

@@ -31,7 +31,7 @@ pub(crate) fn run(
     time: Duration,
 ) -> Result<(), String> {
     let budgets = require_all_pass(service, specs)?;
-    eprintln!("measuring three times for {} s, on {jobs} threads", time.as_secs());
+    eprintln!("each measurement takes {} s, on {jobs} threads", time.as_secs());
     let costs = costs(service, specs, time)?;
     let own = on_threads(jobs, || measure_specs(service, specs, time))?;
     let events: usize = specs.iter().map(events_of).sum();
@@ -47,7 +47,7 @@ pub(crate) fn run(
     let _ = writeln!(out, "{:>12} specs/s", grouped(own as u64));
     let _ = writeln!(out, "{:>12} events applied/s", grouped((own * events_per_spec) as u64));
     #[cfg(feature = "sqlite")]
-    super::bench_sqlite::compare(&mut out, (service, budgets, specs), (jobs, time), own)?;
+    super::bench_sqlite::compare(&mut out, (service, budgets, specs), (jobs, time))?;
     #[cfg(not(feature = "sqlite"))]
     let _ = budgets;
     out.push('\n');
@@ -109,7 +109,7 @@ pub(crate) fn on_threads(
 }
 
 /// Returns the specs per second on this thread.
-fn measure_specs(
+pub(super) fn measure_specs(
     service: &Arc<dyn Service>,
     specs: &[Spec],
     time: Duration,

@@ -16,10 +16,10 @@ use onebox_service::{
 };
 use rusqlite::{Connection, params};
 
-use super::bench::on_threads;
+use super::bench::{measure_specs, on_threads};
 use crate::terminal::grouped;
 
-/// Measures SQLite on `jobs` threads, and adds the result to `out`. `own` is the rate of onebox.
+/// Measures SQLite on `jobs` threads, and adds the result to `out`.
 ///
 /// # Errors
 /// Returns a description if a statement fails.
@@ -27,12 +27,13 @@ pub(crate) fn compare(
     out: &mut String,
     (service, budgets, specs): (&Arc<dyn Service>, (Budget, Budget), &[Spec]),
     (jobs, time): (usize, Duration),
-    own: f64,
 ) -> Result<(), String> {
-    if specs.iter().any(has_dialogue) {
-        out.push_str("no comparison with SQLite, because some specs have a dialogue\n");
+    let specs = &Vec::from_iter(specs.iter().filter(|spec| is_traceable(spec)).cloned());
+    if specs.is_empty() {
+        out.push_str("no comparison with SQLite, because no spec has only given events\n");
         return Ok(());
     }
+    let own = on_threads(jobs, || measure_specs(service, specs, time))?;
     let work: Vec<Vec<Step>> = specs.iter().map(|spec| trace(service, budgets, spec)).collect();
     let sqlite =
         on_threads(jobs, || measure(&work, time).map_err(|error| format!("SQLite: {error}")))?;
@@ -44,15 +45,21 @@ pub(crate) fn compare(
         grouped(sqlite as u64),
         steps as f64 / specs.len() as f64
     );
-    let _ = writeln!(out, "{:>12.1} times the specs/s of SQLite", own / sqlite);
+    let (ratio, count) = (own / sqlite, specs.len());
+    let _ = writeln!(
+        out,
+        "{ratio:>12.1} times the specs/s of SQLite, in the {count} specs with only given events"
+    );
     Ok(())
 }
 
-/// Returns true if a spec has steps, which [`trace`] cannot perform.
-fn has_dialogue(spec: &Spec) -> bool {
+/// Returns true if [`trace`] repeats a spec exactly. It has no timers, messages or workflows, on
+/// which given requests, waits and the steps of a dialogue depend.
+fn is_traceable(spec: &Spec) -> bool {
     let is_step = |event: &EncodedEvent| SpecStep::of(event).is_some();
-    spec.given.iter().any(|given| matches!(given, Given::Event(event) if is_step(event)))
-        || matches!(&spec.then, Then::Returns { events, .. } if events.iter().any(is_step))
+    spec.rows.is_empty()
+        && spec.given.iter().all(|given| matches!(given, Given::Event(event) if !is_step(event)))
+        && !matches!(&spec.then, Then::Returns { events, .. } if events.iter().any(is_step))
 }
 
 /// One operation of a spec on its rows.
@@ -135,29 +142,12 @@ fn trace(
     };
     let reads = Context { budget: query_budget, ..context };
     let mut recorded = RecordedEvents::default();
-    let both_events =
-        |left: &Given, right: &Given| matches!((left, right), (Given::Event(_), Given::Event(_)));
-    let mut position = 0;
-    for group in spec.given.chunk_by(both_events) {
-        let context = Context { caller: &spec.sender_at(position), ..context };
-        position += group.len();
-        let facts = group.iter().filter_map(|given| match given {
-            Given::Event(fact) => Some((fact.event, &fact.bytes[..])),
-            Given::Request(..) | Given::Wait(_) => None,
-        });
-        let done = match &group[0] {
-            Given::Wait(_) => Ok(()),
-            Given::Event(_) => {
-                execute::apply(&**service, facts, &mut space, context.tenant, spec.at)
-            }
-            Given::Request(method, body) => {
-                execute::execute(&**service, *method, body, &mut space, &context, &mut recorded)
-                    .map(|_| ())
-            }
-        };
-        // The spec passes. Only the values of `random()` may differ here.
-        drop(done);
-    }
+    let facts = spec.given.iter().filter_map(|given| match given {
+        Given::Event(fact) => Some((fact.event, &fact.bytes[..])),
+        Given::Request(..) | Given::Wait(_) => None,
+    });
+    // The spec passes, so its events apply.
+    drop(execute::apply(&**service, facts, &mut space, context.tenant, spec.at));
     let ended = match service.schema().info(spec.method).read_only {
         true => execute::query(&**service, spec.method, &spec.request, &space, &reads),
         false => execute::execute(
