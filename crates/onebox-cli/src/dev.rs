@@ -32,8 +32,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The folder with the data of the service.
 const DATA: &str = "data";
 
-const PROTECTED_DATA: &str = "./data may be real, because another command has served it, so each \
-    push has all checks. To start with disposable data, stop this command, and move that folder.";
+const PROTECTED_DATA: &str = "./data may be real, so this command pushes without --accept-loss and \
+    --unchecked. To start with disposable data, stop this command, and move that folder.";
 
 /// What the command waits for.
 enum Event {
