@@ -32,8 +32,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The folder with the data of the service.
 const DATA: &str = "data";
 
-const PROTECTED_DATA: &str = "./data may be real, so this command pushes without --accept-loss and \
-    --unchecked. To start with disposable data, stop this command, and move that folder.";
+const PROTECTED_DATA: &str = "./data may be real, so this command pushes as `onebox push` does. To \
+    start with disposable data, stop this command, and move that folder.";
 
 /// What the command waits for.
 enum Event {
@@ -194,10 +194,10 @@ fn push_and_check(
     let mut warnings = String::new();
     // The socket in the directory needs no token.
     let at = data.to_string_lossy();
-    let mut push = vec!["push", "--dev", "--at", &at];
+    let mut push = vec!["push", "--at", &at];
     let is_disposable = isolation::is_disposable(data);
     if is_disposable {
-        push.extend(["--unchecked", "--accept-loss"]);
+        push.extend(["--dev", "--unchecked", "--accept-loss"]);
     }
     match push::run(&push, Some(&mut warnings))? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),

@@ -147,6 +147,8 @@ impl Running {
     pub(super) fn send_requests(&self, file: &Path) -> Result<(), String> {
         let mut call = isolation::command(&self.binary);
         call.args(["call", "--at", &self.address, "--file"]).arg(file).stdout(Stdio::null());
+        // The settings of the project may require a token.
+        call.envs(std::env::var_os("ONEBOX_TOKEN").map(|token| ("ONEBOX_TOKEN", token)));
         // A service that is built with e124071 lacks the flag.
         let help = Command::new(&self.binary).args(["call", "--help"]).output();
         if help.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("--name")) {
@@ -204,6 +206,8 @@ fn print_requests(log: impl Read, started: &Sender<Result<String, Question>>) {
         let message = field("message");
         match field("level") {
             "DEBUG" if field("method").starts_with("/onebox/v1/admin/") => {}
+            // Each verb of the command line begins with this probe.
+            "DEBUG" if field("method") == "/health/live" => {}
             "DEBUG" if entry["status"].is_number() => {
                 let milliseconds = entry["micros"].as_f64().unwrap_or_default() / 1_000.0;
                 let (method, status, code) = (field("method"), &entry["status"], field("code"));
