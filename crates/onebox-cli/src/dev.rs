@@ -32,8 +32,10 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The folder with the data of the service.
 const DATA: &str = "data";
 
-const PROTECTED_DATA: &str = "./data may be real, so this command pushes as `onebox push` does. To \
-    start with disposable data, stop this command, and move that folder.";
+const PROTECTED_DATA: &str = "./data may be real, so `onebox dev` neither loses its rows nor \
+    advances its clock. To start with disposable data, stop that command, and move the folder.";
+const FOREIGN_KEYRING: &str = "./data-keys belongs to data that is not in ./data, and an erasure would \
+    destroy its keys; move that folder to its data, or delete it if no data or backup needs it";
 
 /// What the command waits for.
 enum Event {
@@ -85,6 +87,9 @@ fn develop(
     let mut watcher = files::Watcher::start(folder, sender.clone())?;
     read_lines(sender.clone());
     let data = folder.join(DATA);
+    if isolation::has_foreign_keyring(&data) {
+        return Err(FOREIGN_KEYRING.to_owned());
+    }
     let mut running: Option<Running> = None;
     let mut is_first = true;
     loop {
@@ -152,6 +157,10 @@ fn develop(
             continue;
         }
         is_first = false;
+        if (has_failed || question.is_some()) && isolation::may_be_real(&data) {
+            question = None;
+            print(PROTECTED_DATA);
+        }
         if let Some(question) = question {
             print(match question {
                 Question::AcceptSchema => {
@@ -195,18 +204,12 @@ fn push_and_check(
     // The socket in the directory needs no token.
     let at = data.to_string_lossy();
     let mut push = vec!["push", "--at", &at];
-    let is_disposable = isolation::is_disposable(data);
-    if is_disposable {
+    if !isolation::may_be_real(data) {
         push.extend(["--dev", "--unchecked", "--accept-loss"]);
     }
     match push::run(&push, Some(&mut warnings))? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),
-        Err(question) => {
-            if !is_disposable {
-                print(PROTECTED_DATA);
-            }
-            return Ok(Err(question));
-        }
+        Err(question) => return Ok(Err(question)),
     }
     stop.check()?;
     service.follow_schema()?;

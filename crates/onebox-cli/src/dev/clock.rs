@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::DATA;
+use super::{DATA, PROTECTED_DATA, isolation};
 
 /// The file with the requested seconds.
 const WANTED: &str = "clock-ahead";
@@ -23,6 +23,9 @@ const RESTART_TIME_MAX: Duration = Duration::from_secs(60);
 /// Returns when a running service has the new time.
 pub(crate) fn advance(folder: &Path, by: Duration) -> Result<String, String> {
     let data = folder.join(DATA);
+    if isolation::may_be_real(&data) {
+        return Err(PROTECTED_DATA.to_owned());
+    }
     let applied = File::open(data.join(APPLIED))
         .map_err(|_| "this folder has no data of `onebox dev`; start that command first")?;
     let is_running = applied.try_lock().is_err();
