@@ -11,6 +11,7 @@ use onebox_replica::writer::seeds::{request_seed, timer_seed};
 use onebox_replica::{Executor, Limits};
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::journal::WorkflowAdvanced;
 use onebox_service::message::DeliveryRefused;
 use onebox_service::spec::Then;
 use onebox_service::timer::{self, Timer, TimerFailed, TimerFired, TimerId};
@@ -171,7 +172,7 @@ impl<'r> Recorded<'r> {
         events: &RecordedEvents,
     ) -> Option<Change> {
         match (&self.result, got) {
-            (Ok(recorded), Ok(_)) if !events.iter().eq(recorded.events()) => Some(Change::Events),
+            (Ok(recorded), Ok(_)) if !recorded.has_events(events) => Some(Change::Events),
             (Ok(recorded), Ok(got)) => recorded
                 .response
                 .is_some_and(|response| response != got)
@@ -204,6 +205,12 @@ impl<'r> Recorded<'r> {
 }
 
 impl<'r> Success<'r> {
+    fn has_events(&self, got: &RecordedEvents) -> bool {
+        let [recorded, got] = [Vec::from_iter(self.events()), Vec::from_iter(got.iter())];
+        recorded == got
+            || recorded.into_iter().map(without_edition).eq(got.into_iter().map(without_edition))
+    }
+
     fn events(&self) -> impl Iterator<Item = (EventId, &'r [u8])> {
         self.private
             .into_iter()
@@ -240,6 +247,14 @@ impl Refused<'_> {
         };
         Refusal::platform(code.unwrap_or(Code::Unknown), message)
     }
+}
+
+/// A new run takes the edition of its build, which is no change of behavior.
+fn without_edition((id, bytes): (EventId, &[u8])) -> (EventId, Cow<'_, [u8]>) {
+    let advanced = (id == WorkflowAdvanced::ID).then(|| WorkflowAdvanced::decode(bytes).ok());
+    let Some(mut event) = advanced.flatten() else { return (id, bytes.into()) };
+    (event.run.edition, event.run.has_handles) = (0, false);
+    (id, event.encode_to_vec().into())
 }
 
 /// Returns a result without the event that fires a timer, because no feature records that event.
