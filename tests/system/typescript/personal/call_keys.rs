@@ -7,8 +7,10 @@ use std::sync::Arc;
 use serde_json::json;
 use test_harness::{Server, await_condition, command_of};
 
-use super::{FOLDER, Mailer, Project, RUST, run};
+use super::{Club, FOLDER, Mailer, Project, RUST, SERVER, run};
 use crate::setup::client::Request;
+use crate::typescript::pushes::PROTO;
+use crate::typescript::shop::{SOURCE, Shop};
 
 /// A club with the members 1 and 2, and with the run 3, which mails the name in each signal.
 struct Site {
@@ -141,4 +143,60 @@ fn a_retried_compensation_repeats_the_key_of_each_person_after_a_new_name_or_an_
     let bob = attempt(2);
     assert_ne!(ann, bob);
     assert_eq!([2, 1].map(attempt), [bob, ann]);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_upgrade_that_names_the_person_of_a_call_keeps_its_key() {
+    let body = "flow.compensate(async () => {
+          for (const kind of ['200', '400']) await flow.call(Charge, { kind, card: order.card });
+        });
+        await flow.signal(Approved);
+        return {};";
+    let project = Shop::project("personal-upgraded-keys", body);
+    let (id, card) = ("uint64 id = 2", "string card = 3 [(onebox.field).personal = true];");
+    let order = format!("{id} [(onebox.field).person = true]; {card} }}");
+    project.edit(PROTO, "string kind = 1; }", &format!("string kind = 1; {order}"));
+    project.edit(PROTO, "string card = 1;", &format!("{card} string kind = 4;"));
+    project.edit(
+        PROTO,
+        "\"provider\" post: \"/charges\" form: true",
+        "\"mail\" post: \"/refunds\" refusals: [400]",
+    );
+    project.edit(PROTO, "Receipt { string id", "Receipt { string text");
+    project.edit(SOURCE, "(flow, { kind })", "(flow, order)");
+    project.run("build").unwrap();
+    project.run("keyring setup").unwrap();
+    let mailer = Mailer::start();
+    let club = Club::start(project, SERVER, &mailer.endpoints);
+    let run = club.post("/orders", json!({ "id": 7, "card": "4242" }))["run"].take();
+    let workflows = |verb: &str| {
+        club.run(&format!("workflows {verb} {} --at NODE", run.as_str().unwrap())).unwrap()
+    };
+    workflows("cancel");
+    await_condition("the run is parked", || workflows("show").contains("has failed with"));
+
+    let named = format!("omit: [\"id\"] }};\n  {id} [(onebox.field).person_kind = \"person\"];");
+    club.project.edit(PROTO, "returns: \"Receipt\" };", &format!("returns: \"Receipt\" {named}"));
+    club.project.edit(SOURCE, "{ kind, card:", "{ id: order.id, kind, card:");
+    // The verb ends with the check, which the shop fails because it has no types.
+    drop(club.run("upgrade"));
+    assert!(std::fs::read_to_string(club.project.path(PROTO)).unwrap().contains("edition: 2027"));
+    club.run("push --unchecked --at NODE").unwrap();
+    workflows("retry");
+    await_condition("the refund is repeated", || mailer.keys().len() > 2);
+    assert_eq!(mailer.mails()[0], mailer.mails()[2]);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_that_began_before_an_upgrade_replays_without_a_difference() {
+    let project = Shop::project("replayed-edition", "await flow.signal(Approved); return {};");
+    project.run("build").unwrap();
+    let club = Club::start(project, SERVER, &Mailer::start().endpoints.replace("mail", "provider"));
+    club.post("/orders", json!({}));
+    drop(club.run("upgrade"));
+    assert!(std::fs::read_to_string(club.project.path(PROTO)).unwrap().contains("edition: 2027"));
+    let summary = club.replay("default");
+    assert!(summary.contains("differences: 0; logged requests: 1;"), "{summary}");
 }

@@ -118,8 +118,17 @@ impl SealedCalls {
         let blank = self.blank(&call.name, &call.data);
         let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
         let persons = hash_of_persons(&header);
-        let identity =
-            draw(Purpose { blank: &blank, source: &blank, persons, is_personal: true, ..purpose });
+        let unnamed = self.fields.filter(|it| it.declares_owners && self.clear.is_some());
+        let unnamed = unnamed
+            .map(|it| [&call.data[..], &blank].map(|data| it.without_person(&call.name, data)));
+        let identity = draw(Purpose {
+            blank: &blank,
+            source: &blank,
+            unnamed: unnamed.as_ref().map(|[clear, blank]| [&clear[..], blank]),
+            persons,
+            is_personal: true,
+            ..purpose
+        });
         call.data = Header { identity, ..header }.wrap(message);
         identity
     }

@@ -31,17 +31,21 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
             call.name
         )));
     }
-    let clear = replay.sealed.clear.as_ref().zip(replay.sealed.fields);
-    if replay.draws.depends_on_order
-        || clear.is_some_and(|(journal, fields)| {
-            journal.may_have_served_another(fields, call, restored_at)
-        })
-    {
+    if replay.draws.depends_on_order {
         stop(Reason::CallKeysUncertain.refusal(format!(
             "the calls `{}` of this run differ only in personal values, so a restore may have \
              swapped their idempotency keys; look up the lost calls at the provider; `retry` this \
              run by its id if it makes them for the same persons in the same order, or else \
              `abandon` it",
+            call.name
+        )));
+    }
+    let clear = replay.sealed.clear.as_ref().zip(replay.sealed.fields);
+    if clear.is_some_and(|(it, fields)| it.may_have_served_another(fields, call, restored_at)) {
+        stop(Reason::CallKeysUncertain.refusal(format!(
+            "the call `{}` names no person, so a restore may have swapped its idempotency key \
+             with that of a call for another person; look up the lost calls at the provider; `retry` \
+             this run by its id if there is no such call, or else `abandon` it",
             call.name
         )));
     }
