@@ -1,6 +1,7 @@
 """Each function lets one real program write a random table for each seed, in its usual formats."""
 
 import json
+import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -140,7 +141,10 @@ def libreoffice(folder, seeds, _node):
             file.write_text(spreadsheet.document(table, is_german=name == "German"))
         output("soffice", profile, "--headless", "--convert-to", target, "--outdir", folder / name, *tables)
         for file, table in tables.items():
-            yield Export(name, file.with_suffix(f".{extension}"), table, options)
+            written = file.with_suffix(f".{extension}")
+            # Rarely, LibreOffice still prints a hundredth of a second too little.
+            if extension != "csv" or not re.search(rb":\d\d[.,]99", written.read_bytes()):
+                yield Export(name, written, table, options)
 
 
 def onebox(folder, seeds, node):
