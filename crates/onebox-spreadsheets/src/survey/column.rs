@@ -9,7 +9,7 @@ use crate::cells::displayed::LOCAL_MARK;
 use crate::cells::forms::Form;
 use crate::cells::{Conventions, bytes, lists, times, words};
 use crate::decisions::{Doubt, Findings};
-use crate::dialect::{Dialect, guarded_formula};
+use crate::dialect::Dialect;
 use crate::fields::Kind;
 use crate::input::{Input, is_null_marker};
 use crate::numbers;
@@ -115,7 +115,9 @@ impl<'s> ColumnSurvey<'s> {
         };
         let is_settled = || self.given.nulls.iter().any(String::is_empty);
         self.see_if(may_be_null && !is_settled(), Sign::NullMarker, place);
-        let is_unguarded = dialect == Dialect::Onebox && guarded_formula(text).is_some();
+        let is_unguarded = matches!(dialect, Dialect::Onebox | Dialect::Spreadsheet)
+            && text.starts_with('\'')
+            && dialect.decode(text) != text;
         self.see_if(is_unguarded, Sign::Apostrophe, place);
         let is_enclosed = text.len() > 1 && text.starts_with('"') && text.ends_with('"');
         self.see_if(is_enclosed && dialect.with_quotes() != dialect, Sign::Enclosed, place);

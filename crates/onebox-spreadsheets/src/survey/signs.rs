@@ -64,7 +64,7 @@ impl Sign {
                 return findings.notes.push(about(text));
             }
             Sign::Apostrophe => {
-                let text = "loses its apostrophe (--dialect onebox), also if the text had it";
+                let text = "loses its apostrophe (--dialect), also if the text had it";
                 return findings.notes.push(about(text));
             }
             Sign::NullMarker => general(

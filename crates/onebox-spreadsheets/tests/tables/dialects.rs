@@ -69,6 +69,9 @@ fn guards_against_spreadsheets_are_removed_on_request() {
         "--dialect onebox",
         r#"{"full_name":"+1 555","weight":1.234}{"full_name":"'7"}"#,
     );
+    for dialect in ["--dialect onebox", "--dialect spreadsheet"] {
+        assert!(open("full_name\n'=", dialect).unwrap().notes.concat().contains("apostrophe"));
+    }
     check_all("tag\n'007\n=\"08\"", "answer spreadsheet", r#"{"tags":["007"]}{"tags":["08"]}"#);
     check_all("count\n'-5", "", r#"{"count":-5}"#);
     let joined = "\u{feff}\"tag\",\"sku\"\n\"a\",\"b\"\n".repeat(2);
