@@ -134,6 +134,9 @@ fn run(verb: Verb) -> Result<(), String> {
     }
 }
 
+const RESTART_ADVICE: &str = "A node with data runs its stored version. To start it now, set \
+    ONEBOX_SERVICE to any bundle of this service, or to a checkout that builds.";
+
 fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
     // The project may be ahead of the cluster, or may have dropped the migration already.
     if name == "migrate"
@@ -145,6 +148,7 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
     let opened = Project::open().map_err(|error| match name {
         "spec" | "simulate" => error,
         _ if Path::new("Cargo.toml").exists() => error,
+        "serve" => format!("{}\n{RESTART_ADVICE}", error.trim_end()),
         _ => format!("{}\n{advice}", error.trim_end()),
     });
     let version = match opened.and_then(|it| it.version.checked_specs().map(|_| it.version)) {
