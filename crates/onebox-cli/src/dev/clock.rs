@@ -59,9 +59,9 @@ pub(super) fn describe(seconds: u64) -> String {
     )
 }
 
-/// Returns the seconds by which the clock should be ahead.
+/// Returns the seconds by which the clock should be ahead. Real timers must not fire early.
 pub(super) fn wanted(data: &Path) -> u64 {
-    read(&data.join(WANTED))
+    if isolation::may_be_real(data) { 0 } else { read(&data.join(WANTED)) }
 }
 
 /// Returns the file that [`advance`] writes, if there is data.
