@@ -43,6 +43,13 @@ pub fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
     }
 }
 
+/// Returns true if a store responds, and has the data of a cluster.
+#[must_use]
+pub fn is_in_use(url: &str) -> bool {
+    let timelines = open_store(url).map(|store| onebox_replica::archive::timelines(&*store, 0));
+    matches!(timelines, Ok(Ok(all)) if !all.is_empty())
+}
+
 /// Deletes the temporary files that killed processes have left in an archive, and returns their
 /// number. Only an archive in a folder has such files.
 ///

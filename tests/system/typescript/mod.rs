@@ -12,6 +12,7 @@ mod kafka;
 mod later_versions;
 mod library;
 mod load;
+mod local_cluster;
 mod logins;
 mod lookups;
 mod method_options;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_input::DEVELOPMENT_MARK;
 use onebox_replica::capabilities::persons::required_keyring::{advice, needs_keyring};
 use onebox_service::{Schema, Service};
 
@@ -28,7 +29,10 @@ impl Settings {
     pub fn with_keyring_beside(self, data: &Path, schema: &Schema) -> Settings {
         let folder = folder_of(data);
         let files = [MASTER_KEY, &format!("{}.keyring", schema.name)].map(|it| folder.join(it));
-        let is_used = self.has_no_keyring() && files.iter().all(|file| file.exists());
+        // An erasure of invented data must not destroy the keys of the cluster that got a copy.
+        let is_invented = self.interpret_functions && data.join(DEVELOPMENT_MARK).exists();
+        let is_used =
+            self.has_no_keyring() && !is_invented && files.iter().all(|file| file.exists());
         if is_used { self.with_keyring_in(&folder) } else { self }
     }
 
@@ -89,6 +93,35 @@ pub fn set_up(schema: &Schema, mut settings: Settings) -> Result<Settings, Setti
             false => Keyring::create_for_persons(schema, &settings).map(drop),
         };
     opened.map(|()| settings).map_err(SettingsError)
+}
+
+/// Gives the nodes of one machine the same keyring, if the service needs one that the settings of the
+/// first node lack.
+///
+/// # Errors
+/// As for [`set_up`].
+pub fn set_up_for_all(
+    service: &dyn Service,
+    first: &Settings,
+    others: &[&Path],
+) -> Result<(), SettingsError> {
+    if !(needs_keyring(service) && first.requires_keyring() && first.has_no_keyring()) {
+        return Ok(());
+    }
+    let schema = service.schema();
+    set_up(schema, first.clone())?;
+    for folder in others.iter().map(|data| folder_of(data)) {
+        Folder::open(&folder).map_err(|fault| SettingsError(fault.to_string()))?;
+        let names = [MASTER_KEY, &format!("{}.keyring", schema.name)];
+        for name in names.into_iter().filter(|name| !folder.join(name).exists()) {
+            std::fs::read(folder_of(&first.data).join(name))
+                .and_then(|content| write_secret_durably(&folder, name, content.as_slice()))
+                .map_err(|error| {
+                    SettingsError(format!("cannot write {}: {error}", folder.join(name).display()))
+                })?;
+        }
+    }
+    Ok(())
 }
 
 /// A copy of the data directory must not contain the keys, so they are beside it.

@@ -156,7 +156,7 @@ struct Init {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let (schema, settings) = (context.schema(), context.settings()?);
+    let schema = context.schema();
     match &arguments.action {
         Action::Transfer(node) => {
             node.cluster.operator(context)?.call(TransferLeadership, node.member()?)?;
@@ -175,7 +175,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         Action::Activate(cluster) => {
             cluster.operator(context)?.call(ActivateApply, Empty {})?;
         }
-        Action::Local(arguments) => return local::run(schema, settings, arguments),
+        Action::Local(arguments) => return local::run(context, arguments),
         Action::Init(arguments) => return init(context, arguments),
         Action::Status(arguments) => return status::run(context, arguments),
         Action::Wait(arguments) => return wait::run(context, arguments),

@@ -1,5 +1,6 @@
 //! `cluster local`: runs a cluster on this machine.
 
+mod isolation;
 mod problems;
 
 use std::net::{SocketAddr, TcpListener};
@@ -14,11 +15,13 @@ use clap::value_parser;
 use onebox_admin::{Empty, GetPlan};
 use onebox_api::http_client::{HttpClient, HttpRequest};
 use onebox_harness::{LocalNode, Process};
+use onebox_node::directory::own_keyring;
 use onebox_node::{Settings, erased};
 use onebox_service::Schema;
 
 use self::problems::Problems;
 use super::{POLL_EVERY, print};
+use crate::context::{Context, read_settings};
 use crate::terminal::table;
 use crate::values;
 
@@ -55,12 +58,18 @@ struct RunningNode {
 }
 
 /// Starts the nodes, reports their problems, and stops all of them at Ctrl-C.
-pub(super) fn run(
-    schema: &Schema,
-    settings: &Settings,
-    arguments: &Args,
-) -> Result<ExitCode, String> {
-    let nodes = nodes(arguments)?;
+pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let (schema, nodes) = (context.schema(), nodes(arguments)?);
+    let given = Settings { data: nodes[0].data.clone(), ..read_settings(None)? };
+    if !given.data.exists() {
+        let archive = context.settings()?.archive.clone();
+        isolation::check(schema, &Settings { archive, ..given.clone() })?;
+    }
+    if context.position.is_none() {
+        let others = Vec::from_iter(nodes[1..].iter().map(|it| it.data.as_path()));
+        own_keyring::set_up_for_all(&*context.service, &given, &others).map_err(|it| it.0)?;
+    }
+    let settings = &context.own_settings(given)?;
     let program =
         std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
     let is_stopped = Arc::new(AtomicBool::new(false));
