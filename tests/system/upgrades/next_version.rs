@@ -55,6 +55,8 @@ pub(crate) fn build() -> PathBuf {
             profile,
         ])
         .current_dir(&made)
+        // The build has to add the patch to schema.lock.
+        .env_remove("CI")
         .env("CARGO_TARGET_DIR", &target));
     target.join(if is_debug { "debug" } else { "release" }).join("inventory")
 }
