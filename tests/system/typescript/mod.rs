@@ -12,7 +12,6 @@ mod kafka;
 mod later_versions;
 mod library;
 mod load;
-mod local_cluster;
 mod logins;
 mod lookups;
 mod method_options;

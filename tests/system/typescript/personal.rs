@@ -4,6 +4,7 @@
 mod call_keys;
 mod guessed_runs;
 mod later_mark;
+mod local_cluster;
 pub(super) mod mailer;
 
 use std::fs;
