@@ -149,3 +149,43 @@ fn a_cluster_without_encryption_adds_a_keyring_for_persons() {
         "they need the keyring",
     );
 }
+
+#[test]
+fn two_clusters_with_one_keyring_destroy_no_key_until_they_are_separated() {
+    let _turn = turn();
+    let site = Site::new("shared-keyring");
+    let mark = site.path("keys-a/inventory.shared");
+    let check_refused = |server: &Server, data: &str, erased: usize| {
+        let erase = format!("person erase {data} --yes --timeout 0 --at {data}");
+        site.check_failure("a", &erase, "still has the key");
+        server.await_line("give it its own copy of the keyring");
+        await_condition("the console names it", || has_problem(server, "keyringNotWritten"));
+        assert!(has_erased(&site, "a", erased));
+    };
+    let real = site.serve("a", "--data real");
+    site.run("a", "backup --to backup --at real").unwrap();
+    real.stop();
+
+    // A new cluster does not succeed a stopped one.
+    let new = site.serve("a", "--data new");
+    check_refused(&new, "new", 0);
+    new.stop();
+    fs::remove_file(&mark).unwrap();
+
+    // A copy is harmless until it is resumed.
+    let real = site.serve("a", "--data real");
+    site.run("a", "restore --from backup --data copy").unwrap();
+    let copy = site.serve("a", "--data copy");
+    site.run("a", "person erase 1 --yes --at real").unwrap();
+    site.run("a", "resume --at copy").unwrap();
+    check_refused(&copy, "copy", 1);
+    check_refused(&real, "real", 1);
+    copy.stop();
+    fs::remove_file(&mark).unwrap();
+    await_condition("the erasure continues", || has_erased(&site, "a", 2));
+
+    // A restored cluster succeeds a stopped one.
+    real.stop();
+    let _copy = site.serve("a", "--data copy");
+    await_condition("the erasure continues", || has_erased(&site, "a", 3));
+}

@@ -3,6 +3,7 @@
 //! Invariant: each change reads the file again under a lock, and only removes keys. A rotation and an
 //! erasure at the same time therefore keep each other's result.
 
+mod clusters;
 mod copies;
 
 use std::fmt;
@@ -35,6 +36,8 @@ struct OpenKeyring {
     file: KeyringFile,
     tree: Mutex<KeyTree>,
     persons: PersonKeys,
+    /// `None` in a process that is no node.
+    claim: Mutex<Option<clusters::Claim>>,
 }
 
 struct KeyringFile {
@@ -58,7 +61,8 @@ impl Keyring {
         let file = KeyringFile::locate(schema, settings)?;
         let (tree, _) = file.lock().and_then(|_lock| file.read())?;
         let persons = tree.person_keys();
-        Ok(Keyring(Some(Arc::new(OpenKeyring { file, tree: Mutex::new(tree), persons }))))
+        let (tree, claim) = (Mutex::new(tree), Mutex::default());
+        Ok(Keyring(Some(Arc::new(OpenKeyring { file, tree, persons, claim }))))
     }
 
     /// Creates the keyring of a new cluster. Returns its path.
@@ -163,6 +167,7 @@ impl OpenKeyring {
                 .file
                 .failure("change", "another keyring has replaced it; put it back"));
         }
+        self.check_sole_cluster(false)?;
         destroy(&mut stored);
         self.file.write(&stored, &master_key)?;
         // Another process may have removed keys from the file that this process still needs.

@@ -146,6 +146,9 @@ pub fn serve(
         Some(endpoint) => ClientIds::new(endpoint.cluster.creator, endpoint.key),
         None => ClientIds::new(node, ClusterKey::read_or_create(&settings.data)?),
     };
+    let has_joined = opener.cluster.as_ref().is_some_and(|cluster| cluster.joined);
+    let is_new = !has_joined && !identity::is_initialized(&settings.data)?;
+    opener.keyring.set_cluster(client_ids.timeline, &settings.data, is_new);
     let mut opened = opener.open_all(client_ids)?;
     crate::directory::archive_url::record(&settings.data, &settings.archive);
     super::stored_timers::check(&settings.data, &*service, &mut opened)?;
