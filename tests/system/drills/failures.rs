@@ -21,7 +21,7 @@ use test_harness::{
 };
 
 use crate::drills::balancers::{BALANCERS, Balancer};
-use crate::drills::history::{DEADLINE, Load, Summary};
+use crate::drills::history::{ATTEMPT_TIME_MAX, DEADLINE, Load, Summary};
 use crate::drills::network::{Network, address};
 use crate::node::endless_requests::{
     ENDLESS_SERVICE, REFUSED, add_product, await_restart, create_tenant,
@@ -344,6 +344,11 @@ fn hang_disk(machines: &mut Machines) {
     fs::remove_file(&image).expect("the image can be removed");
 }
 
+/// Reads the logs, because a command would take processor time from the nodes.
+fn count_elections(machines: &mut Machines) -> usize {
+    machines.cluster.servers().map(|it| it.log().matches("this node is the leader").count()).sum()
+}
+
 /// A client of another tenant sends a request that never ends. The client repeats the request at one
 /// node after the other until it receives the refusal.
 fn send_endless_request(machines: &mut Machines) {
@@ -351,13 +356,20 @@ fn send_endless_request(machines: &mut Machines) {
     create_tenant(&mut machines.cluster.server(leader).connect());
     let began = Instant::now();
     let mut machine = leader;
-    await_condition_within(REFUSED_WITHIN, "the request is refused", || {
-        let reply = Connection::open_within(nodes()[machine - 1], Duration::from_secs(1))
+    let is_refused = || {
+        let reply = Connection::open_within(nodes()[machine - 1], ATTEMPT_TIME_MAX)
             .and_then(|mut connection| connection.send(&add_product("endless")));
         machine = machine % NODES + 1;
         reply.is_ok_and(|reply| reply.to_string().contains(REFUSED))
+    };
+    thread::scope(|scope| {
+        let before = count_elections(machines);
+        scope.spawn(|| await_condition_within(REFUSED_WITHIN, "the refusal", is_refused));
+        await_condition("a node is elected", || count_elections(machines) > before);
+        let pause = began.elapsed();
+        eprintln!("another node led after {:.1} s", pause.as_secs_f64());
+        assert!(pause < PAUSE_MAX, "the cluster paused for {pause:?}");
     });
-    eprintln!("the endless request was refused after {:.1} s", began.elapsed().as_secs_f64());
     assert_ne!(machines.leader(), leader, "another node should lead");
     assert!(
         !machines.cluster.server(leader).is_ready(),
@@ -671,10 +683,10 @@ pub(crate) fn print_result(name: &str, what: &str, summary: &Summary) {
     }
 }
 
-fn check_longest_pause(summary: &Summary) {
+fn check_longest_pause(summary: &Summary, limit: Duration) {
     let longest = summary.waits[2];
     eprintln!("the longest pause of a client was {:.2} s", longest.as_secs_f64());
-    assert!(longest < PAUSE_MAX, "a request took {longest:?}");
+    assert!(longest < limit, "a request took {longest:?}");
 }
 
 #[cfg_attr(feature = "long", test)]
@@ -746,13 +758,15 @@ fn drills_on_a_network() {
         let summary = run_drill(&mut machines, &load, &nodes(), &mut stock, hang_disk);
         print_result(&wanted, "no write to the leader's disk returns (fsfreeze)", &summary);
         errors += summary.errors.len();
-        check_longest_pause(&summary);
+        check_longest_pause(&summary, PAUSE_MAX);
     }
     if wanted == "slow-request" {
         let summary = run_drill(&mut machines, &load, &nodes(), &mut stock, send_endless_request);
         print_result(&wanted, "a request of another tenant never ends", &summary);
         errors += summary.errors.len();
-        check_longest_pause(&summary);
+        // After the election, a client can lose the attempt that it has begun, and one more at the
+        // blocked node.
+        check_longest_pause(&summary, PAUSE_MAX + 2 * ATTEMPT_TIME_MAX);
     }
     for name in BALANCERS
         .into_iter()

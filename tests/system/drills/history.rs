@@ -22,7 +22,7 @@ const STOCK: i64 = 1_000_000;
 const CLIENTS: u64 = 24;
 /// The time limit of an attempt, after which the client retries on another node with the same key,
 /// and of the whole request.
-const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(1);
+pub(crate) const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(1);
 pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
 /// The maximum number of search steps per location.
 const STEPS_MAX: u64 = 20_000_000;
