@@ -298,10 +298,12 @@ impl Consensus {
     }
 
     /// Returns the first readable entry, the first one on the disk, and the number of missing ones.
-    pub(crate) fn events(&self) -> (LogIndex, LogIndex, u64) {
+    /// `given_up` returns the last entry that nobody needs.
+    pub(crate) fn events(&self, given_up: impl FnOnce() -> LogIndex) -> (LogIndex, LogIndex, u64) {
         let reader = self.node.store().reader.borrow();
         let (first, history) = (reader.first(), reader.history());
-        (history.start_with_archive(first), first, history.missing())
+        let missing = if history.missing() > 0 { history.missing_after(given_up()) } else { 0 };
+        (history.start_with_archive(first), first, missing)
     }
 
     /// Returns the log hash as of the entry before the first one on the disk.

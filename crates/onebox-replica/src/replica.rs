@@ -504,7 +504,7 @@ impl Replica {
 
     /// Returns this replica's condition.
     pub fn status(&self) -> Status {
-        let (events_from, local_from, events_missing) = self.consensus.events();
+        let (events_from, local_from, events_missing) = self.consensus.events(|| self.given_up());
         let damaged = self.history_upkeep.damaged_entries();
 
         Status {

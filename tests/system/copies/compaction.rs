@@ -234,6 +234,8 @@ fn a_cluster_works_without_its_original_events() {
     let numbers =
         |events: Vec<Value>| Vec::from_iter(events.iter().map(|it| it["sequence"].clone()));
     assert_eq!(events_after(&alone, None).map(numbers), Ok(numbers(left.clone())));
+    let status = run("cluster status --at alone");
+    assert!(status.contains("from entry") && !status.contains("fetching"), "{status}");
     drop(alone);
     add(16);
     assert!(![a.log(), b.log()].concat().contains("the archive fails"));

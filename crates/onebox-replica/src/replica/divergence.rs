@@ -180,7 +180,7 @@ impl Replica {
         let changed_apply = "if an apply function was changed, restore it and make the change in a \
              new version of apply (see docs/build/changes.md), or start with an empty --data, \
              which discards all data";
-        let (events_from, ..) = self.consensus.events();
+        let (events_from, ..) = self.consensus.events(|| self.given_up());
         let otherwise = if self.executor.writer.state.checkpoint_applied().index == LogIndex(0) {
             // The state was built from the first entry on. Building it again gives the same result.
             "test this machine's memory"

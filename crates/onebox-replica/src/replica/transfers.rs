@@ -168,6 +168,12 @@ impl Replica {
         }
     }
 
+    /// Returns the last entry that an operator has given up, or 0 if the state cannot tell.
+    pub(super) fn given_up(&self) -> LogIndex {
+        let read = self.has_readable_state().then(|| given_up::read(&self.view));
+        read.and_then(Result::ok).unwrap_or_default()
+    }
+
     fn history_sources(&self) -> Vec<PeerId> {
         // Ask the leader last: it has the most work.
         let (id, leader) = (self.consensus.id(), self.consensus.leader());

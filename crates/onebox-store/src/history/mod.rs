@@ -309,7 +309,12 @@ impl History {
 
     /// Returns the number of entries that are missing before the last copied entry.
     pub fn missing(&self) -> u64 {
-        let archived = self.archived.last.0;
+        self.missing_after(LogIndex(0))
+    }
+
+    /// Like [`History::missing`], without the entries up to `unneeded`.
+    pub fn missing_after(&self, unneeded: LogIndex) -> u64 {
+        let archived = self.archived.last.max(unneeded).0;
         let length =
             |range: &HistoryRange| range.last.0.saturating_sub(archived.max(range.first.0 - 1));
         self.end().0.0.saturating_sub(archived) - self.ranges.iter().map(length).sum::<u64>()

@@ -197,6 +197,8 @@ fn events_text(status: &ClusterStatus) -> String {
         "none yet".to_owned()
     } else if *missing == 0 && *from <= 1 {
         "all".to_owned()
+    } else if *missing == 0 {
+        format!("from entry {from}")
     } else {
         format!("from entry {from}; fetching {missing} older entries")
     }
