@@ -28,7 +28,7 @@ pub(crate) fn open_again(
             check(&node);
             node.stop();
         }
-        Format::Activated => assert_refuses(machine.start(line)),
+        Format::Activated => assert_refuses(machine.release, machine.start(line)),
     }
     machine.binaries = this_build();
     check(&machine.serve(line));
@@ -45,7 +45,9 @@ pub(crate) fn open_cluster_again(
     machine.binaries = released;
     let mut nodes: Vec<Process> = lines.iter().map(|line| machine.start(line)).collect();
     if format == Format::Activated {
-        return nodes.into_iter().for_each(assert_refuses);
+        nodes.into_iter().for_each(|node| assert_refuses(machine.release, node));
+        machine.binaries = this_build();
+        nodes = lines.iter().map(|line| machine.start(line)).collect();
     }
     for node in &mut nodes {
         node.await_ready();
@@ -53,11 +55,14 @@ pub(crate) fn open_cluster_again(
     }
 }
 
-fn assert_refuses(process: Process) {
+fn assert_refuses(release: Release, process: Process) {
     let log = process.await_end().expect_err("the release refuses the data");
     let newest = onebox_service::Format::NEWEST;
     let reasons = ["unsupported checkpoint format", "has written format"];
-    assert!(reasons.iter().any(|reason| log.contains(&format!("{reason} {newest}"))), "{log}");
+    let names_format = reasons.iter().any(|reason| log.contains(&format!("{reason} {newest}")));
+    // This release reads no file `format`, and takes a converted checkpoint for corrupt.
+    let meets_layout = release.commit == E124071.commit && log.contains("Not a redb database");
+    assert!(names_format || meets_layout, "{log}");
 }
 
 const FOLLOWERS: [&str; 3] = [
