@@ -20,7 +20,8 @@ func endLogin(w *world) {
 	watch := w.load.Watch(ended, func(cluster.Reply) {})
 	defer watch.Close()
 	w.Report.Eventually(report.WatchesFollow, watch.IsCurrent)
-	if w.flip() {
+	isErased := w.flip()
+	if isErased {
 		w.post(tenant, "/v1/members:leave", cluster.Object{"id": leaving.id})
 	} else {
 		w.call(cluster.Request{Tenant: tenant, Path: "/v1/logins:end", Token: ended.Token,
@@ -39,6 +40,9 @@ func endLogin(w *world) {
 		w.Report.Eventually(report.LoginsEnd, w.answers(kept, http.StatusOK))
 	}
 	w.Report.Eventually(report.WatchesFollow, watch.IsCurrent)
+	if isErased && w.HasKeyring() {
+		w.eraseWithReceipt(leaving)
+	}
 }
 
 // logIn returns a request with the token of a new login.

@@ -80,7 +80,7 @@ func migrate(a *author) {
 	next := *a.program
 	// A rebuild would stop at the rows that an older version of apply has written in another way.
 	next.Persons.Migration = migration{Version: a.raiseVersion(&next),
-		Rebuilds: a.oneIn(2) && !a.has("rows")}
+		Rebuilds: a.oneIn(2) && !a.has("rows") && !a.refusesEarlierCopies()}
 	a.require(a.platform.Migrate(a.files(&next)))
 	a.program, a.version, a.earlier = &next, next.Version, nil
 	a.settlePersons()

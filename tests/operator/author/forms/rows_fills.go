@@ -27,9 +27,8 @@ func init() {
 		form{name: "drop-table", edit: planned(dropTable), losesData: true},
 		form{name: "mirror", excludes: []string{persons}, percent: 50,
 			audit: func(a *author) { a.require(a.platform.CompareMirror()) }},
-		// With the later marks, apply refuses the earlier copies.
 		form{name: "replay-of-copies", isBasic: true, hazard: func(a *author, next *program) bool {
-			return a.has("copy-in-apply") && a.has(addMarks) && a.has(unreleased) &&
+			return a.refusesEarlierCopies() && a.has(unreleased) &&
 				!slices.Equal(a.program.replayedIDs(), next.replayedIDs())
 		}},
 		form{name: KillCommand},
@@ -58,6 +57,11 @@ func (a *author) drawDisturbance() string {
 	// A restore would repeat the calls that are under way.
 	a.require(a.platform.Settle(func() error { return nil }))
 	return drawn
+}
+
+// refusesEarlierCopies reports whether a replay can meet copies that the later marks forbid.
+func (a *author) refusesEarlierCopies() bool {
+	return a.has("copy-in-apply") && a.has(addMarks)
 }
 
 func (p *program) replayedIDs() []int {
