@@ -167,7 +167,7 @@ impl OpenKeyring {
                 .file
                 .failure("change", "another keyring has replaced it; put it back"));
         }
-        self.check_sole_cluster(false)?;
+        self.check_sole_cluster(false).map_err(|error| self.file.failure("change", error))?;
         destroy(&mut stored);
         self.file.write(&stored, &master_key)?;
         // Another process may have removed keys from the file that this process still needs.

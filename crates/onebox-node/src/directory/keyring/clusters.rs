@@ -43,30 +43,28 @@ impl Keyring {
 
 impl OpenKeyring {
     fn claim_or_log(&self, is_new: bool) {
-        if let Err(error) = self.file.lock().and_then(|_lock| self.check_sole_cluster(is_new)) {
+        let checked = self.file.lock().and_then(|_lock| {
+            self.check_sole_cluster(is_new).map_err(|error| self.file.failure("change", error))
+        });
+        if let Err(error) = checked {
             tracing::error!(error, "no erasure can complete");
         }
     }
 
     /// Fails if another cluster uses the keyring. The caller holds the lock of the folder.
-    pub(super) fn check_sole_cluster(&self, is_new: bool) -> Result<(), String> {
-        let file = &self.file;
+    pub(super) fn check_sole_cluster(&self, is_new: bool) -> io::Result<()> {
         if let Some(claim) = lock(&self.claim).as_mut() {
-            claim.renew(file, is_new).map_err(|error| file.failure("claim", error))?;
+            claim.renew(&self.file, is_new)?;
         }
-        let mark = file.folder.join(file.sibling("shared"));
+        let mark = self.file.folder.join(self.file.sibling("shared"));
         match fs::read_to_string(&mark) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(format!("cannot read {}: {error}", mark.display())),
-            Ok(text) => Err(file.failure(
-                "change",
-                format!(
-                    "{}, and an erasure in one would destroy keys of the other; stop the other \
-                     cluster or give it its own copy of the keyring, and then delete {}",
-                    text.trim(),
-                    mark.display()
-                ),
-            )),
+            text => Err(io::Error::other(format!(
+                "{}, and an erasure in one would destroy keys of the other; stop the other cluster \
+                 or give it its own copy of the keyring, and then delete {}",
+                text?.trim(),
+                mark.display()
+            ))),
         }
     }
 }
