@@ -12,17 +12,23 @@ use crate::setup::client::Request;
 use crate::typescript::pushes::PROTO;
 use crate::typescript::shop::{SOURCE, Shop};
 
-/// A club with the members 1 and 2, and with the run 3, which mails the name in each signal.
 struct Site {
     project: Project,
+    binary: &'static str,
     mailer: Arc<Mailer>,
 }
 
 impl Site {
-    fn start(test: &str, condition: &str) -> (Site, Server) {
-        let site = Site { project: Project::of(FOLDER, test), mailer: Mailer::start() };
+    fn new(project: Project, binary: &'static str) -> Site {
+        let site = Site { project, binary, mailer: Mailer::start() };
         site.project.write("master", "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=");
         site.run("keyring create --persons-only");
+        site
+    }
+
+    /// Starts a club with the members 1 and 2, and with the run 3, which mails the name in each signal.
+    fn start(test: &str, condition: &str) -> (Site, Server) {
+        let site = Site::new(Project::of(FOLDER, test), RUST);
         let server = site.serve("data");
         for name in ["Ann", "Bob"] {
             server.connect().succeed(&Request::post("/members", &json!({ "name": name })));
@@ -39,8 +45,8 @@ impl Site {
             ("ONEBOX_KEYRING", "keys"),
             ("ONEBOX_MASTER_KEY", "file:master"),
         ];
-        let mut command = command_of(&[], RUST, &settings);
-        command.current_dir(self.project.path("")).args(line.split(' '));
+        let mut command = command_of(&[], self.binary, &settings);
+        command.current_dir(self.project.path("")).env_remove("CI").args(line.split(' '));
         command
     }
 
@@ -145,15 +151,9 @@ fn a_retried_compensation_repeats_the_key_of_each_person_after_a_new_name_or_an_
     assert_eq!([2, 1].map(attempt), [bob, ann]);
 }
 
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn an_upgrade_that_names_the_person_of_a_call_keeps_its_key() {
-    let body = "flow.compensate(async () => {
-          for (const kind of ['200', '400']) await flow.call(Charge, { kind, card: order.card });
-        });
-        await flow.signal(Approved);
-        return {};";
-    let project = Shop::project("personal-upgraded-keys", body);
+/// Returns a shop of edition 2026, whose call `Charge` has a card but names no person.
+fn shop_with_cards(test: &str, body: &str) -> Project {
+    let project = Shop::project(test, body);
     let (id, card) = ("uint64 id = 2", "string card = 3 [(onebox.field).personal = true];");
     let order = format!("{id} [(onebox.field).person = true]; {card} }}");
     project.edit(PROTO, "string kind = 1; }", &format!("string kind = 1; {order}"));
@@ -165,6 +165,75 @@ fn an_upgrade_that_names_the_person_of_a_call_keeps_its_key() {
     );
     project.edit(PROTO, "Receipt { string id", "Receipt { string text");
     project.edit(SOURCE, "(flow, { kind })", "(flow, order)");
+    project
+}
+
+/// The edit that `onebox upgrade` asks for.
+fn name_person(project: &Project, returns: &str, options: &str) {
+    let returns = format!("returns: \"{returns}\"");
+    let id = "uint64 id = 2 [(onebox.field).person_kind = \"person\"];";
+    project.edit(PROTO, &format!("{returns} }};"), &format!("{returns} {options} }}; {id}"));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_restored_run_has_the_same_keys_before_and_after_an_upgrade_that_names_its_person() {
+    let body = "await flow.signal(Approved);
+        await flow.call(Charge, { kind: '200', card: order.card });
+        await flow.call(Lookup, { kind: '200' });
+        return {};";
+    let project = shop_with_cards("personal-restored-upgrade", body);
+    let lookup = r#"message Lookup {
+          option (onebox.call) = { endpoint: "mail" post: "/lookups" returns: "Found" };
+          string kind = 1;
+        }
+        message Found { string text = 1 [(onebox.field).personal = true]; }
+        message Approved"#;
+    project.edit(PROTO, "message Approved", lookup);
+    project.edit(SOURCE, "Decide, Note,", "Decide, Lookup, Note,");
+    project.run("build").unwrap();
+    let site = Site::new(project, SERVER);
+    let server = site.serve("data");
+    site.run("keyring activate --at data");
+    let order = Request::post("/orders", &json!({ "id": 7, "card": "4242" }));
+    let approval = json!({ "run": server.connect().succeed(&order)["run"], "decision": "approve" });
+    site.run("backup --to backup --at data");
+    let approve = |server: &Server, calls: usize| {
+        server.connect().succeed(&Request::post("/decide", &approval));
+        await_condition("both calls arrive", || site.mailer.keys().len() == calls);
+    };
+    approve(&server, 2);
+    server.stop();
+
+    let server = site.restore("restored");
+    for returns in ["Receipt", "Found"] {
+        name_person(&site.project, returns, "omit: [\"id\"]");
+    }
+    for call in ["Charge", "Lookup"] {
+        site.project.edit(
+            SOURCE,
+            &format!("({call}, {{ kind"),
+            &format!("({call}, {{ id: order.id, kind"),
+        );
+    }
+    // The verb ends with the check, which the shop fails because it has no types.
+    drop(run(&mut site.command("upgrade")));
+    assert!(std::fs::read_to_string(site.project.path(PROTO)).unwrap().contains("edition: 2027"));
+    site.run("push --unchecked --at restored");
+    approve(&server, 4);
+    let mails = site.mailer.mails();
+    assert_eq!(mails[..2], mails[2..]);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_upgrade_that_names_the_person_of_a_call_keeps_its_key() {
+    let body = "flow.compensate(async () => {
+          for (const kind of ['200', '400']) await flow.call(Charge, { kind, card: order.card });
+        });
+        await flow.signal(Approved);
+        return {};";
+    let project = shop_with_cards("personal-upgraded-keys", body);
     project.run("build").unwrap();
     project.run("keyring setup").unwrap();
     let mailer = Mailer::start();
@@ -176,8 +245,7 @@ fn an_upgrade_that_names_the_person_of_a_call_keeps_its_key() {
     workflows("cancel");
     await_condition("the run is parked", || workflows("show").contains("has failed with"));
 
-    let named = format!("omit: [\"id\"] }};\n  {id} [(onebox.field).person_kind = \"person\"];");
-    club.project.edit(PROTO, "returns: \"Receipt\" };", &format!("returns: \"Receipt\" {named}"));
+    name_person(&club.project, "Receipt", "");
     club.project.edit(SOURCE, "{ kind, card:", "{ id: order.id, kind, card:");
     // The verb ends with the check, which the shop fails because it has no types.
     drop(club.run("upgrade"));
@@ -185,7 +253,7 @@ fn an_upgrade_that_names_the_person_of_a_call_keeps_its_key() {
     club.run("push --unchecked --at NODE").unwrap();
     workflows("retry");
     await_condition("the refund is repeated", || mailer.keys().len() > 2);
-    assert_eq!(mailer.mails()[0], mailer.mails()[2]);
+    assert_eq!(mailer.keys()[0], mailer.keys()[2]);
 }
 
 #[test]

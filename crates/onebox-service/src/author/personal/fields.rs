@@ -482,6 +482,15 @@ impl PersonalFields {
         encoding::select(bytes, &Vec::from_iter(others))
     }
 
+    /// Returns an outside call without the id of its person, unless the provider receives that id.
+    pub(crate) fn without_omitted_person<'b>(&self, name: &str, bytes: &'b [u8]) -> Cow<'b, [u8]> {
+        let mut ids = self.fields(name).filter(|it| it.mark == Mark::Person);
+        match ids.any(|it| self.declared.omitted.contains(&it.full_name)) {
+            true => Cow::Owned(self.without_person(name, bytes)),
+            false => Cow::Borrowed(bytes),
+        }
+    }
+
     /// Returns the person that the outermost level of a message names.
     pub(crate) fn own_person(&self, name: &str, bytes: &[u8]) -> Option<String> {
         let fields = self.declared.messages.get(name)?;

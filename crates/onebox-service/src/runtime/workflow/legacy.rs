@@ -209,7 +209,7 @@ impl ClearJournal {
     }
 
     /// Returns true if a lost call with the same key may have been for another person. The key of a
-    /// call that does not name its person is the same for everybody.
+    /// call that does not send the id of its person is the same for everybody.
     pub(super) fn may_have_served_another(
         &self,
         fields: &PersonalFields,
@@ -217,6 +217,7 @@ impl ClearJournal {
         restored_at: Time,
     ) -> bool {
         let Some((header, message)) = Header::split(&call.data) else { return false };
+        let message = &fields.without_omitted_person(&call.name, message)[..];
         if !fields.persons(&call.name, message).is_empty() {
             return false;
         }

@@ -84,12 +84,22 @@ impl SealedCalls {
         self.fields.map_or(Cow::Borrowed(data), |fields| fields.blank(name, data))
     }
 
+    /// Returns the part of a call that determines its key. A run of edition 2026 can gain an omitted
+    /// id in an upgrade, and must draw the same keys after a restore to before that push.
+    fn keyed<'c>(&self, call: &'c Entry) -> Cow<'c, [u8]> {
+        match self.fields.filter(|_| self.clear.is_some()) {
+            Some(fields) => fields.without_omitted_person(&call.name, &call.data),
+            None => Cow::Borrowed(&call.data),
+        }
+    }
+
     /// Repeats the draw of a stored call.
     pub(super) fn draw_stored(&self, call: &Entry, draw: impl FnOnce(Purpose<'_>) -> u64) -> u64 {
-        let blank = self.blank(&call.name, &call.data);
+        let data = self.keyed(call);
+        let blank = self.blank(&call.name, &data);
         let header = self.headers.get(&call.number);
         let (stored, persons) = (header.map(|it| it.identity), header.and_then(hash_of_persons));
-        draw(Purpose { blank: &blank, persons, stored, ..Purpose::new(&call.name, &call.data) })
+        draw(Purpose { blank: &blank, persons, stored, ..Purpose::new(&call.name, &data) })
     }
 
     /// Draws the number of a new call. With personal fields, its data becomes an envelope.
@@ -111,16 +121,17 @@ impl SealedCalls {
             let replayed = self.clear.is_none().then(|| sealer.handles.hand_out(sealed.clone()));
             Ok(Some((sealed, replayed)))
         });
+        let data = self.keyed(call);
         let Some((sealed, replayed)) = sealed.flatten() else {
-            return draw(Purpose::new(&call.name, &call.data));
+            return draw(Purpose::new(&call.name, &data));
         };
-        let purpose = Purpose::new(&call.name, replayed.as_ref().unwrap_or(&call.data));
-        let blank = self.blank(&call.name, &call.data);
+        let purpose = Purpose::new(&call.name, replayed.as_deref().unwrap_or(&data));
+        let blank = self.blank(&call.name, &data);
         let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
         let persons = hash_of_persons(&header);
         let unnamed = self.fields.filter(|it| it.declares_owners && self.clear.is_some());
-        let unnamed = unnamed
-            .map(|it| [&call.data[..], &blank].map(|data| it.without_person(&call.name, data)));
+        let unnamed =
+            unnamed.map(|it| [&data[..], &blank].map(|data| it.without_person(&call.name, data)));
         let identity = draw(Purpose {
             blank: &blank,
             source: &blank,

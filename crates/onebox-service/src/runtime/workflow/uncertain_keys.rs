@@ -43,7 +43,7 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
     let clear = replay.sealed.clear.as_ref().zip(replay.sealed.fields);
     if clear.is_some_and(|(it, fields)| it.may_have_served_another(fields, call, restored_at)) {
         stop(Reason::CallKeysUncertain.refusal(format!(
-            "the call `{}` names no person, so a restore may have swapped its idempotency key \
+            "the call `{}` sends no person's id, so a restore may have swapped its idempotency key \
              with that of a call for another person; look up the lost calls at the provider; `retry` \
              this run by its id if there is no such call, or else `abandon` it",
             call.name
