@@ -3,6 +3,8 @@
 
 use onebox_copies::in_place::{Recovery, Replicas};
 use onebox_copies::pipeline::Error;
+use onebox_copies::survivor::Survivor;
+use onebox_replica::capabilities::erasure::erased_key;
 use onebox_replica::capabilities::recovery::{Inspection, RecoveryCommand};
 use onebox_replica::loss::Objection;
 use onebox_replica::{Bootstrap, Generation, Input, PartitionCommand, PeerId};
@@ -38,6 +40,12 @@ impl Replicas for LoneReplica {
     }
 }
 
+/// Returns true if the checkpoint lacks the erasure of a tenant whose key is destroyed.
+fn precedes_an_erasure(survivor: &Survivor) -> bool {
+    let rows = survivor.rows();
+    rows.keys().destroyed().any(|tenant| matches!(rows.contains(&erased_key(tenant)), Ok(false)))
+}
+
 impl Simulation {
     pub(super) fn rehearse_in_place(
         &self,
@@ -58,6 +66,11 @@ impl Simulation {
         let Some(survivor) = survivor.ok().and_then(|it| lost.verified(it, *node)) else {
             return Ok(());
         };
+        // Such a node refuses to start, so only `cluster recover` can use its data.
+        if lost.damaged.contains(node) && precedes_an_erasure(&survivor) {
+            self.tally.skip(CHECK, "the survivor is an old copy from before an erasure");
+            return Ok(());
+        }
         let held = lost.last_held(&survivor);
         let mut machine = Machine::new(self.now, 0, *node, Bootstrap::Join);
         machine.disk = disk.crash_image(0, CrashKind::KeepAll);
