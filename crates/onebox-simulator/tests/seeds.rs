@@ -103,6 +103,26 @@ fn a_replica_with_a_memory_failure_recovers() {
     assert!(reports.iter().all(|report| report.verdict == Verdict::Passed));
 }
 
+/// A later erasure makes the checkpoint of the copy unreadable. The node then replays its history,
+/// which has the members of the cluster before a disaster.
+#[test]
+fn an_old_copy_from_before_an_erasure_does_not_lead_alone() {
+    let mut missing = vec!["without a checkpoint is refused", "old copy from before an erasure"];
+    let is_complete = (1..=60).any(|seed| {
+        let report = simulate(&Options {
+            faults: vec![Fault::OldCopy],
+            partitions: Some(1),
+            micros: 20_000_000,
+            ..Options::only(seed, &[Capability::Disaster, Capability::Erasures])
+        });
+        assert_eq!(report.verdict, Verdict::Passed, "seed {seed}");
+        let seen = Vec::from_iter(report.paths.keys().chain(report.skipped.keys()));
+        missing.retain(|end| !seen.iter().any(|it| it.ends_with(end)));
+        missing.is_empty()
+    });
+    assert!(is_complete, "never reached: {missing:?}");
+}
+
 #[test]
 fn another_leader_continues_the_fill_of_an_index() {
     let has_two_leaders = |seed| {

@@ -79,7 +79,7 @@ impl Replica {
     /// # Errors
     /// The log cannot be read.
     pub fn is_old_copy(&mut self, committed: LogIndex) -> Result<bool, Fault> {
-        let (mut log, own) = (self.entries(), self.id());
+        let (mut log, own, since) = (self.entries(), self.id(), self.consensus.membership_since());
         let (mut next, last) = (self.status().applied.next(), log.last());
         let is_alone = |members: &Membership| members.voters == [own.0] && !members.is_joint();
         let mut members = self.membership().clone();
@@ -93,6 +93,8 @@ impl Replica {
         if next < log.first() || matches!(self.role, Role::AwaitingSnapshot(_)) {
             return Ok(false);
         }
+        // The history of a restored node has the members of its former cluster.
+        next = next.max(since.next());
         while next <= last && is_alone(&members) {
             for entry in log.read(next, last.next(), self.limits.entry_bytes_max as u64)? {
                 next = entry.index.next();

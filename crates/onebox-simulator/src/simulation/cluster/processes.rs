@@ -90,7 +90,10 @@ impl Simulation {
             let Some(running) = self.machines[machine].running_mut(number) else { continue };
             let committed = partition.checker.entries.last();
             if running.replica.is_old_copy(committed).map_err(|fault| (number, fault))? {
-                self.tally.reach("starts: an old copy is refused");
+                self.tally.reach(match running.replica.status().applied {
+                    LogIndex(0) => "starts: an old copy without a checkpoint is refused",
+                    _ => "starts: an old copy is refused",
+                });
                 let detail = "the disk is an old copy";
                 return Err((number, Fault::new(FaultKind::Corruption, "open", "log/", detail)));
             }
