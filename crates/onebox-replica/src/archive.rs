@@ -201,9 +201,9 @@ impl Archive {
             return Ok(own);
         }
         let mut others = timelines(&**store, descriptor.partition)?;
-        others.retain(|other| other.first <= before.0 && other.service == descriptor.service);
+        others.retain(|other| other.start().0 <= before && other.service == descriptor.service);
         others.sort_by_key(|other| other.first);
-        for other in &others {
+        for other in others.iter().filter(|other| other.first <= before.0) {
             if Archive::alone(store, other.clone()).hash_at(before)? == Some(hash) {
                 let parent = Some(Box::new(Archive::with_parent(store, other.clone())?));
                 return Ok(Archive { parent, ..own });
@@ -212,8 +212,10 @@ impl Archive {
         for other in others {
             let mut other = Archive::alone(store, other);
             other.read_cut()?;
-            let (last, hash) = other.own_start();
-            if last > before && own.hash_at(last)? == Some(hash) {
+            let (last, cut_hash) = other.own_start();
+            // A replacement of an archive begins at its cut, and has no entry before it.
+            let begins_at_cut = other.cut.is_some() && (last, cut_hash) == (before, hash);
+            if begins_at_cut || (last > before && own.hash_at(last)? == Some(cut_hash)) {
                 other.read_mark()?;
                 return Ok(Archive { parent: Some(Box::new(other)), ..own });
             }

@@ -227,7 +227,6 @@ fn a_cluster_works_without_its_original_events() {
     let pull = Request::post("/onebox/v1/subscriptions/late:pull", &json!({ "wait": 30 }));
     assert_eq!(b.connect().succeed(&pull)["events"], json!([last]));
     site.run("b", "backup --at b --to b.backup").unwrap();
-    run("restore --from b.backup --data from-file");
     // Without the archive and its cut, only the rows state that the oldest entries are given up.
     run("restore --from b.backup --data alone");
     let alone = site.serve("a", "--data alone");
@@ -240,19 +239,26 @@ fn a_cluster_works_without_its_original_events() {
     add(16);
     assert!(![a.log(), b.log()].concat().contains("the archive fails"));
 
-    // The new timeline repeats the entries after the cut, and continues the stream.
-    let (archive, line) = (site.path("archive"), "serve --listen 127.0.0.1:0 --data from-file");
-    let known = file_names(Path::new(&archive));
-    let mut serve = site.command("a", line);
-    serve.env("ONEBOX_ARCHIVE", format!("file://{archive}"));
-    let restored = Server::run(serve).until_ready();
-    put(&mut restored.connect(), location, product, 32);
-    run("resume --at from-file");
-    run("backup --at from-file --to @archive");
-    let new = file_names(Path::new(&archive)).into_iter().find(|it| !known.contains(it)).unwrap();
-    let output = run(&format!("archive compact --from @archive --timeline {new}"));
-    assert!(output.contains("stream 1 ") && output.contains("with 3 of 7 events"), "{output}");
-    run(&format!("archive verify --from @archive --timeline {new}"));
+    // A new timeline repeats the entries after the cut, and continues the stream. The replacement of
+    // the archive begins at the cut.
+    run("archive replace --from @archive --to @archive-2 --at a");
+    for name in ["archive", "archive-2"] {
+        run(&format!("restore --from b.backup --data from-{name}"));
+        let archive = site.path(name);
+        let known = file_names(Path::new(&archive));
+        let mut serve =
+            site.command("a", &format!("serve --listen 127.0.0.1:0 --data from-{name}"));
+        serve.env("ONEBOX_ARCHIVE", format!("file://{archive}"));
+        let restored = Server::run(serve).until_ready();
+        put(&mut restored.connect(), location, product, 32);
+        run(&format!("resume --at from-{name}"));
+        run(&format!("backup --at from-{name} --to @{name}"));
+        let new = file_names(Path::new(&archive)).into_iter().find(|it| !known.contains(it));
+        let new = format!("--from @{name} --timeline {}", new.unwrap());
+        let output = run(&format!("archive compact {new}"));
+        assert!(output.contains("stream 1 ") && output.contains("with 3 of 7 events"), "{output}");
+        run(&format!("archive verify {new}"));
+    }
 }
 
 #[test]
