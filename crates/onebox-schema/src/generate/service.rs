@@ -126,9 +126,11 @@ fn service_text(model: &Model) -> String {
     let runs = super::workflows::query_of_runs_text(model);
     let rules = compaction_rules_text(model);
     let personal = personal_fields_text(model);
+    // The compiler counts no use by code that may be unused. Without `warn`, it would report the
+    // helpers of an author's features as unused.
     format!(
         "/// The service `{full}`.\n#[derive(Debug, Clone, Copy, Default)]\npub struct {service};\n\
-         impl onebox_private::Service for {service} {{\n\
+         #[warn(dead_code)]\nimpl onebox_private::Service for {service} {{\n\
          fn schema(&self) -> &'static onebox_private::Schema {{ &SCHEMA }}\n\
          {versions}{followed}{preparation}{webhooks}{rules}{runs}{personal}\
          fn execute(&self, method: onebox_private::MethodId, tx: &mut onebox_private::Tx<'_>, \
