@@ -18,7 +18,7 @@ const SEGMENTS: [&[u8]; 2] = [
 
 fuzz_target!(|data: &[u8]| {
     let mut segments = SEGMENTS.map(<[u8]>::to_vec);
-    for change in data.chunks_exact(4) {
+    for change in data.as_chunks::<4>().0 {
         let segment = &mut segments[usize::from(change[0] % 2)];
         let offset = usize::from(u16::from_le_bytes([change[1], change[2]])) % segment.len();
         segment[offset] = change[3];

@@ -54,7 +54,7 @@ pub use bounds::limits::GatewaySettings;
 pub use bounds::webhook_settings::WebhookSettings;
 pub use connections::serve::serve;
 pub use connections::shared_port::SharedPort;
-pub use connections::tls::Tls;
+pub use connections::tls::{Tls, crypto_provider};
 pub use dispatch::http_router::HttpRouter;
 pub use dispatch::router::router;
 pub use onebox_service::identifiers::check_tenant_name;

@@ -35,7 +35,7 @@ use prost::Message;
 use prost::bytes::Bytes;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
 pub use self::proxy::{ProxyConnector, ProxyUse};
 pub use self::webhook::new_secret;
@@ -225,11 +225,18 @@ pub(crate) fn new_connector() -> Connector {
     connector_offering(Vec::new())
 }
 
+/// Begins the configuration of a client of TLS.
+pub fn tls_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    ClientConfig::builder_with_provider(onebox_gateway::crypto_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("the provider has algorithms for these versions")
+}
+
 /// Returns a connector that offers these protocols in the TLS handshake (ALPN).
 pub fn connector_offering(protocols: Vec<Vec<u8>>) -> Connector {
-    let tls = ClientConfig::builder().with_native_roots().unwrap_or_else(|error| {
+    let tls = tls_builder().with_native_roots().unwrap_or_else(|error| {
         tracing::warn!(%error, "requests to https URLs fail; install the system's certificates");
-        ClientConfig::builder().with_root_certificates(RootCertStore::empty())
+        tls_builder().with_root_certificates(RootCertStore::empty())
     });
     let mut tls = tls.with_no_client_auth();
     tls.alpn_protocols = protocols;

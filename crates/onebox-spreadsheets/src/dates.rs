@@ -57,7 +57,7 @@ pub(super) fn read(
     let (written, date) = read_date(text, order)?;
     let zone = written.zone.as_ref().or(zone);
     let Some(time) = written.time else {
-        let midnight = date.to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
+        let midnight = date.to_zoned_datetime(zone.cloned().unwrap_or(TimeZone::UTC));
         return midnight.map(|it| it.timestamp()).map_err(|_| "is outside of the calendar");
     };
     let time = zone.ok_or("needs --time-zone")?.to_ambiguous_timestamp(date.to_datetime(time));

@@ -46,7 +46,7 @@ pub(super) fn stored_choices(rows: &mut Rows) -> Result<Vec<(String, String)>, S
     let choices =
         reason.as_deref().and_then(|it| it.strip_suffix(']')?.rsplit_once(CHOICES_PREFIX));
     let words = Vec::from_iter(choices.unwrap_or_default().1.split(' '));
-    let pairs = words.chunks_exact(2).filter(|pair| is_stored(pair[0]));
+    let pairs = words.as_chunks::<2>().0.iter().filter(|pair| is_stored(pair[0]));
     Ok(pairs
         .map(|it| (it[0].into(), percent_decode_str(it[1]).decode_utf8_lossy().into()))
         .collect())

@@ -292,7 +292,10 @@ fn certified(host: &str) -> (String, Arc<ServerConfig>) {
     let subject = CertificateParams::new([host.to_owned()]).unwrap();
     let signed = subject.signed_by(&key, &Issuer::new(authority, authority_key)).unwrap();
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let server = ServerConfig::builder().with_no_client_auth();
+    let provider = onebox_node::outgoing_http::tls_builder().crypto_provider().clone();
+    let server =
+        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let server = server.unwrap().with_no_client_auth();
     (pem, Arc::new(server.with_single_cert(vec![signed.der().clone()], key).unwrap()))
 }
 

@@ -1,5 +1,5 @@
 //! Compiles the binaries of a release, and checks that they need only the libraries of an old
-//! system: glibc 2.28 on Linux, as Node 20 does, and macOS 11.
+//! system: glibc 2.28 on Linux, as Node does, and macOS 11.
 
 use std::env::consts::{ARCH, OS};
 use std::fs;

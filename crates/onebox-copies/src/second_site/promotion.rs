@@ -89,7 +89,7 @@ impl Prepared {
     /// Returns the part of a partition in the plan of the promotion.
     #[must_use]
     pub fn facts(&self, follower: &Follower) -> PartitionFacts {
-        let last = Some(follower.position()).filter(|_| !self.may_fence);
+        let last = (!self.may_fence).then(|| follower.position());
         let complete_until = last.map(|it| it.time);
         PartitionFacts { number: follower.partition(), complete_until, ..PartitionFacts::default() }
     }

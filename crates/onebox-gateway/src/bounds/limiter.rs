@@ -84,7 +84,7 @@ impl Limiter {
 
     fn try_add(&self, more: usize) -> bool {
         let add = |used: usize| used.checked_add(more).filter(|used| *used <= self.max);
-        if self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        if self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             return false;
         }
         let is_added = self.whole.as_ref().is_none_or(|whole| whole.try_add(more));

@@ -44,7 +44,7 @@ impl Window {
             false => size,
         };
         let (Ok(before) | Err(before)) =
-            self.size.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |size| Some(resize(size)));
+            self.size.try_update(Ordering::Relaxed, Ordering::Relaxed, |size| Some(resize(size)));
         let after = resize(before);
         self.free.add_permits(after.saturating_sub(before) as usize);
         let removed = slots.split(before.saturating_sub(after) as usize);

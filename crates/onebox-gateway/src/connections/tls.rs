@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 
 use crate::bounds::limits::GatewaySettings;
 use crate::state::certificates::{PemError, PemFile, Reloading};
@@ -41,9 +41,15 @@ impl Tls {
     }
 }
 
+/// Returns the algorithms of all connections with TLS.
+#[expect(deprecated, reason = "the provider with post-quantum algorithms needs a large C library")]
+pub fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 fn read_acceptor(certificate: &PemFile, key: &PemFile) -> Result<TlsAcceptor, PemError> {
     let (chain, private) = (certificate.certificates()?, key.key()?);
-    let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, private))
         .map_err(|error| certificate.error(error))?;

@@ -111,10 +111,12 @@ impl PemFile {
     fn validity(&self) -> Option<Validity> {
         let is_chain = !self.setting.ends_with("authority");
         let all = self.certificates().ok()?.into_iter().enumerate().filter_map(|(place, der)| {
-            let it = x509_cert::Certificate::from_der(&der).ok()?.tbs_certificate;
-            let times = [it.validity.not_before, it.validity.not_after];
+            let certificate = x509_cert::Certificate::from_der(&der).ok()?;
+            let it = certificate.tbs_certificate();
+            let times = [it.validity().not_before, it.validity().not_after];
             let [from, until] = times.map(|time| time.to_unix_duration().as_secs());
-            (!is_chain || place == 0 || it.issuer != it.subject).then_some(Validity { from, until })
+            (!is_chain || place == 0 || it.issuer() != it.subject())
+                .then_some(Validity { from, until })
         });
         if is_chain { all.min_by_key(|it| it.until) } else { all.max_by_key(|it| it.until) }
     }

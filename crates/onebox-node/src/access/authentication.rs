@@ -232,7 +232,7 @@ mod tests {
         let authentication = Authentication::new(&settings, false).expect("the file is valid");
         let check = |claims: &serde_json::Value, secret: &[u8]| {
             let header = jsonwebtoken::Header { kid: Some("one".to_owned()), ..Default::default() };
-            let key = jsonwebtoken::EncodingKey::from_secret(secret);
+            let key = jsonwebtoken::EncodingKey::from_secret(secret).expect("it is not empty");
             let token = jsonwebtoken::encode(&header, claims, &key).expect("it can be signed");
             authentication.check(Some(&token), &[]).map_err(|refusal| refusal.message)
         };

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::crypto::rust_crypto;
 use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::jwk::JwkSet;
+use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use onebox_gateway::{Access, IssuerSettings};
 use onebox_service::{Code, Refusal};
@@ -27,6 +28,8 @@ const VERIFIED_TOKENS_MAX: usize = 4_096;
 const GOOGLE: &str = "https://accounts.google.com";
 /// The characters of an error that repeats claims.
 const ERROR_CHARS_MAX: usize = 500;
+/// RFC 7518 demands 2048 bits. The library does not check that.
+const RSA_MODULUS_BYTES_MIN: usize = 256;
 
 /// The issuers whose JWTs a node accepts.
 pub(super) struct Issuers {
@@ -73,6 +76,9 @@ impl Issuers {
     /// # Errors
     /// A setting is invalid, or a file with keys cannot be used.
     pub(super) fn new(settings: Vec<IssuerSettings>) -> Result<Option<Issuers>, String> {
+        // Without a provider, the library panics if a service enables its other one, too. An error
+        // means that the process has one already.
+        let _ = rust_crypto::DEFAULT_PROVIDER.install_default();
         let mut issuers = settings.into_iter().map(Issuer::new).collect::<Result<Vec<_>, _>>()?;
         issuers.sort_by_key(|issuer| issuer.url.is_empty());
         Ok((!issuers.is_empty()).then(|| Issuers { issuers, verified: Mutex::default() }))
@@ -145,6 +151,11 @@ impl Issuer {
             None => keys.keys.first(),
         };
         let key = key.ok_or_else(|| invalid("its key is not in the JWK set of the issuer"))?;
+        if is_short_rsa_key(key) {
+            return Err(invalid(
+                "its RSA key has fewer than 2048 bits; give the issuer a longer one",
+            ));
+        }
         let algorithm = key.common.key_algorithm.and_then(|name| name.to_string().parse().ok());
         // The key states its algorithm. A token must not choose another one.
         let mut validation = Validation::new(algorithm.unwrap_or(header.alg));
@@ -164,6 +175,13 @@ impl Issuer {
             })?;
         self.rules.access(&decoded.claims).map_err(invalid)
     }
+}
+
+fn is_short_rsa_key(key: &Jwk) -> bool {
+    let AlgorithmParameters::RSA(key) = &key.algorithm else { return false };
+    URL_SAFE_NO_PAD.decode(&key.n).is_ok_and(|modulus| {
+        modulus.iter().skip_while(|byte| **byte == 0).count() < RSA_MODULUS_BYTES_MIN
+    })
 }
 
 fn invalid(cause: impl ToString) -> Refusal {
@@ -197,6 +215,32 @@ mod tests {
     use onebox_service::ANONYMOUS;
 
     use super::*;
+
+    /// Returns why a token with a wrong signature fails, if the first key that is usable is `modulus`.
+    fn refusal_with_rsa_key(modulus: &[u8]) -> String {
+        let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
+        let set = serde_json::json!({ "keys": [
+            { "kty": "AKP", "pub": "AA" },
+            { "kty": "RSA", "n": encode(modulus), "e": "AQAB" },
+        ]});
+        let keys = parse_keys(set.to_string().as_bytes()).expect("one key is supported");
+        let issuer = Issuer {
+            url: String::new(),
+            prefix: String::new(),
+            keys: KeySource::File(Arc::new(Mutex::new(Arc::new(keys)))),
+            rules: ClaimRules::new(IssuerSettings::default()).expect("the defaults are valid"),
+        };
+        let token = [&br#"{"alg":"RS256"}"#[..], b"{}", &[1; 256]].map(encode).join(".");
+        issuer.check(&token).map(drop).expect_err("the signature is wrong").message
+    }
+
+    #[test]
+    fn an_rsa_key_needs_2048_bits_and_a_key_of_an_unknown_type_is_skipped() {
+        assert!(refusal_with_rsa_key(&[0xff; 256]).contains("signature does not match"));
+        assert!(refusal_with_rsa_key(&[0xff; 128]).contains("fewer than 2048 bits"));
+        let padded = [[0; 128], [0xff; 128]].concat();
+        assert!(refusal_with_rsa_key(&padded).contains("fewer than 2048 bits"));
+    }
 
     #[test]
     fn verified_tokens_are_bounded_and_expire_with_their_second() {

@@ -131,8 +131,9 @@ pub(crate) fn parse_keys(json: &[u8]) -> Result<JwkSet, String> {
     let Keys { keys } = serde_json::from_slice(json).map_err(|error| error.to_string())?;
     // An issuer that has withdrawn all keys has an empty set.
     let is_empty = keys.is_empty();
+    let keys = keys.into_iter().filter_map(|key| serde_json::from_value::<Jwk>(key).ok());
     let keys: Vec<Jwk> =
-        keys.into_iter().filter_map(|key| serde_json::from_value(key).ok()).collect();
+        keys.filter(|key| !matches!(key.algorithm, AlgorithmParameters::Other(_))).collect();
     if keys.is_empty() && !is_empty {
         Err("it has no key that is supported: a complete one whose kty is RSA, EC or OKP"
             .to_owned())

@@ -50,7 +50,7 @@ impl std::fmt::Debug for CloudStore {
 impl CloudStore {
     pub(super) fn open(url: &str) -> Result<CloudStore, Error> {
         // This fails only if the process has a provider already.
-        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+        let _ = onebox_gateway::crypto_provider().install_default();
         let retry = RetryConfig { retry_timeout: RETRY_TIME_MAX, ..RetryConfig::default() };
         let mut with_checksums: Option<Arc<DynObjectStore>> = None;
         let client: Arc<DynObjectStore> = if url.starts_with("s3:") {

@@ -134,9 +134,9 @@ impl Proxy {
     fn new(url: &str, exceptions: &str) -> Proxy {
         let is_used = !url.trim().is_empty() && exceptions.split(',').all(|it| it.trim() != "*");
         Proxy {
-            address: Matcher::builder().https(url.trim()).build(),
+            address: Matcher::builder().https(url.trim()).build_lossy(),
             // A matcher with an invalid URL would select a direct connection in silence.
-            hosts: is_used.then(|| Matcher::builder().https("unused").no(exceptions).build()),
+            hosts: is_used.then(|| Matcher::builder().https("unused").no(exceptions).build_lossy()),
         }
     }
 

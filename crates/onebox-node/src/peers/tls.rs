@@ -9,7 +9,6 @@ use std::time::SystemTime;
 use onebox_gateway::{PemError, PemFile, Reading, Reloading};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::client::verify_server_name;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
@@ -82,7 +81,8 @@ type Files = [PemFile; 3];
 
 impl Sides {
     fn read([certificate, key, authority]: &Files, reading: Reading) -> Result<Sides, PemError> {
-        let (provider, mut roots) = (Arc::new(ring::default_provider()), RootCertStore::empty());
+        let (provider, mut roots) =
+            (Arc::new(onebox_gateway::crypto_provider()), RootCertStore::empty());
         roots.add_parsable_certificates(authority.certificates()?);
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
         let verifier = verifier.build().map_err(|error| authority.error(error))?;

@@ -55,7 +55,7 @@ pub(super) async fn open_endpoint(
     let listener = TcpListener::bind(listen).await.map_err(|error| {
         format!("cannot listen for other nodes on {listen}: {error}; use another peer_listen")
     })?;
-    let local_address = listener.local_addr().map_or(listen, |address| address).to_string();
+    let local_address = listener.local_addr().unwrap_or(listen).to_string();
     let address = if settings.peer_address.is_empty() {
         local_address
     } else {

@@ -40,12 +40,8 @@ impl ElectionTimeout {
     }
 
     fn derive(&self, (term, expirations): (u64, u64)) -> usize {
-        let mut input = [0; 32];
-        let parts = [self.seed, self.id.0, term, expirations];
-        for (bytes, part) in input.chunks_exact_mut(8).zip(parts) {
-            bytes.copy_from_slice(&part.to_le_bytes());
-        }
-        let spread = xxhash_rust::xxh3::xxh3_64(&input) % self.ticks_min as u64;
+        let input = [self.seed, self.id.0, term, expirations].map(u64::to_le_bytes);
+        let spread = xxhash_rust::xxh3::xxh3_64(input.as_flattened()) % self.ticks_min as u64;
         self.ticks_min + spread as usize
     }
 }

@@ -106,10 +106,7 @@ impl Membership {
     /// Decodes a membership. Returns `None` if the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Option<Membership> {
         let ids = |bytes: &[u8]| -> Vec<u64> {
-            bytes
-                .chunks_exact(8)
-                .map(|id| u64::from_le_bytes(id.try_into().expect("chunks have 8 bytes")))
-                .collect()
+            bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect()
         };
         if bytes.len().is_multiple_of(8) {
             return Some(Membership { voters: ids(bytes), ..Membership::default() });

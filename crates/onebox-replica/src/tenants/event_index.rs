@@ -40,7 +40,7 @@ pub(crate) fn add(
     let Some(page) = space.get(&key)? else {
         // The events from before format 6 can be in any earlier entry.
         let first = if last_event == 0 { entry } else { 1 };
-        return space.put(&key, &encode([first..=entry]));
+        return space.put(&key, &encode(std::iter::once(first..=entry)));
     };
     let mut ranges = Vec::from_iter(decode(&page));
     let last = ranges.last_mut().expect("a page has a range");

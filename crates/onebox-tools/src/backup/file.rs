@@ -161,7 +161,7 @@ impl BackupWriter {
         if record.len() > RECORD_BYTES_MAX {
             return Err(format!("a record of {} bytes is too large for a backup", record.len()));
         }
-        let compressed = lz4_flex::compress_prepend_size(&record);
+        let compressed = lz4_flex::block::compress_prepend_size(&record);
         let length = u32::try_from(compressed.len()).expect("RECORD_BYTES_MAX is below 4 GiB");
         self.write(&length.to_le_bytes())?;
         self.write(&compressed)
@@ -330,7 +330,7 @@ fn decompress(compressed: &[u8]) -> Option<Vec<u8>> {
     let length = u32::from_le_bytes(*compressed.first_chunk()?) as usize;
     // The length is not verified yet.
     (length <= RECORD_BYTES_MAX).then_some(())?;
-    lz4_flex::decompress_size_prepended(compressed).ok()
+    lz4_flex::block::decompress_size_prepended(compressed).ok()
 }
 
 #[cfg(test)]

@@ -190,7 +190,7 @@ impl RecoveryPlan {
             facts.kept = Some(
                 plan.last(number).map_or(LogIndex(it.last), |last| last.min(LogIndex(it.last))),
             );
-            facts.complete_until = Some(Time(it.complete_until)).filter(|_| verb == Verb::Recover);
+            facts.complete_until = (verb == Verb::Recover).then_some(Time(it.complete_until));
         }
         let to = to.to_owned();
         Ok(RecoveryPlan {

@@ -81,7 +81,7 @@ impl OldNode {
         let cluster = cluster_words(data).into_iter().next().unwrap_or_else(|| id.to_string());
         let partitions = match fs::read_to_string(data.join("partitions")) {
             Ok(text) => text.trim().parse().ok().filter(|it| (1..=PARTITIONS_MAX).contains(it)),
-            Err(_) => Some(1).filter(|_| !folder_of(data, 0, 2).exists()),
+            Err(_) => (!folder_of(data, 0, 2).exists()).then_some(1),
         };
         let partitions = partitions
             .ok_or_else(|| format!("{shown}/partitions is missing or invalid; restore the file"))?;

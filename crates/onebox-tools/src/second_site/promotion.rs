@@ -65,7 +65,7 @@ pub fn promote(
     survey.new_timeline = Some(timeline_of(identity::node_id(data)?));
     let facts = Facts { accepts_loss: loss == DataLoss::Allowed, ..Facts::new(Verb::Promote) };
     // The archive may have moved since the site began to follow. A later step must not fail for this.
-    let moved = Some(settings.archive.clone()).filter(|_| site.promoted_after.is_empty());
+    let moved = site.promoted_after.is_empty().then(|| settings.archive.clone());
     let later_archive = survey.later_archive(moved);
     survey.check(&Facts { later_archive, ..facts.clone() }).map_err(String::from)?;
     let mut promotion = Promotion { service, settings, site, loss, inconsistency, survey, facts };

@@ -57,8 +57,12 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let schema = context.schema();
     let default = format!("{}-client", schema.name.replace('_', "-"));
     let (installer, package, files) = match &arguments.language {
-        Language::Typescript(Folder { out }) => return write(out, &typescript::files(schema)),
-        Language::Python(Folder { out }) => return write(out, &python::files(schema)),
+        Language::Typescript(Folder { out }) => {
+            return write(out, &typescript::files(schema)).map(|()| ExitCode::SUCCESS);
+        }
+        Language::Python(Folder { out }) => {
+            return write(out, &python::files(schema)).map(|()| ExitCode::SUCCESS);
+        }
         Language::Npm(package) => {
             let name = package.name.as_ref().unwrap_or(&default);
             match name.strip_prefix('@').and_then(|scoped| scoped.split_once('/')) {
@@ -114,7 +118,7 @@ fn check_replaceable(folder: &Path, files: &[(String, String)]) -> Result<(), St
     }
 }
 
-fn write(folder: &Path, files: &[(String, String)]) -> Result<ExitCode, String> {
+fn write(folder: &Path, files: &[(String, String)]) -> Result<(), String> {
     let failed = |path: &Path, error| format!("cannot write {}: {error}", path.display());
     for (name, text) in files {
         let path = folder.join(name);
@@ -123,5 +127,5 @@ fn write(folder: &Path, files: &[(String, String)]) -> Result<ExitCode, String> 
         fs::write(&path, text).map_err(|error| failed(&path, error))?;
         print(&format!("wrote {}\n", path.display()))?;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

@@ -85,7 +85,8 @@ fn a_search_reads_all_entries_since_the_creation_in_which_an_older_format_has_ev
     let created = harness.published().next().0;
     harness.execute(create_tenant(session, sequence, "small"));
     write(&mut harness, session, 20);
-    assert_eq!(reads(&harness, SMALL), [created..=harness.published().0]);
+    let all = created..=harness.published().0;
+    assert_eq!(reads(&harness, SMALL), [all]);
     activate(&mut harness, Format::V6);
     let [first, second] = [20, 20].map(|others| write(&mut harness, session, others));
     assert_eq!(reads(&harness, SMALL), [created..=first, second..=second]);

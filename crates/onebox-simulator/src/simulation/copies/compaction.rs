@@ -134,7 +134,8 @@ impl Rehearsal<'_> {
                 return Err((EQUAL, format!("{error:?}")));
             }
         }
-        let mut competitor = Some(options(random)).filter(|_| random.one_in(4));
+        let competitor = options(random);
+        let mut competitor = random.one_in(4).then_some(competitor);
         let (options, mut other) = (options(random), Ok(Compacted::Overtaken));
         let compete = &mut |step| {
             if let Some(options) = competitor.take_if(|_| step == CompactionProgress::Compared(0)) {

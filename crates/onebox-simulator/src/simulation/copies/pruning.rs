@@ -35,8 +35,8 @@ impl Simulation {
         let (options, other) = (self.draw_pruning(partition, random), archive.config(partition));
         let requests = if random.one_in(2) { random.below(KILL_REQUESTS_MAX) } else { u64::MAX };
         let store = Arc::new(archive.store.killed_after(requests));
-        let mut competitor =
-            Some(self.draw_pruning(partition, random)).filter(|_| random.one_in(4));
+        let competitor = self.draw_pruning(partition, random);
+        let mut competitor = random.one_in(4).then_some(competitor);
         let (mut competed, mut has_begun) = (Ok(()), false);
         let result = self.prune(&ArchiveConfig { store, ..other.clone() }, options, &mut |_| {
             has_begun = true;

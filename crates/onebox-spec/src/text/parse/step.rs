@@ -28,7 +28,8 @@ impl Reader<'_> {
         self.next_line();
         let data = match kind {
             StepKind::Call | StepKind::Refusal | StepKind::Request | StepKind::Response => {
-                Some(self.request(&mut step)?).filter(|_| kind == StepKind::Response)
+                let request = self.request(&mut step)?;
+                (kind == StepKind::Response).then_some(request)
             }
             StepKind::Wait => Some(self.catalogue.message(DURATION)),
             StepKind::Completion => workflow.and_then(|it| self.catalogue.output(it)),

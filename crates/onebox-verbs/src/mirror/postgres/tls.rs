@@ -36,7 +36,7 @@ pub(super) fn split_options(url: &str) -> Result<(String, ClientConfig), String>
         }
     }
     kept.extend(must_verify.then_some("sslmode=require"));
-    let builder = ClientConfig::builder();
+    let builder = onebox_node::outgoing_http::tls_builder();
     let builder = match authorities {
         Some(authorities) => builder.with_root_certificates(authorities),
         None if must_verify => builder.with_native_roots().map_err(|error| {
@@ -108,7 +108,7 @@ impl ServerCertVerifier for AnyServer {
     ) -> Result<HandshakeSignatureValid, Error> {
         // rustls parses only certificates of version 3. `openssl x509 -req` writes version 1.
         let key = x509_cert::Certificate::from_der(certificate)
-            .and_then(|parsed| parsed.tbs_certificate.subject_public_key_info.to_der());
+            .and_then(|parsed| parsed.tbs_certificate().subject_public_key_info().to_der());
         match key {
             Ok(key) => crypto::verify_tls13_signature_with_raw_key(
                 message,
