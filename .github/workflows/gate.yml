@@ -23,17 +23,24 @@ jobs:
     timeout-minutes: 90
     # The tests install packages of Debian 12, mount file systems and create namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --shm-size 2g
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/setup-go@v6
         with:
           go-version-file: tests/operator/go.mod
           cache: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v3
       - name: Prepare the container
         run: |

@@ -71,7 +71,7 @@ class Node:
         self.environment["ONEBOX_SERVICE"] = "service.onebox"
         self.run("keyring create")
 
-    def peer(self, name: str) -> "Node":
+    def peer(self, name: str) -> Node:
         """Returns a node with this project and this keyring, but without data."""
         node = Node(self.server, self.folder.with_name(name))
         shutil.copytree(self.folder, node.folder, ignore=shutil.ignore_patterns("data"))

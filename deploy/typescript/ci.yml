@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       # A pin to git compiles onebox, unless this folder has that commit already.
       - uses: actions/cache@v5
         with:

@@ -2,7 +2,7 @@
 
 import base64
 import random
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 PLAIN = ["Anna", "bolt", "red wine", "x", "Müller", "Dvořák", "東京", "🙂", "12", "007"]
@@ -11,7 +11,7 @@ SPECIAL = [
     "NULL", "nan", "None", "Total", "=1+1", "+1 555", "-", "@", "'=", "{a,b}", "[1]", "#", "1.0",
     "C:\\temp", '5" nail', "&amp;", "<b>",
 ]
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Table:

@@ -27,7 +27,7 @@ from machine import (
 )
 
 # The pods that run, by name.
-pods: dict[str, "Pod"] = {}
+pods: dict[str, Pod] = {}
 # The ready addresses of each Service.
 endpoints: dict[str, list[str]] = {}
 # The names of the pods that must not start, as on a machine that is down.

@@ -57,7 +57,7 @@ impl Pin {
         match self {
             Pin::Vendored => template.to_owned(),
             Pin::Git { .. } => template
-                .replace("node:22-bookworm-slim", "rust:1-bookworm")
+                .replace("node:26-bookworm-slim", "rust:1-bookworm")
                 .replace(" tzdata\n", " tzdata \\\n  nodejs npm\n")
                 .replace("COPY vendor vendor\n", ""),
         }

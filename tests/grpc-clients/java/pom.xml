@@ -3,21 +3,24 @@
   <groupId>example</groupId>
   <artifactId>client</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-netty-shaded</artifactId>
-      <version>1.72.0</version>
+      <version>1.85.1</version>
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-protobuf</artifactId>
-      <version>1.72.0</version>
+      <version>1.85.1</version>
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-stub</artifactId>
-      <version>1.72.0</version>
+      <version>1.85.1</version>
     </dependency>
     <dependency>
       <groupId>javax.annotation</groupId>

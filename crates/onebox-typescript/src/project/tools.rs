@@ -232,6 +232,6 @@ fn install(folder: &Path) -> io::Result<()> {
     match npm.current_dir(folder).output() {
         Ok(ran) if ran.status.success() => Ok(()),
         Ok(ran) => Err(io::Error::other(String::from_utf8_lossy(&ran.stderr).trim_end())),
-        Err(error) => Err(io::Error::other(format!("{error}; install Node 18 or later, with npm"))),
+        Err(error) => Err(io::Error::other(format!("{error}; install Node 26 or later, with npm"))),
     }
 }
