@@ -5,7 +5,7 @@ use std::io;
 
 use prost_build::Module;
 use prost_reflect::{FieldDescriptor, MessageDescriptor};
-use prost_types::FileDescriptorProto;
+use prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::renamed::Renamed;
 use super::{debug, json, personal};
@@ -38,6 +38,7 @@ fn generate(model: &Model) -> io::Result<BTreeMap<String, String>> {
     for file in &mut files {
         let package = file.package().to_owned();
         personal::retype(&mut file.message_type, &package, &retyped);
+        state_packing(&mut file.message_type);
     }
     let requests =
         files.into_iter().map(|it| (Module::from_protobuf_package_name(it.package()), it));
@@ -65,6 +66,17 @@ fn generate(model: &Model) -> io::Result<BTreeMap<String, String>> {
         });
     }
     Ok(packages)
+}
+
+/// A list with any option is stored without packing, unless it has `packed = true`. Digests cover
+/// these bytes, and the default of prost-build depends on its version.
+fn state_packing(messages: &mut [DescriptorProto]) {
+    for message in messages {
+        for options in message.field.iter_mut().filter_map(|field| field.options.as_mut()) {
+            options.packed.get_or_insert(false);
+        }
+        state_packing(&mut message.nested_type);
+    }
 }
 
 fn prost_config(model: &Model) -> prost_build::Config {

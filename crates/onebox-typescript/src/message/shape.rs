@@ -255,7 +255,7 @@ fn is_value_of_personal_map(field: &FieldDescriptor) -> bool {
 
 fn label_of(field: &FieldDescriptor) -> Label {
     let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic());
-    // prost does not pack a list that has any other option.
+    // As in a service in Rust, a list that has any other option is not packed.
     let is_unpacked =
         field.field_descriptor_proto().options.as_ref().is_some_and(|it| !it.packed());
     let has_length =
