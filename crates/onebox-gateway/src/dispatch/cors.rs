@@ -39,6 +39,7 @@ pub(crate) fn allow_origins(
         .expose_headers(Vec::from_iter(
             EXPOSED.split(',').map(HeaderName::from_static).chain(fields),
         ))
+        .vary(Vec::from_iter(VARY.split(", ").map(HeaderName::from_static)))
         .max_age(PERMISSION_AGE);
     router.layer(cors)
 }
