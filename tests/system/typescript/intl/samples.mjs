@@ -71,7 +71,7 @@ function* ofLocale(locale) {
   yield ["relative", () => [-1, -0, 5, 1.5].map((it) => relative.format(it, "days"))];
   yield ["plural", () => [0, 1, 2, 5, 1.5].map((it) => new Intl.PluralRules(locale).select(it))];
   yield ["list", () => new Intl.ListFormat(locale).format(["a", "b", "c"])];
-  yield ["week", () => sorted(new Intl.Locale(locale).weekInfo)];
+  yield ["week", () => sorted(new Intl.Locale(locale).getWeekInfo())];
 }
 
 function* zones() {
