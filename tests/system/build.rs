@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 fn main() {
     let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets the variable"));
+    let build = out.ancestors().find(|it| it.ends_with("build")).expect("cargo has this folder");
     for link in ["members", "office", "provider-webhooks", "queries"].map(|name| out.join(name)) {
         if !link.is_symlink() {
-            symlink("../../../test-services", link).expect("the folder is writable");
+            symlink(build.with_file_name("test-services"), link).expect("the folder is writable");
         }
     }
     onebox_schema::build("../../examples/providers/webhooks/webhooks.proto");

@@ -41,11 +41,11 @@ impl Drop for TestFolder {
     }
 }
 
-/// Returns `target/tmp/system` for the executable `target/debug/deps/system-HASH`. Cargo sets no
-/// `CARGO_TARGET_TMPDIR` for a library.
+/// Returns `target/tmp/system` for the executable `target/debug/build/PACKAGE/HASH/out/system-HASH`.
+/// Cargo sets no `CARGO_TARGET_TMPDIR` for a library.
 fn folder_of_executable() -> PathBuf {
     let executable = std::env::current_exe().expect("the test has an executable");
-    let target = executable.ancestors().nth(3).expect("the executable is in cargo's directory");
+    let target = executable.ancestors().nth(6).expect("the executable is in cargo's directory");
     let file = executable.file_name().unwrap_or_default().to_string_lossy();
     target.join("tmp").join(file.split('-').next().unwrap_or_default())
 }

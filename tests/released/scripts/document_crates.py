@@ -30,6 +30,7 @@ def linked(library: dict) -> dict[str, dict]:
     return {by_stem[it]["target"]["name"]: by_stem[it] for it in stems if it in by_stem}
 
 
+folders = sorted({Path(file).parent for it in libraries for file in it["filenames"]})
 by_name = {it["target"]["name"]: it for it in libraries}
 by_name |= linked(by_name["onebox"])
 for name in filter(by_name.__contains__, CRATES):
@@ -42,7 +43,8 @@ for name in filter(by_name.__contains__, CRATES):
             variables |= dict(it["env"], OUT_DIR=it["out_dir"])
     subprocess.check_call([
         "rustdoc", library["target"]["src_path"], "--crate-name", name, "--edition", package["edition"],
-        "-Zunstable-options", "--output-format=json", "--out-dir=target/doc", "-Ldependency=target/debug/deps",
+        "-Zunstable-options", "--output-format=json", "--out-dir=target/doc",
+        *(f"-Ldependency={it}" for it in folders),
         *(f'--cfg=feature="{it}"' for it in library["features"]),
         *(f"--extern={crate}={it['filenames'][0]}" for crate, it in linked(library).items() if crate in direct),
     ], env=os.environ | variables)
