@@ -163,7 +163,10 @@ func restoreBackup(w *world) {
 	w.linger()
 	w.strike()
 	heir := w.newMachine(cluster.Node)
-	w.must("restore", "--from", file, "--data", heir.Data())
+	restored := w.must("restore", "--from", file, "--data", heir.Data())
+	if w.load.LacksOldEvents && strings.Contains(restored.Text, "the older ones are missing") {
+		w.HasOnlyNewerEvents.Store(true)
+	}
 	w.load.AcceptLoss(begun)
 	w.succeed(heir)
 }
