@@ -12,6 +12,10 @@ const MAIL: &str = r#"await flow.call(SendMail, { text: name, kind: "loop" });"#
 
 /// Starts a run that takes `step` for each member in alphabetical order, each after a signal.
 fn start(test: &str, step: &str, mailer: &Mailer) -> Club {
+    start_loop(project_with_loop(test, step), mailer)
+}
+
+fn project_with_loop(test: &str, step: &str) -> Project {
     let project = Project::of(FOLDER, test);
     let list = "message Listed { repeated Member all = 1; }\nmessage Letter {";
     project.edit("members.proto", "message Letter {", list);
@@ -26,6 +30,10 @@ fn start(test: &str, step: &str, mailer: &Mailer) -> Club {
          const {{ name }} ="
     );
     project.edit("src/members.ts", "const { name } = flow", &format!("{each} flow"));
+    project
+}
+
+fn start_loop(project: Project, mailer: &Mailer) -> Club {
     let club = Club::start(project, SERVER, &mailer.endpoints);
     for name in NAMES {
         club.post("/members", json!({ "name": name }));
@@ -245,6 +253,20 @@ fn a_run_is_parked_if_its_transaction_loses_the_value_of_a_guessed_person() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_journal_hides_the_erased_member_in_a_result_from_before_the_marks() {
     let project = Project::of(FOLDER, "guessed-older");
+    let marked = remove_marks(&project);
+    let club = Club::start(project, SERVER, &Mailer::start().endpoints);
+    for (id, name) in [(1, "Ann"), (3, "Bob")] {
+        club.post("/members", json!({ "name": name }));
+        club.post("/welcomes", json!({ "id": id, "condition": "never" }));
+    }
+    push_marks(&club, &marked);
+    club.post("/actions", json!({ "id": 1, "action": "erase" }));
+    assert!(!club.inspect("workflows show 2").contains("Ann"));
+    assert!(club.inspect("workflows show 4").contains("Bob"));
+}
+
+/// Returns the schema with its marks.
+fn remove_marks(project: &Project) -> String {
     let marked = std::fs::read_to_string(project.path("members.proto")).unwrap();
     let plain = ["personal = true", "person = true", "personal: true", "person: true"]
         .iter()
@@ -252,16 +274,29 @@ fn a_journal_hides_the_erased_member_in_a_result_from_before_the_marks() {
     project.write("members.proto", &plain);
     std::fs::remove_file(project.path("schema.lock")).unwrap();
     project.run("build").unwrap();
-    let club = Club::start(project, SERVER, &Mailer::start().endpoints);
-    for (id, name) in [(1, "Ann"), (3, "Bob")] {
-        club.post("/members", json!({ "name": name }));
-        club.post("/welcomes", json!({ "id": id, "condition": "never" }));
-    }
+    marked
+}
+
+fn push_marks(club: &Club, marked: &str) {
     let row = "[\"name\"] } };\n  uint64 id = 1";
     let named = marked.replace(row, &format!("{row} [(onebox.field).person = true]"));
     club.project.write("members.proto", &named);
     club.run("push --unchecked --at NODE").unwrap();
-    club.post("/actions", json!({ "id": 1, "action": "erase" }));
-    assert!(!club.inspect("workflows show 2").contains("Ann"));
-    assert!(club.inspect("workflows show 4").contains("Bob"));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_sends_no_value_of_an_erased_member_from_a_result_from_before_the_marks() {
+    let mailer = Mailer::start();
+    let step = format!("try {{ {MAIL} }} catch {{}}");
+    let project = project_with_loop("guessed-older-mail", &step);
+    let marked = remove_marks(&project);
+    let club = start_loop(project, &mailer);
+    signal(&club);
+    await_condition("a result", || club.inspect("workflows show 5").contains("Re: Ann"));
+    push_marks(&club, &marked);
+    club.post("/actions", json!({ "id": 3, "action": "erase" }));
+    (0..3).for_each(|_| signal(&club));
+    await_condition("the last mail", || mailer.texts("loop").contains(&"Zed".to_owned()));
+    assert_eq!(mailer.texts("loop"), ["Ann", "Bob", "Zed"]);
 }

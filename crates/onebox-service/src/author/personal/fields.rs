@@ -136,7 +136,7 @@ impl PersonalFields {
     }
 
     /// Returns the full name of a generated message.
-    pub(super) fn name_of_rust_type(&self, type_name: &str) -> Option<&'static str> {
+    pub(crate) fn name_of_rust_type(&self, type_name: &str) -> Option<&'static str> {
         self.rust_types.get()?.get(type_name).copied()
     }
 

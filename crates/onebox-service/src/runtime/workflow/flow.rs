@@ -17,6 +17,7 @@ use super::replay::{Replay, stop};
 use super::step::{Received, Step, check_success, data_of};
 use super::uncertain_keys;
 use super::wake::{Wake, WakeAction};
+use crate::author::personal::fields::PersonalFields;
 use crate::platform::journal::{Entry, EntryKind, Run, RunState};
 use crate::platform::message::{MessageSent, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, EndpointRequest, record_call, typed_call};
@@ -233,7 +234,21 @@ impl<'a> Flow<'a> {
             let of = tx.with_sealer(|it, _| it.type_of_result(name, type_name::<T>(), &result));
             Ok(seal_result(tx, of.unwrap_or_default(), result))
         })?;
+        self.note_older_result(&entry, |fields| fields.name_of_rust_type(type_name::<T>()));
         Ok(data_of(&entry))
+    }
+
+    /// `name` returns the full name of the type of the result.
+    pub(super) fn note_older_result<'n>(
+        &self,
+        result: &Entry,
+        name: impl FnOnce(&'static PersonalFields) -> Option<&'n str>,
+    ) {
+        let Some(journal) = &self.replay.borrow().sealed.clear else { return };
+        self.transaction().with_sealer(|sealer, _| {
+            journal.note_older_result(sealer, name(sealer.fields).unwrap_or_default(), result);
+            Ok(())
+        });
     }
 
     pub(super) fn take_transaction(

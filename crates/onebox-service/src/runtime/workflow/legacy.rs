@@ -34,6 +34,8 @@ pub(super) struct ClearJournal {
     living: Owners,
     /// The calls that lack values, by the numbers of their entries.
     incomplete_calls: BTreeSet<u64>,
+    /// The results of transactions without sealed values, by the numbers of their entries.
+    unsealed_results: BTreeSet<u64>,
     /// The log time of the first entry with a value of each person.
     first_met: BTreeMap<String, u64>,
     /// The log time of the last signal.
@@ -65,6 +67,9 @@ impl ClearJournal {
         let mut mixed_from = None;
         for (position, entry) in entries.iter_mut().enumerate() {
             let (header, message) = Header::split(&entry.data).unwrap_or_default();
+            if entry.kind() == EntryKind::Transaction && header.values.is_empty() {
+                journal.unsealed_results.insert(entry.number);
+            }
             // A person whose values are empty has no token, so only the list reveals that person.
             let has_list = header.values.iter().any(|value| is_in_list(message, &value.path));
             for owner in owners_in(&header).flatten() {
@@ -104,6 +109,18 @@ impl ClearJournal {
                 journal.has_unchecked_steps(sealer, space, &entries[position + 1..])?;
         }
         Ok(journal)
+    }
+
+    /// Notes the owners of the values in a result from before their marks. Only the function knows
+    /// its type `name`. Otherwise, a call could send the value of an erased person for a living one.
+    pub(super) fn note_older_result(&self, sealer: &mut Sealer, name: &str, result: &Entry) {
+        let mut has_value = false;
+        if self.unsealed_results.contains(&result.number) {
+            sealer.fields.visit(name, &result.data, &mut |it| has_value |= !it.value.is_empty());
+        }
+        if has_value {
+            sealer.note(name, &result.data);
+        }
     }
 
     /// Returns true if steps precede the last erasure, and their comparison cannot confirm their order.

@@ -115,7 +115,9 @@ pub fn transact(
     work: impl FnOnce(&mut Tx<'_>) -> Outcome<Vec<u8>>,
 ) -> FlowResult<Vec<u8>> {
     let work = |tx: &mut Tx<'_>| work(tx).map(|result| seal_result(tx, returns, result));
-    flow.take_transaction(name, work).map(|entry| entry.data)
+    let entry = flow.take_transaction(name, work)?;
+    flow.note_older_result(&entry, |_| Some(returns));
+    Ok(entry.data)
 }
 
 /// Takes a step that draws entropy which callers cannot guess.
