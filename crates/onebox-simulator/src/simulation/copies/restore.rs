@@ -3,6 +3,7 @@
 
 use onebox_copies::{ArchivedState, Moment, RebuildOptions, Verified};
 use onebox_replica::archive::Archive;
+use onebox_replica::capabilities::timelines::{self, CopyMark};
 use onebox_replica::{Bootstrap, EndedTimeline, Input, Membership, PartitionCommand};
 use onebox_service::Fault;
 use onebox_store::LogIndex;
@@ -170,6 +171,11 @@ impl Simulation {
         let is_archived = |_: &_| self.partitions[node.partition].archived.exists();
         let Some(archive) = self.archive.as_ref().filter(is_archived) else { return Ok(()) };
         let (archive, partition) = (archive.copy(NEW_TIMELINE), node.partition);
+        // The cluster may have been a copy at that entry. A restore with a fence removes the mark.
+        if timelines::is_copy(node.running().replica.view()) == Ok(true) {
+            let unmark = PartitionCommand::MarkCopy(CopyMark { is_copy: false });
+            node.send(|token| Input::command(token, unmark)).map_err(|what| (CONTINUES, what))?;
+        }
         let local_from = node.running().replica.status().local_from;
         node.running_mut().replica.set_archive(archive.config(partition));
         let verified =
