@@ -75,6 +75,8 @@ function* ofLocale(locale) {
 }
 
 function* zones() {
+  const time = new Intl.DateTimeFormat("en-US", { timeStyle: "short", timeZone: "UTC" });
+  yield ["space", () => encodeURI(shown(time.formatToParts(0)))];
   const times = [1711846799999, 1711846800000, 1729990799999, 1729990800000, -3e12, -7e13, 8.64e15];
   const names = "Europe/Berlin america/new_york Asia/Kathmandu Australia/Lord_Howe Etc/GMT+5 UTC";
   for (const timeZone of names.split(" ")) {
