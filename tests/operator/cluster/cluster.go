@@ -40,9 +40,7 @@ type Cluster struct {
 	Timeline string
 	// HasUnfinishedPush is set when a verb reports a copy that ends inside a push.
 	HasUnfinishedPush atomic.Bool
-	// HasOnlyNewerEvents is set when neither a node nor the archive has the oldest events.
-	HasOnlyNewerEvents atomic.Bool
-	hasAddedKeyring    atomic.Bool
+	hasAddedKeyring   atomic.Bool
 
 	host    string
 	mutex   sync.Mutex

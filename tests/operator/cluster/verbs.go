@@ -85,9 +85,6 @@ func (c *Cluster) RunAt(place Place, verb string, arguments ...any) Result {
 	for _, argument := range arguments {
 		words = append(words, fmt.Sprint(argument))
 	}
-	if verb == "backup" && c.HasOnlyNewerEvents.Load() {
-		words = append(words, "--allow-missing-events")
-	}
 	ctx, cancel := context.WithTimeout(cmp.Or(place.Until, context.Background()), 3*c.Report.Patience)
 	defer cancel()
 	command := c.command(ctx, cmp.Or(place.Machine, c.Desk), words)

@@ -163,10 +163,7 @@ func restoreBackup(w *world) {
 	w.linger()
 	w.strike()
 	heir := w.newMachine(cluster.Node)
-	restored := w.must("restore", "--from", file, "--data", heir.Data())
-	if w.load.LacksOldEvents && strings.Contains(restored.Text, "the older ones are missing") {
-		w.HasOnlyNewerEvents.Store(true)
-	}
+	w.must("restore", "--from", file, "--data", heir.Data())
 	w.load.AcceptLoss(begun)
 	w.succeed(heir)
 }

@@ -235,6 +235,8 @@ fn a_cluster_works_without_its_original_events() {
     assert_eq!(events_after(&alone, None).map(numbers), Ok(numbers(left.clone())));
     let status = run("cluster status --at alone");
     assert!(status.contains("from entry") && !status.contains("fetching"), "{status}");
+    run("backup --at alone --to alone.backup");
+    run("restore --from alone.backup --rehearse");
     drop(alone);
     add(16);
     assert!(![a.log(), b.log()].concat().contains("the archive fails"));

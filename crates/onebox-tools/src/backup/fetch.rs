@@ -118,8 +118,8 @@ impl<'a> Backup<'a> {
     ) -> Result<Backup<'a>, String> {
         // The node that has all events must also be the one that sends them.
         let at = operator.at.pinned_to(operator.status(0)?.node);
-        let session = Session::open(operator.through(at), "backup")?;
-        let before = await_events(&session, missing_events, progress)?;
+        let mut session = Session::open(operator.through(at), "backup")?;
+        let before = await_events(&mut session, missing_events, progress)?;
         Backup::through(session, &before, (to, missing_events), progress)
     }
 
@@ -351,16 +351,30 @@ pub(super) fn text(fault: Fault) -> String {
     fault.to_string()
 }
 
+/// Returns the status of a partition that lacks old events, unless an operator has given them up.
+fn find_lacking<'s>(
+    session: &mut Session<'_>,
+    statuses: &'s [ClusterStatus],
+) -> Result<Option<&'s ClusterStatus>, String> {
+    for (partition, status) in (0..).zip(statuses).filter(|(_, it)| it.events_from > 1) {
+        let missing = session.entries(partition, LogIndex(1), LogIndex(1))?.missing;
+        if missing.is_none_or(|it| !it.is_given_up) {
+            return Ok(Some(status));
+        }
+    }
+    Ok(None)
+}
+
 /// Waits until the node has all old events. Returns its status.
 fn await_events(
-    session: &Session<'_>,
+    session: &mut Session<'_>,
     missing_events: MissingEvents,
     progress: &mut dyn FnMut(BackupProgress),
 ) -> Result<Vec<ClusterStatus>, String> {
     let (mut fewest, mut changed) = (u64::MAX, Instant::now());
     loop {
         let statuses = session.statuses()?;
-        let Some(lacking) = statuses.iter().find(|status| status.events_from > 1) else {
+        let Some(lacking) = find_lacking(session, &statuses)? else {
             return Ok(statuses);
         };
         let missing = statuses.iter().map(|status| status.events_missing).sum();
