@@ -18,6 +18,8 @@ pub(super) struct Plan {
     pub(super) tables: TablePlan,
     pub(super) fill: Option<Fill>,
     pub(super) changes_schema: bool,
+    /// A later write can end the way back.
+    pub(super) limits_rollback: bool,
 }
 
 impl Plan {
@@ -41,6 +43,8 @@ impl Plan {
                 tables.add_duplicates([&old.outline(), &new.outline()], &mut survey);
             }
         }
-        Ok(Plan { tables, fill, changes_schema: change.changes_schema })
+        let limits_rollback =
+            !change.new_data.tables.is_empty() || !change.new_data.events.is_empty();
+        Ok(Plan { tables, fill, changes_schema: change.changes_schema, limits_rollback })
     }
 }

@@ -169,6 +169,8 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
         planned.map(|active| Plan::between(cluster, active, next)).transpose()?.unwrap_or_default();
     if !plan.tables.is_empty() {
         eprintln!("{}", plan.tables.to_text("push"));
+    } else if plan.limits_rollback && !migration.dev {
+        eprintln!("the push {}", plan.tables.rollback);
     }
     if migration.dev && cancel(cluster, None)? {
         cluster.fills(Arc::clone(next) as _)?.await_deletions(true)?;

@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde_json::json;
+use test_harness::transcript;
 
 use super::{CODE, COUNTS, LANGUAGE, NOTES, PROTO, notes, sql, write};
 use crate::setup::client::Request;
@@ -75,6 +76,27 @@ fn a_rollback_keeps_the_later_writes_and_leaves_no_value_behind() {
     send(write(9, 0, "wide"));
     run("rollback").unwrap();
     check_error(run("rollback"), "stored data depends on it");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_push_names_the_write_that_ends_its_rollback_although_it_changes_no_row() {
+    let (_turn, project) = (turn(), notes("ended-rollback"));
+    project.edit(
+        PROTO,
+        "stars = 4;",
+        "stars = 4; enum Kind { KIND_UNSPECIFIED = 0; } Kind kind = 5;",
+    );
+    project.edit(CODE, "stars: 5", "stars: 5, kind: 'KIND_UNSPECIFIED'");
+    let server = project.serve(&[], &[]);
+    project.edit(PROTO, "KIND_UNSPECIFIED = 0;", "KIND_UNSPECIFIED = 0; KIND_DRAFT = 1;");
+    for words in [&["push", "--unchecked", "--dry-run"][..], &["push", "--unchecked"]] {
+        let (_, printed) =
+            transcript(project.command(&[]).args(words).args(["--at", &server.url()]));
+        assert!(printed.contains("can be undone until a write to notes"), "{printed}");
+    }
+    server.connect().succeed(&write(1, 0, "first"));
+    check_error(project.run_at(&server, "rollback"), "stored data depends on it");
 }
 
 #[test]

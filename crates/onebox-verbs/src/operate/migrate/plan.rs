@@ -106,9 +106,8 @@ impl TablePlan {
 
     /// `noun` names the whole change, like `push`.
     pub fn to_text(&self, noun: &str) -> String {
-        let Some(width) = self.changes.iter().map(|(subject, _)| subject.len()).max() else {
-            return format!("the {noun} works out no change of a table");
-        };
+        let width = self.changes.iter().map(|(subject, _)| subject.len()).max().unwrap_or(0);
+        let none = self.is_empty().then(|| format!("the {noun} works out no change of a table"));
         let lines =
             self.changes.iter().map(|(subject, text)| format!("  {subject:width$}   {text}"));
         let unsearched = self
@@ -116,8 +115,10 @@ impl TablePlan {
             .iter()
             .map(|it| format!("  only the fill searches {it} for duplicates"));
         let losses = self.losses.iter().map(|it| format!("  loss: {it}"));
-        let rollback = format!("  the {noun} {}", self.rollback);
-        Vec::from_iter(lines.chain(unsearched).chain(losses).chain([rollback])).join("\n")
+        let rollback =
+            (!self.rollback.is_empty()).then(|| format!("  the {noun} {}", self.rollback));
+        let details = lines.chain(unsearched).chain(losses).chain(rollback);
+        Vec::from_iter(none.into_iter().chain(details)).join("\n")
     }
 
     /// Returns the output of `--json`.
