@@ -65,10 +65,12 @@ pub(crate) enum Conversion {
     /// Returns the digits of an integer unchanged, and makes any other text unlike a number. SQLite
     /// would read `007` as 7 beside a column of integers.
     Id,
+    /// Returns the integer with exactly these digits, and any other text unchanged.
+    IdOfName,
 }
 
 impl Conversion {
-    pub(crate) const ALL: [Conversion; 13] = [
+    pub(crate) const ALL: [Conversion; 14] = [
         Self::Key,
         Self::Bound,
         Self::Operand,
@@ -82,6 +84,7 @@ impl Conversion {
         Self::NoNumber,
         Self::Integer,
         Self::Id,
+        Self::IdOfName,
     ];
 
     /// Returns the SQL that converts an expression.
@@ -135,8 +138,10 @@ impl Conversion {
                 _ if matches!(value, Value::Large(_)) => text,
                 _ => return Ok(value),
             },
-            Conversion::Id if text.parse::<i128>().is_ok_and(|it| it.to_string() == text) => text,
+            Conversion::Id if is_integer(&text) => text,
             Conversion::Id => format!("#{text}"),
+            Conversion::IdOfName if is_integer(&text) => return Ok(number(value)),
+            Conversion::IdOfName => return Ok(value),
             Conversion::Pack => {
                 let value = if domain == Domain::Number { number(value) } else { value };
                 let is_number = matches!(value, Value::Integer(_) | Value::Real(_));
@@ -296,4 +301,9 @@ fn ambiguous(text: &str) -> Refusal {
          decimal(x) for a number, unixepoch(x, 'subsec') for a time, or cast(x as text)"
     );
     Refusal::platform(Code::InvalidArgument, message)
+}
+
+/// Returns true for `7`, and false for `007`.
+fn is_integer(text: &str) -> bool {
+    text.parse::<i128>().is_ok_and(|it| it.to_string() == text)
 }

@@ -47,6 +47,18 @@ pub(crate) fn by_value(
     Ok(is_changed.then(|| format!("{explain} {sql}")))
 }
 
+/// Returns the shapes of each column of a `SELECT`.
+pub(crate) fn columns(
+    text: &str,
+    tables: &[&Definition],
+    parameters: &[Shapes],
+) -> Outcome<Vec<Shapes>> {
+    let nodes = syntax::parse(text)?;
+    let work = Work::new(tables, parameters, &|| Ok(()));
+    let columns = compound::statement(Input(&nodes), &Scope::new(&work))?.columns;
+    Ok(columns.into_iter().map(|it| it.shapes).collect())
+}
+
 /// Returns true if the query may compare a text with a collation or an affinity that SQLite does not
 /// report to a virtual table. SQLite omits the collations of `IN (SELECT ...)` and of row values.
 /// A compound subquery can return a text with the affinity of a number.

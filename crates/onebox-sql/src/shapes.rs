@@ -49,11 +49,17 @@ pub(crate) enum Class {
 
 /// A set. NULL has no shape.
 #[derive(Clone, Default, PartialEq)]
-pub(crate) struct Shapes(Vec<Shape>);
+pub(crate) struct Shapes {
+    set: Vec<Shape>,
+    /// A value can be `:caller`, whose digits equal an id.
+    pub(crate) has_caller: bool,
+    /// A value can contain a personal value.
+    pub(crate) has_personal: bool,
+}
 
 impl From<Shape> for Shapes {
     fn from(shape: Shape) -> Shapes {
-        Shapes(vec![shape])
+        Shapes { set: vec![shape], ..Shapes::default() }
     }
 }
 
@@ -65,7 +71,7 @@ impl FromIterator<Shape> for Shapes {
                 set.push(shape);
             }
         }
-        Shapes(set)
+        Shapes { set, ..Shapes::default() }
     }
 }
 
@@ -131,13 +137,15 @@ impl Shape {
         }
     }
 
+    /// Returns one field of a message, or all its fields.
+    fn fields(&self, name: Option<&str>) -> Vec<FieldDescriptor> {
+        let Shape::Message(message) = self else { return Vec::new() };
+        message.fields().filter(|it| name.is_none_or(|name| it.json_name() == name)).collect()
+    }
+
     fn members(&self, name: Option<&str>) -> Vec<Shape> {
         match self {
-            Shape::Message(message) => {
-                let is_named =
-                    |it: &FieldDescriptor| name.is_none_or(|name| it.json_name() == name);
-                message.fields().filter(is_named).map(|it| Shape::of_field(&it)).collect()
-            }
+            Shape::Message(_) => self.fields(name).iter().map(Shape::of_field).collect(),
             Shape::Collection(field) => vec![Shape::of_kind(match field.kind() {
                 Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
                 item => item,
@@ -161,41 +169,61 @@ impl Shape {
 
 impl Shapes {
     pub(crate) fn union<'s>(all: impl IntoIterator<Item = &'s Shapes>) -> Shapes {
-        all.into_iter().flat_map(Shapes::iter).collect()
+        let all = Vec::from_iter(all);
+        Shapes {
+            has_caller: all.iter().any(|it| it.has_caller),
+            has_personal: all.iter().any(|it| it.has_personal),
+            ..all.into_iter().flat_map(Shapes::iter).collect()
+        }
+    }
+
+    pub(crate) fn of_column(column: &Column) -> Shapes {
+        Shapes { has_personal: is_personal(&column.field), ..Shape::of_column(column).into() }
+    }
+
+    /// Returns other shapes for the same values.
+    pub(crate) fn map(&self, change: impl Fn(Shape) -> Shape) -> Shapes {
+        Shapes { set: Shapes::from_iter(self.iter().map(change)).set, ..*self }
+    }
+
+    /// Notes that the values are computed from those of `input`.
+    pub(crate) fn derived_from(mut self, input: &Shapes) -> Shapes {
+        self.has_personal |= input.has_personal;
+        self
     }
 
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = Shape> {
-        self.0.iter().cloned()
+        self.set.iter().cloned()
     }
 
     pub(crate) fn are_all(&self, allowed: &[Shape]) -> bool {
-        self.0.iter().all(|it| allowed.contains(it))
+        self.set.iter().all(|it| allowed.contains(it))
     }
 
     pub(crate) fn is(&self, shape: Shape) -> bool {
-        self.0 == [shape]
+        self.set == [shape]
     }
 
     /// The result of a function has no affinity.
     pub(crate) fn computed(&self) -> Shapes {
-        self.iter().map(|it| if it == Shape::IntegerColumn { Shape::Other } else { it }).collect()
+        self.map(|it| if it == Shape::IntegerColumn { Shape::Other } else { it })
     }
 
     pub(crate) fn class(&self) -> Class {
-        let mut domains = Vec::from_iter(self.0.iter().filter_map(Shape::domain));
+        let mut domains = Vec::from_iter(self.set.iter().filter_map(Shape::domain));
         domains.sort();
         domains.dedup();
         let is_sortable = |it: &Shape| matches!(it, Shape::Scalar(_, Form::Sortable));
         match domains[..] {
-            _ if self.0.contains(&Shape::Unknown) => Class::Ambiguous,
+            _ if self.set.contains(&Shape::Unknown) => Class::Ambiguous,
             [domain]
             | [Domain::Number, domain @ (Domain::Decimal | Domain::Duration)]
             | [Domain::Time, domain @ Domain::Date]
-                if !self.0.contains(&Shape::Text) =>
+                if !self.set.contains(&Shape::Text) =>
             {
                 Class::Typed(domain)
             }
-            _ if self.0.iter().all(|it| it.domain().is_none() || is_sortable(it)) => Class::Plain,
+            _ if self.set.iter().all(|it| it.domain().is_none() || is_sortable(it)) => Class::Plain,
             _ => Class::Ambiguous,
         }
     }
@@ -210,7 +238,7 @@ impl Shapes {
 
     /// Returns true if each value is a text, which can be the digits of a number.
     pub(crate) fn are_texts(&self) -> bool {
-        self.0
+        self.set
             .iter()
             .all(|it| matches!(it, Shape::Text | Shape::Literal | Shape::Scalar(_, Form::Printed)))
     }
@@ -223,13 +251,18 @@ impl Shapes {
 
     /// Returns true if SQLite recognizes equal values without a conversion.
     pub(crate) fn has_one_spelling(&self) -> bool {
-        self.is_sortable() || matches!(self.0[..], [Shape::Scalar(_, Form::Printed)])
+        self.is_sortable() || matches!(self.set[..], [Shape::Scalar(_, Form::Printed)])
     }
 
     /// Returns the shapes of one member of a JSON value, or of all members.
     pub(crate) fn members(&self, name: Option<&str>) -> Shapes {
-        let members = Shapes::from_iter(self.0.iter().flat_map(|it| it.members(name)));
-        if members.0.is_empty() && !self.0.is_empty() { Shape::Unknown.into() } else { members }
+        let mut members = Shapes::from_iter(self.set.iter().flat_map(|it| it.members(name)));
+        if members.set.is_empty() && !self.set.is_empty() {
+            members = Shape::Unknown.into();
+        }
+        let mut fields = self.set.iter().flat_map(|it| it.fields(name));
+        members.has_personal = self.has_personal || fields.any(|it| is_personal(&it));
+        members
     }
 
     /// Follows a JSON path of SQLite, or a label.
@@ -238,7 +271,7 @@ impl Shapes {
             return if path.starts_with(ANY_TEXT) { self.parts() } else { self.step(path) };
         };
         let unquoted = |it| if it == Shape::Literal { Shape::Other } else { it };
-        let mut shapes = Shapes::from_iter(self.iter().map(unquoted));
+        let mut shapes = self.map(unquoted);
         while let Some(step) = path.strip_prefix(['.', '[']) {
             let (name, rest) = match step.strip_prefix('"').and_then(|it| it.split_once('"')) {
                 Some(parts) => parts,
@@ -261,7 +294,7 @@ impl Shapes {
 
     /// Returns the shapes of these values, and of their members at any depth.
     fn parts(&self) -> Shapes {
-        let mut parts = self.0.clone();
+        let mut parts = self.set.clone();
         let mut visited = 0;
         while let Some(part) = parts.get(visited) {
             for member in part.members(None) {
@@ -271,14 +304,14 @@ impl Shapes {
             }
             visited += 1;
         }
-        Shapes(parts).computed()
+        Shapes::from_iter(parts).computed().derived_from(self)
     }
 
     /// Returns the shape of any part of these values, or of JSON that is built from them.
     pub(crate) fn rearranged(&self) -> Shapes {
         let mut parts = self.clone();
         loop {
-            let members = parts.0.iter().flat_map(|it| it.members(None));
+            let members = parts.set.iter().flat_map(|it| it.members(None));
             let more = Shapes::from_iter(parts.iter().chain(members).chain([Shape::Text]));
             if more.class() != Class::Plain {
                 return Shape::Unknown.into();
@@ -288,4 +321,12 @@ impl Shapes {
             parts = more;
         }
     }
+}
+
+/// Returns true if the schema marks the field as personal.
+pub(crate) fn is_personal(field: &FieldDescriptor) -> bool {
+    let options = field.options();
+    let own = options.extensions().find(|(it, _)| it.full_name() == "onebox.field");
+    let flag = own.and_then(|(_, it)| it.as_message()?.get_field_by_name("personal")?.as_bool());
+    flag == Some(true)
 }

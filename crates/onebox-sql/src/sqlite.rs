@@ -80,8 +80,6 @@ pub(crate) struct ResultColumn {
     pub(crate) name: String,
     /// The declared type. Empty for an expression.
     pub(crate) kind: String,
-    /// The names of the table and of its column. Empty for an expression.
-    pub(crate) origin: (String, String),
 }
 
 /// A connection while it has an execution.
@@ -215,10 +213,6 @@ impl Session<'_> {
             Vec::from_iter((0..ffi::sqlite3_column_count(statement)).map(|it| ResultColumn {
                 name: string(ffi::sqlite3_column_name(statement, it)),
                 kind: string(ffi::sqlite3_column_decltype(statement, it)),
-                origin: (
-                    string(ffi::sqlite3_column_table_name(statement, it)),
-                    string(ffi::sqlite3_column_origin_name(statement, it)),
-                ),
             }))
         }
     }

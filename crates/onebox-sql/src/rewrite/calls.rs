@@ -53,7 +53,10 @@ pub(super) fn call(
         };
     }
     let function = name.name().replace("jsonb", "json");
-    Call { function, head: name.text().to_owned(), is_distinct, arguments, tail }.rewrite()
+    let inputs = Shapes::union(arguments.iter().map(|it| &it.shapes));
+    let head = name.text().to_owned();
+    let result = Call { function, head, is_distinct, arguments, tail }.rewrite()?;
+    Ok(Expression { shapes: result.shapes.derived_from(&inputs), ..result })
 }
 
 impl Call {
@@ -187,17 +190,16 @@ fn result_of(function: &str, arguments: &[Expression], all: Shapes) -> Shapes {
             "substr" | "substring" | "lower" | "upper" | "trim" | "ltrim" | "rtrim" | "replace",
             _,
         )
-        | ("printf" | "format" | "concat" | "concat_ws" | "hex" | "digits", _) => {
-            text_of([&all]).into()
-        }
+        | ("printf" | "format" | "concat" | "concat_ws" | "hex" | "digits", _) => text_of([&all]),
         _ => Shape::Other.into(),
     }
 }
 
 /// Returns the shape of a text that is made from other values.
-pub(super) fn text_of<const N: usize>(parts: [&Shapes; N]) -> Shape {
-    let is_constant = Shapes::union(parts).are_all(&[Shape::Literal, Shape::Other]);
-    if is_constant { Shape::Literal } else { Shape::Text }
+pub(super) fn text_of<const N: usize>(parts: [&Shapes; N]) -> Shapes {
+    let all = Shapes::union(parts);
+    let is_constant = all.are_all(&[Shape::Literal, Shape::Other]);
+    Shapes::from(if is_constant { Shape::Literal } else { Shape::Text }).derived_from(&all)
 }
 
 fn cast(mut inner: Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {
@@ -215,11 +217,9 @@ fn cast(mut inner: Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {
         }
         _ => value.make_number(Conversion::Rounded)?,
     };
-    let is_caller = target.ends_with(&CALLER_TYPE.to_ascii_lowercase());
-    Ok(Expression {
-        is_caller,
-        ..Expression::new(format!("CAST({} {})", value.sql, inner.text()), shape)
-    })
+    let mut shapes = Shapes::from(shape).derived_from(&value.shapes);
+    shapes.has_caller = target.ends_with(&CALLER_TYPE.to_ascii_lowercase());
+    Ok(Expression::new(format!("CAST({} {})", value.sql, inner.text()), shapes))
 }
 
 /// Returns true if a window has a frame like `RANGE 5 PRECEDING`, which computes with its order.

@@ -48,10 +48,11 @@ pub(super) fn compare(mut operands: Vec<&mut Expression>, test: Test) -> Outcome
 
 fn compare_values(operands: Vec<&mut Expression>, test: Test) -> Outcome<()> {
     // The name '7' of a caller equals the id 7. No affinity converts the values of `json_each`.
-    if test == Test::Equality && operands.iter().any(|it| it.is_caller) {
-        let are_ids = operands.iter().all(|it| it.is_caller || it.shapes.is(Shape::IntegerColumn));
+    if test == Test::Equality && operands.iter().any(|it| it.shapes.has_caller) {
+        let are_ids =
+            operands.iter().all(|it| it.shapes.has_caller || it.shapes.is(Shape::IntegerColumn));
         for operand in operands {
-            if are_ids && operand.is_caller {
+            if are_ids && operand.shapes.has_caller {
                 let id = Conversion::Id.call(Domain::Number, &operand.sql);
                 operand.sql = format!("CAST({id} AS TEXT)");
             } else if !are_ids && !operand.shapes.are_all(&[Shape::Text, Shape::Literal]) {

@@ -39,6 +39,16 @@ impl Statement {
             Vec::from_iter(results).join(", ")
         )
     }
+
+    /// Selects conversions of [`Statement::references`] in place of the columns.
+    fn replace_results(&mut self, results: Vec<Expression>) {
+        if joined(&results) != joined(&self.references()) {
+            self.sql = format!("SELECT * FROM ({})", self.project(&results));
+            for (column, result) in self.columns.iter_mut().zip(results) {
+                column.shapes = result.shapes;
+            }
+        }
+    }
 }
 
 pub(super) fn statement(mut input: Input<'_>, outer: &Scope<'_>) -> Outcome<Statement> {
@@ -62,6 +72,10 @@ pub(super) fn statement(mut input: Input<'_>, outer: &Scope<'_>) -> Outcome<Stat
     // SQLite permits no subquery around the recursive part of a table.
     let is_recursive = selects.iter().any(Select::is_recursive);
     let table = outer.common_tables.iter().find(|it| is_recursive && it.is_being_defined);
+    // The order of a recursive table extends the unchanged results of each `SELECT`.
+    if !(is_recursive && is_ordered) {
+        align_callers(&mut selects);
+    }
     if !is_recursive && compared > 0 {
         align(&mut selects[..compared])?;
     }
@@ -153,6 +167,29 @@ fn columns_of(selects: &[Select<'_>]) -> Vec<Column> {
     selects[0].rows.columns.iter().enumerate().map(column).collect()
 }
 
+/// Turns the name `7` of a caller into the id 7, in a column that another `SELECT` fills with numbers.
+fn align_callers(selects: &mut [Select<'_>]) {
+    let has_ids = |at: usize| {
+        selects.iter().any(|it| it.rows.columns.get(at).is_some_and(|it| has_numbers(&it.shapes)))
+    };
+    let id_columns = Vec::from_iter((0..selects[0].rows.columns.len()).map(has_ids));
+    for select in selects.iter_mut().filter(|it| !it.is_recursive()) {
+        let mut results = select.rows.references();
+        for (result, has_ids) in results.iter_mut().zip(&id_columns) {
+            if *has_ids && result.shapes.has_caller {
+                result.convert(Conversion::IdOfName, Domain::Number);
+                result.shapes = result.shapes.map(|_| Shape::Other);
+            }
+        }
+        select.rows.replace_results(results);
+    }
+}
+
+fn has_numbers(shapes: &Shapes) -> bool {
+    shapes.is(Shape::IntegerColumn)
+        || shapes.class() == Class::Typed(Domain::Number) && !shapes.are_texts()
+}
+
 /// Gives the values of each column one spelling, that of the first `SELECT` if possible, because
 /// `UNION`, `INTERSECT` and `EXCEPT` compare without a conversion.
 fn align(selects: &mut [Select<'_>]) -> Outcome<()> {
@@ -193,12 +230,7 @@ fn align(selects: &mut [Select<'_>]) -> Outcome<()> {
             result.convert(conversion, domain);
             result.shapes = Shape::Scalar(domain, Form::Any).into();
         }
-        if joined(&results) != joined(&rows.references()) {
-            rows.sql = format!("SELECT * FROM ({})", rows.project(&results));
-            for (column, result) in rows.columns.iter_mut().zip(results) {
-                column.shapes = result.shapes;
-            }
-        }
+        rows.replace_results(results);
     }
     Ok(())
 }
@@ -208,9 +240,6 @@ fn untyped_spelling(selects: &[Select<'_>], at: usize) -> Option<Conversion> {
     let sides =
         Vec::from_iter(selects.iter().filter_map(|it| Some(&it.rows.columns.get(at)?.shapes)));
     let all = Shapes::union(sides.iter().copied());
-    let has_numbers = |it: &&Shapes| {
-        it.is(Shape::IntegerColumn) || it.class() == Class::Typed(Domain::Number) && !it.are_texts()
-    };
     if all.class() != Class::Ambiguous || all.are_texts() {
         None
     } else if sides.iter().all(|it| it.class() != Class::Ambiguous) {
@@ -222,6 +251,6 @@ fn untyped_spelling(selects: &[Select<'_>], at: usize) -> Option<Conversion> {
     } else if sides[0].are_texts() {
         Some(Conversion::Digits)
     } else {
-        sides.iter().any(has_numbers).then_some(Conversion::Integer)
+        sides.into_iter().any(has_numbers).then_some(Conversion::Integer)
     }
 }

@@ -36,8 +36,6 @@ pub(super) struct Expression {
     pub(super) is_qualified: bool,
     /// [`Scope::expanded`] has replaced the name of that column.
     pub(super) is_expanded: bool,
-    /// The expression is `:caller`.
-    pub(super) is_caller: bool,
     /// The content, if the expression is a text or a number.
     pub(super) literal: Option<String>,
     /// A computed text or number, with [`ANY_TEXT`] and [`ANY_NUMBER`] for its unknown parts.
@@ -214,11 +212,9 @@ fn binary(left: &mut Expression, operator: &str, right: &mut Expression) -> Outc
             }
             .into());
         }
-        "||" => return Ok(calls::text_of([&left.shapes, &right.shapes]).into()),
+        "||" => return Ok(calls::text_of([&left.shapes, &right.shapes])),
         "->>" => return Ok(left.shapes.at(right.path())),
-        "->" => {
-            return Ok(left.shapes.at(right.path()).iter().map(Shape::quoted).collect());
-        }
+        "->" => return Ok(left.shapes.at(right.path()).map(Shape::quoted)),
         _ => {}
     }
     Ok(Shape::Other.into())

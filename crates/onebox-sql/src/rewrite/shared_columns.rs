@@ -60,6 +60,9 @@ pub(super) fn merge(join: Input<'_>, using: Input<'_>, scope: &mut Scope<'_>) ->
 
 fn needs_conversion(sides: [&Shapes; 2]) -> bool {
     let both = Shapes::union(sides);
+    if both.has_caller {
+        return true;
+    }
     let Class::Typed(domain) = both.class() else {
         // `min` and `max` have turned the digits into an integer.
         return sides.iter().any(|it| it.is(Shape::Scalar(Domain::Number, Form::Any)));

@@ -136,6 +136,15 @@ fn only_the_digits_of_an_id_name_its_caller() {
         "id in (:caller, shelf)",
         ":caller in (select id from things)",
         "id in (:caller, name)",
+        "id = coalesce(:caller, 0)",
+        "id in (select shelf from things union select :caller)",
+        "id in (select :caller union all select shelf from things)",
+        "id in (select me from (select :caller as me))",
+        "exists (select id intersect select :caller)",
+        "not exists (select id except select :caller)",
+        "not exists (select :caller except select id)",
+        "(select count(*) from (select id from things union select :caller)) = 1",
+        "exists (select 1 from things join (select :caller as id) using (id))",
     ];
     for (number, condition) in conditions.iter().enumerate() {
         let select = format!("select id from things where {condition}");

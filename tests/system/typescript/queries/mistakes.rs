@@ -52,6 +52,54 @@ fn the_build_names_each_mistake() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_text_from_a_personal_value_needs_a_personal_field() {
+    let (_turn, project) =
+        (turn(), Project::of("tests/system/typescript/personal", "queries-marks"));
+    let original = std::fs::read_to_string(project.path("members.proto")).unwrap();
+    let build = |field: &str, select: &str| {
+        let method = format!(
+            "rpc Show(ShowRequest) returns (Shown) {{
+               option (onebox.method).sql = {{ full_scan: true select: {select:?} }};
+             }}\nrpc Greet("
+        );
+        let messages = format!("message ShowRequest {{}}\nmessage Shown {{ {field}; }}\n");
+        project.write("members.proto", &(original.replace("rpc Greet(", &method) + &messages));
+        project.run("build")
+    };
+    let plain = "string shown = 1";
+    for value in [
+        "name",
+        "city || ' ' || name",
+        "upper(name)",
+        "group_concat(name)",
+        "cast(name as text)",
+        "case when id = 1 then city else name end",
+        "profile ->> 'title'",
+        "json_extract(profile, '$.phones[0]')",
+        "(select min(value) from json_each(profile, '$.phones'))",
+        "(select it from (select city as it union select name))",
+    ] {
+        let select = format!("select {value} as shown from members");
+        check_error(build(plain, &select), "column `shown` is personal; mark the field `shown`");
+    }
+    let nested = "select json_object('city', name) as shown from members";
+    check_error(
+        build("message Place { string city = 1; } Place shown = 1", nested),
+        "mark its text in",
+    );
+    for (field, value) in [
+        ("string shown = 1 [(onebox.field).personal = true]", "upper(name)"),
+        ("repeated Letter shown = 1", "json_group_array(json_object('text', name))"),
+        ("uint32 shown = 1", "length(name)"),
+        (plain, "iif(name = '', 'erased', city)"),
+        (plain, "(select city where name <> '')"),
+    ] {
+        build(field, &format!("select {value} as shown from members")).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_that_changes_a_table_checks_the_sql_again() {
     let (_turn, project) = (turn(), Project::of(FOLDER, "queries-push"));
     let server = project.serve(&[], &[]);

@@ -11,8 +11,8 @@ use super::parameters::{NEXT_PAGE_TOKEN, PAGE_FIELDS, Parameter};
 use super::target::{Target, check_filled};
 use super::{DeclaredQueries, prepare};
 use crate::engine::exactness::with_exact_literals;
-use crate::engine::row_table::TableSchema;
 use crate::rewrite;
+use crate::shapes::{Shapes, is_personal};
 use crate::sqlite::{Connection, ResultColumn, Session, invalid};
 use crate::table::Execution;
 use crate::value::{Value, parse};
@@ -34,7 +34,7 @@ impl DeclaredQueries {
             let checked = without_rows(|reader| {
                 self.with_tables(select, reader, |_, execution| {
                     Connection::default()
-                        .enter(execution, |it| check(it, execution, &self.tables, (method, select)))
+                        .enter(execution, |it| check(it, execution, (method, select)))
                 })
             });
             let (target, scanned) = checked.map_err(|it| Refusal {
@@ -62,12 +62,14 @@ impl DeclaredQueries {
 fn check(
     session: &mut Session<'_>,
     execution: &Execution<'_>,
-    tables: &[TableSchema],
     (method, select): (&Method, &Select),
 ) -> Outcome<(Target, BTreeSet<&'static str>)> {
     let (_, target) = prepare(session, execution, (method, select), 0)?;
-    let statement = session.prepare(&with_exact_literals(&select.text.variant(0)))?;
-    check_marks(tables, &session.columns(statement), &target)?;
+    let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
+    let whole = select.text.variant(0);
+    let statement = session.prepare(&with_exact_literals(&whole))?;
+    let shapes = rewrite::columns(&whole, &definitions, &select.shapes)?;
+    check_marks(&session.columns(statement), &shapes, &target)?;
     let mut scanned = BTreeSet::new();
     // A request with several filters can use the index of any one of them.
     let filters = &select.text.filters;
@@ -76,7 +78,6 @@ fn check(
     };
     for absent in filters.iter().map(Some).chain([None]).map(only).filter(|_| !select.may_scan) {
         let text = select.text.variant(absent);
-        let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
         let text =
             rewrite::by_value(&text, &definitions, &select.shapes, &|| Ok(()))?.unwrap_or(text);
         let explain =
@@ -103,16 +104,12 @@ fn check(
 }
 
 /// A feature can return the result, and the log would then keep a value without its mark in clear.
-fn check_marks(tables: &[TableSchema], columns: &[ResultColumn], target: &Target) -> Outcome<()> {
-    let origin = |column: &ResultColumn| {
-        let table = tables.iter().find(|it| it.definition.name == column.origin.0)?;
-        let position = table.definition.columns.iter().position(|it| it.0 == column.origin.1)?;
-        Some(&table.fields[position].column.field)
-    };
-    for (column, field) in columns.iter().zip(target.fields()) {
-        if origin(column).is_some_and(is_personal) && !is_personal(field) {
+fn check_marks(columns: &[ResultColumn], shapes: &[Shapes], target: &Target) -> Outcome<()> {
+    for ((column, shapes), field) in columns.iter().zip(shapes).zip(target.fields()) {
+        if shapes.has_personal && keeps_clear_text(field) {
+            let part = if field.kind().as_message().is_some() { "its text in " } else { "" };
             return Err(invalid(format!(
-                "column `{}` is personal; mark the field `{}` of {} as personal, too",
+                "column `{}` is personal; mark {part}the field `{}` of {} as personal, too",
                 column.name,
                 field.name(),
                 field.parent_message().name()
@@ -122,11 +119,17 @@ fn check_marks(tables: &[TableSchema], columns: &[ResultColumn], target: &Target
     Ok(())
 }
 
-fn is_personal(field: &FieldDescriptor) -> bool {
-    let options = field.options();
-    let own = options.extensions().find(|(it, _)| it.full_name() == "onebox.field");
-    let flag = own.and_then(|(_, it)| it.as_message()?.get_field_by_name("personal")?.as_bool());
-    flag == Some(true)
+/// Returns true if a field can hold a text, and has no personal field at any depth.
+fn keeps_clear_text(field: &FieldDescriptor) -> bool {
+    let mut fields = vec![field.clone()];
+    let mut visited = 0;
+    while let Some(kind) = fields.get(visited).map(FieldDescriptor::kind) {
+        let inner = kind.as_message().into_iter().flat_map(|it| it.fields());
+        fields.extend(Vec::from_iter(inner.filter(|it| !fields.contains(it))));
+        visited += 1;
+    }
+    let has_text = fields.iter().any(|it| matches!(it.kind(), Kind::String | Kind::Bytes));
+    has_text && !fields.iter().any(is_personal)
 }
 
 /// A filter that the statements ignored would return too many rows.
