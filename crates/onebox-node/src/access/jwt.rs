@@ -9,6 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::crypto::rust_crypto;
+use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
@@ -30,6 +31,8 @@ const GOOGLE: &str = "https://accounts.google.com";
 const ERROR_CHARS_MAX: usize = 500;
 /// RFC 7518 demands 2048 bits. The library does not check that.
 const RSA_MODULUS_BYTES_MIN: usize = 256;
+/// The library panics at a shorter key.
+const ED25519_KEY_BYTES: usize = 32;
 
 /// The issuers whose JWTs a node accepts.
 pub(super) struct Issuers {
@@ -151,15 +154,16 @@ impl Issuer {
             None => keys.keys.first(),
         };
         let key = key.ok_or_else(|| invalid("its key is not in the JWK set of the issuer"))?;
-        if is_short_rsa_key(key) {
-            return Err(invalid(
-                "its RSA key has fewer than 2048 bits; give the issuer a longer one",
-            ));
-        }
+        check_length(key)?;
         let algorithm = key.common.key_algorithm.and_then(|name| name.to_string().parse().ok());
         // The key states its algorithm. A token must not choose another one.
         let mut validation = Validation::new(algorithm.unwrap_or(header.alg));
-        (validation.validate_nbf, validation.validate_aud) = (true, false);
+        // Some issuers write null or a negative time for a token without a start. The library would
+        // refuse both.
+        let claims = insecure_decode_claims::<Value>(token).map_err(invalid)?;
+        validation.validate_nbf =
+            !claims["nbf"].is_null() && claims["nbf"].as_f64().is_none_or(|it| it >= 0.0);
+        validation.validate_aud = false;
         let key = DecodingKey::from_jwk(key).map_err(invalid)?;
         let decoded =
             decode::<Value>(token, &key, &validation).map_err(|error| match error.kind() {
@@ -177,11 +181,19 @@ impl Issuer {
     }
 }
 
-fn is_short_rsa_key(key: &Jwk) -> bool {
-    let AlgorithmParameters::RSA(key) = &key.algorithm else { return false };
-    URL_SAFE_NO_PAD.decode(&key.n).is_ok_and(|modulus| {
-        modulus.iter().skip_while(|byte| **byte == 0).count() < RSA_MODULUS_BYTES_MIN
-    })
+fn check_length(key: &Jwk) -> Result<(), Refusal> {
+    let bytes = |text: &str| URL_SAFE_NO_PAD.decode(text).map_err(invalid);
+    if let AlgorithmParameters::RSA(key) = &key.algorithm
+        && bytes(&key.n)?.iter().skip_while(|byte| **byte == 0).count() < RSA_MODULUS_BYTES_MIN
+    {
+        return Err(invalid("its RSA key has fewer than 2048 bits; give the issuer a longer one"));
+    }
+    if let AlgorithmParameters::OctetKeyPair(key) = &key.algorithm
+        && bytes(&key.x)?.len() != ED25519_KEY_BYTES
+    {
+        return Err(invalid("its Ed25519 key does not have 32 bytes; correct the JWK set"));
+    }
+    Ok(())
 }
 
 fn invalid(cause: impl ToString) -> Refusal {
@@ -212,26 +224,61 @@ fn read_regularly(file: String, keys: Weak<Mutex<Arc<JwkSet>>>) {
 
 #[cfg(test)]
 mod tests {
+    use jsonwebtoken::{EncodingKey, Header};
     use onebox_service::ANONYMOUS;
+    use serde_json::json;
 
     use super::*;
 
-    /// Returns why a token with a wrong signature fails, if the first key that is usable is `modulus`.
-    fn refusal_with_rsa_key(modulus: &[u8]) -> String {
-        let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
-        let set = serde_json::json!({ "keys": [
-            { "kty": "AKP", "pub": "AA" },
-            { "kty": "RSA", "n": encode(modulus), "e": "AQAB" },
-        ]});
+    fn encode(bytes: impl AsRef<[u8]>) -> String {
+        URL_SAFE_NO_PAD.encode(bytes)
+    }
+
+    /// Returns an issuer whose first usable key is `key`.
+    fn issuer_with(key: Value) -> Issuer {
+        let set = json!({ "keys": [{ "kty": "AKP", "pub": "AA" }, key] });
         let keys = parse_keys(set.to_string().as_bytes()).expect("one key is supported");
-        let issuer = Issuer {
+        let settings = IssuerSettings { jwt_audience: "shop".into(), ..IssuerSettings::default() };
+        Issuer {
             url: String::new(),
             prefix: String::new(),
             keys: KeySource::File(Arc::new(Mutex::new(Arc::new(keys)))),
-            rules: ClaimRules::new(IssuerSettings::default()).expect("the defaults are valid"),
+            rules: ClaimRules::new(settings).expect("the settings are valid"),
+        }
+    }
+
+    /// Returns why a token with a wrong signature fails.
+    fn refusal_with(algorithm: &str, key: Value) -> String {
+        let header = json!({ "alg": algorithm }).to_string();
+        let token = [header.as_bytes(), b"{}", &[1; 256]].map(encode).join(".");
+        issuer_with(key).check(&token).map(drop).expect_err("the signature is wrong").message
+    }
+
+    fn refusal_with_rsa_key(modulus: &[u8]) -> String {
+        refusal_with("RS256", json!({ "kty": "RSA", "n": encode(modulus), "e": "AQAB" }))
+    }
+
+    #[test]
+    fn an_ed25519_key_needs_32_bytes() {
+        for length in [0, 31, 33] {
+            let key = json!({ "kty": "OKP", "crv": "Ed25519", "x": encode(vec![1; length]) });
+            assert!(refusal_with("EdDSA", key).contains("does not have 32 bytes"), "{length}");
+        }
+    }
+
+    #[test]
+    fn a_token_without_a_start_is_valid_and_one_with_a_later_start_is_not() {
+        let (secret, far) = ([7; 32], 1_u64 << 40);
+        let issuer = issuer_with(json!({ "kty": "oct", "k": encode(secret) }));
+        let key = EncodingKey::from_secret(&secret).expect("the secret is not empty");
+        let is_valid = |start: Value| {
+            let claims =
+                json!({ "sub": "ann", "aud": "shop", "tenant": "*", "exp": far, "nbf": start });
+            let token = jsonwebtoken::encode(&Header::default(), &claims, &key);
+            issuer.check(&token.expect("the key fits")).is_ok()
         };
-        let token = [&br#"{"alg":"RS256"}"#[..], b"{}", &[1; 256]].map(encode).join(".");
-        issuer.check(&token).map(drop).expect_err("the signature is wrong").message
+        assert_eq!([json!(null), json!(-1), json!(0)].map(is_valid), [true; 3]);
+        assert_eq!([json!(far), json!(far.to_string())].map(is_valid), [false; 2]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::scan::{Scan, unreadable};
 use crate::Direction;
 use crate::columns::{Layout, free_name, is_valid, type_name};
 use crate::plan::{Index, IndexColumn, Operator, Plan};
-use crate::shapes::Shapes;
+use crate::shapes::Shape;
 use crate::sqlite::memory::Reservation;
 use crate::table::{Cursor, Definition, Table};
 use crate::value::Value;
@@ -50,7 +50,7 @@ impl TableSchema {
         let definition = Definition {
             name: info.name,
             columns: named.collect(),
-            shapes: columns.iter().map(Shapes::of_column).collect(),
+            shapes: columns.iter().map(|it| Shape::of_column(it).into()).collect(),
             key: positions(info.key),
             has_events: false,
         };

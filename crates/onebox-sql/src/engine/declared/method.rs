@@ -93,13 +93,15 @@ impl Method {
 /// A time, an amount or a list compares like a column of its type. Other values need no conversion.
 fn shapes_of(parameter: Parameter, fields: &[FieldDescriptor]) -> Shapes {
     match parameter {
-        Parameter::Field(at) => {
-            let shapes = Shapes::of_column(&Column::of_parameter(fields[at].clone()));
-            let is_json = fields[at].is_list() || fields[at].kind().as_message().is_some();
-            if is_json { shapes.computed() } else { shapes.map(|_| Shape::Other) }
+        Parameter::Field(at)
+            if fields[at].is_list() || fields[at].kind().as_message().is_some() =>
+        {
+            Shapes::from(Shape::of_column(&Column::of_parameter(fields[at].clone()))).computed()
         }
         Parameter::Now => Shape::Scalar(Domain::Time, Form::Sortable).into(),
-        Parameter::Caller | Parameter::PageLimit | Parameter::PageOffset => Shape::Other.into(),
+        Parameter::Field(_) | Parameter::Caller | Parameter::PageLimit | Parameter::PageOffset => {
+            Shape::Other.into()
+        }
     }
 }
 
