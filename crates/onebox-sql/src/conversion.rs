@@ -62,11 +62,11 @@ pub(crate) enum Conversion {
     NoNumber,
     /// Reverses `Digits`, so `007` stays a text. Returns the digits of a large integer.
     Integer,
-    /// Returns the digits of an integer unchanged, and makes any other text unlike a number. SQLite
-    /// would read `007` as 7 beside a column of integers.
-    Id,
-    /// Returns the integer with exactly these digits, and any other text unchanged.
+    /// Returns the integer with exactly these digits, and any other value unchanged.
     IdOfName,
+    /// Like `IdOfName`, but makes any other text unlike a number. SQLite would read `007` as 7 beside
+    /// a column of integers.
+    Id,
 }
 
 impl Conversion {
@@ -83,8 +83,8 @@ impl Conversion {
         Self::Digits,
         Self::NoNumber,
         Self::Integer,
-        Self::Id,
         Self::IdOfName,
+        Self::Id,
     ];
 
     /// Returns the SQL that converts an expression.
@@ -138,10 +138,9 @@ impl Conversion {
                 _ if matches!(value, Value::Large(_)) => text,
                 _ => return Ok(value),
             },
-            Conversion::Id if is_integer(&text) => text,
-            Conversion::Id => format!("#{text}"),
-            Conversion::IdOfName if is_integer(&text) => return Ok(number(value)),
+            Conversion::IdOfName | Conversion::Id if is_integer(&text) => return Ok(number(value)),
             Conversion::IdOfName => return Ok(value),
+            Conversion::Id => format!("#{text}"),
             Conversion::Pack => {
                 let value = if domain == Domain::Number { number(value) } else { value };
                 let is_number = matches!(value, Value::Integer(_) | Value::Real(_));

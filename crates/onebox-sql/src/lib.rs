@@ -30,6 +30,8 @@ pub mod limits;
 #[cfg(feature = "sqlite")]
 mod lists;
 #[cfg(feature = "sqlite")]
+mod personal_parts;
+#[cfg(feature = "sqlite")]
 mod plan;
 mod query;
 #[cfg(feature = "sqlite")]

@@ -5,6 +5,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::columns::{Column, ColumnType, wrapped_field};
 use crate::conversion::Domain;
+use crate::personal_parts::PersonalParts;
 
 /// Stands for a text in a JSON path that the query computes.
 pub(crate) const ANY_TEXT: &str = "\u{1}";
@@ -53,8 +54,8 @@ pub(crate) struct Shapes {
     set: Vec<Shape>,
     /// A value can be `:caller`, whose digits equal an id.
     pub(crate) has_caller: bool,
-    /// A value can contain a personal value.
-    pub(crate) has_personal: bool,
+    /// Empty, except in the check of a declared query.
+    pub(crate) personal: PersonalParts,
 }
 
 impl From<Shape> for Shapes {
@@ -137,15 +138,13 @@ impl Shape {
         }
     }
 
-    /// Returns one field of a message, or all its fields.
-    fn fields(&self, name: Option<&str>) -> Vec<FieldDescriptor> {
-        let Shape::Message(message) = self else { return Vec::new() };
-        message.fields().filter(|it| name.is_none_or(|name| it.json_name() == name)).collect()
-    }
-
     fn members(&self, name: Option<&str>) -> Vec<Shape> {
         match self {
-            Shape::Message(_) => self.fields(name).iter().map(Shape::of_field).collect(),
+            Shape::Message(message) => {
+                let is_named =
+                    |it: &FieldDescriptor| name.is_none_or(|name| it.json_name() == name);
+                message.fields().filter(is_named).map(|it| Shape::of_field(&it)).collect()
+            }
             Shape::Collection(field) => vec![Shape::of_kind(match field.kind() {
                 Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
                 item => item,
@@ -172,24 +171,18 @@ impl Shapes {
         let all = Vec::from_iter(all);
         Shapes {
             has_caller: all.iter().any(|it| it.has_caller),
-            has_personal: all.iter().any(|it| it.has_personal),
+            personal: all.iter().map(|it| it.personal.clone()).collect(),
             ..all.into_iter().flat_map(Shapes::iter).collect()
         }
     }
 
-    pub(crate) fn of_column(column: &Column) -> Shapes {
-        Shapes { has_personal: is_personal(&column.field), ..Shape::of_column(column).into() }
-    }
-
     /// Returns other shapes for the same values.
     pub(crate) fn map(&self, change: impl Fn(Shape) -> Shape) -> Shapes {
-        Shapes { set: Shapes::from_iter(self.iter().map(change)).set, ..*self }
+        Shapes { set: Shapes::from_iter(self.iter().map(change)).set, ..self.clone() }
     }
 
-    /// Notes that the values are computed from those of `input`.
-    pub(crate) fn derived_from(mut self, input: &Shapes) -> Shapes {
-        self.has_personal |= input.has_personal;
-        self
+    pub(crate) fn with_personal(self, personal: PersonalParts) -> Shapes {
+        Shapes { personal, ..self }
     }
 
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = Shape> {
@@ -260,9 +253,14 @@ impl Shapes {
         if members.set.is_empty() && !self.set.is_empty() {
             members = Shape::Unknown.into();
         }
-        let mut fields = self.set.iter().flat_map(|it| it.fields(name));
-        members.has_personal = self.has_personal || fields.any(|it| is_personal(&it));
-        members
+        let are_all = |is_it: fn(&Shape) -> bool| self.set.iter().all(is_it);
+        members.with_personal(match name {
+            _ if are_all(|it| matches!(it, Shape::Collection(_))) => self.personal.clone(),
+            Some(name) if are_all(|it| matches!(it, Shape::Message(_))) => {
+                self.personal.member(name)
+            }
+            Some(_) | None => self.personal.as_whole(),
+        })
     }
 
     /// Follows a JSON path of SQLite, or a label.
@@ -304,7 +302,7 @@ impl Shapes {
             }
             visited += 1;
         }
-        Shapes::from_iter(parts).computed().derived_from(self)
+        Shapes::from_iter(parts).computed().with_personal(self.personal.as_whole())
     }
 
     /// Returns the shape of any part of these values, or of JSON that is built from them.
@@ -321,12 +319,4 @@ impl Shapes {
             parts = more;
         }
     }
-}
-
-/// Returns true if the schema marks the field as personal.
-pub(crate) fn is_personal(field: &FieldDescriptor) -> bool {
-    let options = field.options();
-    let own = options.extensions().find(|(it, _)| it.full_name() == "onebox.field");
-    let flag = own.and_then(|(_, it)| it.as_message()?.get_field_by_name("personal")?.as_bool());
-    flag == Some(true)
 }

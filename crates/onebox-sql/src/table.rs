@@ -13,6 +13,7 @@ use crate::shapes::Shapes;
 use crate::value::Value;
 
 /// The name and the columns of a table in SQL.
+#[derive(Clone)]
 pub(crate) struct Definition {
     pub(crate) name: &'static str,
     /// The name and the declared type of each column.

@@ -8,6 +8,7 @@ use super::expression::{self, Expression, joined};
 use super::scope::Scope;
 use super::syntax::{Input, Node};
 use crate::conversion::{Conversion, Domain};
+use crate::personal_parts::PersonalParts;
 use crate::shapes::{ANY_NUMBER, ANY_TEXT, Class, Form, Shape, Shapes};
 
 pub(super) const DECIMAL_SUM: &str = "onebox_decimal_sum";
@@ -53,10 +54,33 @@ pub(super) fn call(
         };
     }
     let function = name.name().replace("jsonb", "json");
-    let inputs = Shapes::union(arguments.iter().map(|it| &it.shapes));
+    let personal = personal_parts(&function, &arguments);
     let head = name.text().to_owned();
     let result = Call { function, head, is_distinct, arguments, tail }.rewrite()?;
-    Ok(Expression { shapes: result.shapes.derived_from(&inputs), ..result })
+    Ok(Expression { shapes: result.shapes.with_personal(personal), ..result })
+}
+
+/// Returns the personal parts of the result of a function.
+fn personal_parts(function: &str, arguments: &[Expression]) -> PersonalParts {
+    let all = || PersonalParts::from_iter(arguments.iter().map(|it| it.shapes.personal.clone()));
+    let member = |pair: &[Expression]| match pair {
+        [Expression { literal: Some(name), .. }, value] => value.shapes.personal.within(name),
+        _ => pair.iter().map(|it| it.shapes.personal.as_whole()).collect(),
+    };
+    match (function, arguments) {
+        ("count" | "length" | "octet_length" | "instr" | "contains" | "typeof", _)
+        | ("json_array_length" | "json_type" | "json_valid", _) => PersonalParts::default(),
+        ("json_object", _) => arguments.chunks(2).map(member).collect(),
+        ("json_group_object", [key, value]) => {
+            [key.shapes.personal.as_whole(), value.shapes.personal.clone()].into_iter().collect()
+        }
+        ("json_extract", [json, path]) => json.shapes.at(path.path()).personal,
+        ("nullif", [value, _]) => value.shapes.personal.clone(),
+        ("coalesce" | "ifnull" | "iif" | "if" | "min" | "max" | "lag" | "lead", _)
+        | ("first_value" | "last_value" | "nth_value", _)
+        | ("json" | "json_array" | "json_group_array", _) => all(),
+        _ => all().as_whole(),
+    }
 }
 
 impl Call {
@@ -142,9 +166,20 @@ impl Call {
                     argument.convert(Conversion::Unambiguous, Domain::Number);
                 }
             }
-            Class::Typed(_) | Class::Plain => {}
+            Class::Typed(_) | Class::Plain => self.align_caller(),
         }
         Expression::new(self.sql(), all.computed())
+    }
+
+    /// Turns the name `7` into the id 7, unless the other argument is a text. Each text would
+    /// otherwise be greater than each number.
+    fn align_caller(&mut self) {
+        let Some(other) = self.arguments.iter().find(|it| !it.shapes.has_caller) else { return };
+        let is_text = format!("typeof({}) = 'text'", other.sql);
+        for caller in self.arguments.iter_mut().filter(|it| it.shapes.has_caller) {
+            let id = Conversion::IdOfName.call(Domain::Number, &caller.sql);
+            caller.sql = format!("iif({is_text}, {}, {id})", caller.sql);
+        }
     }
 
     /// The function `sum` itself reads the digits of a number.
@@ -199,7 +234,8 @@ fn result_of(function: &str, arguments: &[Expression], all: Shapes) -> Shapes {
 pub(super) fn text_of<const N: usize>(parts: [&Shapes; N]) -> Shapes {
     let all = Shapes::union(parts);
     let is_constant = all.are_all(&[Shape::Literal, Shape::Other]);
-    Shapes::from(if is_constant { Shape::Literal } else { Shape::Text }).derived_from(&all)
+    Shapes::from(if is_constant { Shape::Literal } else { Shape::Text })
+        .with_personal(all.personal.as_whole())
 }
 
 fn cast(mut inner: Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {
@@ -217,7 +253,7 @@ fn cast(mut inner: Input<'_>, scope: &Scope<'_>) -> Outcome<Expression> {
         }
         _ => value.make_number(Conversion::Rounded)?,
     };
-    let mut shapes = Shapes::from(shape).derived_from(&value.shapes);
+    let mut shapes = Shapes::from(shape).with_personal(value.shapes.personal.as_whole());
     shapes.has_caller = target.ends_with(&CALLER_TYPE.to_ascii_lowercase());
     Ok(Expression::new(format!("CAST({} {})", value.sql, inner.text()), shapes))
 }

@@ -53,8 +53,7 @@ fn compare_values(operands: Vec<&mut Expression>, test: Test) -> Outcome<()> {
             operands.iter().all(|it| it.shapes.has_caller || it.shapes.is(Shape::IntegerColumn));
         for operand in operands {
             if are_ids && operand.shapes.has_caller {
-                let id = Conversion::Id.call(Domain::Number, &operand.sql);
-                operand.sql = format!("CAST({id} AS TEXT)");
+                operand.convert(Conversion::Id, Domain::Number);
             } else if !are_ids && !operand.shapes.are_all(&[Shape::Text, Shape::Literal]) {
                 operand.convert(Conversion::Digits, Domain::Number);
             }

@@ -72,10 +72,7 @@ pub(super) fn statement(mut input: Input<'_>, outer: &Scope<'_>) -> Outcome<Stat
     // SQLite permits no subquery around the recursive part of a table.
     let is_recursive = selects.iter().any(Select::is_recursive);
     let table = outer.common_tables.iter().find(|it| is_recursive && it.is_being_defined);
-    // The order of a recursive table extends the unchanged results of each `SELECT`.
-    if !(is_recursive && is_ordered) {
-        align_callers(&mut selects);
-    }
+    align_callers(&mut selects);
     if !is_recursive && compared > 0 {
         align(&mut selects[..compared])?;
     }
@@ -167,27 +164,21 @@ fn columns_of(selects: &[Select<'_>]) -> Vec<Column> {
     selects[0].rows.columns.iter().enumerate().map(column).collect()
 }
 
-/// Turns the name `7` of a caller into the id 7, in a column that another `SELECT` fills with numbers.
+/// Turns the name `7` into the id 7, in each column that has both the caller and possibly numbers.
 fn align_callers(selects: &mut [Select<'_>]) {
-    let has_ids = |at: usize| {
-        selects.iter().any(|it| it.rows.columns.get(at).is_some_and(|it| has_numbers(&it.shapes)))
-    };
-    let id_columns = Vec::from_iter((0..selects[0].rows.columns.len()).map(has_ids));
+    let columns = if selects.len() > 1 { columns_of(selects) } else { return };
+    // SQLite permits no subquery around a recursive part.
     for select in selects.iter_mut().filter(|it| !it.is_recursive()) {
         let mut results = select.rows.references();
-        for (result, has_ids) in results.iter_mut().zip(&id_columns) {
-            if *has_ids && result.shapes.has_caller {
+        for (result, Column { shapes: all, .. }) in results.iter_mut().zip(&columns) {
+            let can_have_ids = !all.are_all(&[Shape::Text, Shape::Literal]);
+            if all.has_caller && can_have_ids && !result.shapes.is(Shape::IntegerColumn) {
                 result.convert(Conversion::IdOfName, Domain::Number);
                 result.shapes = result.shapes.map(|_| Shape::Other);
             }
         }
         select.rows.replace_results(results);
     }
-}
-
-fn has_numbers(shapes: &Shapes) -> bool {
-    shapes.is(Shape::IntegerColumn)
-        || shapes.class() == Class::Typed(Domain::Number) && !shapes.are_texts()
 }
 
 /// Gives the values of each column one spelling, that of the first `SELECT` if possible, because
@@ -240,6 +231,9 @@ fn untyped_spelling(selects: &[Select<'_>], at: usize) -> Option<Conversion> {
     let sides =
         Vec::from_iter(selects.iter().filter_map(|it| Some(&it.rows.columns.get(at)?.shapes)));
     let all = Shapes::union(sides.iter().copied());
+    let has_numbers = |it: &&Shapes| {
+        it.is(Shape::IntegerColumn) || it.class() == Class::Typed(Domain::Number) && !it.are_texts()
+    };
     if all.class() != Class::Ambiguous || all.are_texts() {
         None
     } else if sides.iter().all(|it| it.class() != Class::Ambiguous) {
@@ -251,6 +245,6 @@ fn untyped_spelling(selects: &[Select<'_>], at: usize) -> Option<Conversion> {
     } else if sides[0].are_texts() {
         Some(Conversion::Digits)
     } else {
-        sides.into_iter().any(has_numbers).then_some(Conversion::Integer)
+        sides.iter().any(has_numbers).then_some(Conversion::Integer)
     }
 }

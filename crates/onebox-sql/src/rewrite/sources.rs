@@ -215,7 +215,7 @@ pub(super) fn named(input: &mut Input<'_>, scope: &Scope<'_>) -> Outcome<(String
         let shapes = |column| match column {
             "value" | "atom" if has_only_texts => Shape::Literal.into(),
             "value" | "atom" if name.ends_with("each") => json.members(None),
-            "value" | "atom" => json.rearranged().derived_from(&json),
+            "value" | "atom" => json.rearranged().with_personal(json.personal.as_whole()),
             "key" => json.iter().map(Shape::key).collect(),
             _ => Shape::Other.into(),
         };

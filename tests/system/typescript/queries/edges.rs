@@ -76,6 +76,13 @@ fn statements_mean_what_they_say() {
             seven,
             json!([]),
         ),
+        ("Number", "select min(:caller, :n)", json!({ "n": 10 }), json!([7])),
+        (
+            "Long",
+            "select value from json_each(:ids) union select :caller order by 1",
+            long_ids.clone(),
+            json!([1, 7, 10]),
+        ),
         ("Nothing", "select datetime(:now, '+1 minute') > :now", json!({}), json!([1])),
         ("Long", "select value from json_each(:ids) where value > 5", long_ids, json!([10])),
         ("Times", "select contains(:all, :one)", times("2030-01-02T03:04:05.600Z"), json!([1])),
@@ -145,6 +152,11 @@ fn only_the_digits_of_an_id_name_its_caller() {
         "not exists (select :caller except select id)",
         "(select count(*) from (select id from things union select :caller)) = 1",
         "exists (select 1 from things join (select :caller as id) using (id))",
+        "nullif(id, :caller) is null",
+        "not exists (select max(id) from things except select :caller)",
+        "not exists (select * from (select id union select :caller) except select :caller)",
+        "(with recursive team(member) as (select :caller union select id from things, team order by 1) \
+          select count(*) from team) = 1",
     ];
     for (number, condition) in conditions.iter().enumerate() {
         let select = format!("select id from things where {condition}");
@@ -163,6 +175,40 @@ fn only_the_digits_of_an_id_name_its_caller() {
             let found = server.connect().succeed(&request(number));
             assert_eq!(found["ids"], ids, "{name}: {condition}");
         }
+    }
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_id_of_64_bits_names_its_caller() {
+    let (_turn, project) = (turn(), Project::of(FOLDER, "queries-large-ids"));
+    project.edit(
+        PROTO,
+        "message Nothing",
+        "message Ids { repeated uint32 ids = 1; }\nmessage Nothing",
+    );
+    project.edit(PROTO, "int32 level = 2;", "int32 level = 2; uint64 id = 3;");
+    let cases = [
+        ("id = :caller", json!([2])),
+        ("id <> :caller", json!([1, 3])),
+        ("id not in (select id from owners where level = 3 union select :caller)", json!([1])),
+    ];
+    for (number, (condition, _)) in cases.iter().enumerate() {
+        let select = format!("select level from owners where {condition} order by level");
+        declare(&project, &format!("Case{number}"), ("Nothing", "Ids"), &select);
+    }
+    let server = project.serve(&[], &[]);
+    let ids = [7, u64::MAX - 1, u64::MAX].map(|it| it.to_string());
+    let owners =
+        (1..).zip(&ids).map(|(level, id)| json!({ "owner": id, "level": level, "id": id }));
+    server.connect().succeed(&Request::post("/save", &json!({ "owners": Vec::from_iter(owners) })));
+    let bearer =
+        format!("Bearer {}", project.run(&format!("keys create {}", ids[1])).unwrap().trim());
+    let request =
+        |number| Request::post(format!("/Case{number}"), &json!({})).with("Authorization", &bearer);
+    await_condition("the key is valid", || server.connect().request(&request(0)).status == 200);
+    for (number, (condition, levels)) in cases.iter().enumerate() {
+        assert_eq!(&server.connect().succeed(&request(number))["ids"], levels, "{condition}");
     }
 }
 

@@ -82,15 +82,23 @@ fn a_text_from_a_personal_value_needs_a_personal_field() {
         let select = format!("select {value} as shown from members");
         check_error(build(plain, &select), "column `shown` is personal; mark the field `shown`");
     }
-    let nested = "select json_object('city', name) as shown from members";
-    check_error(
-        build("message Place { string city = 1; } Place shown = 1", nested),
-        "mark its text in",
-    );
+    let place = "message Place { string title = 1; Letter letter = 2; } repeated Place shown = 1";
+    for (field, value, unmarked) in [
+        (plain, "profile", "`shown` of Shown"),
+        (plain, "(select min(value) from json_tree(profile))", "`shown` of Shown"),
+        (place, "json_group_array(json_object('title', name))", "`title` of Place"),
+        (place, "json_array(profile)", "`title` of Place"),
+    ] {
+        let select = format!("select {value} as shown from members");
+        check_error(build(field, &select), &format!("is personal; mark the field {unmarked}"));
+    }
     for (field, value) in [
         ("string shown = 1 [(onebox.field).personal = true]", "upper(name)"),
         ("repeated Letter shown = 1", "json_group_array(json_object('text', name))"),
         ("uint32 shown = 1", "length(name)"),
+        ("Profile shown = 1", "coalesce(profile, '{}')"),
+        (place, "json_array(json_object('title', city, 'letter', json_object('text', name)))"),
+        (plain, "city || ': ' || count(distinct name)"),
         (plain, "iif(name = '', 'erased', city)"),
         (plain, "(select city where name <> '')"),
     ] {

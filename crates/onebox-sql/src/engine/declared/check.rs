@@ -1,20 +1,24 @@
 //! Checks a method for the build: against the tables, the request and the response.
 
 use std::collections::BTreeSet;
+use std::iter::zip;
 
 use onebox_service::execute::without_rows;
 use onebox_service::{Outcome, Refusal};
-use prost_reflect::{FieldDescriptor, Kind};
+use prost_reflect::Kind;
 
 use super::method::{Method, Select};
 use super::parameters::{NEXT_PAGE_TOKEN, PAGE_FIELDS, Parameter};
 use super::target::{Target, check_filled};
 use super::{DeclaredQueries, prepare};
 use crate::engine::exactness::with_exact_literals;
+use crate::engine::row_decoder::Field;
+use crate::engine::row_table::TableSchema;
+use crate::personal_parts::PersonalParts;
 use crate::rewrite;
-use crate::shapes::{Shapes, is_personal};
+use crate::shapes::Shapes;
 use crate::sqlite::{Connection, ResultColumn, Session, invalid};
-use crate::table::Execution;
+use crate::table::{Definition, Execution};
 use crate::value::{Value, parse};
 
 /// Precedes the number of a plan in `EXPLAIN QUERY PLAN`.
@@ -34,7 +38,7 @@ impl DeclaredQueries {
             let checked = without_rows(|reader| {
                 self.with_tables(select, reader, |_, execution| {
                     Connection::default()
-                        .enter(execution, |it| check(it, execution, (method, select)))
+                        .enter(execution, |it| check(it, execution, &self.tables, (method, select)))
                 })
             });
             let (target, scanned) = checked.map_err(|it| Refusal {
@@ -62,13 +66,13 @@ impl DeclaredQueries {
 fn check(
     session: &mut Session<'_>,
     execution: &Execution<'_>,
+    tables: &[TableSchema],
     (method, select): (&Method, &Select),
 ) -> Outcome<(Target, BTreeSet<&'static str>)> {
     let (_, target) = prepare(session, execution, (method, select), 0)?;
     let definitions = Vec::from_iter(execution.tables.iter().map(|it| it.definition()));
-    let whole = select.text.variant(0);
-    let statement = session.prepare(&with_exact_literals(&whole))?;
-    let shapes = rewrite::columns(&whole, &definitions, &select.shapes)?;
+    let statement = session.prepare(&with_exact_literals(&select.text.variant(0)))?;
+    let shapes = marked_columns(tables, (method, select))?;
     check_marks(&session.columns(statement), &shapes, &target)?;
     let mut scanned = BTreeSet::new();
     // A request with several filters can use the index of any one of them.
@@ -106,10 +110,9 @@ fn check(
 /// A feature can return the result, and the log would then keep a value without its mark in clear.
 fn check_marks(columns: &[ResultColumn], shapes: &[Shapes], target: &Target) -> Outcome<()> {
     for ((column, shapes), field) in columns.iter().zip(shapes).zip(target.fields()) {
-        if shapes.has_personal && keeps_clear_text(field) {
-            let part = if field.kind().as_message().is_some() { "its text in " } else { "" };
+        if let Some(field) = shapes.personal.find_unmarked(field) {
             return Err(invalid(format!(
-                "column `{}` is personal; mark {part}the field `{}` of {} as personal, too",
+                "column `{}` is personal; mark the field `{}` of {} as personal, too",
                 column.name,
                 field.name(),
                 field.parent_message().name()
@@ -119,17 +122,25 @@ fn check_marks(columns: &[ResultColumn], shapes: &[Shapes], target: &Target) -> 
     Ok(())
 }
 
-/// Returns true if a field can hold a text, and has no personal field at any depth.
-fn keeps_clear_text(field: &FieldDescriptor) -> bool {
-    let mut fields = vec![field.clone()];
-    let mut visited = 0;
-    while let Some(kind) = fields.get(visited).map(FieldDescriptor::kind) {
-        let inner = kind.as_message().into_iter().flat_map(|it| it.fields());
-        fields.extend(Vec::from_iter(inner.filter(|it| !fields.contains(it))));
-        visited += 1;
-    }
-    let has_text = fields.iter().any(|it| matches!(it.kind(), Kind::String | Kind::Bytes));
-    has_text && !fields.iter().any(is_personal)
+/// Returns the shapes of each column of a statement, with their personal parts.
+fn marked_columns(
+    tables: &[TableSchema],
+    (method, select): (&Method, &Select),
+) -> Outcome<Vec<Shapes>> {
+    let marked = |shapes: &Shapes, field: &Field| {
+        shapes.clone().with_personal(PersonalParts::of_field(&field.column.field))
+    };
+    let tables = Vec::from_iter(tables.iter().map(|TableSchema { definition, fields, .. }| {
+        let shapes = zip(&definition.shapes, fields).map(|(shapes, field)| marked(shapes, field));
+        Definition { shapes: shapes.collect(), ..definition.clone() }
+    }));
+    let parameters = zip(&select.shapes, &select.text.parameters).map(|(shapes, it)| match it {
+        Parameter::Field(at) => marked(shapes, &method.fields[*at]),
+        Parameter::Caller | Parameter::Now | Parameter::PageLimit | Parameter::PageOffset => {
+            shapes.clone()
+        }
+    });
+    rewrite::columns(&select.text.variant(0), &Vec::from_iter(&tables), &Vec::from_iter(parameters))
 }
 
 /// A filter that the statements ignored would return too many rows.
