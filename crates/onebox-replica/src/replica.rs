@@ -591,6 +591,11 @@ impl Replica {
         (self.executor.writer.state.chain().0, self.executor.writer.state.digest().0)
     }
 
+    /// Returns the digest of the state as of [`Status::applied`]. A leader has executed later entries.
+    pub fn applied_digest(&self) -> u128 {
+        self.executor.writer.state.committed_digests().1.0
+    }
+
     /// Returns a reader of all entries that this node has, for another thread. Entries after
     /// [`Status::committed`] can still be replaced.
     pub fn entries(&mut self) -> LogReader {

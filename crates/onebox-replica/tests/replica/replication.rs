@@ -1002,3 +1002,16 @@ fn an_observer_reads_no_replaced_entries() {
     assert_eq!(entries.len(), 2);
     assert_eq!(entries, read(&mut cluster, next, committed + 1, &mut |_, _| true));
 }
+
+#[test]
+fn a_leader_with_uncommitted_writes_reports_the_digest_of_its_followers() {
+    let (mut cluster, leader) = Cluster::new(Limits::default(), AckPolicy::Committed);
+    let session = cluster.session(leader);
+    (0..4).for_each(|_| cluster.tick(&mut |_, _| true));
+    cluster.harnesses[leader].send(set(session, 1, "cell", b"uncommitted"));
+    cluster.run_until_idle(&mut |_, _| false);
+    let [leader, follower] = [leader, (leader + 1) % 3].map(|it| &cluster.harnesses[it].replica);
+    assert_ne!(leader.digests(), follower.digests());
+    assert_eq!(leader.status().applied, follower.status().applied);
+    assert_eq!(leader.applied_digest(), follower.applied_digest());
+}

@@ -137,7 +137,7 @@ impl ReplicaHost {
                 }
             }
         }
-        let digest = self.replica.digests().1 as u64;
+        let digest = self.replica.applied_digest() as u64;
         // A row that cannot be read stops the replica when a request or the scrub reads it.
         let view = self.replica.view();
         let is_fenced = self.replica.readiness(&replica) == Readiness::Fenced;
