@@ -496,3 +496,15 @@ fn clients_connect_with_tls_and_see_a_renewed_certificate() {
     assert_eq!(get("first.pem"), "");
     server.stop();
 }
+
+#[test]
+fn the_status_names_the_reason_of_a_node_that_is_not_ready() {
+    let (_turn, mut cluster) = (turn(), three_nodes("status-reason"));
+    [1, 2].into_iter().for_each(|node| cluster.take(node).kill());
+    let at = cluster.server(0).peer_address().to_string();
+    await_condition("the status has the reason", || {
+        let (_, printed) =
+            test_harness::transcript(cluster.command().args(["cluster", "status", "--at", &at]));
+        printed.contains("is not ready: no leader")
+    });
+}

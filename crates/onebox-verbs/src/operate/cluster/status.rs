@@ -170,8 +170,9 @@ fn to_text(first: &ClusterStatus, members: &[Member], defects: &[&Defect]) -> St
 
 fn defect_text(defect: &Defect) -> String {
     // The reason can contain the name of a role, by which scripts select the lines of nodes.
-    if let Defect::Replica(node, ReplicaDefect::NotReady(_)) = defect {
-        return format!("defect: node {node:x} is not ready; --json has the reason\n");
+    if let Defect::Replica(node, ReplicaDefect::NotReady(reason)) = defect {
+        eprintln!("node {node:x} is not ready: {reason}");
+        return format!("defect: node {node:x} is not ready\n");
     }
     format!("defect: {defect}\n")
 }
