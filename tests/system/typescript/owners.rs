@@ -266,6 +266,10 @@ fn the_check_names_each_line_that_compares_or_tests_a_handle() {
     assert!(errors.contains("tx.openPersonal(") && !errors.contains("office.ts"), "{errors}");
     project.edit("src/mistakes.ts", "if (name) {}", "const f: string = name;");
     check_error(project.run("check"), "fits only a field with the mark");
+    let incomplete = "const g = { name }; const h: { id: bigint } = g;";
+    project.edit("src/mistakes.ts", "const f: string = name;", incomplete);
+    let errors = project.run("check").unwrap_err();
+    assert!(errors.contains("Handle<") && !errors.contains("with the mark"), "{errors}");
 }
 
 #[test]

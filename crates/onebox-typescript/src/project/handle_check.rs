@@ -56,9 +56,14 @@ const TYPE_REMEDY: &str = "Here a personal value is a handle, which fits only a 
 /// Adds the remedy to the errors of tsc if they concern a handle.
 pub(super) fn explain(errors: io::Error) -> io::Error {
     match errors.to_string() {
-        text if text.contains("Handle<") => io::Error::other(format!("{text}\n{TYPE_REMEDY}")),
+        text if concerns_handle(&text) => io::Error::other(format!("{text}\n{TYPE_REMEDY}")),
         _ => errors,
     }
+}
+
+/// An object with a handle among its fields appears in errors about its other fields, too.
+fn concerns_handle(errors: &str) -> bool {
+    errors.split('\'').any(|quoted| quoted.contains("Handle<") && !quoted.contains('{'))
 }
 
 /// Checks a project whose types are correct.
