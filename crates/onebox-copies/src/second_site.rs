@@ -18,7 +18,7 @@ use onebox_replica::rebuild::archived_state::{ArchivedState, Moment, Progress, R
 use onebox_replica::rebuild::follower;
 use onebox_replica::rebuild::staging::Staging;
 use onebox_replica::{PeerId, ReplicaConfig, TimelineId};
-use onebox_service::migration::layout::USE_TABLES;
+use onebox_service::migration::layout::is_other_layout;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, FaultKind, Service, Time};
 use onebox_store::history::{ArchivedRange, History, HistoryName, HistoryTrim, HistoryWriter};
@@ -103,7 +103,7 @@ impl Follower {
             let opened =
                 Follower::open_files(config.clone(), Arc::clone(&disk), service, replica, progress);
             let applied = opened.and_then(|mut it| Ok((it.apply_until_difference()?, it)));
-            if applied.as_ref().is_err_and(|fault| fault.operation == USE_TABLES)
+            if applied.as_ref().is_err_and(is_other_layout)
                 && has_later_layout(&config, &disk, &**service).unwrap_or(false)
             {
                 Staging::new(&disk).clear()?;

@@ -5,7 +5,7 @@ use std::fmt;
 use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_replica::StopReason;
 use onebox_service::Fault;
-use onebox_service::migration::layout::USE_TABLES;
+use onebox_service::migration::layout::is_other_layout;
 
 /// How a node ended.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ pub enum StartError {
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StartError::Fault(fault) if fault.operation == USE_TABLES => {
+            StartError::Fault(fault) if is_other_layout(fault) => {
                 write!(f, "{fault} {OTHER_SCHEMA}")
             }
             StartError::Fault(fault) => write!(f, "{fault}"),

@@ -37,7 +37,13 @@ use crate::{EventId, Fault, FaultKind, Keyspace, Schema, Service, TenantId};
 /// The largest description of a build.
 pub const DESCRIPTION_BYTES_MAX: usize = 512 << 10;
 /// The operation in the fault of a build whose layout the data lacks.
-pub const USE_TABLES: &str = "use";
+const USE_TABLES: &str = "use";
+
+/// Returns true for the fault of a build whose layout the data lacks.
+#[must_use]
+pub fn is_other_layout(fault: &Fault) -> bool {
+    fault.kind == FaultKind::Version && fault.operation == USE_TABLES
+}
 
 /// The tables of a build, without its code. Like a schema, it stays in memory until the process ends.
 pub struct Layout {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use onebox_replica::capabilities::erasure::DECRYPT_ROWS;
 use onebox_replica::{REBUILD_CHECKPOINT, StopReason};
-use onebox_service::migration::layout::USE_TABLES;
+use onebox_service::migration::layout::is_other_layout;
 use onebox_service::{Fault, FaultKind};
 use onebox_store::memory::CrashKind;
 use onebox_store::{Disk, LogIndex};
@@ -118,9 +118,7 @@ impl Simulation {
                 self.at(self.now + 300_000, Event::Start(machine))
             }
             FaultKind::Corruption => self.repair(replica, fault),
-            FaultKind::Version if fault.operation == USE_TABLES => {
-                self.refused_layout(replica, fault)
-            }
+            FaultKind::Version if is_other_layout(fault) => self.refused_layout(replica, fault),
             FaultKind::Version => self.violated("a build reads its own files", fault.to_string()),
             FaultKind::Archive => self.violated("the archive stops no node", fault.to_string()),
             FaultKind::WrongNode | FaultKind::Keyring => {
@@ -185,7 +183,7 @@ impl Simulation {
             Some(StopReason::Fault(fault)) if fault.kind == FaultKind::Keyring => {
                 return self.violated("a node recognizes its files", reason);
             }
-            Some(StopReason::Fault(fault)) if fault.operation == USE_TABLES => {
+            Some(StopReason::Fault(fault)) if is_other_layout(&fault) => {
                 return self.refused_layout(replica, &fault);
             }
             Some(StopReason::Fault(_)) => 500_000,
