@@ -55,7 +55,8 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
             false => "Timers, webhooks and messages are paused",
         };
         let advice = "An operator ran `pause`, or this cluster was restored. After a restore, check that the \
-             original cluster has stopped. Then resume:";
+             original cluster has stopped. An outside call whose deadline has passed meanwhile fails \
+             without another attempt. Then resume:";
         problems.push(new("paused", title.to_owned(), advice, &command("resume")));
     }
     problems

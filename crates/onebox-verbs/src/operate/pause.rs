@@ -13,7 +13,9 @@ pub(crate) const RESUMED: &str = "done: outgoing work is not paused\n";
 
 /// Pauses timers, messages and webhooks until `resume`
 #[derive(clap::Args)]
-#[command(after_help = "Requests are still served.")]
+#[command(
+    after_help = "Requests are still served, and the deadlines of outside calls keep running."
+)]
 pub(crate) struct Pause {
     #[command(flatten)]
     pub(crate) target: Target,

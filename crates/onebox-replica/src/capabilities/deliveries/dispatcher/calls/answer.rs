@@ -124,7 +124,8 @@ impl Attempt {
     }
 
     pub(super) fn expire(self, last_error: &str) -> CallResult {
-        let error = if last_error.is_empty() { "none" } else { last_error };
+        let none = "none; a pause, an outage or a backlog may have left no time for an attempt";
+        let error = if last_error.is_empty() { none } else { last_error };
         let reason = format!("no result before its deadline; last error: {error}");
         self.give_up(Code::DeadlineExceeded, &reason)
     }
