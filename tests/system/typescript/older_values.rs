@@ -281,6 +281,20 @@ fn edition_2027_stores_no_personal_value_without_a_keyring() {
     assert_contains(site.run("person erase 7 --tenant gone --yes").unwrap(), "key destroyed");
     assert_contains(site.run("keyring show").unwrap(), "erased persons: 2");
 
+    // A new machine has only the backup, the spare copy and its master key.
+    site.run("keyring save --to spare").unwrap();
+    site.run("backup --to file").unwrap();
+    let on_new_machine = |words: &str| run(site.command(words).env("ONEBOX_DATA", "new"));
+    let refusal = on_new_machine("restore --from file --rehearse").unwrap_err();
+    assert!(refusal.contains("need the keyring") && !refusal.contains("OTHER_SCHEMA"), "{refusal}");
+    check_error(on_new_machine("keyring load --from spare"), "new-keys/master.key");
+    let folder = site.command("").get_current_dir().unwrap().to_owned();
+    std::fs::create_dir(folder.join("new-keys")).unwrap();
+    std::fs::copy(folder.join("data-keys/master.key"), folder.join("new-keys/master.key")).unwrap();
+    on_new_machine("keyring load --from spare").unwrap();
+    assert_contains(on_new_machine("restore --from file --rehearse").unwrap(), "are correct");
+    assert_contains(on_new_machine("restore --from file --data new").unwrap(), "DIR-keys");
+
     let site = Site::new("keyring-at-push", Source { is_marked: false, ..marked });
     let server = site.serve();
     check_error(site.push(marked, ""), "onebox keyring setup");

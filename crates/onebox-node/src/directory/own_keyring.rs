@@ -36,6 +36,13 @@ impl Settings {
         if is_used { self.with_keyring_in(&folder) } else { self }
     }
 
+    /// Selects the folder beside the data directory for a spare copy, if the settings name no other.
+    #[must_use]
+    pub fn with_own_keyring_folder(self) -> Settings {
+        let folder = folder_of(&self.data);
+        if self.has_no_keyring() { self.with_keyring_in(&folder) } else { self }
+    }
+
     /// Returns false on a node for development. `dev` and `demo` set the last two settings.
     pub(crate) fn requires_keyring(&self) -> bool {
         !(self.without_keyring || self.interpret_functions || self.chaos)
@@ -49,10 +56,12 @@ impl Settings {
             return Ok(());
         }
         Err(SettingsError(format!(
-            "{} --data {}`. A further node of a cluster needs a copy of \
-             the cluster's keyring instead (see docs/operate/persons.md)",
+            "{} --data {}`, but only for the first node of a new cluster. Each other node, also of a \
+             restored cluster, needs a copy of the existing keyring in {} (see \
+             docs/operate/persons.md)",
             advice(service).trim_end_matches('`'),
-            self.data.display()
+            self.data.display(),
+            folder_of(&self.data).display()
         )))
     }
 

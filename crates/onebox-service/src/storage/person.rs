@@ -229,8 +229,8 @@ impl Sealing {
     #[must_use]
     pub fn missing_keyring(&self) -> Fault {
         let detail = format!(
-            "they need the keyring {:016x}; copy it from a node, and set keyring and master_key \
-             (see docs/operate/persons.md)",
+            "they need the keyring {:016x}; copy it from a node, and set keyring and master_key, \
+             or set data to the directory beside its folder DIR-keys (see docs/operate/persons.md)",
             self.keyring
         );
         Fault::new(FaultKind::Keyring, "use", "personal fields", detail)

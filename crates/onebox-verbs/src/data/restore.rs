@@ -152,7 +152,7 @@ pub(crate) fn restore_archives(
     }
     restore(services)?;
     let source = format!("{url}\nThe node needs this archive to read older events\n");
-    print_next_steps(program, data, &source)
+    print_next_steps(program, data, &source, services)
 }
 
 /// Restores or verifies the files of the services in a program.
@@ -182,6 +182,7 @@ pub(crate) fn restore_files(
             program,
             data,
             &format!("the backup of {}", read_files(services, arguments)?),
+            services,
         ),
         None => {
             print(&format!("{from} is complete and correct\n{}", read_files(services, arguments)?))
@@ -218,10 +219,21 @@ fn step(progress: RestoreProgress) -> Step {
     }
 }
 
-fn print_next_steps(program: &str, data: &Path, source: &str) -> Result<ExitCode, String> {
+fn print_next_steps<S>(
+    program: &str,
+    data: &Path,
+    source: &str,
+    services: &[RestoredService<'_, S>],
+) -> Result<ExitCode, String> {
     let data = data.display();
+    let keyring = match services.iter().any(|it| it.service.personal_fields().is_some()) {
+        true => {
+            "If the original had a folder DIR-keys, copy it beside the directory of each node\n"
+        }
+        false => "",
+    };
     print(&format!(
-        "restored {data} from {source}Start the node with its usual command line and --data \
+        "restored {data} from {source}{keyring}Start the node with its usual command line and --data \
          {data}\nOutgoing work is paused until: {program} resume --at {data}\n"
     ))?;
     Ok(ExitCode::SUCCESS)

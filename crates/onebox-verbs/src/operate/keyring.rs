@@ -50,7 +50,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Puts a spare copy into the directory of the setting keyring, before a restore
+    /// Puts a spare copy into the directory of the setting keyring, or else into DATA-keys
     Load {
         /// Directory or file of `keyring save`, or - for standard input
         #[arg(long, value_name = "DIR|FILE", value_parser = values::path())]
@@ -108,7 +108,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             let spare = read_spare(from, schema.name);
             let spare =
                 spare.map_err(|error| format!("cannot read {}: {error}", from.display()))?;
-            format!("created {}\n", Keyring::load(schema, settings, &spare)?.display())
+            let settings = settings.clone().with_own_keyring_folder();
+            format!("created {}\n", Keyring::load(schema, &settings, &spare)?.display())
         }
         Action::Rotate => Keyring::rotate(schema, settings)
             .map(|()| "this keyring now needs only the first master key\n".to_owned())?,

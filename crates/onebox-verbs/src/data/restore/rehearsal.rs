@@ -28,7 +28,7 @@ pub(super) fn run<'s, S: Clone>(
     let (seconds, mut rows) = (began.elapsed().as_secs_f64(), 0);
     for it in &copies {
         let checked = onebox_tools::check_restored(it.service, &it.data, &it.settings);
-        rows += checked.map_err(|error| format!("the restored copy is not usable: {error}"))?;
+        rows += checked.map_err(|error| format!("cannot serve the restored copy: {error}"))?;
     }
     folder.close().map_err(|error| format!("cannot remove {shown}: {error}"))?;
     print(&format!(
