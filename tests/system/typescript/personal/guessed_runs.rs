@@ -300,3 +300,20 @@ fn a_run_sends_no_value_of_an_erased_member_from_a_result_from_before_the_marks(
     await_condition("the last mail", || mailer.texts("loop").contains(&"Zed".to_owned()));
     assert_eq!(mailer.texts("loop"), ["Ann", "Bob", "Zed"]);
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_run_is_parked_if_only_a_result_from_before_the_marks_names_its_living_members() {
+    let mailer = Mailer::start();
+    let project = project_with_loop("guessed-older-others", MAIL);
+    let marked = remove_marks(&project);
+    let club = Club::start(project, SERVER, &mailer.endpoints);
+    for name in NAMES {
+        club.post("/members", json!({ "name": name }));
+    }
+    club.post("/welcomes", json!({ "id": 1 }));
+    push_marks(&club, &marked);
+    club.post("/actions", json!({ "id": 1, "action": "erase" }));
+    signal(&club);
+    await_problem(&club, "could end without its steps for other persons");
+}

@@ -27,6 +27,8 @@ pub(crate) struct Guesses {
     pub(crate) is_journal_erased: bool,
     /// That journal also concerns other persons.
     pub(crate) has_several_persons: bool,
+    /// The persons that the function of the current run has met.
+    pub(crate) persons_of_run: BTreeSet<String>,
     /// An operator has accepted that an erasure may have changed the order of the run's steps.
     pub(crate) is_order_accepted: bool,
     /// The persons that the current message or call, or its reply, names.

@@ -99,6 +99,8 @@ impl ClearJournal {
         }
         sealer.guesses.is_journal_erased = journal.is_erased;
         sealer.guesses.has_several_persons = mixed_from.is_some();
+        named.extend(journal.first_met.keys().cloned());
+        sealer.guesses.persons_of_run = named;
         for value in received.iter().filter(|_| journal.is_erased) {
             if let Some(opened) = value.open(sealer.keys(space)?, space)? {
                 journal.living.note(&opened.value, opened.owners);
@@ -111,16 +113,21 @@ impl ClearJournal {
         Ok(journal)
     }
 
-    /// Notes the owners of the values in a result from before their marks. Only the function knows
-    /// its type `name`. Otherwise, a call could send the value of an erased person for a living one.
+    /// Notes the persons in a result from before their marks. Only the function knows its type
+    /// `name`. Otherwise, a call could send the value of an erased person for a living one, and its
+    /// failure could end the run without the steps for the others.
     pub(super) fn note_older_result(&self, sealer: &mut Sealer, name: &str, result: &Entry) {
-        let mut has_value = false;
-        if self.unsealed_results.contains(&result.number) {
-            sealer.fields.visit(name, &result.data, &mut |it| has_value |= !it.value.is_empty());
+        if !self.unsealed_results.contains(&result.number) {
+            return;
         }
+        let mut has_value = false;
+        sealer.fields.visit(name, &result.data, &mut |it| has_value |= !it.value.is_empty());
         if has_value {
             sealer.note(name, &result.data);
         }
+        let guesses = &mut sealer.guesses;
+        guesses.persons_of_run.extend(sealer.fields.persons(name, &result.data));
+        guesses.has_several_persons |= guesses.persons_of_run.len() > 1;
     }
 
     /// Returns true if steps precede the last erasure, and their comparison cannot confirm their order.
