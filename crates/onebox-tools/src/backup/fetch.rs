@@ -351,21 +351,7 @@ pub(super) fn text(fault: Fault) -> String {
     fault.to_string()
 }
 
-/// Returns the status of a partition that lacks old events, unless an operator has given them up.
-fn find_lacking<'s>(
-    session: &mut Session<'_>,
-    statuses: &'s [ClusterStatus],
-) -> Result<Option<&'s ClusterStatus>, String> {
-    for (partition, status) in (0..).zip(statuses).filter(|(_, it)| it.events_from > 1) {
-        let missing = session.entries(partition, LogIndex(1), LogIndex(1))?.missing;
-        if missing.is_none_or(|it| !it.is_given_up) {
-            return Ok(Some(status));
-        }
-    }
-    Ok(None)
-}
-
-/// Waits until the node has all old events. Returns its status.
+/// Waits until the node has all old events that no operator has given up. Returns its status.
 fn await_events(
     session: &mut Session<'_>,
     missing_events: MissingEvents,
@@ -374,9 +360,15 @@ fn await_events(
     let (mut fewest, mut changed) = (u64::MAX, Instant::now());
     loop {
         let statuses = session.statuses()?;
-        let Some(lacking) = find_lacking(session, &statuses)? else {
-            return Ok(statuses);
-        };
+        let mut lacking = None;
+        for (partition, status) in (0..).zip(&statuses).filter(|(_, it)| it.events_from > 1) {
+            let missing = session.entries(partition, LogIndex(1), LogIndex(1))?.missing;
+            if missing.is_none_or(|it| !it.is_given_up) {
+                lacking = Some(status);
+                break;
+            }
+        }
+        let Some(lacking) = lacking else { return Ok(statuses) };
         let missing = statuses.iter().map(|status| status.events_missing).sum();
         if missing < fewest {
             (fewest, changed) = (missing, Instant::now());
