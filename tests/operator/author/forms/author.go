@@ -120,10 +120,12 @@ func (a *author) forms() []form {
 }
 
 func (a *author) audit() {
-	for _, f := range a.forms() {
-		if f.audit != nil {
-			a.check = partOf(f.name)
-			f.audit(a)
+	for _, isLast := range []bool{false, true} {
+		for _, f := range a.forms() {
+			if f.audit != nil && f.auditsLast == isLast {
+				a.check = partOf(f.name)
+				f.audit(a)
+			}
 		}
 	}
 }

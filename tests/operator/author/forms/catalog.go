@@ -31,6 +31,8 @@ type form struct {
 	elapse func(*author)
 	// audit compares the stored data with the model, after each edit and at the end.
 	audit func(*author)
+	// auditsLast makes the audit follow the others, which wait for due timers, calls and runs.
+	auditsLast bool
 
 	// request is a step that calls the service, and updates the model.
 	request func(*author)

@@ -4,6 +4,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,7 +28,6 @@ func (r *recorder) Erase(_, _ string) error       { return nil }
 func (r *recorder) ActivateKeyring() error        { return nil }
 func (r *recorder) Migrate(Files) error           { return nil }
 func (r *recorder) Arrange(Circumstances)         {}
-func (r *recorder) CompareMirror() error          { return nil }
 func (r *recorder) Crash() error                  { return nil }
 func (r *recorder) Backup() error                 { return nil }
 func (r *recorder) Restore() error                { return nil }
@@ -48,6 +48,11 @@ func (r *recorder) Push(edit string, files Files) (string, error) {
 	refuses := r.refusesAll || f != nil && (f.isRisky || f.refusal != "")
 	const refusal = "src/shop.ts(1,1): `hidden`, person_kind, `reason`, " + lacksOwner
 	return when(refuses && !r.acceptsAll, refusal), nil
+}
+
+func (r *recorder) CompareMirror() error {
+	r.lines = append(r.lines, "mirror")
+	return nil
 }
 
 func (r *recorder) Upgrade(files Files) (string, error) { return r.Push(upgrade, files) }
@@ -95,6 +100,15 @@ func TestSeedsReachEachStep(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestMirrorIsComparedAfterTheWaitForTimers(t *testing.T) {
+	var r recorder
+	r.execute(Plan{Seed: 1, Forms: []string{"rows", "mirror", "timers"}})
+	expect(t, r.lines[len(r.lines)-1], `"mirror"`)
+	expect(t, slices.ContainsFunc(r.lines, func(line string) bool {
+		return strings.HasPrefix(line, "CountNotes")
+	}), "true")
 }
 
 func TestRefusalOfCompatibleEditFails(t *testing.T) {

@@ -25,7 +25,7 @@ func init() {
 		form{name: "widen-field", edit: planned(widenField), losesData: true},
 		form{name: "split-table", edit: planned(splitTable), write: perTable(writeParts), audit: auditParts},
 		form{name: "drop-table", edit: planned(dropTable), losesData: true},
-		form{name: "mirror", excludes: []string{persons}, percent: 50,
+		form{name: "mirror", excludes: []string{persons}, percent: 50, auditsLast: true,
 			audit: func(a *author) { a.require(a.platform.CompareMirror()) }},
 		form{name: "replay-of-copies", isBasic: true, hazard: func(a *author, next *program) bool {
 			return a.refusesEarlierCopies() && a.has(unreleased) &&
