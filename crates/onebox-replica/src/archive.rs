@@ -201,7 +201,7 @@ impl Archive {
             return Ok(own);
         }
         let mut others = timelines(&**store, descriptor.partition)?;
-        others.retain(|other| other.start().0 <= before && other.service == descriptor.service);
+        others.retain(|other| other.service == descriptor.service);
         others.sort_by_key(|other| other.first);
         for other in others.iter().filter(|other| other.first <= before.0) {
             if Archive::alone(store, other.clone()).hash_at(before)? == Some(hash) {
@@ -212,10 +212,9 @@ impl Archive {
         for other in others {
             let mut other = Archive::alone(store, other);
             other.read_cut()?;
-            let (last, cut_hash) = other.own_start();
-            // A replacement of an archive begins at its cut, and has no entry before it.
-            let begins_at_cut = other.cut.is_some() && (last, cut_hash) == (before, hash);
-            if begins_at_cut || (last > before && own.hash_at(last)? == Some(cut_hash)) {
+            // A replacement of an archive begins at its cut, so a parent can begin after its child.
+            let Some((last, cut_hash)) = other.cut.as_ref().map(Cut::start) else { continue };
+            if last >= before && own.hash_at(last)? == Some(cut_hash) {
                 other.read_mark()?;
                 return Ok(Archive { parent: Some(Box::new(other)), ..own });
             }

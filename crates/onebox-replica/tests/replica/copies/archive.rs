@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use onebox_copies::replacement::Replacement;
 use onebox_copies::{
     Compacted, CompactedStream, Compaction, CompactionOptions, Moment, RebuildOptions,
 };
@@ -324,7 +325,20 @@ fn a_timeline_that_begins_after_a_cut_inherits_the_stream_of_equal_entries() {
     store.content().objects.retain(|name, _| !name.contains(&TimelineId(2).to_string()));
     original.give_up(&cut, &mut |_| {}).unwrap();
 
-    for before in [last, 1] {
+    // The replacement of an archive begins at its cut.
+    let replaced = Arc::<Store>::default();
+    let descriptor = original.descriptor().clone();
+    let end = (LogIndex(entries.len() as u64), hashes[entries.len()]);
+    let mut replacement =
+        Replacement::plan(Some(&config.store), &(Arc::clone(&replaced) as _), descriptor, end)
+            .unwrap();
+    replacement.copy_entries(&mut |_| {}).unwrap();
+    replacement.copy_checkpoints(&mut |_| {}).unwrap();
+
+    for (is_replaced, before) in [(false, last), (false, 1), (true, last), (true, 1)] {
+        if is_replaced {
+            store.content().objects = replaced.content().objects.clone();
+        }
         let child = begin(before, &entries);
         assert_eq!((child.parent(), child.given_up()), (Some(TimelineId(1)), cut.last()));
         let mut stream = CompactedStream::open(&child, &Keys::default()).unwrap().unwrap();
