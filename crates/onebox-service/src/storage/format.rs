@@ -24,13 +24,15 @@ impl Format {
     pub const V4: Format = Format(4);
     /// The format of release 0.3.0. It is closed.
     pub const V5: Format = Format(5);
-    /// The draft that receives all changes until release 0.4.0.
+    /// The format of release 0.4.0. It is closed.
     pub const V6: Format = Format(6);
+    /// The draft that receives all changes until release 0.5.0.
+    pub const V7: Format = Format(7);
 
     /// The oldest format that this build reads and writes.
     pub const OLDEST: Format = Format::V3;
     /// The newest format that this build reads and writes.
-    pub const NEWEST: Format = Format::V6;
+    pub const NEWEST: Format = Format::V7;
 
     /// Returns true if this build reads and writes the format.
     #[must_use]

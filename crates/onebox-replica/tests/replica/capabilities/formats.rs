@@ -122,17 +122,17 @@ fn a_build_of_format_4_opens_an_added_partition_until_the_next_activation() {
 }
 
 #[test]
-fn a_build_of_format_5_can_return_until_the_next_activation() {
-    let member = Member::single(Format::V5);
+fn a_build_of_format_6_can_return_until_the_next_activation() {
+    let member = Member::single(Format::V6);
     let mut harness = Harness::member(Limits::default(), 4 << 20, usize::MAX / 4, member);
     harness.run_until_idle();
     let mut harness = with_build(harness, Format::NEWEST);
     schedule(&mut harness, "cell", 10 * SECOND, 0, false);
-    let harness = with_build(harness, Format::V5);
-    assert_eq!((harness.replica.status().format, harness.timers().len()), (Format::V5, 1));
+    let harness = with_build(harness, Format::V6);
+    assert_eq!((harness.replica.status().format, harness.timers().len()), (Format::V6, 1));
 
     let mut harness = with_build(harness, Format::NEWEST);
     activate(&mut harness, Format::NEWEST);
-    let refused = format_file::check(&harness.disk, Format::V5).map_err(|fault| fault.kind);
+    let refused = format_file::check(&harness.disk, Format::V6).map_err(|fault| fault.kind);
     assert_eq!(refused, Err(FaultKind::Version));
 }
