@@ -167,7 +167,8 @@ fn an_erased_tenant_is_unreadable_in_all_nodes_backups_and_the_archive() {
     let logs: String = [a, b, c, second_site].map(|node| node.log()).concat();
 
     let position = before.header("onebox-position").unwrap();
-    for (data, from) in [("d", "old.backup".to_owned()), ("e", format!("@archive --at {position}"))]
+    for (data, from) in
+        [("d", "old.backup".to_owned()), ("e", format!("@archive --until {position}"))]
     {
         site.run("a", &format!("restore --data {data} --from {from}")).unwrap();
         let restored = site.serve("a", &format!("--data {data}"));

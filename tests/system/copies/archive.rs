@@ -57,7 +57,7 @@ fn a_restore_ends_between_two_writes() {
     let moments = [(position(&kept), 7), (text(&event["id"]), 7), (text(&event["time"]), 7), later];
     for (moment, expected) in moments {
         let data = shown(&folder.join(moment));
-        run(&["restore", "--from", url, "--at", moment, "--data", &data]).unwrap();
+        run(&["restore", "--from", url, "--until", moment, "--data", &data]).unwrap();
         let server = Server::start(Path::new(&data), &[]);
         assert_eq!(stock(&mut server.connect(), location), expected, "{moment}");
         assert!(Path::new(&data).join("format").exists(), "older builds must refuse it");

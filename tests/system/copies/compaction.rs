@@ -201,7 +201,11 @@ fn a_cluster_works_without_its_original_events() {
     site.check_failure("a", "archive compact --from @archive --from-originals", "lacks the orig");
     run("archive verify --from @archive");
     run("replay --from @archive");
-    site.check_failure("a", &format!("restore --from @archive --data x --at {early}"), "given up");
+    site.check_failure(
+        "a",
+        &format!("restore --from @archive --data x --until {early}"),
+        "given up",
+    );
     run("restore --from @archive --data restored");
     assert_eq!(stock(&mut site.serve("a", "--data restored").connect(), location), 15);
 

@@ -19,7 +19,8 @@ pub(super) fn as_editors_save(text: &str) -> [Vec<u8>; 3] {
 #[test]
 fn a_time_needs_its_zone_and_has_the_usual_spellings() {
     let zoneless = "2026-12-26T05:57:12";
-    let restore = run(&[("TZ", "CET-1")], &["restore", "--from", "file:///none", "--at", zoneless]);
+    let restore =
+        run(&[("TZ", "CET-1")], &["restore", "--from", "file:///none", "--until", zoneless]);
     assert_contains(restore.unwrap_err(), "a time with its zone");
     assert_contains(run(&[], &["replay", "--since", zoneless]).unwrap_err(), "with its zone");
     let folder = TestFolder::new("world-times");
