@@ -17,7 +17,6 @@ fn main() {
         "typescript/contracts/typescript/foreign.proto",
         &["typescript/contracts/typescript/imports"],
     );
-    onebox_schema::build("typescript/dues/edition_2026/dues.proto");
     onebox_schema::build("typescript/dues/edition_2027/dues.proto");
     onebox_schema::build("typescript/encoding/kinds.proto");
     onebox_schema::build("typescript/lookups/typescript/lookups.proto");

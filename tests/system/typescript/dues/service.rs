@@ -1,16 +1,20 @@
-//! The service in Rust, for the schemas of both editions. No code expects an erasure.
+//! The service in Rust. No code expects an erasure.
 
+use onebox::Personal;
 use onebox::prelude::*;
 use onebox::workflow::{Flow, FlowResult, Workflow};
 
 use super::generated::*;
-use super::{Address, text};
 
 fn member_of(tx: &Tx<'_>, id: u64) -> Outcome<Member> {
     tx.members().get(id).map_or_else(|| refuse(UnknownMember {}), Ok)
 }
 
-fn noted(id: u64, kind: &str, reference: u64, text: impl Into<Address>, document: u64) -> Noted {
+fn text(tx: &Tx<'_>, value: &Personal) -> String {
+    tx.open_personal(value).unwrap_or_default()
+}
+
+fn noted(id: u64, kind: &str, reference: u64, text: impl Into<Personal>, document: u64) -> Noted {
     let text = text.into();
     Noted { note: Some(Note { id, kind: kind.to_owned(), reference, text, document }) }
 }
@@ -30,7 +34,7 @@ macro_rules! features {
 
 features! {
     Join(tx, JoinRequest { email }) {
-        if tx.members().by_email(text(&email)).is_some() {
+        if tx.members().by_email(&text(tx, &email)).is_some() {
             return refuse(AddressTaken {});
         }
         let id = tx.new_id();
@@ -47,7 +51,7 @@ features! {
 
     Charged(tx, ChargedRequest { id, reference, response, .. }) {
         let member = member_of(tx, id)?;
-        let memo = format!("Receipt for {}", text(&member.email));
+        let memo = format!("Receipt for {}", text(tx, &member.email));
         tx.record(Renewed { member: Some(member) });
         tx.record(noted(id, "charge", reference, memo, response.unwrap_or_default().number));
         Ok(Done {})
@@ -71,20 +75,17 @@ features! {
     }
 
     Greet(tx, GreetRequest { id, reference, email }) {
-        tx.record(noted(id, "reminder", reference, format!("Dear {}", text(&email)), 0));
+        let greeting = format!("Dear {}", text(tx, &email));
+        tx.record(noted(id, "reminder", reference, greeting, 0));
         Ok(Done {})
     }
 
-    Sell(tx, SellRequest { parties, reference }) {
-        if let [_, _, _, ..] = parties[..] {
-            let members = parties.iter().map(|id| member_of(tx, *id));
-            let first = members.collect::<Outcome<Vec<_>>>()?.remove(0);
-            let mail = super::mail(Member { email: "all@example.com".into(), ..first });
-            tx.call_endpoint(&mail, &MailedRequest { reference, ..MailedRequest::default() });
-            return Ok(Done {});
-        }
+    Sell(tx, SellRequest { parties, reference, sponsor }) {
+        let sponsor = tx.members().get(sponsor);
         for id in parties {
-            let mail = super::mail(member_of(tx, id)?);
+            let recipient = member_of(tx, id)?.email;
+            let sender = "club@example.com".into();
+            let mail = SendMail { id, recipient, sender, sponsor: sponsor.clone() };
             tx.call_endpoint(&mail, &MailedRequest { reference, ..MailedRequest::default() });
         }
         Ok(Done {})
@@ -104,10 +105,11 @@ features! {
 impl Workflow for Bill {
     async fn run(flow: &Flow<'_>, request: BillRequest) -> FlowResult<Done> {
         let BillRequest { ids, skips_failures } = request;
-        let Members { mut all } = flow.transact("read", |tx| {
-            Ok(Members { all: ids.iter().map(|id| member_of(tx, *id)).collect::<Outcome<_>>()? })
+        let Members { all } = flow.transact("read", |tx| {
+            let mut all = ids.iter().map(|id| member_of(tx, *id)).collect::<Outcome<Vec<_>>>()?;
+            all.sort_by_key(|member| text(tx, &member.email));
+            Ok(Members { all })
         })?;
-        all.sort_by(|one, other| text(&one.email).cmp(text(&other.email)));
         for member in all {
             let result = invoice(flow, "invoice", member).await;
             if !skips_failures {
@@ -134,8 +136,9 @@ impl Workflow for Offer {
 }
 
 async fn invoice(flow: &Flow<'_>, kind: &str, member: Member) -> FlowResult<Done> {
-    let document = flow.call(&super::invoice(member.clone())).await?.number;
-    flow.record(noted(member.id, kind, flow.id(), member.email, document));
+    let Member { id, email } = member;
+    let document = flow.call(&CreateInvoice { id, email: email.clone() }).await?.number;
+    flow.record(noted(id, kind, flow.id(), email, document));
     Ok(Done {})
 }
 

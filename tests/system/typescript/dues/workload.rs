@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use onebox::prelude::*;
+use onebox::private::StoredText;
 use onebox::{Call, ProviderCall, ProviderResponse, Random, Service, Workload};
-use onebox_service::Edition;
 
+use super::Topic;
 use super::generated::*;
-use super::text;
-use crate::typescript::dues::Topic;
 
 /// The members of one run.
 const BILLED: usize = 4;
@@ -17,7 +16,7 @@ const BILLED: usize = 4;
 const OFFERS: usize = 8;
 
 /// Returns a workload that sends the requests of these topics.
-pub(crate) fn new(topics: &'static [Topic]) -> Box<dyn Workload> {
+pub(super) fn new(topics: &'static [Topic]) -> Box<dyn Workload> {
     Box::new(Club { topics, ..Club::default() })
 }
 
@@ -51,10 +50,14 @@ impl Workload for Club {
                 let millis = random.below(3_000) as u32;
                 Call::write::<Remind>(&RemindRequest { id, reference, millis })
             }
-            Topic::Sales => {
-                Call::write::<Sell>(&SellRequest { parties: ids[..2].to_vec(), reference })
+            Topic::Sales => Call::write::<Sell>(&SellRequest {
+                parties: ids[..2].to_vec(),
+                reference,
+                sponsor: 0,
+            }),
+            Topic::Referrals => {
+                Call::write::<Sell>(&SellRequest { parties: vec![id], reference, sponsor: ids[1] })
             }
-            Topic::Circulars => Call::write::<Sell>(&SellRequest { parties: ids, reference }),
             Topic::Bills => {
                 Call::write::<Bill>(&BillRequest { ids, skips_failures: random.one_in(2) })
             }
@@ -68,10 +71,10 @@ impl Workload for Club {
     fn provide(&mut self, call: &mut ProviderCall, random: &mut Random) -> ProviderResponse {
         let number = random.next_u64();
         if let Some(CreateCharge { id, reference, email }) = call.request() {
-            self.documents.insert(number, text(&email).to_owned());
+            self.documents.insert(number, email.as_str().to_owned());
             call.send_webhook::<Settle>(&Settlement { id, reference, payer: email });
         } else if let Some(invoice) = call.request::<CreateInvoice>() {
-            self.documents.insert(number, text(&invoice.email).to_owned());
+            self.documents.insert(number, invoice.email.as_str().to_owned());
         }
         call.response(&Document { number })
     }
@@ -79,7 +82,7 @@ impl Workload for Club {
     fn committed(&mut self, call: &Call, response: &[u8]) -> Result<(), String> {
         if let Some((request, joined)) = call.request::<Join>().zip(call.response::<Join>(response))
         {
-            self.addresses.insert(joined.id, text(&request.email).to_owned());
+            self.addresses.insert(joined.id, request.email.as_str().to_owned());
         }
         self.offers.extend(call.response::<Offer>(response).map(|started| started.run));
         self.payments.extend(call.request::<Pay>().map(|it| (it.id, it.reference)));
@@ -92,7 +95,8 @@ impl Workload for Club {
     fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
         let members = state.members();
         let mut living = members.all().filter(|member| !member.email.is_empty());
-        match living.find(|member| members.by_email(text(&member.email)).as_ref() != Some(member)) {
+        match living.find(|member| members.by_email(member.email.as_str()).as_ref() != Some(member))
+        {
             Some(member) => Err(format!("no lookup finds {member:?}")),
             None => Ok(()),
         }
@@ -100,19 +104,15 @@ impl Workload for Club {
 
     fn check_end(&self, state: &Reader<'_>) -> Result<(), String> {
         let is_erased = |id: u64| state.members().get(id).is_some_and(|it| it.email.is_empty());
-        let sends_empty_values = Dues.schema().edition() == Edition::E2026;
         let mut charges = BTreeSet::new();
         for note in state.notes().all() {
             let address = &self.addresses[&note.id];
             let is_living = !is_erased(note.id);
             let addressee = self.documents.get(&note.document);
-            let is_own = addressee.is_some_and(|it| {
-                it == address || (!is_living && sends_empty_values && it.is_empty())
-            });
-            if note.document != 0 && !is_own {
+            if note.document != 0 && addressee != Some(address) {
                 return Err(format!("{note:?} has the document for {addressee:?}"));
             }
-            if is_living && !text(&note.text).ends_with(address) {
+            if is_living && !note.text.as_str().ends_with(address) {
                 return Err(format!("{note:?} lacks the address {address}"));
             }
             charges.extend((note.kind == "charge").then_some((note.id, note.reference)));

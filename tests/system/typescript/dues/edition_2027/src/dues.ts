@@ -49,9 +49,10 @@ feature(Greet, (tx, { id, reference, email }) => {
   return {};
 });
 
-feature(Sell, (tx, { parties, reference }) => {
+feature(Sell, (tx, { parties, reference, sponsor: sponsorId }) => {
+  const sponsor = tx.members.get(sponsorId);
   for (const id of parties) {
-    const mail = { id, recipient: memberOf(tx, id).email, sender: "club@example.com" };
+    const mail = { id, recipient: memberOf(tx, id).email, sender: "club@example.com", sponsor };
     tx.callEndpoint(SendMail, mail, { reply: [Mailed, { reference }] });
   }
   return {};
