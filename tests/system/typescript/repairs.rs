@@ -67,7 +67,7 @@ fn a_function_repairs_once_with_sealed_values_across_a_failover() {
         check_error(run(&nodes, 1, "bad.ts --yes"), expected);
     }
     add_rebuilt_table(&project);
-    project.run_at(nodes.server(0), "push --unchecked --migrate").unwrap();
+    project.run_at(nodes.server(0), "push --unchecked --yes").unwrap();
     nodes.await_equal_digests();
 
     nodes.take(0).kill();

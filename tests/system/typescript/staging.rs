@@ -63,17 +63,15 @@ pub(super) fn mark_names(project: &Project) {
     project.edit(PROTO, "NameTaken {", &format!("NameTaken {{ uint64 item = 2 {owner};"));
 }
 
-/// The rebuild also compares the table of items with the result of all events.
+/// Adds a table that a replay of all events fills.
 pub(super) fn add_rebuilt_table(project: &Project) {
     let table = r#"message Seen {
-      option (onebox.table) = { id: 2 name: "seen" key: ["item"] rebuilt_in_version: 2 };
+      option (onebox.table) = { id: 2 name: "seen" key: ["item"] from_events: true };
       uint64 item = 1;
     }
     message Item {"#;
     project.edit(PROTO, "message Item {", table);
-    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
-    let code = r##"if (rows.version() > 1) rows.seen.put({ item }); rows.items.put"##;
-    project.edit("src/add_item.ts", "rows.items.put", code);
+    project.edit("src/add_item.ts", "rows.items.put", "rows.seen.put({ item }); rows.items.put");
 }
 
 pub(super) fn add(name: &str) -> Request {
@@ -123,7 +121,7 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
     production.connect().succeed(&add("Balthasar"));
     verb("backup --to unmarked.backup --at data");
     mark_names(&project);
-    // The rebuild at the end fails if a row of the copy keeps this field after its retirement.
+    // No row of the copy may keep this field after its retirement.
     let nick = "string nick = 9 [(onebox.field).personal = true];";
     project.edit(PROTO, "message Item {", &format!("message Item {{ {nick}"));
     project.edit("src/add_item.ts", "id: item,", "id: item, nick: name,");
@@ -163,7 +161,7 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
     assert_eq!(names(&copy)[3..], new);
     copy.await_line("a delivery failed");
     add_rebuilt_table(&project);
-    at_copy("push --unchecked --migrate").unwrap();
+    at_copy("push --unchecked --yes").unwrap();
     let count = json!({ "query": "select count(*) from seen" });
     assert_eq!(
         copy.connect().succeed(&Request::post("/onebox/v1/admin/sql", &count))["rows"],
@@ -189,11 +187,6 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
 fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     const OLD: &str = r#"message Old {
       option (onebox.table) = { id: 2 name: "old" key: ["name"] }; string name = 5;
-    }"#;
-    const NEW: &str = r#"message New {
-      option (onebox.table) = { id: 3 name: "fresh" key: ["item"] rebuilt_in_version: 2 };
-      uint64 item = 1 [(onebox.field).person_kind = "member"];
-      string name = 5 [(onebox.field).personal = true];
     }"#;
     let old = new_project("staging-old");
     old.edit(PROTO, "service Starter {", DECLARATIONS);
@@ -230,10 +223,4 @@ fn a_staging_copy_has_no_value_that_the_project_cannot_mark() {
     let report = restore("without-row").unwrap();
     assert!(report.contains("timers whose request the schema lacks: 1"), "{report}");
     check_error(restore("with-row"), "table old: the project marks more fields");
-    let replaced = OLD.replace("id: 2", "id: 2 replaced_in_version: 2");
-    project.edit(PROTO, "message Item {", &format!("{replaced} {NEW} message Item {{"));
-    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
-    check_error(restore("with-row"), "table old: its field `name` is personal only in table fresh");
-    project.edit(PROTO, "string name = 5 [", "string title = 5 [");
-    check_error(restore("with-row"), "Old.name` may have values from before their marking");
 }
