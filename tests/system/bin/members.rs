@@ -19,8 +19,9 @@ pub(crate) fn main() -> ExitCode {
 impl Feature for SignUp {
     fn run(tx: &mut Tx<'_>, request: SignUpRequest) -> Outcome<Member> {
         let SignUpRequest { name, profile, city } = request;
-        if tx.members().by_name(&name).next().is_some() {
-            return refuse(NameTaken { name });
+        let clear = tx.open_personal(&name).unwrap_or_default();
+        if let Some(other) = tx.members().by_name(&clear).next() {
+            return refuse(NameTaken { id: other.id, name });
         }
         let id = tx.new_id();
         tx.record(SignedUp { id, name, profile, city });
@@ -41,8 +42,9 @@ impl Feature for SignUp {
 }
 
 impl Feature for Act {
-    fn run(tx: &mut Tx<'_>, ActRequest { id, action, run }: ActRequest) -> Outcome<Letter> {
+    fn run(tx: &mut Tx<'_>, ActRequest { id, action, run }: ActRequest) -> Outcome<Done> {
         let name = tx.members().get(id).unwrap_or_default().name;
+        let clear = tx.open_personal(&name).unwrap_or_default();
         let kind = action.clone();
         let greeting = GreetRequest { id, name: name.clone(), kind: "greeting".into() };
         let reply = RepliedRequest { id, kind: kind.clone(), ..RepliedRequest::default() };
@@ -53,16 +55,19 @@ impl Feature for Act {
             "later" => tx.schedule(now + Duration::from_days(1), &greeting),
             "cancel" => tx.cancel(&greeting),
             "signal" => {
-                tx.signal_workflow(run, Noted { id, kind, text: name, error: String::new() });
+                tx.signal_workflow(run, Noted { id, kind, text: name, ..Noted::default() });
             }
             "rename" => {
-                tx.record(SignedUp { id, name: format!("{name}ie"), ..SignedUp::default() })
+                tx.record(SignedUp { id, name: format!("{clear}ie").into(), ..SignedUp::default() })
             }
             "own" => tx.send_with_reply(To::SameTenant, &greeting, &reply),
             "other" => tx.send_with_reply(To::Tenant("other"), &greeting, &reply),
-            _ => tx.call_endpoint(&SendMail { text: format!("Dear {name}"), kind }, &reply),
+            _ => tx.call_endpoint(
+                &SendMail { id, text: format!("Dear {clear}").into(), kind },
+                &reply,
+            ),
         }
-        Ok(Letter::default())
+        Ok(Done {})
     }
 
     fn specs() -> Vec<Spec> {
@@ -72,9 +77,10 @@ impl Feature for Act {
 
 impl Feature for Greet {
     fn run(tx: &mut Tx<'_>, GreetRequest { id, name, kind }: GreetRequest) -> Outcome<Letter> {
-        let text = if name.is_empty() { String::new() } else { format!("Hello {name}") };
-        tx.record(Noted { id, kind, text: name, error: String::new() });
-        Ok(Letter { text })
+        let clear = tx.open_personal(&name);
+        let text = clear.map(|it| format!("Hello {it}")).unwrap_or_default().into();
+        tx.record(Noted { id, kind, text: name, ..Noted::default() });
+        Ok(Letter { id, text })
     }
 
     fn specs() -> Vec<Spec> {
@@ -83,11 +89,11 @@ impl Feature for Greet {
 }
 
 impl Feature for Replied {
-    fn run(tx: &mut Tx<'_>, request: RepliedRequest) -> Outcome<Letter> {
+    fn run(tx: &mut Tx<'_>, request: RepliedRequest) -> Outcome<Done> {
         let RepliedRequest { id, kind, response, refusal, reason } = request;
-        let error = format!("{refusal} {reason}").trim().to_owned();
+        let error = format!("{refusal} {reason}").trim().into();
         tx.record(Noted { id, kind, text: response.unwrap_or_default().text, error });
-        Ok(Letter::default())
+        Ok(Done {})
     }
 
     fn specs() -> Vec<Spec> {
@@ -100,7 +106,8 @@ impl Workflow for Welcome {
         let WelcomeRequest { id, condition: kind } = request;
         if kind == "forward" {
             loop {
-                forward_signal(flow).await?;
+                // The mail to an erased member is refused.
+                let _ = forward_signal(flow).await;
             }
         }
         if kind == "undo" {
@@ -112,23 +119,23 @@ impl Workflow for Welcome {
             return Err(NameTaken::default().into());
         }
         let first_name = |tx: &mut Tx<'_>| -> String {
-            tx.members()
-                .get(id)
-                .unwrap_or_default()
-                .name
-                .chars()
-                .take_while(|it| *it != '-')
-                .collect()
+            let name = tx.members().get(id).unwrap_or_default().name;
+            let clear = tx.open_personal(&name).unwrap_or_default();
+            clear.chars().take_while(|it| *it != '-').collect()
         };
         if kind == "marked part" {
-            flow.transact("part", |tx| Ok(Letter { text: first_name(tx) }))?;
+            flow.transact("part", |tx| Ok(Letter { id, text: first_name(tx).into() }))?;
         }
         if kind == "bare part" {
             flow.transact("part", |tx| Ok(first_name(tx)))?;
         }
         let name = flow.transact("read", |tx| Ok(tx.members().get(id).unwrap_or_default()))?.name;
-        if kind == "always" || (kind == "named" && !name.is_empty()) || name.starts_with(&kind) {
-            flow.call(&SendMail { text: name, kind: kind.clone() }).await?;
+        let Decision { sends_mail } = flow.transact("decide", |tx| {
+            let clear = tx.open_personal(&name).unwrap_or_default();
+            Ok(Decision { sends_mail: kind == "always" || clear.starts_with(&kind[..]) })
+        })?;
+        if sends_mail {
+            flow.call(&SendMail { id, text: name, kind: kind.clone() }).await?;
         }
         let name = flow.signal::<Noted>().await.text;
         flow.call(&GreetRequest { id, name, kind }).await
@@ -140,8 +147,8 @@ impl Workflow for Welcome {
 }
 
 async fn forward_signal(flow: &Flow<'_>) -> FlowResult<Letter> {
-    let Noted { text, kind, .. } = flow.signal::<Noted>().await;
-    flow.call(&SendMail { text, kind }).await
+    let Noted { id, text, kind, .. } = flow.signal::<Noted>().await;
+    flow.call(&SendMail { id, text, kind }).await
 }
 
 impl Apply for SignedUp {

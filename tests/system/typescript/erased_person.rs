@@ -89,7 +89,7 @@ fn nothing_shows_the_name_of_an_erased_person() {
 
 /// Starts a run whose event and row have the values of two persons.
 fn record_meeting(node: &Server) {
-    call(node, Request::post("/onebox/v1/admin/recording", &json!({})));
+    node.connect().succeed(&Request::post("/onebox/v1/admin/recording", &json!({})));
     let changes = || get(node, "/onebox/v1/admin/changes");
     await_condition("the recording begins", || changes()["completeSince"].is_string());
     let guests = json!({ "guests": [{ "id": "ann", "name": ANN }, { "id": "bob", "name": BOB }] });

@@ -162,12 +162,16 @@ fn check_fingerprints(project: &Project, node: &Server) {
     assert_eq!(statuses(), [200, 200, 409]);
     assert_eq!(status(node, &find(21)), 404);
     project.write("calls", &format!("Save {}", json!({ "members": [with(22, "seat", 1)] })));
-    check_error(project.run_at(node, "call --file calls --tenant other"), "confirms a guess");
+    check_error(
+        project.run_at(node, "call --file calls --name calls --tenant other"),
+        "confirms a guess",
+    );
 }
 
 /// Removes the marks and the added indexes.
 fn first_version(text: &str) -> String {
     let is_new = |line: &&str| line.contains("_version") || line.contains("IsComplete");
+    let text = text.replace(" newest_version: 2", "");
     Vec::from_iter(text.lines().filter(|line| !is_new(line)))
         .join("\n")
         .replace(" [(onebox.field) = { personal: true personal_since: 2 }]", "")

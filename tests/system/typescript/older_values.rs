@@ -1,5 +1,5 @@
 //! Values from before their mark or the keyring: the sealing of their rows, their erasure, the
-//! receipt, and the keyring that edition 2027 requires.
+//! receipt, and the keyring that personal fields require.
 
 mod unsealed_rows;
 
@@ -15,10 +15,7 @@ use crate::setup::client::Request;
 use crate::turn;
 use crate::world::assert_contains;
 
-const MEMBERS: &str = "id: 1 name: 'members' key: 'id' index: { fields: 'mail' unique: true }";
 const SCRIPT: &str = "
-    const next = (db) => db.version() > 1;
-    const table = (db) => (next(db) ? db.next : db.members);
     onebox.feature('a.v1.SaveRequest', (tx, it) => {
       tx.record('a.v1.Saved', it);
       if (it.id < 3) tx.schedule(tx.now() + 10n ** 15n, 'a.v1.FindRequest', it);
@@ -30,50 +27,41 @@ const SCRIPT: &str = "
       return {};
     });
     onebox.feature('a.v1.FindRequest', (tx, { id, mail }) =>
-      (mail ? table(tx).byMail(mail) : table(tx).get(id)) ?? {});
+      (mail ? tx.members.byMail(mail) : tx.members.get(id)) ?? {});
     onebox.apply('a.v1.Saved', (db, it) => {
-      table(db).put(it);
-      if (it.id == 2) db.notes.put({ number: 1, text: it.mail });
+      db.members.put(it);
+      if (it.id == 2) db.notes.put({ number: 1, text: it.mail, id: IS_MARKED ? it.id : 0 });
       db.mails.put({ id: it.id, mail: it.mail });
     });
     onebox.apply('a.v1.Dropped', (db, { id, mail, aliases: [alias] }) => {
-      const row = mail ? table(db).byMail(mail) : table(db).get(id);
-      if (row) table(db).put({ ...row, aliases: row.aliases.filter((it) => it !== alias) });
+      const row = mail ? db.members.byMail(mail) : db.members.get(id);
+      if (row) db.members.put({ ...row, aliases: row.aliases.filter((it) => it !== alias) });
     });";
 
-/// A version of the service. In edition 2026, the table `notes` names no person.
+/// A version of the service. Before the marks, it writes a row of `notes` that names no person.
 #[derive(Clone, Copy, Default)]
 struct Source {
     is_marked: bool,
     is_rebuilt: bool,
-    options: &'static str,
 }
 
-const MARKED: Source = Source { is_marked: true, is_rebuilt: false, options: "" };
+const MARKED: Source = Source { is_marked: true, is_rebuilt: false };
 
 impl Source {
     fn bundle(self) -> Vec<u8> {
-        let [person, personal] = match self.is_marked {
-            true => ["[(onebox.field).person_kind = 'person']", "[(onebox.field).personal = true]"],
+        let Source { is_marked, is_rebuilt } = self;
+        let [person, personal] = match is_marked {
+            true => ["[(onebox.field).person_kind = 'member']", "[(onebox.field).personal = true]"],
             false => ["", ""],
         };
         let mail = format!("uint32 id = 1 {person}; string mail = 2 {personal};");
         let fields = format!("{mail} repeated string aliases = 3 {personal};");
-        let (options, replaced, next) = match self.is_rebuilt {
-            true => {
-                let table = MEMBERS.replace("1 name: 'members'", "4 name: 'next'");
-                let next = format!(
-                    "message Next {{ option (onebox.table) = {{ {table} rebuilt_in_version: 2 }}; {fields} }}"
-                );
-                ("oldest_version: 1 newest_version: 2", "replaced_in_version: 2", next)
-            }
-            false => (self.options, "", String::new()),
-        };
-        let of_note = if options.contains("2027") { person } else { "" };
         let methods = String::from_iter(["Save", "Drop", "Find"].map(|name| {
+            let timer =
+                if name == "Find" { "option (onebox.method).timer.key = 'id';" } else { "" };
             format!(
                 "rpc {name}({name}Request) returns ({name}Response) {{
-                   option (google.api.http) = {{ post: '/{}' body: '*' }}; }}",
+                   option (google.api.http) = {{ post: '/{}' body: '*' }}; {timer} }}",
                 name.to_lowercase()
             )
         }));
@@ -83,16 +71,22 @@ impl Source {
         let proto = format!(
             "syntax = 'proto3'; package a.v1;
             import 'google/api/annotations.proto'; import 'onebox/options.proto';
-            service A {{ option (onebox.service) = {{ {options} }}; {methods} }} {messages} {next}
+            service A {{ option (onebox.service) = {{ edition: 2027 }}; {methods} }} {messages}
             message Saved {{ option (onebox.event) = {{ id: 1 }}; {fields} }}
             message Dropped {{ option (onebox.event) = {{ id: 2 }}; {fields} }}
             message Stranger {{ option (onebox.refusal) = {{ code: NOT_FOUND message: 'no' }}; {mail} }}
-            message Member {{ option (onebox.table) = {{ {MEMBERS} {replaced} }}; {fields} }}
+            message Member {{
+              option (onebox.table) = {{
+                id: 1 name: 'members' key: 'id' index: {{ fields: 'mail' unique: true }}
+                from_events: {is_rebuilt}
+              }};
+              {fields}
+            }}
             message Mail {{ option (onebox.table) = {{ id: 3 name: 'mails' key: 'id' }}; {mail} }}
             message Note {{ option (onebox.table) = {{ id: 2 name: 'notes' key: 'number' }};
-              uint32 number = 1 {of_note}; string text = 2 {personal}; }}"
+              uint32 number = 1; string text = 2 {personal}; uint32 id = 3 {person}; }}"
         );
-        bundle(&proto, SCRIPT)
+        bundle(&proto, &format!("const IS_MARKED = {is_marked}; {SCRIPT}"))
     }
 }
 
@@ -127,6 +121,12 @@ impl Site {
         Server::run(self.command("serve --listen 127.0.0.1:0")).until_ready()
     }
 
+    fn serve_without_keyring(&self) -> Server {
+        let mut serve = self.command("serve --listen 127.0.0.1:0");
+        serve.env("ONEBOX_WITHOUT_KEYRING", "true");
+        Server::run(serve).until_ready()
+    }
+
     fn run(&self, words: &str) -> Result<String, String> {
         run(&mut self.command(words))
     }
@@ -150,7 +150,7 @@ fn get(server: &Server, path: &str) -> String {
 fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     let _turn = turn();
     let site = Site::new("older-values", Source::default());
-    let server = site.serve();
+    let server = site.serve_without_keyring();
     let save = |id: u32| Request::post("/save", &member(id)).keyed(id.to_string());
     let mut connection = server.connect();
     // One step seals fewer rows.
@@ -209,7 +209,7 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     site.run("replay").unwrap();
     site.run("archive compact").unwrap();
     site.run("archive verify").unwrap();
-    site.push(Source { is_rebuilt: true, ..MARKED }, "--migrate ").unwrap();
+    site.push(Source { is_rebuilt: true, ..MARKED }, "--yes ").unwrap();
     assert_eq!(post(&server, "/find", json!({ "id": 3 }))["aliases"], json!(["third-of-3!"]));
     assert_eq!(post(&server, "/find", json!({ "mail": "mail-of-1!" }))["id"], 153);
     assert_eq!(post(&server, "/find", json!({ "id": 1 }))["mail"], "");
@@ -241,7 +241,7 @@ fn the_export_of_a_moment_before_a_mark_lacks_the_erased_person() {
 fn an_erasure_ends_the_rollback_of_a_mark() {
     let _turn = turn();
     let site = Site::new("older-rollback", Source::default());
-    let server = site.serve();
+    let server = site.serve_without_keyring();
     post(&server, "/drop", member(1));
     site.push(MARKED, "").unwrap();
     site.run("rollback --unchecked --at data").unwrap();
@@ -259,14 +259,13 @@ fn check_preview(site: &Site) {
 }
 
 #[test]
-fn edition_2027_stores_no_personal_value_without_a_keyring() {
+fn no_personal_value_is_stored_without_a_keyring() {
     let _turn = turn();
-    let marked = Source { options: "edition: 2027", ..MARKED };
     let check_protected = |site: &Site, server: &Server| {
         post(server, "/save", member(7));
         assert_contains(site.run("person erase 7 --yes").unwrap(), "still in files: no value");
     };
-    let site = Site::new("keyring-at-start", marked);
+    let site = Site::new("keyring-at-start", MARKED);
     check_error(site.run("serve --listen 127.0.0.1:0"), "onebox keyring setup --data ./data");
     site.run("keyring setup --data ./data").unwrap();
     let server = site.serve();
@@ -295,12 +294,12 @@ fn edition_2027_stores_no_personal_value_without_a_keyring() {
     assert_contains(on_new_machine("restore --from file --rehearse").unwrap(), "are correct");
     assert_contains(on_new_machine("restore --from file --data new").unwrap(), "DIR-keys");
 
-    let site = Site::new("keyring-at-push", Source { is_marked: false, ..marked });
+    let site = Site::new("keyring-at-push", Source::default());
     let server = site.serve();
-    check_error(site.push(marked, ""), "onebox keyring setup");
+    check_error(site.push(MARKED, ""), "onebox keyring setup");
     site.run("keyring setup").unwrap();
     server.stop();
     let server = site.serve();
-    site.push(marked, "").unwrap();
+    site.push(MARKED, "").unwrap();
     check_protected(&site, &server);
 }

@@ -1,4 +1,4 @@
-//! Declared owners and handles of edition 2027, in both languages.
+//! Declared owners and handles, in both languages.
 
 mod clerks;
 

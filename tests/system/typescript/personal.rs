@@ -2,7 +2,6 @@
 //! a search of the files would find a clear value.
 
 mod call_keys;
-mod guessed_runs;
 mod later_mark;
 mod local_cluster;
 pub(super) mod mailer;
@@ -32,6 +31,8 @@ struct Club {
 
 impl Club {
     fn start(project: Project, binary: &'static str, endpoints: &str) -> Club {
+        let mut setup = command_of(&[], binary, &[]);
+        run(setup.current_dir(project.path("")).args(["keyring", "setup"])).unwrap();
         let archive = format!("file://{}", project.path("archive").display());
         let settings = [("ONEBOX_ENDPOINTS", endpoints), ("ONEBOX_ARCHIVE", &archive[..])];
         let mut serve = command_of(&[], binary, &settings);
@@ -109,7 +110,6 @@ fn check_all_paths(test: &str, binary: &'static str) {
     let mailer = Mailer::start();
     let club = Club::start(Project::of(FOLDER, test), binary, &mailer.endpoints);
     club.run("spec").unwrap();
-    club.server.await_line("has no keyring");
     club.post("/onebox/v1/tenants", json!({ "name": "other" }));
     let profile = json!({
         "phones": ["", "Qux-1"], "links": { "home": "Qux-2" }, "title": "Qux-3", "photo": "UXV4"
@@ -144,8 +144,8 @@ fn check_all_paths(test: &str, binary: &'static str) {
     }
     ["400", "503", "later", "later"].into_iter().for_each(|action| club.act(action));
     assert!(text(&club.await_note("400")["error"]).contains("Re: (personal)"));
-    let conditions = ["Z", "always", "named", "Zofia"];
-    let [ended, always, named, dependent] = conditions.map(|condition| {
+    let conditions = ["Z", "always", "Zofia"];
+    let [ended, always, dependent] = conditions.map(|condition| {
         let run = club.post("/welcomes", json!({ "id": 1, "condition": condition }));
         let show = format!("workflows show {}", text(&run["run"]));
         await_condition("the run waits", || club.inspect(&show).contains("Noted"));
@@ -165,10 +165,9 @@ fn check_all_paths(test: &str, binary: &'static str) {
     assert_eq!(club.greetings(), 0);
     assert!(text(&club.await_note("503")["error"]).starts_with("UNKNOWN"));
     assert!(mailer.texts("503").iter().all(|it| it.contains(NAME)));
-    for run in [ended, always, named].map(|run| club.finish(&run)) {
+    for run in [ended, always, dependent].map(|run| club.finish(&run)) {
         assert!(is_empty(&run["refusal"]) && is_empty(&run["response"]["text"]), "{run}");
     }
-    assert_eq!(club.finish(&dependent)["refusal"], "ABORTED");
     conditions.into_iter().for_each(|kind| assert_eq!(mailer.texts(kind), [NAME]));
     let elsewhere = Request::get("/members/1/notes/greeting").with("Onebox-Tenant", "other");
     assert_eq!(club.send(&elsewhere)["text"], NAME);
@@ -239,13 +238,12 @@ fn a_push_marks_a_field_for_ever() {
     assert_eq!(club.send(&sign_up.with("Onebox-Tenant", "other"))["id"], "1");
     let welcome = || club.post("/welcomes", json!({ "id": 1, "condition": "always" }));
     let waiting = welcome();
-    // The request of the sign-up still lacks the mark of the city.
-    club.project.write("members.proto", &marked.replace("city = 4;", &format!("city = 4 {MARK};")));
+    club.project.write("members.proto", &marked);
     club.run("push --at NODE").unwrap();
-    club.post("/members", json!({ "name": NAME, "city": CITY }));
+    club.post("/members", json!({ "name": NAME }));
     let names = [1, 3].map(|id| club.send(&Request::get(format!("/members/{id}")))["name"].take());
     assert_eq!(names, ["Oldham", NAME]);
-    assert!(club.has_stored("Oldham") && !club.has_stored(NAME) && !club.has_stored(CITY));
+    assert!(club.has_stored("Oldham") && !club.has_stored(NAME));
     club.act("later");
     assert_eq!(club.greetings(), 1);
     club.act("mail");
@@ -307,8 +305,8 @@ fn specs_find_missing_marks_and_changed_tokens() {
     };
     check("members.proto", "{ personal: true required", "{ required", "SignUpRequest.name has");
     let apply = |new, error| check("src/members.ts", "put(member)", new, error);
-    apply("put({ ...member, name: member.name.toLowerCase() })", "Member.name that is no copy");
-    apply("put({ ...member, city: `of ${member.name}` })", "into members.v1.Member.city");
+    apply("put({ ...member, name: 'ann' })", "Member.name that is no copy");
+    apply("put({ ...member, city: member.name })", "into members.v1.Member.city");
 }
 
 #[test]

@@ -30,11 +30,13 @@ const BY_CITY_EMAIL: u32 = 3;
 impl Feature for Save {
     fn run(tx: &mut Tx<'_>, request: SaveRequest) -> Outcome<Done> {
         for member in request.members {
+            let [email, phone] =
+                [&member.email, &member.phone].map(|it| tx.open_personal(it).unwrap_or_default());
             let table = tx.members();
             let holders = [
-                table.by_email(&member.email),
+                table.by_email(&email),
                 table.by_seat_is_complete().then(|| table.by_seat(member.seat)).flatten(),
-                table.by_phone_is_complete().then(|| table.by_phone(&member.phone)).flatten(),
+                table.by_phone_is_complete().then(|| table.by_phone(&phone)).flatten(),
             ];
             if tx.is_person_erased(member.id)
                 || holders.iter().flatten().any(|it| it.id != member.id)
@@ -85,9 +87,9 @@ impl Workload for Members {
         }
         let member = Member {
             id: random.between(1, 10) as u32,
-            email: format!("mail-{}", random.below(20)),
-            city: random.choose(&CITIES).to_owned(),
-            phone: format!("phone-{}", random.below(15)),
+            email: format!("mail-{}", random.below(20)).into(),
+            city: random.choose(&CITIES).into(),
+            phone: format!("phone-{}", random.below(15)).into(),
             seat: random.below(15) as u32,
         };
         Call::write::<Save>(&SaveRequest { members: vec![member], is_careless: false })
@@ -96,13 +98,14 @@ impl Workload for Members {
     fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
         let table = state.members();
         let all = Vec::from_iter(table.all());
+        let text = |value| state.open_personal(value).unwrap_or_default();
         for member in all.iter().filter(|it| !it.email.is_empty()) {
-            compare(table.by_email(&member.email).as_ref(), Some(member))?;
-            let found = table.by_city_email(&member.city, &member.email);
+            compare(table.by_email(&text(&member.email)).as_ref(), Some(member))?;
+            let found = table.by_city_email(&text(&member.city), &text(&member.email));
             compare(Vec::from_iter(found), vec![member.clone()])?;
         }
         for city in CITIES {
-            let expected = all.iter().rev().filter(|it| it.city == city).cloned();
+            let expected = all.iter().rev().filter(|it| text(&it.city) == city).cloned();
             compare(Vec::from_iter(table.by_city(city).rev()), expected.collect())?;
         }
         compare(ids_by_pages(state), all.iter().map(|it| it.id).collect())?;
@@ -130,7 +133,8 @@ fn check_duplicates(state: &Reader<'_>, all: &[Member]) -> Result<(), String> {
     let mut groups = BTreeMap::<(&str, String), Vec<u32>>::new();
     for member in all {
         groups.entry(("by_seat", member.seat.to_string())).or_default().push(member.id);
-        groups.entry(("by_phone", member.phone.clone())).or_default().push(member.id);
+        let phone = state.open_personal(&member.phone).unwrap_or_default();
+        groups.entry(("by_phone", phone)).or_default().push(member.id);
     }
     groups.retain(|(_, value), ids| !value.is_empty() && ids.len() > 1);
     let expected = BTreeSet::from_iter(groups.into_iter().map(|((index, _), ids)| (index, ids)));

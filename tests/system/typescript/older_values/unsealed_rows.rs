@@ -55,7 +55,7 @@ impl Club {
     fn new() -> Club {
         let load = |source: Source| Version::load(&source.bundle()).unwrap();
         let mut club = Club { service: load(Source::default()), rows: Rows::default() };
-        format::set_active(&mut club.rows, Format::V6).unwrap();
+        format::set_active(&mut club.rows, Format::NEWEST).unwrap();
         for id in 1..=4 {
             club.call("Save", member(id)).unwrap();
         }

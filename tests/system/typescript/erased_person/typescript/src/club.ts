@@ -4,7 +4,8 @@ import { apply, feature, hours, refuse, specs, workflow } from "#onebox";
 import { Greet, Join, Joined, Meet, Met, NameTaken } from "#schema";
 
 feature(Join, (tx, { id, name, plan, visits }) => {
-  if (tx.members.byName(name)) refuse(NameTaken, { name });
+  const other = tx.members.byName(name);
+  if (other) refuse(NameTaken, { id: other.id, name });
   tx.record(Joined, { id, name, plan, visits });
   tx.schedule(tx.now() + hours(1), Greet, { id, name });
   tx.send(Greet, { id, name });
@@ -30,5 +31,5 @@ specs(Join, (spec) => [
   spec("a name is unique")
     .given(Joined, { id: "ann", name: "Ann Lee" })
     .when({ id: "bob", name: "Ann Lee" })
-    .refused(NameTaken, { name: "Ann Lee" }),
+    .refused(NameTaken, { id: "ann", name: "Ann Lee" }),
 ]);

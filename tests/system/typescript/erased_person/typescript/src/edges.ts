@@ -11,9 +11,9 @@ feature(Rename, (tx, { member, name }) => {
 
 prepare(PrintBadge, {
   input: Badge,
-  read: (reader, { id }) => ({ text: reader.members.get(id)?.name }),
-  prepare: (_, { text }) => ({ text }),
-  finish: ({ text }) => ({ text: `Dear ${text}` }),
+  read: (reader, { id }) => ({ id, text: reader.members.get(id)?.name }),
+  prepare: (_, badge) => badge,
+  finish: ({ id, text }) => ({ id, text: `Dear ${text}` }),
 });
 
-feature(PrintBadge, (_, { prepared }) => ({ text: prepared?.text }));
+feature(PrintBadge, (_, { id, prepared }) => ({ id, text: prepared?.text }));

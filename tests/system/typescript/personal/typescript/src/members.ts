@@ -1,11 +1,11 @@
 // Passes the name of a member to timers, messages, outside calls and a workflow.
 
 import { apply, days, feature, refuse, workflow } from "#onebox";
-import { Act, Greet, Member, NameTaken, Noted, Replied, SendMail } from "#schema";
+import { Act, Decision, Greet, Member, NameTaken, Noted, Replied, SendMail } from "#schema";
 import { SignedUp, SignUp, Welcome } from "#schema";
 
 feature(SignUp, (tx, request) => {
-  for (const { name } of tx.members.byName(request.name)) refuse(NameTaken, { name });
+  for (const { id, name } of tx.members.byName(request.name)) refuse(NameTaken, { id, name });
   const member = { ...request, id: tx.newId() };
   tx.record(SignedUp, member);
   return member;
@@ -21,13 +21,13 @@ feature(Act, (tx, { id, action: kind, run }) => {
   else if (kind === "signal") tx.signalWorkflow(run, Noted, { id, kind, text: name });
   else if (kind === "own") tx.send(Greet, greeting, { reply: [Replied, { id, kind }] });
   else if (kind === "other") tx.send(Greet, greeting, { tenant: kind, reply: [Replied, { id, kind }] });
-  else tx.callEndpoint(SendMail, { text: `Dear ${name}`, kind }, { reply: [Replied, { id, kind }] });
+  else tx.callEndpoint(SendMail, { id, text: `Dear ${name}`, kind }, { reply: [Replied, { id, kind }] });
   return {};
 });
 
 feature(Greet, (tx, { id, name, kind }) => {
   tx.record(Noted, { id, kind, text: name });
-  return { text: name && `Hello ${name}` };
+  return { id, text: name && `Hello ${name}` };
 });
 
 feature(Replied, (tx, { id, kind, response, refusal, reason }) => {
@@ -37,9 +37,10 @@ feature(Replied, (tx, { id, kind, response, refusal, reason }) => {
 
 workflow(Welcome, async (flow, { id, condition }) => {
   const { name } = flow.transact("read", Member, (tx) => tx.members.get(id) ?? {});
-  if (condition === "always" || (condition === "named" && name) || name.startsWith(condition)) {
-    await flow.call(SendMail, { text: name, kind: condition });
-  }
+  const { sendsMail } = flow.transact("decide", Decision, (tx) => ({
+    sendsMail: condition === "always" || tx.members.get(id)?.name.startsWith(condition),
+  }));
+  if (sendsMail) await flow.call(SendMail, { id, text: name, kind: condition });
   const { text } = await flow.signal(Noted);
   return flow.call(Greet, { id, name: text, kind: condition });
 });

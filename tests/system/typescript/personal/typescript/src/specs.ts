@@ -13,7 +13,7 @@ specs(SignUp, (spec) => [
   spec("a refusal has the clear name")
     .given(SignedUp, ann)
     .when({ name: "Ann" })
-    .refused(NameTaken, { name: "Ann" }),
+    .refused(NameTaken, ann),
   spec("an erased id is not assigned")
     .givenErased(1n)
     .when({ name: "Ann" })
@@ -32,7 +32,7 @@ specs(GetMember, (spec) => [
 specs(Act, (spec) => {
   const act = (name: string, action: string) =>
     spec(name).at(now).given(SignedUp, ann).when({ id: 1n, action }).returns({});
-  const mail = { text: "Dear Ann", kind: "mail" };
+  const mail = { id: 1n, text: "Dear Ann", kind: "mail" };
   return [
     act("a timer can be cancelled after the erasure", "later")
       .schedules(now + days(1), Greet, greeting)
@@ -64,15 +64,15 @@ specs(Replied, (spec) => [
 specs(Welcome, (spec) => [
   spec("a run continues after the erasure")
     .given(SignedUp, ann)
-    .when({ id: 1n, condition: "named" })
+    .when({ id: 1n, condition: "always" })
     .returns({ run: 2n })
-    .calls(SendMail, { text: "Ann", kind: "named" })
-    .thenResponse(SendMail, { text: "Ann", kind: "named" }, { text: "Thanks" })
+    .calls(SendMail, { id: 1n, text: "Ann", kind: "always" })
+    .thenResponse(SendMail, { id: 1n, text: "Ann", kind: "always" }, { text: "Thanks" })
     .thenRequest(Act, { id: 1n, action: "erase" })
     .erases(1n)
     .thenRequest(Act, { id: 1n, action: "signal", run: 2n })
     .records(Noted, { id: 1n, kind: "signal" })
-    .calls(Greet, { id: 1n, kind: "named" }),
+    .calls(Greet, { id: 1n, kind: "always" }),
 ]);
 
 workload(() => {
@@ -83,7 +83,7 @@ workload(() => {
     next(random) {
       const id = random.choose(members.slice(-4));
       if (!id || random.oneIn(6)) return call(SignUp, { name: `Ann ${random.below(1000)}` });
-      const condition = random.choose(["always", "named", "Ann"]);
+      const condition = random.choose(["always", "never", "A"]);
       if (random.oneIn(4)) return call(Welcome, { id, condition });
       return call(Act, { id, action: random.choose(actions), run: runs.get(id) });
     },
