@@ -10,7 +10,11 @@ const REJECTED_MAX = 3;
 
 const SCHEMA = `syntax = "proto3";
 package probe.v1;
-service Probe { rpc Run(RunRequest) returns (RunResponse); }
+import "onebox/options.proto";
+service Probe {
+  option (onebox.service) = { edition: 2027 };
+  rpc Run(RunRequest) returns (RunResponse);
+}
 message RunRequest { uint32 number = 1; }
 message RunResponse { string json = 1; }
 `;

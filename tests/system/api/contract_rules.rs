@@ -1,4 +1,4 @@
-//! The option `validate` in a Rust service, with a secret that never reaches the leader.
+//! The rules of `buf.validate` in a Rust service, with a secret that never reaches the leader.
 
 use onebox::prelude::*;
 

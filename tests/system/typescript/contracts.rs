@@ -95,7 +95,7 @@ fn both_languages_have_the_canonical_json_and_equal_bytes() {
         }
     }
 
-    let mask = Some(FieldMask { paths: vec!["day".to_owned(), "ownPrice".to_owned()] });
+    let mask = Some(FieldMask { paths: vec!["day".into(), "ownPrice".into()] });
     let request = StoreRequest { mask, ..StoreRequest::default() }.encode_to_vec();
     for service in both {
         assert_eq!(service.check_times(Store::ID, &request).unwrap_err().field, "mask.paths[1]");

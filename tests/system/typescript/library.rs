@@ -1,4 +1,4 @@
-//! The routes of `google.api.http` and the rules of the option `validate`, on a real node.
+//! The routes of `google.api.http` and the rules of `buf.validate`, on a real node.
 
 use serde_json::{Value, json};
 use test_harness::{Server, await_condition};
@@ -105,16 +105,16 @@ fn rules_apply_to_new_requests_and_to_nothing_else() {
     let _turn = turn();
     let project = Project::of(FOLDER, "rules");
     assert_contains(project.run("check").unwrap(), "3 specs passed");
-    project.edit(PROTO, "validate: true", "validate: false");
+    project.edit(PROTO, "edition: 2027", "edition: 2027 validate: false");
     let server = &project.serve(&[], &[]);
-    assert_contains(server.log(), "library.proto:48: (buf.validate.field) is not enforced: add");
-    assert_contains(server.log(), "library.proto:64: the rule cel_expression of buf.validate");
+    assert_contains(server.log(), "library.proto:49: (buf.validate.field) is not enforced: add");
+    assert_contains(server.log(), "library.proto:65: the rule cel_expression of buf.validate");
     let send = |request: &Request| server.connect().succeed(request);
     let lend = |who: &str, body| Request::post(format!("/v1/readers/{who}:lend"), &body);
     let invalid = || lend("ann", json!({ "days": -5, "fee": 1 }));
     let accepted = send(&invalid().keyed("early"));
 
-    project.edit(PROTO, "validate: false", "validate: true");
+    project.edit(PROTO, " validate: false", "");
     project.run_at(server, "push --unchecked").unwrap();
     assert_eq!(send(&invalid().keyed("early")), accepted);
     check_refused(server, &invalid().keyed("late"), "days", "must be greater than 0");
@@ -152,6 +152,6 @@ fn rules_apply_to_new_requests_and_to_nothing_else() {
     project.edit(PROTO, "int32.gt", "int64.gt");
     check_error(
         project.run("build"),
-        "library.proto:69: the rule int64 of buf.validate does not fit",
+        "library.proto:70: the rule int64 of buf.validate does not fit",
     );
 }

@@ -13,6 +13,7 @@ package shop.v1;
 import "google/api/annotations.proto";
 import "onebox/options.proto";
 service Shop {
+  option (onebox.service) = { edition: 2027 };
   rpc Add(AddRequest) returns (Text) { option (google.api.http) = { post: "/add" body: "*" }; }
   rpc Show(ShowRequest) returns (Text) {
     option (google.api.http) = { get: "/show/{kind}" };

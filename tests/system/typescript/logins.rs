@@ -64,7 +64,4 @@ fn specs_and_the_simulator_run_the_steps() {
     project.edit(SOURCE, "hashPassword(password)", "hashPassword(password, { memoryKib: 8 })");
     project.edit(SOURCE, "(password, hash)", "(password, hash, { memoryKib: 8 })");
     project.run("simulate --seed 1 --seeds 1 --duration 2s --jobs 1").unwrap();
-    super::runtimes::use_first_runtime(&project);
-    check_error(project.run("build"), "the prepared field of SignUp needs runtime 2");
-    project.run("build --upgrade-runtime").unwrap();
 }

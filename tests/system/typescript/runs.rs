@@ -81,8 +81,6 @@ fn failures_have_a_text_and_are_not_lost_without_an_await() {
         assert_eq!(shop.result(&shop.order(kind)), result, "{kind}");
     }
     assert_eq!([shop.notes("buyer"), shop.notes("default")], ["taken returned", ""]);
-    let warnings = shop.project.command(&[]).arg("build").output().unwrap().stderr;
-    assert!(String::from_utf8(warnings).unwrap().contains("cancelled run skips its `finally`"));
 }
 
 #[test]

@@ -15,6 +15,7 @@ package shop.v1;
 import "google/api/annotations.proto";
 import "onebox/options.proto";
 service Shop {
+  option (onebox.service) = { edition: 2027 };
   rpc Order(OrderRequest) returns (OrderRun) {
     option (google.api.http) = { post: "/orders" body: "*" };
     option (onebox.method) = { workflow: true };
@@ -24,7 +25,10 @@ service Shop {
     option (onebox.method) = { get_run: "Order" };
   }
   rpc Decide(DecideRequest) returns (Text) { option (google.api.http) = { post: "/decide" body: "*" }; }
-  rpc Note(NoteRequest) returns (Text) { option (google.api.http) = { post: "/notes" body: "*" }; }
+  rpc Note(NoteRequest) returns (Text) {
+    option (google.api.http) = { post: "/notes" body: "*" };
+    option (onebox.method) = { timer: { key: ["text"] } };
+  }
   rpc Pay(PayRequest) returns (Text) { option (google.api.http) = { post: "/pay" body: "*" }; }
   rpc Charged(ChargedRequest) returns (Text);
   rpc Show(ShowRequest) returns (Text) {

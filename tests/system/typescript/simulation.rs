@@ -60,7 +60,7 @@ static VERSIONS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
             let proto = format!(
                 r#"syntax = "proto3"; package a.v1; import "onebox/options.proto"; {tables}
             service A {{
-              option (onebox.service) = {{ newest_version: {version} }};
+              option (onebox.service) = {{ edition: 2027 newest_version: {version} }};
               rpc Put(Number) returns (Number);
             }}
             message Number {{ uint32 n = 1; }}
@@ -75,7 +75,7 @@ static VERSIONS: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
             let script = r#"onebox.feature("a.v1.Number", (tx, { n }) =>
               tx.record(tx.t2 && n < 9 ? "a.v1.Rare" : "a.v1.Added", { n, m: tx.random() % 9n }));
             onebox.apply("a.v1.Added", (rows, event) => rows.t1.put(event));
-            try { onebox.apply("a.v1.Rare", (rows) => rows.t2.put({})); } catch {}"#;
+            try { onebox.apply("a.v1.Rare", (rows) => rows.t2.put({ n: 0, m: 0 })); } catch {}"#;
             bundle(&proto, script)
         })
 });

@@ -8,7 +8,7 @@ use super::pushes::PROTO;
 use super::shop::{SOURCE, Shop};
 use crate::turn;
 
-const METHOD: &str = "rpc Bill(BillRequest) returns (Text);";
+const METHOD: &str = r#"rpc Bill(BillRequest) returns (Text) { option (onebox.method).timer = { key: ["customer"] }; }"#;
 const CODE: &str = r##"
 import { days, feature, toDate } from "#onebox";
 import { Bill, Noted, Subscribe } from "#schema";
@@ -29,13 +29,16 @@ feature(Bill, (tx, request) => {
 });"##;
 
 fn start(name: &str) -> Shop {
-    let shop = Shop::start(name, "return {};");
+    let project = Shop::project(name, "return {};");
+    project.run("keyring setup").unwrap();
+    let shop = Shop::serve(name, project);
     let declarations = format!(
         r#"message BillRequest {{ string customer = 1; }}
         message SubscribeRequest {{ string action = 1; string customer = 2; }}
         service Shop {{ {METHOD}
           rpc Subscribe(SubscribeRequest) returns (Text) {{
             option (google.api.http) = {{ post: "/subscribe" body: "*" }};
+            option (onebox.method).timer.key = "customer";
           }}"#
     );
     shop.project.edit(PROTO, "service Shop {", &declarations);
@@ -56,9 +59,6 @@ fn a_new_field_neither_doubles_nor_strands_a_timer() {
     act(&shop, "stays", "join");
     act(&shop, "leaves", "join");
     shop.project.edit(PROTO, "string customer = 1;", "string customer = 1; string plan = 2;");
-    let refusal = shop.run("push --unchecked").unwrap_err();
-    let advice = refusal.split('`').find(|it| it.starts_with("option")).expect(&refusal);
-    shop.project.edit(PROTO, METHOD, &METHOD.replace(';', &format!("{{ {advice} }}")));
     shop.run("push --unchecked").unwrap();
     act(&shop, "stays", "join");
     act(&shop, "leaves", "leave");
@@ -81,7 +81,8 @@ fn a_method_retires_only_without_timers_also_among_many_others() {
     let (_turn, shop) = (turn(), start("retired-timers"));
     ('a'..='l').for_each(|letter| act(&shop, &letter.to_string(), "crowd"));
     act(&shop, "ann", "join");
-    shop.project.edit(PROTO, METHOD, r#"option (onebox.service) = { retired_methods: ["Bill"] };"#);
+    shop.project.edit(PROTO, METHOD, "");
+    shop.project.edit(PROTO, "edition: 2027", r#"edition: 2027 retired_methods: ["Bill"]"#);
     std::fs::remove_file(shop.project.path("src/bills.ts")).unwrap();
     shop.project.edit(SOURCE, "Show }", "Show, Subscribe }");
     shop.project.edit(SOURCE, "feature(Note,", "feature(Subscribe, note); feature(Note,");
@@ -104,17 +105,16 @@ fn a_timer_that_catches_up_knows_each_day() {
 fn a_key_with_a_personal_field_is_sealed_and_finds_the_earlier_timers() {
     const ADDRESS: &str = "ann@example.com";
     let (_turn, shop) = (turn(), start("personal-timer-keys"));
-    let fields = "string customer = 1 [(onebox.field).person = true];
+    let fields = "string customer = 1 [(onebox.field).person_kind = 'customer'];
         string email = 3 [(onebox.field).personal = true]; /* more */";
     shop.project.edit(PROTO, "string customer = 1;", fields);
+    shop.project.edit(PROTO, r#"key: ["customer"]"#, r#"key: ["customer", "email"]"#);
     let code = CODE.replace("customer, plan", &format!("customer, email: {ADDRESS:?}, plan"));
     shop.project.write("src/bills.ts", &code);
     shop.run("push --unchecked").unwrap();
     act(&shop, "stays", "join");
     act(&shop, "leaves", "join");
 
-    let key = r#"{ option (onebox.method).timer = { key: ["customer", "email"] }; }"#;
-    shop.project.edit(PROTO, METHOD, &METHOD.replace(';', key));
     shop.project.edit(PROTO, "/* more */", "string plan = 2;");
     shop.run("push --unchecked").unwrap();
     act(&shop, "stays", "join");

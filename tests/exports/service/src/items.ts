@@ -6,6 +6,8 @@ feature(Put, (tx, request) => {
   return {};
 });
 
-apply(Stored, (rows, event) => rows.items.put(event.item ?? {}));
+apply(Stored, (rows, { item }) => {
+  if (item) rows.items.put(item);
+});
 
 query(List, (reader) => ({ items: reader.items.all().toArray() }));

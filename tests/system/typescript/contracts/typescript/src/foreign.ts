@@ -6,7 +6,17 @@ feature(schema.Store, (tx, types) => {
   return types;
 });
 apply(schema.seat_taken, (rows, { types }) =>
-  rows.seats.put({ class: "first", seatID: 7, count: types?.int64, value: types?.value, price: types?.price }),
+  rows.seats.put({
+    range: 0,
+    out: 0,
+    default: 0,
+    class: "first",
+    self: "",
+    seatID: 7,
+    count: types?.int64,
+    value: types?.value,
+    price: types?.price,
+  }),
 );
 query(schema.echo_types, (_, types) => types);
 feature(schema.NamesMethod, (_, names) =>
