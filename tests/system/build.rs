@@ -17,7 +17,7 @@ fn main() {
         "typescript/contracts/typescript/foreign.proto",
         &["typescript/contracts/typescript/imports"],
     );
-    onebox_schema::build("typescript/dues/edition_2027/dues.proto");
+    onebox_schema::build("typescript/dues/typescript/dues.proto");
     onebox_schema::build("typescript/encoding/kinds.proto");
     onebox_schema::build("typescript/lookups/typescript/lookups.proto");
     onebox_schema::build("typescript/owners/typescript/office.proto");

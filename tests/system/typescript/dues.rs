@@ -132,7 +132,7 @@ fn the_simulator_finds_erasures_that_harm_others() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn simulate_erases_the_persons_of_a_script() {
     let _turn = turn();
-    let project = Project::at("tests/system/typescript/dues/edition_2027", "dues");
+    let project = Project::of("tests/system/typescript/dues", "dues");
     let simulate = "simulate --seed 1 --seeds 1 --duration 5s";
     let summary = project.run(simulate).unwrap();
     assert!(summary.contains(" persons: erasures\n"), "{summary}");

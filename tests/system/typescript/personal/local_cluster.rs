@@ -11,7 +11,7 @@ use crate::turn;
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_local_cluster_and_dev_leave_the_keys_and_the_archive_of_a_real_node_alone() {
     let _turn = turn();
-    let project = Project::at("tests/system/typescript/dues/edition_2027", "local-cluster");
+    let project = Project::of("tests/system/typescript/dues", "local-cluster");
     project.run("keyring setup").unwrap();
     let keyring = || std::fs::read(project.path("data-keys/dues.keyring")).unwrap();
     let archive = format!("file://{}", project.path("archive").display());
