@@ -71,8 +71,8 @@ Drills: real nodes on this machine, in a release build
               corrupt-checkpoint-running.
               Also haproxy, nginx and balancers (both), which need tests/system/install/balancers.
               Not part of `all`: upgrade (each node changes to a newer build and back), release (the
-              same from the commit ONEBOX_DRILL_RELEASE [226e0d70]), slow-request (a request never
-              ends), and hang (the leader's disk hangs; needs root, mkfs.ext4 and fsfreeze).
+              same from the previous release of onebox), slow-request (a request never ends), and
+              hang (the leader's disk hangs; needs root, mkfs.ext4 and fsfreeze).
 
 ONEBOX_LONG_PROFILE sets the cargo profile of mutants, seeds and drill [release].
 

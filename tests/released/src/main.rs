@@ -1,40 +1,38 @@
-//! All frozen services that are libraries, in one executable, because each costs time to link.
+//! The services that open the fixtures, in one executable, because each costs time to link.
 //!
-//! The variable `PROGRAM` selects a service or a check, and `RELEASE` its commit. Child processes
-//! inherit the variables.
+//! The variable `PROGRAM` selects a service or a check. Child processes inherit it.
+//!
+//! Each module is the service of an earlier release after `onebox upgrade` of 0.4.0. Its `apply`
+//! must keep writing the rows whose hashes the fixtures have logged. The fixtures check that, so
+//! the services have no specs.
 
-#![allow(deprecated)]
+#![expect(unreachable_pub, reason = "`onebox::schema!` exports its names for the root of a crate")]
+
+mod billing;
+mod club;
+mod library;
+mod payments;
 
 use std::env;
 use std::process::ExitCode;
 
-#[expect(dead_code, reason = "its `main` is private, so the program `inventory` repeats it")]
-#[rustfmt::skip]
-#[path = "../9932910/frozen/inventory/src/main.rs"]
-mod inventory_main;
+use onebox::{Binary, Services};
 
 fn main() -> ExitCode {
-    let [release, program] = ["RELEASE", "PROGRAM"].map(|name| env::var(name).unwrap_or_default());
-    let code = match &release[..] {
-        "9932910" => run_inventory(&program),
-        "a8f1f152" => payments_a8f1f152::run(&program),
-        "226e0d70" => club_226e0d70::run(&program).or_else(|| payments_a8f1f152::run(&program)),
-        _ => None,
-    };
-    code.unwrap_or_else(|| panic!("RELEASE={release:?} has no PROGRAM={program:?}"))
-}
-
-fn run_inventory(program: &str) -> Option<ExitCode> {
-    match program {
-        "inventory" => {
-            return Some(onebox::main_with(inventory::Inventory, inventory::Life::default));
+    match &env::var("PROGRAM").unwrap_or_default()[..] {
+        "inventory" => onebox::main(inventory::Inventory),
+        "library" => onebox::main(library::Library),
+        "billing" => onebox::main(billing::Billing),
+        "town" => Services::new("town")
+            .with(Binary::new(library::Library))
+            .with(Binary::new(billing::Billing))
+            .run(),
+        "payments" => onebox::main(payments::Cashier),
+        "check-payments-journals" => {
+            onebox::check_workflows(payments::Cashier, "runs.journals");
+            ExitCode::SUCCESS
         }
-        "check-inventory" => {
-            onebox::check_specs(inventory::Inventory);
-            assert_eq!(onebox::not_shown_by_specs(inventory::Inventory), Vec::<String>::new());
-        }
-        "check-inventory-pages" => onebox::check_pages(inventory::Inventory, "."),
-        _ => return None,
+        "club" => onebox::main(club::Club),
+        other => panic!("there is no PROGRAM={other:?}"),
     }
-    Some(ExitCode::SUCCESS)
 }

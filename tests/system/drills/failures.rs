@@ -700,8 +700,7 @@ fn drills_on_a_network() {
             command.env(NEXT, next_version::build());
         }
         if wanted == "release" {
-            let commit = std::env::var("ONEBOX_DRILL_RELEASE").unwrap_or("226e0d70".to_owned());
-            command.env(RELEASED, released::binary(&commit));
+            command.env(RELEASED, released::binary(released::PREVIOUS));
         }
         // Only root outside of a user namespace can mount and freeze a disk.
         let namespaces = if wanted == "hang" { &NAMESPACES[2..] } else { &NAMESPACES[..] };

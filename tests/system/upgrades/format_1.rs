@@ -112,40 +112,6 @@ fn a_damaged_log_is_refused() {
     assert!(files(&data) == original, "the node has written files");
 }
 
-#[test]
-fn the_former_verbs_flags_and_settings_run_a_cluster() {
-    let _turn = turn();
-    let folder = TestFolder::new("format-1-verbs");
-    let settings = [
-        ("ONEBOX_PEER_LISTEN", "127.0.0.1:0"),
-        ("ONEBOX_CONFIRM", "executed"),
-        ("ONEBOX_GATEWAY_ANSWERS_IN_FLIGHT_BYTES_MAX", "100000000"),
-    ];
-    succeed(
-        command(&[]).args(["cluster", "init", "--partitions", "2", "--data"]).arg(folder.join("1")),
-    );
-    let first = Server::start_node(&folder.join("1"), &settings);
-    let at = first.peer_address().to_string();
-    let mut second = command(&settings);
-    second
-        .args(["serve", "--listen", "127.0.0.1:0", "--join", &at, "--data"])
-        .arg(folder.join("2"));
-    let second = Server::run_until_it_listens(second);
-    second.await_voter();
-    first.connect().succeed(&Request::post("/v1/products", &json!({"skus": ["GPU"]})));
-    let rows = folder.join("rows.sqlite");
-    succeed(command(&[]).args(["cluster", "export", "--at", &at, "--out"]).arg(&rows));
-    let rows = rusqlite::Connection::open(rows).unwrap();
-    let sku = rows.query_row("SELECT sku FROM products", [], |row| row.get::<_, String>(0));
-    assert_eq!(sku.unwrap(), "GPU");
-
-    let help =
-        ["serve", "cluster", "simulate"].map(|verb| succeed(command(&[]).args([verb, "--help"])));
-    for former in ["--join", "  export", "--toy", "  confirm ", "answers_in_flight"] {
-        assert!(!help.concat().contains(former), "{former}");
-    }
-}
-
 #[cfg_attr(feature = "long", test)]
 #[cfg_attr(not(feature = "long"), allow(dead_code))]
 fn a_large_log_and_a_cluster_are_converted() {

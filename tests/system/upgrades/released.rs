@@ -3,6 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+/// The commit of the release from which a rolling upgrade starts.
+pub(crate) const PREVIOUS: &str = "f01e182c";
+
 pub(crate) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released")
 }

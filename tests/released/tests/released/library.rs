@@ -4,7 +4,6 @@
 mod copies;
 mod data_directories;
 mod imports;
-mod programs;
 
 use serde_json::json;
 
@@ -12,7 +11,6 @@ use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_logs};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually};
-use crate::real_release;
 use crate::release::E124071;
 use crate::strict_reader::StrictReader;
 
@@ -38,32 +36,32 @@ pub(crate) fn open_and_continue(machine: &mut Machine, origin: Origin, format: F
     compare_answers(machine, &node.client(), origin);
     compare_logs(machine, "data");
     check_keys(machine, &node.client());
-    node.client().call("POST /onebox/v1/tenants", r#"{"name": "later"}"#);
     node.stop();
+    continue_work(machine, origin)
+}
 
+/// Lets log time reach the present, and completes the waiting work. Returns the running node.
+pub(crate) fn continue_work(machine: &mut Machine, origin: Origin) -> Process {
     let (billing, _folder) = start_billing(machine);
     machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
     let node = machine.serve("serve");
     if origin == Origin::Restored {
         machine.run("resume");
     }
+    node.client().call("POST /onebox/v1/tenants", r#"{"name": "later"}"#);
     complete_work(machine, &node.client(), &billing.client(), "data");
     node
 }
 
-/// Stops a node that serves `./data`, and checks which builds can read the data.
-pub(crate) fn finish(machine: &mut Machine, node: Process, format: Format) {
+/// Stops a node that serves `./data`. Without an activation, it must have kept its format.
+pub(crate) fn finish(machine: &Machine, node: Process, format: Format) {
     if format == Format::Kept {
         StrictReader::of(E124071).check_node(machine, "", "data");
     }
-    let summary = node.client().of("acme").call("GET /v1/summary", "");
     node.stop();
     if format == Format::Kept {
         StrictReader::of(E124071).check_folder(&machine.path("data"));
     }
-    real_release::open_again(machine, "serve", format, |node| {
-        assert_eq!(node.client().of("acme").call("GET /v1/summary", ""), summary);
-    });
 }
 
 pub(crate) fn check_keys(machine: &Machine, client: &Client) {

@@ -1,4 +1,4 @@
-//! Runs a frozen service in a temporary folder. Each process ends with its test.
+//! Runs a service in a temporary folder. Each process ends with its test.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -101,9 +101,18 @@ impl Machine {
 
     /// Copies a frozen file or folder.
     pub(crate) fn copy_frozen(&self, name: &str, to: &str) {
-        let mut copy = Command::new("cp");
-        output_of(copy.arg("-R").arg(self.release.frozen(name)).arg(self.path(to)))
-            .expect("cp runs");
+        self.copy(&self.release.frozen(name), to);
+    }
+
+    /// Makes a copy of `typescript/NAME` the service of all later processes.
+    pub(crate) fn use_upgraded_project(&mut self, name: &str) {
+        self.copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("typescript").join(name), "project");
+        self.set("ONEBOX_SERVICE", "project");
+        self.use_typescript_tools();
+    }
+
+    fn copy(&self, from: &Path, to: &str) {
+        output_of(Command::new("cp").arg("-R").arg(from).arg(self.path(to))).expect("cp runs");
     }
 
     /// Gives free peer addresses to the three nodes of a fixture. Other programs may have the
@@ -142,7 +151,6 @@ impl Machine {
     /// the folder `archive`.
     pub(crate) fn command(&self, line: &str) -> Command {
         let binary = self.binaries.join(match &self.variables["PROGRAM"][..] {
-            "library" | "billing" | "town" | "check-library" | "check-billing" => "library-e124071",
             command @ ("onebox" | "onebox-server") => command,
             _ => "released-services",
         });
@@ -241,11 +249,5 @@ impl Process {
     /// Sends SIGTERM, and checks that the process ends without an error.
     pub(crate) fn stop(self) {
         self.server.stop();
-    }
-
-    /// Waits until the process ends. Returns its log as the error if it has failed.
-    pub(crate) fn await_end(self) -> Result<(), String> {
-        let (code, log) = self.server.exit();
-        if code == Some(0) { Ok(()) } else { Err(log) }
     }
 }

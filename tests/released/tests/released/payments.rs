@@ -3,7 +3,6 @@
 //! `scripts/fixtures/payments.sh` explains the ids of the runs. Each fixture is paused.
 
 mod fixtures;
-mod programs;
 mod typescript;
 
 use std::fs;
@@ -13,11 +12,11 @@ use serde_json::{Value, json};
 use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_logs, compare_outputs};
 use crate::http::Client;
-use crate::machine::Machine;
+use crate::machine::{Machine, Process, eventually};
+use crate::metrics;
 use crate::provider::Provider;
-use crate::release::Release;
+use crate::release::{A8F1F152, Release};
 use crate::strict_reader::StrictReader;
-use crate::{metrics, real_release};
 
 /// The tenants with waiting work. The second one has moved to an added partition.
 const TENANTS: [&str; 2] = ["acme", "moved"];
@@ -49,15 +48,32 @@ pub(crate) fn run_at(machine: &Machine, client: &Client, line: &str) -> String {
 
 /// Serves `./data`, compares it with the records of the release, and completes its waiting work.
 fn open_and_continue(machine: &mut Machine, origin: Origin, format: Format) {
-    let provider = Provider::start();
-    machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
     // Log time stays in 2021, because it follows no leap of more than 180 days by default.
     let node = machine.serve("serve");
-    let client = node.client();
     select_format(machine, "data", format);
-    compare_answers(machine, &client, origin);
-    compare_outputs(machine, &client);
+    compare_answers(machine, &node.client(), origin);
+    compare_outputs(machine, &node.client());
     compare_logs(machine, "data");
+    node.stop();
+
+    let node = continue_work(machine);
+    let reader = StrictReader::of(machine.release);
+    if format == Format::Kept {
+        select_format(machine, "data", format);
+        reader.check_node(machine, "", "data");
+    }
+    node.stop();
+    if format == Format::Kept {
+        reader.check_folder(&machine.path("data"));
+    }
+}
+
+/// Completes the waiting work of `./data`, whose log time is in 2021. Returns the running node.
+pub(crate) fn continue_work(machine: &mut Machine) -> Process {
+    let provider = Provider::start();
+    machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
+    let node = machine.serve("serve");
+    let client = node.client();
     repeat_imports(machine, &client);
     repeat_webhook(machine, &client);
     assert!(provider.requests().is_empty(), "the pause lasts");
@@ -69,32 +85,36 @@ fn open_and_continue(machine: &mut Machine, origin: Origin, format: Format) {
 
     machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
     let node = machine.serve("serve");
-    let check = |client: &Client| {
-        for tenant in TENANTS {
-            await_counters(&client.of(tenant), &[("paid-out", 1), ("released", 2)]);
-            await_end_of_runs(&client.of(tenant));
-        }
-    };
-    check(&node.client());
-    for tenant in TENANTS {
-        assert_eq!(pull_notes(&node.client().of(tenant)), ["a"], "the lease has expired");
+    for client in TENANTS.map(|tenant| node.client().of(tenant)) {
+        await_counters(&client, &[("paid-out", 1), ("released", 2)]);
+        await_end_of_runs(&client);
+        assert_eq!(pull_notes(&client), ["a"], "the lease has expired");
     }
     assert_calls_were_made_once(machine, &provider);
+    node
+}
 
-    let reader = StrictReader::of(machine.release);
-    if format == Format::Kept {
-        select_format(machine, "data", format);
-        reader.check_node(machine, "", "data");
+/// Completes the waiting work of a cluster whose log time has passed all deadlines of 2021.
+pub(crate) fn continue_too_late(machine: &Machine, nodes: &[Process], at: &str) {
+    eventually(|| machine.try_run(&format!("resume --at {at}")));
+    for tenant in TENANTS {
+        retry_parked_run(&nodes[0].client().of(tenant));
     }
-    node.stop();
-    if format == Format::Kept {
-        reader.check_folder(&machine.path("data"));
+    for node in nodes {
+        for client in TENANTS.map(|tenant| node.client().of(tenant)) {
+            client.await_value("/v1/payments/9", "/refusal", "DEADLINE_EXCEEDED");
+            await_counters(&client, &[("released", 3)]);
+            await_end_of_runs(&client);
+        }
     }
-    real_release::open_again(machine, "serve", format, |node| check(&node.client()));
 }
 
 /// Imports the files of the release again, with one further row.
 fn repeat_imports(machine: &Machine, client: &Client) {
+    // This build continues no import of 0.2.0.
+    if machine.release.commit == A8F1F152.commit {
+        return;
+    }
     let rows = machine.read("rows.csv") + "imported\n";
     fs::write(machine.path("rows.csv"), rows).expect("the folder is writable");
     for tenant in TENANTS {

@@ -9,8 +9,6 @@ use onebox_service::Format;
 pub(crate) struct Release {
     /// The name of its folder.
     pub(crate) commit: &'static str,
-    /// The service that was written against the release.
-    pub(crate) service: &'static str,
     /// The newest format of the release, which its fixtures have.
     pub(crate) format: Format,
     /// The fixtures of Rust services with a backup and an archive that are not encrypted, each
@@ -20,30 +18,20 @@ pub(crate) struct Release {
     pub(crate) directories: &'static [(&'static str, &'static str)],
 }
 
-pub(crate) const FIRST: Release = Release {
-    commit: "9932910",
-    service: "inventory",
-    format: Format(1),
-    copied: &[],
-    directories: &[],
-};
 pub(crate) const E124071: Release = Release {
     commit: "e124071",
-    service: "library",
     format: Format::V3,
     copied: &[("partitions", 100)],
     directories: &[("plain", "data"), ("encrypted", "data"), ("partitions", "mirror")],
 };
 pub(crate) const A8F1F152: Release = Release {
     commit: "a8f1f152",
-    service: "payments",
     format: Format::V4,
     copied: &[("waiting", 80)],
     directories: &[("waiting", "data"), ("encrypted", "data"), ("placed", "node-1")],
 };
 pub(crate) const R226E0D70: Release = Release {
     commit: "226e0d70",
-    service: "club",
     format: Format::V5,
     copied: &[("waiting", 80), ("sealed", 40)],
     directories: &[
@@ -91,12 +79,6 @@ impl Release {
     pub(crate) fn list(self, name: &str) -> Vec<String> {
         let text = fs::read_to_string(self.frozen("lists").join(name)).expect("the list exists");
         text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
-    }
-
-    /// Fails with each part of the release that this build lacks.
-    #[track_caller]
-    pub(crate) fn assert_nothing_is_gone(self, gone: &[String]) {
-        assert!(gone.is_empty(), "this build breaks programs of {self}:\n  {}", gone.join("\n  "));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Continues the data directories, backups and archives of the service in Rust, and runs its specs.
+//! Continues the data directories, backups and archives of the service in Rust.
 
 use super::{ANN, TENANTS, assert_addresses, fire_timers, open_and_continue, unpack};
 use crate::activation::{Format, select_format};
@@ -11,7 +11,6 @@ use crate::release::{Release, tests_of};
 use crate::strict_reader::StrictReader;
 
 tests_of! { r226e0d70 R226E0D70:
-    the_specs_and_apply_lock_pass,
     sealed_values_continue_and_are_compacted,
     sealed_values_are_restored_and_continue_after_the_activation,
     an_encrypted_backup_is_restored_and_continues,
@@ -19,15 +18,6 @@ tests_of! { r226e0d70 R226E0D70:
     a_keyring_keeps_persons_erased_in_an_older_backup,
     a_staging_copy_continues,
     a_staging_copy_continues_after_the_activation,
-}
-
-fn the_specs_and_apply_lock_pass(release: Release) {
-    let mut machine = Machine::new(release, "check-club");
-    machine.copy_frozen("service", "service");
-    machine.set("CARGO_MANIFEST_DIR", "service");
-    // With this variable, a lock that the check would change is an error.
-    machine.set("CI", "true");
-    machine.run("");
 }
 
 fn sealed_values_continue_and_are_compacted(release: Release) {

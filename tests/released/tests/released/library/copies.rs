@@ -25,7 +25,7 @@ fn restore(fixture: &str, source: &str) -> Machine {
 fn restore_and_continue(fixture: &str, source: &str, format: Format) {
     let mut machine = restore(fixture, source);
     let node = library::open_and_continue(&mut machine, Origin::Restored, format);
-    library::finish(&mut machine, node, format);
+    library::finish(&machine, node, format);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn continue_partitions(format: Format) {
     machine.run(&format!("function rollback --at {at}"));
     machine.run("keys create new --tenant acme --role librarian --days 1");
     machine.run("tenant erase later --rows-only --yes");
-    library::finish(&mut machine, node, format);
+    library::finish(&machine, node, format);
 
     machine.run("archive verify");
     if format == Format::Kept {

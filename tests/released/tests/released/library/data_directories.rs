@@ -12,7 +12,6 @@ use crate::answers::{Origin, compare_answers, compare_digests, compare_logs};
 use crate::http::read_head;
 use crate::library;
 use crate::machine::{Machine, Process, eventually, port_file};
-use crate::real_release;
 use crate::release::E124071;
 use crate::strict_reader::StrictReader;
 
@@ -41,7 +40,7 @@ fn a_node_rebuilds_its_checkpoint_from_the_history_and_the_log() {
     library::assert_is_erased(&node.client());
 }
 
-fn listen_for_webhook() -> (File, TcpListener) {
+pub(crate) fn listen_for_webhook() -> (File, TcpListener) {
     let turn = port_file(WEBHOOK_PORT);
     turn.lock().expect("the file can be locked");
     let listener = eventually(|| {
@@ -66,7 +65,7 @@ fn continue_plain(format: Format) {
         let is_complete = members == ["ann", "bernd", "cleo", "dora", ""];
         if is_complete { Ok(()) } else { Err(format!("the webhook has received {members:?}")) }
     });
-    library::finish(&mut machine, node, format);
+    library::finish(&machine, node, format);
 }
 
 /// Accepts one signed event.
@@ -108,7 +107,7 @@ fn continue_encrypted(format: Format) {
     machine.run(&format!("keyring verify receipt.txt --public-key={public_key}"));
     let node = library::open_and_continue(&mut machine, Origin::Same, format);
     library::compact_again(&machine, 2);
-    library::finish(&mut machine, node, format);
+    library::finish(&machine, node, format);
 }
 
 #[test]
@@ -158,9 +157,6 @@ fn continue_cluster(format: Format) {
             StrictReader::of(E124071).check_folder(&machine.path(&format!("node-{node}")));
         }
     }
-    real_release::open_cluster_again(&mut machine, &[0, 1, 2].map(line), format, |node| {
-        node.client().of("acme").await_value("/v1/summary", "/counters/charges", "4");
-    });
 }
 
 #[test]
@@ -184,14 +180,26 @@ fn continue_town(format: Format) {
         }
     }
     compare_answers(&machine, &node.client(), Origin::Same);
-    let billing = node.client().with("Host", "billing.localhost");
-    billing.call("POST /onebox/v1/tenants", r#"{"name": "later"}"#);
     node.stop();
+    let node = complete_town(&mut machine, Origin::Same);
+    if format == Format::Kept {
+        StrictReader::of(E124071).check_node(&machine, "billing", "data/billing");
+    }
+    node.stop();
+}
 
+/// Lets log time reach the present, and completes the waiting work. Returns the running process.
+pub(crate) fn complete_town(machine: &mut Machine, origin: Origin) -> Process {
     machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
     let node = machine.serve("serve");
     let [library, billing] =
         ["library.localhost", "billing.localhost"].map(|host| node.client().with("Host", host));
+    if origin == Origin::Restored {
+        for name in ["library", "billing"] {
+            machine.run(&format!("{name} resume --at data/{name}"));
+        }
+    }
+    billing.call("POST /onebox/v1/tenants", r#"{"name": "later"}"#);
     // Each tenant has a fine from before, and one from a timer. Two tenants have paid 20 cents.
     for (tenant, paid) in [("default", 20), ("acme", 20), ("later", 0)] {
         let (library, billing) = (library.of(tenant), billing.of(tenant));
@@ -204,11 +212,5 @@ fn continue_town(format: Format) {
     machine.run("billing migrate switch --force");
     machine.run("billing migrate finish --wipe-after 1s");
     billing.await_value("/v1/debts/ann", "/changes", 4);
-    if format == Format::Kept {
-        StrictReader::of(E124071).check_node(&machine, "billing", "data/billing");
-    }
-    node.stop();
-    real_release::open_again(&mut machine, "serve", format, |node| {
-        node.client().with("Host", "billing.localhost").await_value("/v1/debts/ann", "/changes", 4);
-    });
+    node
 }

@@ -3,8 +3,7 @@
 use super::{TENANTS, await_counters, open_and_continue, restore, run_at, unpack};
 use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
-use crate::machine::{Process, eventually};
-use crate::real_release;
+use crate::machine::{Machine, Process};
 use crate::release::{Release, tests_of};
 use crate::strict_reader::{StrictReader, object_names};
 
@@ -15,6 +14,7 @@ tests_of! { a8f1f152 A8F1F152:
     a_pruned_archive_is_restored_and_continues_after_the_activation,
     a_moment_whose_checkpoint_is_pruned_is_restored,
     archived_entries_write_the_same_rows_and_give_the_same_results,
+    the_saved_runs_of_both_languages_can_continue,
     placed_partitions_continue,
     placed_partitions_continue_after_the_activation,
 }
@@ -50,9 +50,6 @@ fn a_killed_node_continues_grows_and_prunes_in_its_format(release: Release) {
     assert!(marks() > marks_before, "nothing was pruned");
     StrictReader::of(release).check_archive(&machine.path("archive"));
     machine.run("archive verify");
-    real_release::open_again(&mut machine, "serve", Format::Kept, |node| {
-        await_counters(&node.client().of("acme"), &[("rounds", 5)]);
-    });
 }
 
 fn an_encrypted_node_continues_after_the_activation(release: Release) {
@@ -81,13 +78,16 @@ fn a_moment_whose_checkpoint_is_pruned_is_restored(release: Release) {
 }
 
 fn archived_entries_write_the_same_rows_and_give_the_same_results(release: Release) {
-    for fixture in ["waiting", "encrypted", "pushed"] {
-        let mut machine = unpack(release, fixture);
+    for fixture in ["waiting", "encrypted"] {
+        let machine = unpack(release, fixture);
         compare_digests(&machine, "verification.txt", &machine.run("archive verify"));
-        if fixture == "pushed" {
-            machine.set("ONEBOX_SERVICE", "bundles/second.onebox");
-        }
         machine.run("replay");
+    }
+}
+
+fn the_saved_runs_of_both_languages_can_continue(release: Release) {
+    for fixture in ["waiting", "pushed"] {
+        Machine::new(release, "check-payments-journals").with_fixture(fixture).run("");
     }
 }
 
@@ -126,18 +126,7 @@ fn continue_placed(release: Release, format: Format) {
     super::repeat_imports(&machine, &client);
 
     // The voters confirm each other's clocks, so all deadlines of 2021 have passed.
-    eventually(|| machine.try_run(&format!("resume --at {at}")));
-    for tenant in TENANTS {
-        super::retry_parked_run(&client.of(tenant));
-    }
-    let check = |node: &Process| {
-        for client in TENANTS.map(|tenant| node.client().of(tenant)) {
-            client.await_value("/v1/payments/9", "/refusal", "DEADLINE_EXCEEDED");
-            await_counters(&client, &[("released", 3)]);
-            super::await_end_of_runs(&client);
-        }
-    };
-    nodes.iter().for_each(check);
+    super::continue_too_late(&machine, &nodes, at);
     let reader = StrictReader::of(release);
     if format == Format::Kept {
         reader.check_node(&machine, "", at);
@@ -146,5 +135,4 @@ fn continue_placed(release: Release, format: Format) {
     if format == Format::Kept {
         (0..3).for_each(|node| reader.check_folder(&machine.path(&format!("node-{node}"))));
     }
-    real_release::open_cluster_again(&mut machine, &lines, format, check);
 }

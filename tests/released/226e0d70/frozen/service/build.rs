@@ -1,5 +1,0 @@
-//! Compiles the schema.
-
-fn main() {
-    onebox_schema::build("frozen/service/club.proto");
-}

@@ -1,5 +1,0 @@
-//! Compiles the schema into messages, tables, events, refusals and dispatch.
-
-fn main() {
-    onebox_schema::build("inventory.proto");
-}
