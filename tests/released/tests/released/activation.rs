@@ -24,3 +24,10 @@ pub(crate) fn select_format(machine: &Machine, at: &str, format: Format) {
         await_active(onebox_service::Format::NEWEST);
     }
 }
+
+/// Activates the newest format in `./data`, which no node serves.
+pub(crate) fn activate(machine: &Machine) {
+    let node = machine.serve("serve");
+    select_format(machine, "data", Format::Activated);
+    node.stop();
+}

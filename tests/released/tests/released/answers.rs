@@ -24,6 +24,16 @@ pub(crate) enum Origin {
 
 /// Repeats the requests in `answers.jsonl`. Log time must not have advanced.
 pub(crate) fn compare_answers(machine: &Machine, client: &Client, origin: Origin) {
+    compare_answers_below("/", machine, client, origin);
+}
+
+/// Like [`compare_answers`], for the paths with a prefix.
+pub(crate) fn compare_answers_below(
+    prefix: &str,
+    machine: &Machine,
+    client: &Client,
+    origin: Origin,
+) {
     for line in machine.read("answers.jsonl").lines() {
         let recorded: Value = serde_json::from_str(line).expect("each line is JSON");
         let [host, tenant, method, path, body, key] =
@@ -33,6 +43,7 @@ pub(crate) fn compare_answers(machine: &Machine, client: &Client, origin: Origin
         // A node compiles no module before it has found a leader.
         let is_query = method == "GET" && path.starts_with("/v1/") && !path.ends_with("/fee");
         match origin {
+            _ if !path.starts_with(prefix) => continue,
             Origin::Restored if path == "/v1/members" => continue,
             Origin::Alone if is_query => client = client.with("Onebox-Read", "stale"),
             Origin::Alone => continue,

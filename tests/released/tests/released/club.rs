@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use crate::activation::{Format, select_format};
+use crate::activation::{Format, activate, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
 use crate::http::Client;
 use crate::machine::{Machine, eventually};
@@ -21,12 +21,8 @@ use crate::strict_reader::StrictReader;
 const TENANTS: [&str; 2] = ["acme", "moved"];
 const ANN: &str = "ann@club.example";
 
-/// Unpacks a fixture, and selects the settings that it needs.
 fn unpack(release: Release, fixture: &str) -> Machine {
-    let mut machine = Machine::new(release, "club").with_fixture(fixture);
-    machine.set("ONEBOX_SETTINGS", "settings.toml");
-    machine.use_keyring_and_archive();
-    machine
+    Machine::open(release, "club", fixture)
 }
 
 /// Serves `./data`, compares it with the records of the release, and completes its waiting work.
@@ -47,12 +43,22 @@ fn open_and_continue(
     continue_work(machine, format, more);
 }
 
+pub(crate) fn continue_restored(machine: &mut Machine) {
+    activate(machine);
+    continue_work(machine, Format::Activated, |_, _| {});
+}
+
+/// Continues a staging copy, which has lost the personal values.
+pub(crate) fn continue_restored_staging(machine: &mut Machine) {
+    let node = machine.serve("serve");
+    select_format(machine, "data", Format::Activated);
+    machine.run("resume");
+    node.stop();
+    fire_timers(machine, Format::Activated, "");
+}
+
 /// Completes the waiting work of `./data`, whose log time is in 2021.
-pub(crate) fn continue_work(
-    machine: &mut Machine,
-    format: Format,
-    more: impl FnOnce(&Machine, &Client),
-) {
+fn continue_work(machine: &mut Machine, format: Format, more: impl FnOnce(&Machine, &Client)) {
     let provider = Provider::start();
     machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
     let node = machine.serve("serve");

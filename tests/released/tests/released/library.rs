@@ -7,7 +7,8 @@ mod imports;
 
 use serde_json::json;
 
-use crate::activation::{Format, select_format};
+pub(crate) use self::data_directories::listen_for_webhook;
+use crate::activation::{Format, activate, select_format};
 use crate::answers::{Origin, compare_answers, compare_logs};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually};
@@ -17,14 +18,8 @@ use crate::strict_reader::StrictReader;
 /// The tenants that have rows, timers, waiting messages and a subscription.
 const TENANTS: [&str; 2] = ["acme", "moved"];
 
-/// Unpacks a fixture, and selects the settings that it needs.
-pub(crate) fn unpack(fixture: &str) -> Machine {
-    let mut machine = Machine::new(E124071, "library").with_fixture(fixture);
-    let keys = machine.read_json("keys.json");
-    machine.set("ONEBOX_GATEWAY_AUTHENTICATION", "required");
-    machine.set("ONEBOX_TOKEN", keys["root"].as_str().expect("a key is text"));
-    machine.use_keyring_and_archive();
-    machine
+fn unpack(fixture: &str) -> Machine {
+    Machine::open(E124071, "library", fixture)
 }
 
 /// Serves `./data`, compares it with the records of the release, and completes its waiting work.
@@ -40,8 +35,24 @@ pub(crate) fn open_and_continue(machine: &mut Machine, origin: Origin, format: F
     continue_work(machine, origin)
 }
 
+pub(crate) fn continue_restored(machine: &mut Machine) {
+    activate(machine);
+    continue_work(machine, Origin::Restored).stop();
+}
+
+pub(crate) fn continue_restored_town(machine: &mut Machine) {
+    data_directories::complete_town(machine, Origin::Restored).stop();
+}
+
+/// Continues the fixture `cut`, which has no waiting work.
+pub(crate) fn add_audit(machine: &mut Machine) {
+    let node = machine.serve("serve");
+    node.client().call("POST /v1/audits", "{}");
+    node.client().await_value("/v1/summary", "/counters/audits", "4");
+}
+
 /// Lets log time reach the present, and completes the waiting work. Returns the running node.
-pub(crate) fn continue_work(machine: &mut Machine, origin: Origin) -> Process {
+fn continue_work(machine: &mut Machine, origin: Origin) -> Process {
     let (billing, _folder) = start_billing(machine);
     machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
     let node = machine.serve("serve");

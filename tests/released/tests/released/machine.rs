@@ -16,7 +16,7 @@ use test_harness::{Server, await_condition, try_run};
 
 use crate::http::Client;
 use crate::outside_programs::require;
-use crate::release::Release;
+use crate::release::{R9932910, Release};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -72,11 +72,35 @@ impl Machine {
         machine
     }
 
+    /// Unpacks a fixture, and selects the settings, the keys and the archive that it has.
+    pub(crate) fn open(release: Release, program: &str, fixture: &str) -> Machine {
+        let mut machine = Machine::new(release, program).with_fixture(fixture);
+        machine.use_keyring_and_archive();
+        if machine.path("settings.toml").exists() {
+            machine.set("ONEBOX_SETTINGS", "settings.toml");
+        }
+        if machine.path("keys.json").exists() {
+            let keys = machine.read_json("keys.json");
+            machine.set("ONEBOX_GATEWAY_AUTHENTICATION", "required");
+            machine.set("ONEBOX_TOKEN", keys["root"].as_str().expect("a key is text"));
+        }
+        machine
+    }
+
+    /// Like [`Machine::open`], for the generic server with a frozen bundle.
+    pub(crate) fn open_with_bundle(release: Release, bundle: &str, fixture: &str) -> Machine {
+        let mut machine = Machine::open(release, "onebox", fixture);
+        machine.copy_frozen("bundles", "bundles");
+        machine.set("ONEBOX_SERVICE", &format!("bundles/{bundle}.onebox"));
+        machine
+    }
+
     /// Adds the files of a fixture. They belong to the user who runs the test.
     pub(crate) fn with_fixture(self, name: &str) -> Machine {
+        let folder = if self.release.commit == R9932910.commit { "" } else { "fixtures" };
         let mut tar = Command::new("tar");
         tar.args(["--no-same-owner", "-xzf"])
-            .arg(self.release.frozen(&format!("fixtures/{name}.tar.gz")));
+            .arg(self.release.frozen(folder).join(format!("{name}.tar.gz")));
         output_of(tar.current_dir(self.path("")))
             .unwrap_or_else(|error| panic!("cannot unpack the fixture {name}: {error}"));
         self
@@ -128,6 +152,20 @@ impl Machine {
             fs::write(self.path(&name), text).expect("the folder is writable");
         }
         peers
+    }
+
+    /// Starts the three nodes of a fixture, and waits until they are ready. `configure` precedes
+    /// the start of each node.
+    pub(crate) fn serve_cluster(&mut self, configure: fn(&mut Machine, usize)) -> [Process; 3] {
+        let peers = self.replace_peers();
+        let all = peers.join(",");
+        let mut nodes = [0, 1, 2].map(|node| {
+            configure(self, node);
+            let own = &peers[node];
+            self.start(&format!("serve --data node-{node} --peer-listen {own} --peers {all}"))
+        });
+        nodes.iter_mut().for_each(Process::await_ready);
+        nodes
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {

@@ -7,6 +7,7 @@
 mod activation;
 mod answers;
 mod club;
+mod every_fixture;
 mod http;
 mod library;
 mod machine;

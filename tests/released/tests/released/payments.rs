@@ -9,7 +9,8 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::activation::{Format, select_format};
+pub(crate) use self::typescript::push_and_continue;
+use crate::activation::{Format, activate, select_format};
 use crate::answers::{Origin, compare_answers, compare_logs, compare_outputs};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually};
@@ -21,17 +22,16 @@ use crate::strict_reader::StrictReader;
 /// The tenants with waiting work. The second one has moved to an added partition.
 const TENANTS: [&str; 2] = ["acme", "moved"];
 
-/// Unpacks a fixture, and selects the program and the settings that it needs.
 fn unpack(release: Release, fixture: &str) -> Machine {
-    let mut machine = Machine::new(release, "payments").with_fixture(fixture);
-    machine.set("ONEBOX_SETTINGS", "settings.toml");
-    machine.use_keyring_and_archive();
-    if fixture == "pushed" {
-        machine.copy_frozen("bundles", "bundles");
-        machine.set("PROGRAM", "onebox");
-        machine.set("ONEBOX_SERVICE", "bundles/first.onebox");
-    }
-    machine
+    Machine::open(release, "payments", fixture)
+}
+
+/// Starts the three nodes of the fixture `placed`.
+pub(crate) fn serve_placed(machine: &mut Machine) -> [Process; 3] {
+    machine.set("ONEBOX_REPLICAS", "2");
+    // A node that starts late must not cause a move.
+    machine.set("ONEBOX_REBALANCE_INTERVAL_MS", "600000");
+    machine.serve_cluster(|machine, node| machine.set("ONEBOX_ZONE", &format!("zone-{node}")))
 }
 
 /// Replaces the data directory of a fixture by a restored one.
@@ -68,8 +68,20 @@ fn open_and_continue(machine: &mut Machine, origin: Origin, format: Format) {
     }
 }
 
+pub(crate) fn continue_restored(machine: &mut Machine) {
+    activate(machine);
+    continue_work(machine).stop();
+}
+
+/// Continues the backup of a cluster, whose log time has leapt to the present.
+pub(crate) fn continue_restored_late(machine: &mut Machine) {
+    let node = machine.serve("serve");
+    select_format(machine, "data", Format::Activated);
+    continue_too_late(machine, &[node], "data");
+}
+
 /// Completes the waiting work of `./data`, whose log time is in 2021. Returns the running node.
-pub(crate) fn continue_work(machine: &mut Machine) -> Process {
+fn continue_work(machine: &mut Machine) -> Process {
     let provider = Provider::start();
     machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
     let node = machine.serve("serve");
@@ -95,7 +107,7 @@ pub(crate) fn continue_work(machine: &mut Machine) -> Process {
 }
 
 /// Completes the waiting work of a cluster whose log time has passed all deadlines of 2021.
-pub(crate) fn continue_too_late(machine: &Machine, nodes: &[Process], at: &str) {
+fn continue_too_late(machine: &Machine, nodes: &[Process], at: &str) {
     eventually(|| machine.try_run(&format!("resume --at {at}")));
     for tenant in TENANTS {
         retry_parked_run(&nodes[0].client().of(tenant));

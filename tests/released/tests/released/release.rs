@@ -18,6 +18,8 @@ pub(crate) struct Release {
     pub(crate) directories: &'static [(&'static str, &'static str)],
 }
 
+pub(crate) const R9932910: Release =
+    Release { commit: "9932910", format: Format(1), copied: &[], directories: &[] };
 pub(crate) const E124071: Release = Release {
     commit: "e124071",
     format: Format::V3,

@@ -170,8 +170,7 @@ fn two_services_in_one_process_continue_after_the_activation() {
 }
 
 fn continue_town(format: Format) {
-    let mut machine = Machine::new(E124071, "library").with_fixture("town");
-    machine.set("PROGRAM", "town");
+    let mut machine = Machine::open(E124071, "town", "town");
     let node = machine.serve("serve");
     if format == Format::Activated {
         for name in ["library", "billing"] {

@@ -3,7 +3,7 @@
 use super::{TENANTS, await_counters, open_and_continue, restore, run_at, unpack};
 use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
-use crate::machine::{Machine, Process};
+use crate::machine::Machine;
 use crate::release::{Release, tests_of};
 use crate::strict_reader::{StrictReader, object_names};
 
@@ -101,20 +101,8 @@ fn placed_partitions_continue_after_the_activation(release: Release) {
 
 fn continue_placed(release: Release, format: Format) {
     let mut machine = unpack(release, "placed");
-    machine.set("ONEBOX_REPLICAS", "2");
-    // A node that starts late must not cause a move.
-    machine.set("ONEBOX_REBALANCE_INTERVAL_MS", "600000");
-    let peers = machine.replace_peers();
-    let at = &peers[0];
-    let all = peers.join(",");
-    let lines = [0, 1, 2].map(|node| {
-        format!("serve --data node-{node} --peer-listen {} --peers {all}", peers[node])
-    });
-    let mut nodes = [0, 1, 2].map(|node| {
-        machine.set("ONEBOX_ZONE", &format!("zone-{node}"));
-        machine.start(&lines[node])
-    });
-    nodes.iter_mut().for_each(Process::await_ready);
+    let nodes = super::serve_placed(&mut machine);
+    let at = "node-0";
     let client = nodes[0].client();
     compare_outputs(&machine, &client);
     select_format(&machine, at, format);
