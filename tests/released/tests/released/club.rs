@@ -4,11 +4,13 @@
 //! Bob (2), Cleo (3) and Dora (4), the release has erased Bob and Cleo.
 
 mod fixtures;
+mod typescript;
 
 use std::collections::BTreeSet;
 
 use serde_json::json;
 
+pub(crate) use self::typescript::push_and_continue;
 use crate::activation::{Format, activate, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
 use crate::http::Client;
@@ -86,12 +88,18 @@ fn verify_archive(machine: &Machine) {
     machine.run("replay");
 }
 
-/// Sends the awaited signals, and waits until each run has ended or is parked.
+/// Sends the awaited signals, and waits until each run is parked. Their code has seen personal values
+/// as text, and would now get handles.
 fn wake_runs(client: &Client) {
     for run in [7, 8] {
         client.call(&format!("POST /v1/welcomes/{run}:confirm"), "{}");
     }
     client.await_value("/onebox/v1/admin/workflows?state=running", "/runs", json!([]));
+    for run in 5..=8 {
+        let run = client.call(&format!("GET /onebox/v1/admin/workflows?run={run}"), "");
+        assert_eq!(run["state"], "parked", "{run}");
+        assert!(run["problem"].as_str().is_some_and(|it| it.contains("`abandon`")), "{run}");
+    }
 }
 
 /// Checks that the unique index has the address of Ann, and lacks that of Bob.
@@ -165,11 +173,10 @@ fn next_bill(client: &Client, period: &str) -> String {
     due.unwrap_or_else(|| panic!("the timer of each {period} is missing in {page}")).to_owned()
 }
 
-/// Checks that each mail to Ann is sent once, with the key that the release gives it.
+/// Checks that only the waiting mail to Ann is sent in each tenant, with the key of the release.
 fn assert_mails_were_sent_once(machine: &Machine, provider: &Provider) {
-    let mut mails = provider.requests();
-    mails.retain(|mail| mail.headers["x-member"] == "1");
-    assert!(mails.len() >= TENANTS.len(), "a waiting call was not sent");
+    let mails = provider.requests();
+    assert_eq!(mails.len(), TENANTS.len());
     let released = machine.read("call-keys.txt");
     let mut keys = BTreeSet::from_iter(released.lines());
     for Request { text, key, headers } in mails {

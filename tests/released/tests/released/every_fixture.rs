@@ -51,6 +51,10 @@ cases! {
     r226e0d70_sealed: R226E0D70 "sealed", Rust("club"), Node, club::continue_restored;
     r226e0d70_encrypted: R226E0D70 "encrypted", Rust("club"), Node, club::continue_restored;
     r226e0d70_staging: R226E0D70 "staging", Rust("club"), Node, club::continue_restored_staging;
+    #[ignore = "needs node, esbuild and tsc; run tests/all"]
+    r226e0d70_converting: R226E0D70 "converting", Bundle("converted"), Node, club::push_and_continue;
+    #[ignore = "needs node, esbuild and tsc; run tests/all"]
+    r226e0d70_rebuilding: R226E0D70 "rebuilding", Bundle("rebuilt"), Node, club::push_and_continue;
 }
 
 #[derive(Clone, Copy)]

@@ -12,6 +12,7 @@ mod http;
 mod library;
 mod machine;
 mod metrics;
+mod old_bundles;
 mod outside_programs;
 mod payments;
 mod provider;

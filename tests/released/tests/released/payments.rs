@@ -9,11 +9,11 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-pub(crate) use self::typescript::push_and_continue;
+pub(crate) use self::typescript::{push, push_and_continue};
 use crate::activation::{Format, activate, select_format};
 use crate::answers::{Origin, compare_answers, compare_logs, compare_outputs};
 use crate::http::Client;
-use crate::machine::{Machine, Process, eventually};
+use crate::machine::{Machine, Process};
 use crate::metrics;
 use crate::provider::Provider;
 use crate::release::{A8F1F152, Release};
@@ -77,7 +77,8 @@ pub(crate) fn continue_restored(machine: &mut Machine) {
 pub(crate) fn continue_restored_late(machine: &mut Machine) {
     let node = machine.serve("serve");
     select_format(machine, "data", Format::Activated);
-    continue_too_late(machine, &[node], "data");
+    machine.run("resume");
+    finish_too_late(&[node]);
 }
 
 /// Completes the waiting work of `./data`, whose log time is in 2021. Returns the running node.
@@ -107,8 +108,7 @@ fn continue_work(machine: &mut Machine) -> Process {
 }
 
 /// Completes the waiting work of a cluster whose log time has passed all deadlines of 2021.
-fn continue_too_late(machine: &Machine, nodes: &[Process], at: &str) {
-    eventually(|| machine.try_run(&format!("resume --at {at}")));
+pub(crate) fn finish_too_late(nodes: &[Process]) {
     for tenant in TENANTS {
         retry_parked_run(&nodes[0].client().of(tenant));
     }
@@ -123,20 +123,29 @@ fn continue_too_late(machine: &Machine, nodes: &[Process], at: &str) {
 
 /// Imports the files of the release again, with one further row.
 fn repeat_imports(machine: &Machine, client: &Client) {
-    // This build continues no import of 0.2.0.
-    if machine.release.commit == A8F1F152.commit {
-        return;
-    }
     let rows = machine.read("rows.csv") + "imported\n";
     fs::write(machine.path("rows.csv"), rows).expect("the folder is writable");
     for tenant in TENANTS {
-        let run = |line| run_at(machine, client, &format!("{line} --tenant {tenant}"));
-        let summary = run("import Count rows.csv");
-        assert!(summary.contains("1 imported, 3 imported earlier"), "{summary}");
-        run("call --name lines --file lines.txt");
-        await_counters(&client.of(tenant), &[("imported", 3), ("other", 1), ("lines", 2)]);
+        let at = client.address;
+        let run = |line| machine.try_run(&format!("{line} --tenant {tenant} --at http://{at}"));
+        let import = run("import Count rows.csv");
+        // 0.2.0 has stored no options of an import, so its rows could take effect twice.
+        let imported = if machine.release.commit == A8F1F152.commit {
+            let refusal = import.expect_err("the import is refused");
+            assert!(
+                refusal.contains("finish that import with `import` of release 0.4.0"),
+                "{refusal}"
+            );
+            2
+        } else {
+            let summary = import.expect("the import continues");
+            assert!(summary.contains("1 imported, 3 imported earlier"), "{summary}");
+            assert_has_metric(client, "counter onebox_import_rows_total outcome=repeated");
+            3
+        };
+        run("call --name lines --file lines.txt").expect("the file is known");
+        await_counters(&client.of(tenant), &[("imported", imported), ("other", 1), ("lines", 2)]);
     }
-    assert_has_metric(client, "counter onebox_import_rows_total outcome=repeated");
 }
 
 fn repeat_webhook(machine: &Machine, client: &Client) {

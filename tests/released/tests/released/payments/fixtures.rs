@@ -3,7 +3,7 @@
 use super::{TENANTS, await_counters, open_and_continue, restore, run_at, unpack};
 use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
-use crate::machine::Machine;
+use crate::machine::{Machine, eventually};
 use crate::release::{Release, tests_of};
 use crate::strict_reader::{StrictReader, object_names};
 
@@ -114,7 +114,8 @@ fn continue_placed(release: Release, format: Format) {
     super::repeat_imports(&machine, &client);
 
     // The voters confirm each other's clocks, so all deadlines of 2021 have passed.
-    super::continue_too_late(&machine, &nodes, at);
+    eventually(|| machine.try_run(&format!("resume --at {at}")));
+    super::finish_too_late(&nodes);
     let reader = StrictReader::of(release);
     if format == Format::Kept {
         reader.check_node(&machine, "", at);

@@ -2,15 +2,20 @@
 
 use super::{continue_work, run_at};
 use crate::activation::{Format, select_format};
-use crate::answers::{Origin, compare_answers};
+use crate::answers::{Origin, compare_answers_below};
+use crate::http::Client;
 use crate::machine::Machine;
+
+pub(crate) fn push(machine: &mut Machine, client: &Client) {
+    select_format(machine, "data", Format::Activated);
+    machine.use_upgraded_project("payments");
+    run_at(machine, client, "push");
+}
 
 pub(crate) fn push_and_continue(machine: &mut Machine) {
     let node = machine.serve("serve");
-    select_format(machine, "data", Format::Activated);
-    machine.use_upgraded_project("payments");
-    run_at(machine, &node.client(), "push");
-    compare_answers(machine, &node.client(), Origin::Restored);
+    push(machine, &node.client());
+    compare_answers_below("/v1/", machine, &node.client(), Origin::Restored);
     node.stop();
     continue_work(machine).stop();
 }
