@@ -205,6 +205,9 @@ impl AdminApi {
         problems.extend(obstacles.map(|obstacle| problems::of_placement(obstacle, program, &at)));
         problems.extend(stuck);
         problems.extend(self.stopped_fill(program).await);
+        if let Some(it) = problems::of_outdated_code(&**self.partitions.service(), program, &at) {
+            problems.insert(0, it);
+        }
         let describe = |member: &Member| {
             let actions = actions::offered(&cluster, member).map(|action| {
                 let refusal = actions::check(action, &cluster, member).err().map(|it| it.message);

@@ -6,7 +6,9 @@ mod secrets;
 use onebox_admin::{Partition, Problem};
 use onebox_replica::capabilities::census::{self, Findings};
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
+use onebox_service::Service;
 use onebox_service::migration::fill::Fill;
+use onebox_service::pushed::outdated_module;
 
 use self::machines::{of_disk, of_leader_zone, of_processor, of_refused_writes, of_slow_links};
 use super::limits::{CLOCK_SKEW_MICROS_MAX, ELECTIONS_MAX, LAG_ENTRIES_MAX};
@@ -104,6 +106,18 @@ pub(super) fn of_stopped_fill(fill: &Fill, program: &str, at: &str) -> Problem {
     let advice = "The old tables serve, and no tenant can move. Repeat the command, which prints the \
                   reason and cancels the fill. This command lists the failed tenants:";
     new("fillStopped", title, advice, &format!("{program} migrate status --at {at}"))
+}
+
+pub(super) fn of_outdated_code(service: &dyn Service, program: &str, at: &str) -> Option<Problem> {
+    let (module, refusal) = outdated_module(service)?;
+    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
+    let title = format!("This release cannot run version {module}");
+    let advice = format!(
+        "Methods are refused, and timers, runs and deliveries wait. The data is intact. Reason: {}.",
+        refusal.message
+    );
+    let problem = new("codeOutdated", title, &advice, &format!("{program} push --at {at}"));
+    Some(Problem { is_critical: true, ..problem })
 }
 
 pub(super) fn of_deployment(program: &str, at: &str) -> Problem {

@@ -214,6 +214,9 @@ impl Comparison {
         let old = fetch(handle, modules[0]).await?;
         let new = fetch(handle, modules[1]).await?;
         with_loader(partitions, move |loader| {
+            loader.service_of(&new)?.check_is_runnable().map_err(|refusal| {
+                format!("version {} cannot serve: {}", modules[1], refusal.message)
+            })?;
             // A rollback restores names and code on purpose, and has the marks of dependent data.
             let is_exempt = switch.accepts_loss || switch.is_rollback;
             let losses = if is_exempt { Vec::new() } else { loader.losses(&old, &new)? };

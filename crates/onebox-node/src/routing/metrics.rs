@@ -9,6 +9,7 @@ use onebox_admin::Plan;
 use onebox_replica::Status;
 use onebox_replica::capabilities::census;
 use onebox_service::Format;
+use onebox_service::pushed::outdated_module;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -144,6 +145,11 @@ impl Collector for NodeMetrics {
             let mut metric =
                 encoder.encode_descriptor("pushed_version", about, None, MetricType::Gauge)?;
             metric.encode_family(&[("version", version.to_string())])?.encode_gauge(&1_u64)?;
+            let about = "1 if this release cannot run the pushed version, otherwise 0";
+            let is_outdated = outdated_module(&**self.partitions.service()).is_some();
+            encoder
+                .encode_descriptor("pushed_code_outdated", about, None, MetricType::Gauge)?
+                .encode_gauge(&u64::from(is_outdated))?;
         }
         let about = "1 if timers, messages and webhooks wait for `resume`, otherwise 0";
         let mut metric = encoder.encode_descriptor("paused", about, None, MetricType::Gauge)?;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{self, FunctionCommand, Module, Registry};
 use onebox_service::function::services::Serving;
-use onebox_service::pushed::Pushed;
+use onebox_service::pushed::{Pushed, outdated_module};
 use onebox_service::{Code, Fault, Outcome, Refusal, Time};
 
 use crate::machine::beat;
@@ -137,6 +137,10 @@ async fn load(
     });
     let state = loaded.await.map_or_else(|refusal| refusal.message, str::to_owned);
     match &state[..] {
+        PUBLISHED if let Some((_, refusal)) = outdated_module(&**partitions.service()) => {
+            let detail = refusal.message;
+            tracing::error!(version = %id, detail, "cannot run the service; serving only its data");
+        }
         PUBLISHED => tracing::info!(version = %id, "published a version of the service"),
         LOADED => {}
         detail => tracing::error!(version = %id, detail, "cannot load a version of the service"),

@@ -192,6 +192,22 @@ pub fn active_schema(
     service.pushed().map_or(Ok(service.schema()), |pushed| Ok(pushed.active(space)?.schema()))
 }
 
+/// Returns false if this release cannot run the active module of a state. Timers and deliveries
+/// then wait for a push, as they wait for `resume` in a paused cluster.
+///
+/// # Errors
+/// As [`active_schema`].
+pub fn can_run_active(service: &dyn Service, space: &dyn Keyspace) -> Result<bool, Fault> {
+    let Some(pushed) = service.pushed() else { return Ok(true) };
+    Ok(pushed.active(space)?.check_is_runnable().is_ok())
+}
+
+/// Returns the published module and its refusal, if this release cannot run that module.
+pub fn outdated_module(service: &dyn Service) -> Option<(ModuleId, Refusal)> {
+    let published = service.pushed()?.published();
+    published.id.zip(published.service.check_is_runnable().err())
+}
+
 /// Passes a method to `run` as the active module of a state declares it. The published module may
 /// have other fields, secrets, roles and limits.
 ///

@@ -117,6 +117,13 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Refuses if this is a pushed module of which this release can read only the schema. The
+    /// message names the remedy.
+    #[doc(hidden)]
+    fn check_is_runnable(&self) -> Outcome<()> {
+        Ok(())
+    }
+
     /// Returns the tables that a push of this bundle would have to fill in a state. Returns `None` if
     /// the service changes its tables with versions of `apply`.
     #[doc(hidden)]

@@ -195,6 +195,8 @@ pub struct Dispatcher {
     service: &'static str,
     followed: &'static [(&'static str, &'static str)],
     personal: Option<&'static PersonalFields>,
+    /// False while the active module is too old for this release.
+    can_run_code: bool,
     /// The newest tenant that follows the other services.
     last_tenant: TenantId,
     /// The tenant before the first one of this partition.
@@ -293,6 +295,7 @@ impl Dispatcher {
             service: service.schema().name,
             followed: service.followed_events(),
             personal: service.personal_fields(),
+            can_run_code: true,
             last_tenant: no_tenant,
             seen: SeenWrites::default(),
             search_at: 0,
@@ -321,6 +324,7 @@ impl Dispatcher {
         let Some(pushed) = service.pushed() else { return Ok(()) };
         let active = pushed.active(state)?;
         self.personal = active.personal_fields();
+        self.can_run_code = active.check_is_runnable().is_ok();
         let followed = active.followed_events();
         if std::mem::replace(&mut self.followed, followed) != followed {
             self.last_tenant = self.no_tenant;
@@ -346,7 +350,7 @@ impl Dispatcher {
         if now < self.search_at && self.is_idle() {
             return Ok(());
         }
-        if timelines::is_paused(state)? || recovery::is_unrecorded(state)? {
+        if !self.can_run_code || timelines::is_paused(state)? || recovery::is_unrecorded(state)? {
             return Ok(());
         }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
+use onebox_service::pushed::can_run_active;
 use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
 use onebox_service::{
     ANONYMOUS, Code, Event, EventId, Fault, FaultKind, MethodId, Refusal, TenantId, Time,
@@ -179,7 +180,8 @@ fn can_fire(leader: &mut impl LeaderContext) -> Result<bool, Fault> {
     Ok(is_possible
         && !memory.erasures.is_state_partial()
         && memory.timelines.paused_after.is_none()
-        && !timelines::is_paused(&writer.state)?)
+        && !timelines::is_paused(&writer.state)?
+        && can_run_active(&*writer.service, &writer.state)?)
 }
 
 /// Returns the first timer that is due at this time.
