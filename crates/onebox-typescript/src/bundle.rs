@@ -10,15 +10,14 @@ use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
 use onebox_schema::SchemaErrors;
 use onebox_schema::load::Checked;
-use onebox_schema::model::Model;
 use onebox_service::function::registry::BUNDLE_BYTES_MAX;
 use onebox_service::function::services::{FORMAT_5_MAGIC, FORMAT_6_MAGIC};
 use prost::Message;
 
 use crate::limits::BUNDLE_CONTENT_BYTES_MAX;
-use crate::schema::LoadedSchema;
 
-const MAGIC: &[u8] = b"onebox service 1\n";
+/// The first lines of the bundles of all releases.
+const MAGICS: [&[u8]; 3] = [b"onebox service 1\n", FORMAT_5_MAGIC, FORMAT_6_MAGIC];
 
 /// The content of a module.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -35,7 +34,7 @@ pub struct Bundle {
     /// The files below `/web/`, by their relative paths.
     #[prost(btree_map = "string, bytes", tag = "4")]
     pub web: BTreeMap<String, Vec<u8>>,
-    /// The first version of `apply` in each version of the runtime. Empty for runtime 1.
+    /// The first version of `apply` in each version of the runtime. Only release 0.4.0 reads it.
     #[prost(btree_map = "uint32, uint32", tag = "5")]
     pub runtimes: BTreeMap<u32, u32>,
     /// The results that the top level of the script has received from `Intl` in its build.
@@ -58,26 +57,15 @@ pub struct SchemaSource {
 }
 
 impl SchemaSource {
+    /// Judges the schema of a build or a push by the rules of this release.
     pub(crate) fn check(&self) -> Result<Checked, SchemaErrors> {
         Checked::of_texts(self.files.clone(), &self.main, self.lock.as_deref())
     }
-}
 
-pub(crate) fn needs_format_6(model: &Model) -> bool {
-    model.names_edition()
-        || !model.person_kinds().is_empty()
-        || model.calls.iter().any(|call| !call.omit.is_empty())
-        || model.methods.iter().any(|it| it.timer_key().is_some() || it.names_published_fields())
-        || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.has_optional_field())
-        || model.tables.iter().flat_map(|it| &it.indexes).any(|it| it.list().is_some())
-        || model.methods.iter().any(|it| it.is_sql())
-        || onebox_schema::model::dialect::is_declared(model)
-        || model.imports.iter().any(needs_format_6)
-}
-
-pub(crate) fn needs_format_5(model: &Model) -> bool {
-    let mut indexes = model.tables.iter().flat_map(|table| &table.indexes);
-    indexes.any(|index| index.unique && index.since_version > 1) || model.has_personal_fields()
+    /// Reads the schema of a stored bundle, which a stricter rule must never keep from loading.
+    pub(crate) fn read(&self) -> Result<Checked, SchemaErrors> {
+        Checked::of_texts(self.files.clone(), &self.main, self.lock.as_deref())
+    }
 }
 
 impl Bundle {
@@ -87,7 +75,7 @@ impl Bundle {
     /// It is too large, or a file cannot be served.
     pub fn to_code(&self) -> Result<Vec<u8>, String> {
         self.check_paths()?;
-        let (content, mut code) = (self.encode_to_vec(), self.magic().to_vec());
+        let (content, mut code) = (self.encode_to_vec(), FORMAT_6_MAGIC.to_vec());
         check_size("before", content.len(), BUNDLE_CONTENT_BYTES_MAX)?;
         let compressed =
             ZlibEncoder::new(&content[..], Compression::default()).read_to_end(&mut code);
@@ -95,26 +83,12 @@ impl Bundle {
         check_size("after", code.len(), BUNDLE_BYTES_MAX).map(|()| code)
     }
 
-    /// Release 0.2.0 would ignore an unknown field, but it rejects another first line.
-    fn magic(&self) -> &'static [u8] {
-        // The build has loaded the schema, so this does not parse it again.
-        let schema = LoadedSchema::of(&self.schema, None).ok();
-        if schema.is_some_and(|it| it.needs_format_6) {
-            FORMAT_6_MAGIC
-        } else if self.runtimes.is_empty() && !schema.is_some_and(|it| it.needs_format_5) {
-            MAGIC
-        } else {
-            FORMAT_5_MAGIC
-        }
-    }
-
     /// Decodes a module.
     ///
     /// # Errors
     /// It is damaged, or belongs to a later release.
     pub fn from_code(code: &[u8]) -> Result<Bundle, String> {
-        let magics = [MAGIC, FORMAT_5_MAGIC, FORMAT_6_MAGIC];
-        let compressed = magics.into_iter().find_map(|magic| code.strip_prefix(magic)).ok_or(
+        let compressed = MAGICS.into_iter().find_map(|magic| code.strip_prefix(magic)).ok_or(
             "it is no bundle of this release of onebox; create one with `onebox build --out FILE`",
         )?;
         let damaged = |error: String| format!("the bundle is damaged: {error}; build it again");

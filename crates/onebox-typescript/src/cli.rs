@@ -1,7 +1,6 @@
 //! The command line of the generic server: the verbs of a Rust service, and those for its versions.
 
 mod indexes;
-mod legacy;
 mod migration;
 mod plan;
 mod push;
@@ -16,7 +15,6 @@ use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 use onebox::Workload;
 use onebox::generic_server::{self, Cluster, check_project, print_line};
 use onebox_schema::model::functions;
-use onebox_schema::upgrade::{Language, reminder};
 use onebox_service::Service;
 use onebox_service::function::services::share_of;
 
@@ -38,16 +36,11 @@ enum Verb {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
         /// Only lists the files and folders that the build reads
-        #[arg(long, conflicts_with_all = ["out", "upgrade_runtime"])]
+        #[arg(long, conflicts_with = "out")]
         inputs: bool,
-        /// In edition 2026, selects JavaScript runtime 2 from the newest version of apply on
-        #[arg(long)]
-        upgrade_runtime: bool,
     },
     /// Checks the schema and the types, and runs the specs
     Check,
-    /// Moves the project to the newest edition; also for a project in Rust
-    Upgrade(project::UpgradeFlags),
     /// Checks the project, and makes it the active version of a running cluster
     Push(push::Flags),
     /// Undoes the last push, unless stored data depends on it; cancels an unfinished one
@@ -105,10 +98,7 @@ fn run(verb: Verb) -> Result<(), String> {
         Verb::Build { inputs: true, .. } => project::inputs(&project::location()?)?
             .iter()
             .try_for_each(|path| print_line(&path.to_string_lossy())),
-        Verb::Build { out, inputs: false, upgrade_runtime } => {
-            if upgrade_runtime {
-                project::upgrade_runtime()?;
-            }
+        Verb::Build { out, inputs: false } => {
             let version = open()?.version;
             let heap = version.program.new_engine()?.image_bytes() >> 10;
             out.map_or(Ok(()), |file| write(&file, &version.code))?;
@@ -119,11 +109,6 @@ fn run(verb: Verb) -> Result<(), String> {
             ))
         }
         Verb::Check => print_line(&check(&open()?)?),
-        Verb::Upgrade(flags) => match project::upgrade(&project::location()?, &flags) {
-            Ok(Language::TypeScript) => print_line(&check(&open()?)?),
-            Ok(Language::Rust) => Ok(()),
-            Err(error) => Err(error.to_string()),
-        },
         Verb::Push(flags) => push::run(&flags).map_err(|error| error.to_string()),
         Verb::Rollback(flags) => rollback::run(&flags).map_err(|error| error.to_string()),
         Verb::Versions { json: true, cluster } => {
@@ -151,7 +136,12 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
         "serve" => format!("{}\n{RESTART_ADVICE}", error.trim_end()),
         _ => format!("{}\n{advice}", error.trim_end()),
     });
-    let version = match opened.and_then(|it| it.version.checked_specs().map(|_| it.version)) {
+    let checked = |Project { version, .. }| match version.check_is_runnable() {
+        // The schema of an outdated bundle suffices to start a node, and to read its data.
+        Err(_) if VERBS_OF_STORED_CODE.contains(&name) || !needs_project(matches) => Ok(version),
+        Ok(()) | Err(_) => version.checked_specs().map(|_| version),
+    };
+    let version = match opened.and_then(checked) {
         Ok(version) => version,
         Err(error) => {
             let cluster =
@@ -161,7 +151,7 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
             Version::load(&pulled.map_err(explain)?)?
         }
     };
-    if name == "serve" {
+    if name == "serve" && version.check_is_runnable().is_ok() {
         warn_of_ignored_rules(&version);
     }
     if let Some(arguments) = matches.subcommand_matches("repair") {
@@ -203,6 +193,7 @@ fn needs_project(matches: &ArgMatches) -> bool {
 /// Builds the project, and warns of missing code.
 fn open() -> Result<Project, String> {
     let project = Project::open()?;
+    project.version.check_is_runnable().map_err(|refusal| refusal.message)?;
     warn_of_ignored_rules(&project.version);
     project.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     let program = &project.version.program;
@@ -212,7 +203,6 @@ fn open() -> Result<Project, String> {
         Some(Ok(())) | None => error,
     };
     let (_, missing) = program.test_session().map_err(with_types)?;
-    project::warn_of_legacy_workflows(program);
     if !missing.is_empty() {
         eprintln!("warning: the code lacks {}", missing.join(", "));
     }
@@ -240,9 +230,6 @@ fn check(Project { folder, version, .. }: &Project) -> Result<String, String> {
     }
     folder.as_deref().map_or(Ok(()), check_types).map_err(|error| error.to_string())?;
     let count = check_project(&(Arc::clone(version) as _), folder.as_deref())?;
-    if let Some(warning) = folder.as_ref().and_then(|_| reminder(version.schema().descriptors)) {
-        eprintln!("warning: {warning}");
-    }
     Ok(format!("{count} specs passed"))
 }
 

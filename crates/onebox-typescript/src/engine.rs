@@ -5,7 +5,7 @@
 //! engine. `objects` decodes messages for the script, and `values` encodes them.
 //! `host` passes each operation to `tables`, `effects` or `flow`.
 //! `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
-//! `globals` has the parts of the web platform, and `legacy` runs `apply` without them.
+//! `globals` has the parts of the web platform.
 //! `prepare` runs the steps around a feature, and `secrets` hashes and signs for them.
 //! `catches` handles the refusals that a feature catches.
 
@@ -16,7 +16,6 @@ mod globals;
 mod handles;
 mod hooks;
 pub(crate) mod host;
-mod legacy;
 mod literals;
 mod logins;
 mod objects;

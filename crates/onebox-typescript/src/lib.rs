@@ -3,7 +3,8 @@
 //!
 //! The modules are layers. A module imports only the modules before it:
 //!
-//! 1. `limits`, `runtimes`, and `bundle`: the file with the sources of one version.
+//! 1. `limits`, and `bundle`: the file with the sources of one version. `legacy` reads the traces of
+//!    older releases in it.
 //! 2. `message`: protobuf and JSON for types that are known only at run time.
 //! 3. `schema`: the methods, events and tables of a loaded schema.
 //! 4. `engine`: runs a script, and executes its calls on the transaction of a request.
@@ -15,11 +16,11 @@
 mod bundle;
 mod cli;
 mod engine;
+mod legacy;
 mod limits;
 mod message;
 mod project;
 mod pushed;
-mod runtimes;
 mod schema;
 mod version;
 mod workload;

@@ -13,18 +13,12 @@ mod missing_globals;
 mod outer_variables;
 mod outline;
 mod pure_callbacks;
-mod put_findings;
-mod renames;
-mod runtime_lock;
 mod source_lines;
 mod tokens;
 mod tools;
-mod trial_types;
 mod type_check;
 mod types;
 mod unit_tests;
-mod upgrade;
-mod whole_rows;
 mod workflows;
 
 use std::collections::BTreeMap;
@@ -39,11 +33,9 @@ use onebox_schema::load::check_lock_files;
 pub(crate) use self::built_ins::check_built_ins;
 pub(crate) use self::inputs::inputs;
 pub(crate) use self::missing_globals::check_globals;
-pub(crate) use self::runtime_lock::upgrade_runtime;
 pub(crate) use self::tools::bundle_function;
 pub(crate) use self::type_check::check_types;
-pub(crate) use self::upgrade::{UpgradeFlags, upgrade};
-pub(crate) use self::workflows::{error_of_workflows, warn_of_legacy_workflows};
+pub(crate) use self::workflows::error_of_workflows;
 use crate::bundle::{Bundle, SchemaSource};
 use crate::engine::program::Program;
 use crate::schema::LoadedSchema;
@@ -99,20 +91,15 @@ fn build(folder: &Path, warnings: &mut Vec<SchemaError>) -> Result<Bundle, Strin
              variable, and commit the file"
         ));
     }
-    let runtimes = match runtime_lock::of_edition(&lock) {
-        Some(runtimes) => runtimes,
-        None => runtime_lock::read_or_create(folder, checked.model.versions.1)?,
-    };
-    runtime_lock::write_types(folder, &runtimes)?;
     check_lock_files(&folder.join(LOCK), &lock, &folder.join("generated/locked"))
         .map_err(|error| error.to_string())?;
     let loaded = LoadedSchema::of(&schema, Some(checked))?;
     if !is_ci {
         let committed = onebox_input::text::read(folder.join(LOCK)).unwrap_or_default();
-        let lock = with_fingerprints(&lock, &fingerprints(&committed));
-        write(&folder.join(LOCK), &runtime_lock::with_comment(lock, &runtimes))?;
+        write(&folder.join(LOCK), &with_fingerprints(&lock, &fingerprints(&committed)))?;
     }
     write(&folder.join("generated/schema.ts"), &types)?;
+    write(&folder.join("generated/globals.d.ts"), include_str!("project/globals.d.ts"))?;
     write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
     write(&folder.join("generated/outside.ts"), include_str!("project/outside.ts"))?;
     let sources = files_in(&folder.join("src"))?;
@@ -129,9 +116,8 @@ fn build(folder: &Path, warnings: &mut Vec<SchemaError>) -> Result<Bundle, Strin
         |(name, path): (String, PathBuf)| Ok((name, fs::read(&path).map_err(unreadable(&path))?));
     let web =
         files_in(&folder.join("web"))?.into_iter().map(read).collect::<Result<_, String>>()?;
-    let lookups =
-        Program::new(loaded, script.clone(), String::new(), runtimes.clone()).record_lookups();
-    Ok(Bundle { schema, script, source_map, web, runtimes: runtimes.0, lookups })
+    let lookups = Program::new(loaded, script.clone(), String::new()).record_lookups();
+    Ok(Bundle { schema, script, source_map, web, runtimes: loaded.ancestry.runtimes(), lookups })
 }
 
 fn read_schema(folder: &Path) -> Result<SchemaSource, String> {
@@ -151,12 +137,10 @@ fn read_schema(folder: &Path) -> Result<SchemaSource, String> {
         .filter(|(name, _)| name.ends_with(".proto"))
         .chain(own);
     let files = all.map(|(name, path)| Ok((name, text(&path)?))).collect::<Result<_, String>>()?;
-    // A missing lock of a released schema is an error.
-    let has_lock = [LOCK, "apply.lock"].iter().any(|name| folder.join(name).exists());
-    let lock = has_lock.then(|| text(&folder.join(LOCK))).transpose()?;
+    let lock = folder.join(LOCK).exists().then(|| text(&folder.join(LOCK))).transpose()?;
     // The specs write the fingerprints, which must not change the id of the bundle.
     let lock = lock.map(|lock| with_fingerprints(&lock, ""));
-    Ok(SchemaSource { main, files, lock: lock.as_deref().map(runtime_lock::without_comment) })
+    Ok(SchemaSource { main, files, lock })
 }
 
 /// Returns the files below a folder that may be missing, by their relative paths.

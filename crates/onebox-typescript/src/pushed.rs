@@ -177,7 +177,12 @@ impl Pushed for PushedService {
     }
 
     fn prepare(&self, code: &[u8]) -> Result<(), String> {
-        self.load(code)?.program.session(REQUEST).map(drop)
+        let version = self.load(code)?;
+        if version.check_is_runnable().is_err() {
+            // The schema alone serves the data.
+            return Ok(());
+        }
+        version.program.session(REQUEST).map(drop)
     }
 
     fn change(&self, old: &[u8], new: &[u8]) -> Result<ServiceChange, String> {
@@ -201,13 +206,10 @@ impl Pushed for PushedService {
         let mut losses = meaning::renamed(old.loaded, new.loaded);
         losses.extend(meaning::lost(old.loaded, new.loaded));
         let versions = *new.loaded.versions.start()..=*old.loaded.versions.end();
-        let change = |version| {
-            change::of_edition(old.loaded, new.loaded, version)
-                .or_else(|| old.program.runtimes.change(&new.program.runtimes, version))
-        };
-        losses.extend(versions.rev().find_map(change));
+        losses.extend(old.loaded.ancestry.change_to(new.loaded.ancestry, versions));
         let mut missing = new.program.missing_code()?;
-        if !missing.is_empty() {
+        // Only its script could show that an outdated version lacks a function, too.
+        if !missing.is_empty() && old.check_is_runnable().is_ok() {
             let implemented = old.program.implemented_code()?;
             missing.retain(|it| implemented.contains(it));
         }
@@ -247,7 +249,11 @@ impl Pushed for PushedService {
     }
 
     fn fill_back(&self, space: &dyn Keyspace, base: ModuleId) -> Result<Fill, Failure> {
-        let fill = way_back::fill(self.stored(space, base)?.loaded, self.serving(space)?.loaded);
+        let version = self.stored(space, base)?;
+        version.check_is_runnable().map_err(|refusal| {
+            Failure::Refused(Refusal { code: Code::FailedPrecondition, ..refusal })
+        })?;
+        let fill = way_back::fill(version.loaded, self.serving(space)?.loaded);
         let fill = fill
             .map_err(|table| Failure::Bug(format!("the former rows of table {table} are lost")))?;
         Ok(Fill { module: base.0.to_vec(), ..fill })
@@ -288,7 +294,9 @@ impl Pushed for PushedService {
     }
 
     fn run_once(&self, function: Script<'_>, tx: &mut Tx<'_>) -> Outcome<()> {
-        one_off::run(&self.version_of(tx).program, function, tx)
+        let version = self.version_of(tx);
+        version.check_is_runnable()?;
+        one_off::run(&version.program, function, tx)
     }
 
     fn published(&self) -> Arc<Published> {

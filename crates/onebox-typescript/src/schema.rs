@@ -21,7 +21,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use onebox::private::{ContractRules, DeclaredQueries, RequestAccess};
 use onebox_schema::load::Checked;
-use onebox_schema::model::{Edition, Hook, Model, Piece};
+use onebox_schema::model::{Hook, Model, Piece};
 use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
 use onebox_service::personal::PersonalFields;
@@ -30,7 +30,8 @@ use onebox_service::{Code, EventId, EventInfo, MethodId, Outcome, Refusal, Refus
 use self::method::Method;
 use self::table::Table;
 use self::target::Target;
-use crate::bundle::{SchemaSource, needs_format_5, needs_format_6};
+use crate::bundle::SchemaSource;
+use crate::legacy::Ancestry;
 use crate::message::Value;
 use crate::message::rules::display;
 use crate::message::shape::{ShapeRef, Shapes};
@@ -39,14 +40,10 @@ use crate::message::shape::{ShapeRef, Shapes};
 /// request. The lists are in the order of `info`.
 pub(crate) struct LoadedSchema {
     pub(crate) info: Schema,
-    pub(crate) edition: Edition,
-    /// See [`Model::edition_since_version`].
-    pub(crate) edition_since_version: u32,
+    pub(crate) ancestry: Ancestry,
     pub(crate) versions: RangeInclusive<u32>,
     /// See [`Checked::is_planned`].
     pub(crate) is_planned: bool,
-    pub(crate) needs_format_5: bool,
-    pub(crate) needs_format_6: bool,
     pub(crate) has_json_numbers: bool,
     pub(crate) rules: Option<ContractRules>,
     pub(crate) personal: Option<&'static PersonalFields>,
@@ -78,7 +75,7 @@ pub(crate) struct RefusalType {
 }
 
 impl LoadedSchema {
-    /// `checked` saves the check of `source`, if the caller has made it.
+    /// Reads a schema without judging it. `checked` saves that work, if the caller has judged it.
     pub(crate) fn of(
         source: &SchemaSource,
         checked: Option<Checked>,
@@ -89,12 +86,14 @@ impl LoadedSchema {
         if let Some(known) = all().get(source) {
             return Ok(known);
         }
-        let checked = checked.map_or_else(|| source.check(), Ok).map_err(|it| it.to_string())?;
+        let checked = checked.map_or_else(|| source.read(), Ok).map_err(|it| it.to_string())?;
         check_is_supported(&checked.model)?;
-        Ok(all().entry(source.clone()).or_insert_with(|| Box::leak(Box::new(Self::new(checked)))))
+        let ancestry = Ancestry::of(&checked.model, source.lock.as_deref());
+        let load = || &*Box::leak(Box::new(Self::new(checked, ancestry)));
+        Ok(all().entry(source.clone()).or_insert_with(load))
     }
 
-    fn new(checked: Checked) -> LoadedSchema {
+    fn new(checked: Checked, ancestry: Ancestry) -> LoadedSchema {
         let (draft, is_planned) = (checked.draft(), checked.is_planned());
         let pasts = Vec::from_iter(checked.model.tables.iter().map(|it| checked.past_of(it.id)));
         let Checked { mut model, public, descriptors, .. } = checked;
@@ -102,9 +101,7 @@ impl LoadedSchema {
         for message in model.imports.iter().chain([&model]).flat_map(|it| &it.messages) {
             shapes.of(message);
         }
-        if model.edition >= Edition::E2027 {
-            shapes.forbid_other_names();
-        }
+        shapes.forbid_other_names();
         let refusals = RefusalType::all(&mut model, &public, &mut shapes);
         let imports = model.imports.iter_mut().zip(&public.imports);
         let imported_refusals =
@@ -115,7 +112,7 @@ impl LoadedSchema {
             since_version: event.since_version,
             is_compacted: options::event(&event.message).is_some_and(|it| it.compact),
         }));
-        let (table_infos, tables) = table::load(&model, &public, pasts, &mut shapes);
+        let (table_infos, tables) = table::load(&model, &public, ancestry, pasts, &mut shapes);
         let event_infos = public
             .events
             .iter()
@@ -138,12 +135,9 @@ impl LoadedSchema {
             personal: PersonalFields::of(&info),
             rules: model.has_contract_rules().then(|| ContractRules::of(&info)),
             info,
-            edition: model.edition,
-            edition_since_version: model.edition_since_version,
+            ancestry,
             versions: model.versions.0..=model.versions.1,
             is_planned,
-            needs_format_5: needs_format_5(&model),
-            needs_format_6: needs_format_6(&model),
             has_json_numbers: model.json_numbers,
             followed: followed.collect(),
             methods: model.methods.iter().map(|it| Method::new(&model, it, &mut shapes)).collect(),

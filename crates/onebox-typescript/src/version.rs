@@ -25,11 +25,10 @@ use crate::engine::rules::Rules;
 use crate::engine::session::Session;
 use crate::limits::{FINISH, GENEROUS, PREPARE, REQUEST};
 use crate::message::Message;
-use crate::runtimes::{FIRST_RUNTIME, Runtimes};
 use crate::schema::method::{Body, Method, redact};
 use crate::schema::{LoadedSchema, fill};
 
-/// A loaded bundle. Its script is compiled at its first use.
+/// A loaded bundle. Its script is compiled at its first use, and never if it is outdated.
 pub struct Version {
     pub(crate) id: ModuleId,
     pub(crate) code: Vec<u8>,
@@ -44,21 +43,11 @@ impl Version {
     /// # Errors
     /// The bundle is invalid.
     pub fn load(code: &[u8]) -> Result<Arc<Version>, String> {
-        let Bundle { schema, script, source_map, runtimes, lookups, .. } = Bundle::from_code(code)?;
-        let runtimes = Runtimes(runtimes);
-        runtimes.check_is_known()?;
+        let Bundle { schema, script, source_map, lookups, .. } = Bundle::from_code(code)?;
         let loaded = LoadedSchema::of(&schema, None)?;
-        let program = Program::new(loaded, script, source_map, runtimes);
+        let program = Program::new(loaded, script, source_map);
         let added = program.lookups().add_stored(&lookups);
         added.map_err(|error| format!("the bundle is damaged: {error}; build it again"))?;
-        if let Some(method) = loaded.methods.iter().find(|it| it.prepared.is_some())
-            && program.runtime() == FIRST_RUNTIME
-        {
-            return Err(format!(
-                "the prepared field of {} needs runtime 2; run `onebox build --upgrade-runtime`",
-                method.name
-            ));
-        }
         Ok(Arc::new(Version {
             id: ModuleId::of(code),
             code: code.to_vec(),
@@ -82,6 +71,7 @@ impl Version {
     }
 
     fn session(&self, limits: Limits) -> Outcome<Rc<Session>> {
+        self.check_is_runnable()?;
         let failed = |why| {
             Refusal::platform(
                 Code::Unavailable,
@@ -114,7 +104,13 @@ impl Service for Version {
     }
 
     fn request_rules(&self, method: MethodId) -> Option<&'static dyn RequestRules> {
+        // An idempotency key can store the refusal of a rule.
+        self.check_is_runnable().ok()?;
         self.loaded.rules.as_ref()?.of_method(method)
+    }
+
+    fn check_is_runnable(&self) -> Outcome<()> {
+        self.loaded.ancestry.check_is_runnable()
     }
 
     fn unfilled_tables(&self, space: &dyn Keyspace) -> Result<Option<Vec<u32>>, Fault> {
@@ -165,6 +161,7 @@ impl Service for Version {
     }
 
     fn query(&self, id: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
+        self.check_is_runnable()?;
         let method = self.method(id);
         match &method.body {
             Body::Declared(declared) => {

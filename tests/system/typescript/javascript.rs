@@ -1,6 +1,6 @@
-//! Dates, caught refusals and shared variables, in both editions.
+//! Dates, caught refusals and shared variables.
 
-use super::runtimes::{evaluate, project};
+use super::globals::{evaluate, project};
 use super::shop::SOURCE;
 use super::{Project, check_error};
 
@@ -56,9 +56,8 @@ apply(Stored, (rows) => {
 });
 "##;
 
-fn project_of(edition: u32, name: &str, code: &str) -> Project {
-    let project = project(&format!("{name}-{edition}"));
-    project.edit("starter.proto", "newest_version: 1", &format!("edition: {edition}"));
+fn project_of(name: &str, code: &str) -> Project {
+    let project = project(name);
     project.write(SOURCE, code);
     project
 }
@@ -66,7 +65,7 @@ fn project_of(edition: u32, name: &str, code: &str) -> Project {
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
-    let project = project_of(2027, "javascript", CODE);
+    let project = project_of("javascript", CODE);
     let server = project.serve(&[], &[]);
     let check =
         |code: &str, expected: &str| assert_eq!(evaluate(&server, code), expected, "{code}");
@@ -91,34 +90,8 @@ fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn edition_2026_keeps_its_caught_events_and_the_dates_of_its_apply() {
-    let project = project_of(2026, "javascript", CODE);
-    let server = project.serve(&[], &[]);
-    let check =
-        |code: &str, expected: &str| assert_eq!(evaluate(&server, code), expected, "{code}");
-    check("caught(() => no(store('x')))", "x");
-    check("new Date(0)", "Thu, 01 Jan 1970 00:00:00 GMT");
-    check("['1.2.30', 'room 1', '2030-1-31'].map(Date.parse)", "NaN,NaN,1896048000000");
-    check(
-        "inApply(`[Date.parse('2030-1-31'), typeof new Date().getYear, new Date(0)]`)",
-        "xNaN,undefined,Thu, 01 Jan 1970 00:00:00 GMT",
-    );
-    let error = evaluate(&server, "Date.parse('2030-1-31'), inApply(`Date.parse('2030-1-31')`)");
-    assert!(error.contains("apply cannot parse this form of a date"), "{error}");
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_check_names_a_variable_that_a_feature_changes_for_apply() {
     let lines = ":\n  src/add_item.ts:10\n  src/add_item.ts:13\n  src/add_item.ts:14\n";
-    let new = project_of(2027, "shared", SHARED);
-    check_error(new.run("check"), &format!("put the value into the event{lines}"));
-
-    let old = project_of(2026, "shared", SHARED);
-    let ran = old.command(&[]).arg("check").output().unwrap();
-    let warnings = String::from_utf8(ran.stderr).unwrap();
-    assert!(ran.status.success(), "{warnings}");
-    assert!(warnings.contains(&format!("{lines}warning: if this catch")), "{warnings}");
-    assert!(warnings.contains("editions.md:\n  src/add_item.ts:16\n"), "{warnings}");
-    assert!(!warnings.contains("src/add_item.ts:17"), "{warnings}");
+    let project = project_of("shared", SHARED);
+    check_error(project.run("check"), &format!("put the value into the event{lines}"));
 }

@@ -1,11 +1,13 @@
 //! Services in TypeScript, on the generic server.
 
 mod absent;
+mod cancellations;
 mod contracts;
 mod dues;
 mod encoding;
 mod engine;
 mod erased_person;
+mod globals;
 mod intl;
 mod javascript;
 mod kafka;
@@ -31,15 +33,14 @@ mod queries;
 mod realworld;
 mod repairs;
 mod restored_persons;
-mod run_editions;
 mod runs;
-mod runtimes;
 mod shop;
 mod simulation;
 mod staging;
 mod table_changes;
 mod tallies;
 mod timers;
+mod upgraded_projects;
 mod version_changes;
 mod whole_rows;
 

@@ -2,7 +2,6 @@
 
 use serde_json::json;
 
-use super::pushes::PROTO;
 use super::shop::{SOURCE, Shop};
 use super::{Project, check_error};
 use crate::setup::client::{Request, text};
@@ -65,12 +64,6 @@ function harmful(key) {
 }
 apply(Approved, (rows) => harmless(rows, ""));"#;
 
-fn project(name: &str, workflow: &str) -> Project {
-    let project = Shop::project(name, workflow);
-    project.edit(PROTO, "Shop {", "Shop { option (onebox.service) = { edition: 2027 };");
-    project
-}
-
 fn lines_with(project: &Project, part: &str) -> Vec<String> {
     let source = std::fs::read_to_string(project.path(SOURCE)).unwrap();
     let lines = source.lines().zip(1..).filter(|(line, _)| line.contains(part));
@@ -81,7 +74,7 @@ fn lines_with(project: &Project, part: &str) -> Vec<String> {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_transaction_fails_if_it_changes_an_outer_variable_through_an_alias() {
     let _turn = turn();
-    let shop = Shop::serve("aliases", project("aliases", ALIASES));
+    let shop = Shop::serve("aliases", Shop::project("aliases", ALIASES));
     for kind in
         ["saga", "factory", "member", "twice", "filter", "map", "set", "date", "method", "refused"]
     {
@@ -99,7 +92,7 @@ fn a_transaction_fails_if_it_changes_an_outer_variable_through_an_alias() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_check_accepts_caches_and_names_other_changes() {
     let workflow = r#"flow.transact("a", (t) => { harmless(t, kind); harmful(kind); });"#;
-    let project = project("caches", workflow);
+    let project = Shop::project("caches", workflow);
     project.edit(SOURCE, "apply(Approved, () => {});", HELPERS);
     let lines = lines_with(&project, "// lost").join("\n  ");
     let checked = project.run("check");

@@ -1,4 +1,4 @@
-//! `put` takes a whole row in edition 2027, and `update` changes named fields in every edition.
+//! `put` takes a whole row, and `update` changes named fields.
 
 use serde_json::json;
 
@@ -41,7 +41,9 @@ feature(Write, (tx, request) => {
 /// The written row, or a part of the error.
 type Expected = Result<&'static str, &'static str>;
 
-const IN_EVERY_EDITION: [(&str, Expected); 16] = [
+const CASES: [(&str, Expected); 18] = [
+    ("forgetsCode", Err("lacks code")),
+    ("forgetsExpiry", Err("lacks expires")),
     ("copies", Ok("id=1 code= expires=9 cents=5")),
     ("updates", Ok("id=1 code= expires=9 cents=5")),
     ("hasGetters", Ok("id=1 code=b expires=9 cents=7")),
@@ -60,71 +62,20 @@ const IN_EVERY_EDITION: [(&str, Expected); 16] = [
     ("scans", Err("has changed during a scan")),
 ];
 
-fn of_2026(test: &str) -> Project {
-    Project::of("tests/system/typescript/whole_rows", test)
-}
-
-fn of_2027(test: &str) -> Project {
-    let project = of_2026(test);
-    project.edit("vouchers.proto", "rpc ", "option (onebox.service) = { edition: 2027 }; rpc ");
-    project
-}
-
-fn check_writes(project: &Project, of_edition: [(&str, Expected); 2]) {
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_partial_row_fails_in_the_check_and_at_run_time() {
+    let _turn = turn();
+    let project = Project::of("tests/system/typescript/whole_rows", "whole-rows");
+    check_error(project.run("check"), "Property 'expires' is missing");
     project.write("src/write.ts", WRITES);
     let server = project.serve(&[], &[]);
     let mut connection = server.connect();
-    for (code, expected) in of_edition.into_iter().chain(IN_EVERY_EDITION) {
+    for (code, expected) in CASES {
         let reply = connection.request(&Request::post("/writes", &json!({ "code": code })));
         match expected {
             Ok(row) => assert_eq!(reply.json()["row"], row, "{code}: {reply}"),
             Err(part) => assert!(text(&reply.json()["detail"]).contains(part), "{code}: {reply}"),
         }
-    }
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn edition_2027_rejects_a_partial_row_in_the_check_and_at_run_time() {
-    let _turn = turn();
-    let project = of_2027("whole-rows");
-    check_error(project.run("check"), "Property 'expires' is missing");
-    let partial = [("forgetsCode", Err("lacks code")), ("forgetsExpiry", Err("lacks expires"))];
-    check_writes(&project, partial);
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn edition_2026_writes_a_partial_row_and_warns() {
-    let _turn = turn();
-    let project = of_2026("partial-rows");
-    let checked = project.command(&[]).arg("check").output().unwrap();
-    let warnings = String::from_utf8_lossy(&checked.stderr);
-    assert!(checked.status.success(), "{warnings}");
-    let lines = (1..15).filter(|line| {
-        warnings.contains(&format!("src/write.ts:{line}: edition 2027 needs whole"))
-    });
-    assert_eq!(Vec::from_iter(lines), [9, 10, 11], "{warnings}");
-    let partial = [
-        ("forgetsCode", Ok("id=1 code= expires=9 cents=5")),
-        ("forgetsExpiry", Ok("id=1 code=a cents=5")),
-    ];
-    check_writes(&project, partial);
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn an_upgrade_spells_out_the_omitted_fields() {
-    let _turn = turn();
-    let project = of_2026("completed-rows");
-    project.run("upgrade").unwrap();
-    let source = std::fs::read_to_string(project.path("src/write.ts")).unwrap();
-    for whole in [
-        "cents: 6 / 2, percent: undefined, expires: undefined });",
-        "put({ expires: undefined, ...event, id: 1, cents: 3, percent: undefined });",
-        "put({ id: 0, expires: undefined, cents: undefined, percent: undefined, ...event });",
-        "put({ ...rows.vouchers.get(1)!, ...event });",
-    ] {
-        assert!(source.contains(whole), "{source}");
     }
 }

@@ -57,6 +57,9 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
     let load =
         |id: &str| Ok::<_, PushError>(Version::load(&versions::bundle(admin, id.to_owned())?)?);
     let (base, undone) = (load(base)?, load(top)?);
+    base.loaded.ancestry.check_is_runnable().map_err(|refusal| {
+        PushError::Failed(format!("version {} cannot serve: {}", base.id, refusal.message))
+    })?;
     let lost = way_back::lost_fields(base.loaded, undone.loaded);
     if !lost.is_empty() && !flags.accept_loss {
         return Err(PushError::Failed(format!(
@@ -65,6 +68,12 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
         )));
     }
     let (module, fill) = (base.id, way_back::fill(base.loaded, undone.loaded).unwrap_or_default());
+    if fill.replays
+        && !flags.trust_replay
+        && let Some(doubt) = base.loaded.ancestry.doubt_of_replay()
+    {
+        return Err(PushError::Failed(doubt));
+    }
     let fill = Fill { module: module.0.to_vec(), is_rollback: true, ..fill };
     // The undone push may follow again at once, and needs the ids of its tables.
     let (serving, mut leftovers) = (undone.id, flags.cluster.fills(undone)?);

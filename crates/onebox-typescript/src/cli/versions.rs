@@ -15,7 +15,6 @@ use onebox_admin::{
 
 use onebox_service::migration::fill::SwitchOrder;
 
-use super::legacy::explain_refused_bundle;
 use super::push::PushError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -44,11 +43,7 @@ impl Waivers {
 pub(super) fn store(admin: &Admin, code: &[u8], name: &str) -> Result<VersionList, PushError> {
     let (name, code) = (name.to_owned(), STANDARD.encode(code));
     let store = VersionChange { action: Action::Store, name, code, ..Default::default() };
-    let version = admin
-        .call(ChangeVersion, &store)
-        .map_err(explain_refused_bundle)?
-        .version
-        .unwrap_or_default();
+    let version = admin.call(ChangeVersion, &store)?.version.unwrap_or_default();
     Ok(await_nodes(admin, Some(&version))?)
 }
 

@@ -11,7 +11,6 @@ use std::task::Poll;
 
 use onebox::workflow::{Flow, FlowError, FlowResult};
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
-use onebox_schema::model::Edition;
 use onebox_service::journal::Entry as JournalEntry;
 use onebox_service::workflow::untyped::{self, Definition, Execution, Lookups};
 use onebox_service::{Time, To};
@@ -46,7 +45,7 @@ impl Session {
         drive(&Definition {
             request: self.schema.info.methods[position].request,
             retention: retention.unwrap_or_else(|stopped| self.unwind(stopped)),
-            has_handles: self.schema.edition >= Edition::E2027,
+            has_handles: true,
             function: &|flow, start| Rc::clone(self).begin(flow, position, start),
             clean_up: &|flow| Rc::clone(self).clean_up(flow),
         })
@@ -59,20 +58,15 @@ impl Session {
         start: JournalEntry,
     ) -> Execution<'f> {
         self.flow.borrow_mut().lookups = Some(untyped::lookups(flow));
-        let edition = match self.schema.edition {
-            Edition::E2026 => 0,
-            Edition::E2027 => 2027,
-        };
-        self.is_legacy_run.set(untyped::pin_edition(flow, edition) == 0);
-        self.shows_handles.set(untyped::has_handles(flow) && self.schema.has_handles());
+        untyped::pin_edition(flow, 2027);
+        self.shows_handles.set(self.schema.has_handles());
         Box::pin(async move {
             let request = self.decode(&self.schema.methods[position].request, &start.data);
             let begun = request.and_then(|it| {
-                let is_legacy = self.machine().boolean(self.is_legacy_run.get());
                 let is_continued = self.machine().boolean(start.number > 0);
                 self.enter(
                     Entry::Begin,
-                    [&self.number(position), &it, &is_legacy, &is_continued],
+                    [&self.number(position), &it, &is_continued],
                     &mut Scope::Workflow(flow),
                 )
             });
@@ -83,9 +77,6 @@ impl Session {
     /// Runs the `finally` blocks of a cancelled function.
     fn clean_up<'f>(self: Rc<Self>, flow: &'f Flow<'_>) -> Execution<'f> {
         Box::pin(async move {
-            if self.is_legacy_run.get() {
-                return Ok(Vec::new());
-            }
             self.flow.borrow_mut().output = None;
             let begun = self.enter(Entry::CleanUp, [], &mut Scope::Workflow(flow)).map(drop);
             self.finish(flow, begun).await
@@ -150,10 +141,6 @@ impl Session {
                 return Ok(self.arrival(untyped::arrival_of_signal(flow, event)));
             }
             Operation::DropSleep => untyped::drop_sleep(flow, self.unsigned(first)?),
-            Operation::IsOfFormat4 => return Ok(machine.boolean(untyped::is_of_format_4(flow))),
-            Operation::HasUndoneLocally => {
-                return Ok(machine.boolean(untyped::has_undone_locally(flow)));
-            }
             Operation::Rejections => return machine.array(machine.unhandled_rejections()),
             Operation::Transact => {
                 let shape = self.optional(third, Self::shape)?;

@@ -30,8 +30,8 @@ const MODULES: &[(&str, &str)] = &[
     ("intl_phrases", include_str!("globals/intl_phrases.js")),
     ("node_dates", include_str!("globals/node_dates.js")),
     ("prepare", include_str!("globals/prepare.js")),
+    ("printed_dates", include_str!("globals/printed_dates.js")),
     ("url", include_str!("globals/url.js")),
-    ("written_dates", include_str!("globals/written_dates.js")),
 ];
 
 static COMPILED: LazyLock<Vec<Bytecode>> = LazyLock::new(|| {

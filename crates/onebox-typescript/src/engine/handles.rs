@@ -1,9 +1,9 @@
 //! Selects the code that sees handles in place of personal values, and opens them for transactions.
 //!
-//! Invariant: from edition 2027 on, no code that runs again later can read a stored token.
+//! Invariant: no code that runs again later can read a stored token, except a version of `apply`
+//! from before an upgrade.
 
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
-use onebox_schema::model::Edition;
 use onebox_service::{PersonErased, Tx};
 
 use super::operation::Entry;
@@ -12,7 +12,7 @@ use crate::schema::LoadedSchema;
 
 impl LoadedSchema {
     pub(crate) fn has_handles(&self) -> bool {
-        self.personal.is_some() && self.edition >= Edition::E2027
+        self.personal.is_some()
     }
 }
 
@@ -31,10 +31,10 @@ impl Session {
         work()
     }
 
-    /// Returns true if a version of `apply` sees handles.
+    /// Returns true if a version of `apply` sees handles. An older one has received tokens as strings,
+    /// and a handle could change its rows without an error.
     pub(super) fn applies_with_handles(&self, version: impl FnOnce() -> u32) -> bool {
-        let since = self.schema.edition_since_version;
-        self.schema.has_handles() && (since == 1 || version() >= since)
+        self.schema.has_handles() && !self.schema.ancestry.precedes_upgrade(version)
     }
 
     /// Returns the stored value in a handle, or `None` for any other value.

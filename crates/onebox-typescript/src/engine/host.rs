@@ -98,12 +98,11 @@ impl Session {
                               value in a feature, and record it in the event";
                 self.look_up(scope, &arguments[0])?.map_or_else(|| cannot(action), Ok)
             }
-            (DateRules, scope) => self.date_rules(scope),
-            // The script cannot catch this failure, because a replay of the event would lack it.
-            (RejectDate, Scope::Apply(_)) => {
-                cannot("parse this form of a date in edition 2026; record toISOString()")
+            (CheckDate, Scope::Apply(rows)) => self.check_date(&arguments[0], || rows.version()),
+            (CheckDate, Scope::Compaction(stream)) => {
+                self.check_date(&arguments[0], || stream.version())
             }
-            (RejectDate, _) => Ok(machine.undefined()),
+            (CheckDate, _) => Ok(machine.undefined()),
             (ConvertText, _) => self.convert_text(arguments),
             // `crypto.js` throws an error instead, which the script can catch.
             (RandomBytes, Scope::TopLevel) => Ok(machine.undefined()),
@@ -123,10 +122,7 @@ impl Session {
             (DryRun, _) => cannot("start a dry run"),
             (Attempt, Scope::Feature(tx)) => self.attempt(tx, &arguments[0]),
             (Attempt, _) => cannot("start an attempt"),
-            // A run of edition 2026 keeps the events before a caught refusal.
-            (EventCount, Scope::Feature(tx)) if !self.is_legacy_run.get() => {
-                Ok(self.number(untyped::event_count(tx)))
-            }
+            (EventCount, Scope::Feature(tx)) => Ok(self.number(untyped::event_count(tx))),
             (EventCount, _) => Ok(self.number(0)),
             (KeepRefusal, _) => self.keep_refusal(arguments),
             (FindScript | RunScript | InstallScript, Scope::Feature(tx)) => {
@@ -194,13 +190,31 @@ impl Session {
             (
                 RunId | Call | Sleep | Result | Transact | ExpectSignal | TakeSignal | Compensate
                 | Failure | HasChange | ContinueAs | Complete | Fail | ResultArrival
-                | SignalArrival | DropSleep | IsOfFormat4 | HasUndoneLocally | Rejections,
+                | SignalArrival | DropSleep | Rejections,
                 scope,
             ) => match scope {
                 Scope::Workflow(flow) => self.take_step(flow, operation, arguments),
                 _ => cannot("use a flow; inside of flow.transact, use its tx"),
             },
         }
+    }
+
+    /// Stops a version of `apply` for which a function of `Date` had another result. The script
+    /// cannot catch the failure.
+    fn check_date<'m>(
+        &'m self,
+        function: &Js<'m>,
+        version: impl FnOnce() -> u32,
+    ) -> Result<Js<'m>, Stopped> {
+        if !self.schema.ancestry.precedes_upgrade(version) {
+            return Ok(self.machine().undefined());
+        }
+        self.fail(format!(
+            "{} of Date had another result when this event was recorded; compute that result for \
+             the versions before {}, for example with toUTCString() in place of toString()",
+            self.text(function)?,
+            self.schema.ancestry.edition_since
+        ))
     }
 
     /// Reads the arguments of `refuse`: a refusal with its fields, or a code with a text.

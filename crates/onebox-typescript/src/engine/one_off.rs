@@ -20,7 +20,7 @@ pub(crate) fn run(active: &Program, function: Script<'_>, tx: &mut Tx<'_>) -> Ou
     let before = format!("{}\n;((onebox) => {{\n", active.script);
     let script = format!("{before}{}\n}})({WITHOUT_REGISTRATION});", function.text);
     let source_map = shifted(function.source_map, before.lines().count()).unwrap_or_default();
-    let program = Program::new(active.schema, script, source_map, active.runtimes.clone());
+    let program = Program::new(active.schema, script, source_map);
     let session = program.session(ONE_OFF).map_err(|why| {
         Refusal::platform(Code::InvalidArgument, format!("cannot load the function: {why}"))
     })?;

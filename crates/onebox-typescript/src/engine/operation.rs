@@ -20,21 +20,21 @@ functions! {
     /// A function of the host.
     Operation:
     Get Scan Next Page Count Sum IsComplete Select Put Update Delete EncodeToken DecodeToken
-    Load Intl ConvertText RandomBytes Secrets DateRules RejectDate
+    Load Intl ConvertText RandomBytes Secrets CheckDate
     DryRun Attempt EventCount KeepRefusal FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
     OpenPersonal ContinueWith Group LogIn LogOut EndLogins
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange ContinueAs Complete Fail
-    ResultArrival SignalArrival DropSleep IsOfFormat4 HasUndoneLocally Rejections
+    ResultArrival SignalArrival DropSleep Rejections
 }
 
 functions! {
     /// A function of the runtime.
     Entry:
     Start Finish Run Apply KeysOf HiddenKeysOf ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf
-    PreparedStep Convert Restore ConvertRow SetField Compact DateDifferences ToHandle FromHandle
+    PreparedStep Convert Restore ConvertRow SetField Compact ToHandle FromHandle
     Retention Begin Advance Work CleanUp Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

@@ -14,9 +14,8 @@ use super::host::Scope;
 use super::operation::{self, Entry, Operation};
 use super::session::Session;
 use super::stack::{self, SCRIPT_FILE};
-use super::{literals, rules};
+use super::{catches, literals, rules};
 use crate::limits::{IMAGE_BYTES_MAX, KEPT_HEAP_BYTES_MAX, START};
-use crate::runtimes::{FIRST_RUNTIME, Runtimes};
 use crate::schema::LoadedSchema;
 use crate::schema::table::{Accessor, Table};
 
@@ -27,20 +26,8 @@ pub(crate) struct Program {
     bytecode: OnceLock<Result<Bytecode, String>>,
     literals: OnceLock<Vec<Vec<usize>>>,
     idle: Mutex<Vec<Idle>>,
-    pub(crate) runtimes: Runtimes,
-    pub(super) globals: Globals,
-    /// The same script, for the versions of `apply` that have the first runtime.
-    pub(super) older: OnceLock<Arc<Program>>,
     /// The results of `Intl` for the top level of the script.
     pub(super) lookups: Mutex<Lookups>,
-}
-
-/// The presence of the globals of runtime 2.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Globals {
-    Absent,
-    AtTopLevel,
-    Present,
 }
 
 /// The parts of the runtime. Each request copies the heap, so an engine has only the first parts.
@@ -53,20 +40,26 @@ const RUNTIME: [&str; 5] = [
         include_str!("runtime/flow_promises.js"),
         include_str!("runtime/flow_races.js"),
         include_str!("runtime/flow_finally.js"),
-        include_str!("runtime/flow_legacy.js"),
         include_str!("runtime/outer_variables.js")
     ),
     include_str!("runtime/testing.js"),
 ];
+
+/// The globals and the conversions, which each engine has.
+const BUILT_INS: &str = concat!(
+    include_str!("runtime/globals.js"),
+    include_str!("runtime/dates.js"),
+    include_str!("runtime/values.js"),
+    include_str!("runtime/like_node.js"),
+    include_str!("runtime/catches.js")
+);
 
 impl Program {
     pub(crate) fn new(
         schema: &'static LoadedSchema,
         script: String,
         source_map: String,
-        runtimes: Runtimes,
     ) -> Arc<Program> {
-        let is_first = runtimes.of_version(u32::MAX) == FIRST_RUNTIME;
         Arc::new(Program {
             schema,
             script,
@@ -74,29 +67,8 @@ impl Program {
             bytecode: OnceLock::new(),
             literals: OnceLock::new(),
             idle: Mutex::default(),
-            runtimes,
-            globals: if is_first { Globals::Absent } else { Globals::Present },
-            older: OnceLock::new(),
             lookups: Mutex::default(),
         })
-    }
-
-    /// Returns this script in the first runtime.
-    pub(super) fn with_globals(&self, globals: Globals) -> Arc<Program> {
-        let mut program = Program::new(
-            self.schema,
-            self.script.clone(),
-            self.source_map.clone(),
-            Runtimes::default(),
-        );
-        Arc::get_mut(&mut program).expect("the program is new").globals = globals;
-        *program.lookups() = self.lookups().clone();
-        program
-    }
-
-    /// Returns the runtime of all code but the older versions of `apply`.
-    pub(crate) fn runtime(&self) -> u32 {
-        self.runtimes.of_version(u32::MAX)
     }
 
     /// Begins a request.
@@ -137,8 +109,7 @@ impl Program {
     /// Returns the other functions that the schema needs.
     pub(crate) fn implemented_code(self: &Arc<Self>) -> Result<Vec<String>, String> {
         let missing = self.missing_code()?;
-        let needed = Program::new(self.schema, String::new(), String::new(), Runtimes::default())
-            .missing_code()?;
+        let needed = Program::new(self.schema, String::new(), String::new()).missing_code()?;
         Ok(needed.into_iter().filter(|it| !missing.contains(it)).collect())
     }
 
@@ -151,16 +122,18 @@ impl Program {
     }
 
     fn start(self: &Arc<Self>, parts: usize) -> Result<(Rc<Session>, Vec<String>), String> {
+        self.schema.ancestry.check_is_runnable().map_err(|refusal| refusal.message)?;
         let script = self.bytecode.get_or_init(|| {
+            let watched = catches::watch(&self.script, &self.source_map);
             let compiler = Machine::new([].into_iter(), START);
-            compiler.compile(SCRIPT_FILE, &self.executed_script()).map_err(|it| {
+            compiler.compile(SCRIPT_FILE, &watched).map_err(|it| {
                 stack::describe(&compiler.take_stop(it), compiler.limits(), &self.source_map)
             })
         });
         let machine = Machine::new(operation::names(&self.schema.shapes.properties), START);
         let session = Session::new(self, machine, false);
         let has_rules = !rules::described(self.schema).is_empty();
-        let runtime = runtime(parts, self.globals, [has_rules, self.schema.has_handles()]);
+        let runtime = runtime(parts, [has_rules, self.schema.has_handles()]);
         let missing = self.run_top_level(&session, [runtime, script.as_ref()?]);
         let missing = missing.map_err(|stopped| session.describe(stopped))?;
         Ok((session, missing))
@@ -199,37 +172,16 @@ impl Program {
     }
 }
 
-fn runtime(
-    parts: usize,
-    globals: Globals,
-    [has_rules, has_handles]: [bool; 2],
-) -> &'static Bytecode {
-    static COMPILED: [[[OnceLock<Bytecode>; 4]; 3]; RUNTIME.len()] =
-        [const { [const { [const { OnceLock::new() }; _] }; _] }; _];
+fn runtime(parts: usize, [has_rules, has_handles]: [bool; 2]) -> &'static Bytecode {
+    static COMPILED: [[OnceLock<Bytecode>; 4]; RUNTIME.len()] =
+        [const { [const { OnceLock::new() }; _] }; _];
     let options = usize::from(has_rules) + 2 * usize::from(has_handles);
-    COMPILED[parts - 1][globals as usize][options].get_or_init(|| {
+    COMPILED[parts - 1][options].get_or_init(|| {
         let rules = if has_rules { include_str!("runtime/rules.js") } else { "" };
         let handles = if has_handles { include_str!("runtime/handles.js") } else { "" };
-        let added = match globals {
-            Globals::Absent => "",
-            Globals::AtTopLevel => {
-                concat!(include_str!("runtime/legacy.js"), include_str!("runtime/globals.js"))
-            }
-            Globals::Present => {
-                concat!(
-                    include_str!("runtime/globals.js"),
-                    include_str!("runtime/values.js"),
-                    include_str!("runtime/like_node.js"),
-                    include_str!("runtime/catches.js"),
-                    include_str!("runtime/corrected_dates.js")
-                )
-            }
-        };
-        if globals != Globals::Absent {
-            super::globals::compile();
-        }
+        super::globals::compile();
         let source = format!(
-            "({{ Start(host, description) {{ {} {rules} {added} {handles} return root; }} }})",
+            "({{ Start(host, description) {{ {} {rules} {BUILT_INS} {handles} return root; }} }})",
             RUNTIME[..parts].concat()
         );
         Machine::new([].into_iter(), START)
@@ -244,7 +196,6 @@ fn description(schema: &LoadedSchema) -> String {
         |it: &Accessor| json!([it.name, format!("{:?}", it.kind), it.index, it.arguments]);
     let table = |it: &Table| json!([it.name, Vec::from_iter(it.accessors.iter().map(accessor))]);
     json!({
-        "edition": schema.edition as u32,
         "methods": Vec::from_iter(schema.methods.iter().map(|it| json!([it.request_name, it.name, it.role()]))),
         "prepared": Vec::from_iter(schema.methods.iter().filter(|it| it.prepared.is_some()).map(|it| json!([it.request_name, it.name, "prepare"]))),
         "events": Vec::from_iter(schema.events.iter().map(|it| json!([it.name, it.shape.name, "apply"]))),

@@ -45,22 +45,13 @@ impl AbsentFields {
 }
 
 impl Session {
-    /// Reads a row. It may omit fields if the `version` of `apply` precedes edition 2027.
+    /// Reads a row that names each field.
     pub(super) fn whole_row<'m>(
         &'m self,
         table: &Table,
         object: &Js<'m>,
-        version: impl FnOnce() -> u32,
     ) -> Result<Encoded, Stopped> {
         let row = self.encode_fields(&table.layout.row, object, None)?;
-        let may_omit = match self.schema.edition_since_version {
-            1 => false,
-            u32::MAX => true,
-            since => version() < since,
-        };
-        if may_omit {
-            return Ok(row);
-        }
         for (position, field) in table.layout.row.fields.iter().enumerate() {
             if row.span(position).is_empty() && self.omits(object, field)? {
                 return self.fail(format!(
@@ -74,15 +65,13 @@ impl Session {
         Ok(row)
     }
 
-    /// Encodes a row that either direction of the conversion of `source` has returned.
+    /// Encodes a row that either direction of a conversion has returned.
     pub(super) fn converted_row<'m>(
         &'m self,
-        source: &Table,
         table: &Table,
         object: &Js<'m>,
     ) -> Result<Vec<u8>, Stopped> {
-        let version = || source.info.lifetime.replaced_in.expect("a converted table is replaced");
-        Ok(self.whole_row(table, object, version)?.bytes)
+        Ok(self.whole_row(table, object)?.bytes)
     }
 
     /// Returns the stored row with the changes of an `update`, and fills its keys. The other fields

@@ -58,7 +58,7 @@ impl Rules {
             session.other_schema.set(None);
             let arguments = [&session.machine().string(&target.row_name)?, &old?];
             let rows = session.enter(Entry::ConvertRow, arguments, &mut Scope::Conversion)?;
-            let encode = |row| Ok(session.whole_row(target, &row?, || u32::MAX)?.bytes);
+            let encode = |row| Ok(session.whole_row(target, &row?)?.bytes);
             rows.items()?.map(encode).collect()
         })
     }
@@ -84,7 +84,7 @@ impl TableScript for Rules {
             for (position, id) in (0..).zip(&old.successors) {
                 let row = rows.item(position)?;
                 if row.kind() != JsKind::Absent {
-                    new.insert(*id, session.converted_row(old, schema.table(*id), &row)?);
+                    new.insert(*id, session.converted_row(schema.table(*id), &row)?);
                 }
             }
             Ok(new)
@@ -101,7 +101,7 @@ impl TableScript for Rules {
                 Some(row) => session.decode(&schema.table(*id).layout.row, row),
                 None => Ok(machine.undefined()),
             }))?;
-            session.converted_row(old, old, &session.run_conversion(Entry::Restore, table, &rows)?)
+            session.converted_row(old, &session.run_conversion(Entry::Restore, table, &rows)?)
         })
     }
 

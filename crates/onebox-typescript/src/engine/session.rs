@@ -48,8 +48,6 @@ pub(crate) struct Session {
     pub(super) spare_row_keys: Cell<untyped::RowKeys>,
     pub(super) scans: RefCell<Scans>,
     pub(super) flow: RefCell<FlowState>,
-    /// True in the execution of a run that has the rules of edition 2026.
-    pub(super) is_legacy_run: Cell<bool>,
     /// True while the messages for the script have handles in their personal fields.
     pub(super) shows_handles: Cell<bool>,
     /// Present while the messages for the script have the shapes of another version.
@@ -74,7 +72,6 @@ impl Session {
             spare_row_keys: Cell::default(),
             scans: RefCell::default(),
             flow: RefCell::default(),
-            is_legacy_run: Cell::default(),
             shows_handles: Cell::default(),
             other_schema: Cell::default(),
         })
@@ -119,9 +116,7 @@ impl Session {
             match Operation::ALL[usize::from(number)] {
                 Operation::ConvertText => self.convert_text(arguments),
                 Operation::Load => self.load_module(&arguments[0]),
-                // Any scope can call a helper.
-                Operation::DateRules => self.date_rules(&Scope::TopLevel),
-                Operation::EventCount | Operation::RejectDate => Ok(self.number(0)),
+                Operation::EventCount | Operation::CheckDate => Ok(self.number(0)),
                 _ => self.fail("a value of a message cannot call onebox"),
             }
         })
@@ -154,9 +149,6 @@ impl Session {
         event: &[u8],
         rows: &mut Rows<'_>,
     ) -> Result<(), Stopped> {
-        if let Some(older) = self.program.older_for(rows) {
-            return self.apply_in(older, position, event, rows);
-        }
         let shape = &self.schema.events[position].shape;
         note_new_ids(shape, event, rows).or_else(|problem| self.fail(problem.0))?;
         self.absent_fields.clear();

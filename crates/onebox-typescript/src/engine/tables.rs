@@ -142,7 +142,7 @@ impl Session {
         }
         let mut keys = self.spare_row_keys.take();
         if operation == Operation::Put {
-            let row = self.whole_row(table, &arguments[2], || rows.version())?;
+            let row = self.whole_row(table, &arguments[2])?;
             table.fill_keys(|position| row.span(position), &mut keys);
             untyped::put(rows, table, &keys, &row.bytes);
             self.spare_message.set(row.bytes);

@@ -1,7 +1,7 @@
 //! Encodes the objects of a script as messages.
 //!
 //! Invariant: no value is rounded, wrapped or converted to another type, except to a `float`. A
-//! value that does not fit its field stops the script. Runtime 1 lacks the checks behind `is_exact`.
+//! value that does not fit its field stops the script.
 
 use std::ops::Range;
 
@@ -13,7 +13,6 @@ use prost::encoding::encode_varint;
 use smallvec::{SmallVec, smallvec};
 
 use super::operation::{Entry, of_property};
-use super::program::Globals;
 use super::session::Session;
 use crate::limits::{MESSAGE_MEMORY_BYTES_MAX, NESTING_MAX};
 use crate::message::shape::{Encoding, Field, Integer, Kind, Label, Shape};
@@ -196,7 +195,7 @@ impl<'m> Reading<'m> {
             self.field(field, &value).map_err(|it| it.inside(&format!(".{name}")))?;
             places[position] = before..self.out.len();
         }
-        if found < shape.fields.len() && (found == 0 || shape.is_map_entry) && self.is_exact() {
+        if found < shape.fields.len() && (found == 0 || shape.is_map_entry) {
             self.check_omissions(shape, object)?;
         }
         if !shape.wire_order.is_sorted() {
@@ -230,10 +229,6 @@ impl<'m> Reading<'m> {
                 *place = before..self.out.len();
             }
         }
-    }
-
-    fn is_exact(&self) -> bool {
-        self.session.program.globals == Globals::Present
     }
 
     /// A `Map`, a `Date` or a decimal would become an empty message, and `undefined` in a map 0.
@@ -325,7 +320,7 @@ impl<'m> Reading<'m> {
         }
         let count = self.append_items(field, &entries)?;
         let unsorted = self.out.split_off(start);
-        if field.append_sorted(&unsorted, &mut self.out) < count && self.is_exact() {
+        if field.append_sorted(&unsorted, &mut self.out) < count {
             return misfit("has a key twice, as a number and as a bigint".to_owned());
         }
         Ok(())
@@ -406,7 +401,7 @@ impl<'m> Reading<'m> {
             (Kind::Float | Kind::Double, JsKind::Number(number)) if number.is_nan() => {
                 Value::Float(f64::NAN)
             }
-            (Kind::Float, JsKind::Number(number)) if self.is_exact() && !fits_float(number) => {
+            (Kind::Float, JsKind::Number(number)) if !fits_float(number) => {
                 return misfit(format!(
                     "is {number:?}, which a float cannot hold; use a double, or call Math.fround()"
                 ));

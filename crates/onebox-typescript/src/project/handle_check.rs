@@ -12,7 +12,6 @@ use std::{fs, io};
 use regex_lite::{Captures, Regex};
 use serde_json::json;
 
-use super::trial_types::parse;
 use super::types::HANDLE;
 use super::{files_in, tools};
 
@@ -94,10 +93,13 @@ impl Trial {
         // The build skips hidden folders, so one that is left behind does no harm.
         let _ = fs::remove_dir_all(&copy);
         let output = ran?.err().map(|error| error.to_string()).unwrap_or_default();
-        let found = parse(&output).into_iter().filter(|it| self.codes.contains(&it.code));
-        let places = found.filter_map(|it| {
-            let file = it.file.strip_prefix(&name)?.strip_prefix('/')?;
-            file.starts_with("src/").then(|| (file.to_owned(), it.line))
+        let form = Regex::new(r"(?m)^(\S.*?)\((\d+),\d+\): error TS(\d+): ");
+        let form = form.expect("the pattern is valid");
+        let places = form.captures_iter(&output).filter_map(|parts| {
+            let file = parts[1].strip_prefix(&name)?.strip_prefix('/')?;
+            let line = parts[2].parse().ok()?;
+            let is_misuse = self.codes.contains(&parts[3].parse().ok()?);
+            (is_misuse && file.starts_with("src/")).then(|| (file.to_owned(), line))
         });
         Ok(places.collect())
     }

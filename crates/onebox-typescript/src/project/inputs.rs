@@ -17,7 +17,7 @@ pub(crate) fn inputs(folder: &Path) -> Result<BTreeSet<PathBuf>, String> {
     };
     let files = names.iter().filter_map(|name| root.join(name).canonicalize().ok());
     let files = BTreeSet::from_iter(files.filter(|it| it.is_file()));
-    let own = ["src", "imports", "web", "specs", "package.json", "tsconfig.json", "runtime.lock"];
+    let own = ["src", "imports", "web", "specs", "package.json", "tsconfig.json"];
     let mut inputs = BTreeSet::from(own.map(|name| root.join(name)));
     let parents = files.iter().flat_map(|it| it.ancestors().skip(1)).chain([&*root]);
     for parent in

@@ -14,7 +14,6 @@ use regex_lite::Regex;
 use super::tools;
 use crate::engine::program::Program;
 use crate::engine::session::Session;
-use crate::runtimes::NEWEST_RUNTIME;
 
 const GLOBALS: &str = "AbortController AbortSignal Blob BroadcastChannel Buffer Bun \
     CompressionStream CryptoKey CustomEvent DOMException DOMParser DecompressionStream Deno Event \
@@ -32,7 +31,7 @@ const NAMESPACES: [&str; 4] = ["Intl", "URL", "console", "crypto"];
 /// Precedes an unbound name in the output of esbuild.
 const MARK: &str = "onebox$global$";
 
-/// Fails for missing globals. A project of an older runtime gets a warning instead.
+/// Fails for missing globals.
 pub(crate) fn check_globals(folder: &Path, program: &Arc<Program>) -> Result<(), String> {
     let allowed = allowed_names(folder)?;
     let mut missing = find(folder, program)?;
@@ -40,18 +39,10 @@ pub(crate) fn check_globals(folder: &Path, program: &Arc<Program>) -> Result<(),
     if missing.is_empty() {
         return Ok(());
     }
-    let runtime = program.runtime();
     let lines = String::from_iter(missing.iter().map(|(name, at)| format!("  {name}, at {at}\n")));
-    let problem = format!("the code uses globals that runtime {runtime} lacks:\n{lines}");
-    if runtime < NEWEST_RUNTIME {
-        eprintln!(
-            "warning: {problem}`onebox build --upgrade-runtime` adds Intl, URL, crypto and others; \
-             see docs/reference/editions.md"
-        );
-        return Ok(());
-    }
     Err(format!(
-        "{problem}Replace this code. If it never runs, add to package.json: \"onebox\": {}",
+        "the code uses globals that the runtime lacks:\n{lines}Replace this code. If it never runs, \
+         add to package.json: \"onebox\": {}",
         serde_json::json!({ "allowMissing": Vec::from_iter(allowed.iter().chain(missing.keys())) })
     ))
 }

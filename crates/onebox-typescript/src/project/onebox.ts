@@ -1,7 +1,7 @@
 // The API of onebox for a service. Each build writes this file. Do not edit.
 
 import "./outside.js";
-import type { $Handle, $HasHandles, $HasWholeRows, $OtherNames, $PersonKind } from "./schema.ts";
+import type { $Handle, $HasHandles, $OtherNames, $PersonKind } from "./schema.ts";
 import type { $Reads, $SealedReads, $Writes } from "./schema.ts";
 
 declare const types: unique symbol;
@@ -75,25 +75,17 @@ type Composed<T> = T extends (infer Item)[]
 type Renamed<T> = {
   [Field in keyof T & keyof $OtherNames as Exclude<$OtherNames[Field], keyof T>]: Field;
 };
-/** An object with one of the other names would lose a value. In edition 2026, it can have both. */
+/** An object with one of the other names would lose a value. */
 type Copied<Fields> = [keyof Fields] extends [never]
   ? unknown
-  :
-      | { [Other in keyof Fields]?: `this message has the field as ${Fields[Other] & string}` }
-      | ($HasWholeRows extends true
-          ? never
-          : { [Field in Fields[keyof Fields] & string]: unknown });
+  : { [Other in keyof Fields]?: `this message has the field as ${Fields[Other] & string}` };
 /** An object that omits a field like `constructor` inherits a function of that name. */
 type Inherited<Field> = (typeof Object.prototype)[Field & keyof typeof Object.prototype];
 
 /** A row that the code writes. It names every field, and an absent one as `undefined`. */
-export type WholeRow<Row> = $HasWholeRows extends true
-  ? Copied<Renamed<Row>> & AllFields<Row>
-  : Input<Row>;
+export type WholeRow<Row> = Copied<Renamed<Row>> & AllFields<Row>;
 type AllFields<Row> = { [Field in keyof Row]: Partly<Row[Field]> };
-type WholeRows<Rows> = $HasWholeRows extends true
-  ? { [Table in keyof Rows]: WholeRow<NonNullable<Rows[Table]>> | undefined }
-  : Input<Rows>;
+type WholeRows<Rows> = { [Table in keyof Rows]: WholeRow<NonNullable<Rows[Table]>> | undefined };
 type Changes<Row, Given> = object & {
   [Field in keyof Given]: Field extends keyof Row ? Partly<Row[Field]> : never;
 };

@@ -3,8 +3,6 @@
 //! It relies on the output of esbuild: a statement of the top level is indented by two spaces, and
 //! no local name hides its name. The result is an estimate, so an error needs a narrow pattern.
 
-mod catches;
-
 use std::collections::BTreeSet;
 
 use super::missing_globals::{Position, is_in_name};

@@ -1,16 +1,15 @@
 //! Runs esbuild and tsc, which npm has installed for the project or for onebox itself. If a tool
 //! is missing and the project's package.json lists it, npm installs the project's packages first.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onebox_schema::model::Edition;
 
-use super::{async_functions, comparisons, outer_variables, runtime_lock, source_lines};
+use super::{async_functions, comparisons, outer_variables, source_lines};
 use crate::schema::LoadedSchema;
 
 const ESBUILD_FLAGS: &[&str] = &[
@@ -37,9 +36,8 @@ pub(super) fn bundle(
     files: impl Iterator<Item = String>,
     schema: &LoadedSchema,
 ) -> Result<(String, String), String> {
-    let stops_functions = schema.edition >= Edition::E2027
-        && schema.methods.iter().any(|method| method.role() == "workflow");
-    let mut flags = flags_of(folder);
+    let stops_functions = schema.methods.iter().any(|method| method.role() == "workflow");
+    let mut flags = [ESBUILD_FLAGS, &[PRODUCTION]].concat();
     flags.extend(stops_functions.then_some(async_functions::ESBUILD_FLAG));
     let (mut script, map) = split_source_map(&run(folder, "esbuild", &flags, &entry(files))?)?;
     script.push_str(&source_lines::list_of_allowed_changes(folder, &map));
@@ -51,27 +49,6 @@ pub(super) fn bundle(
         script = comparisons::guard(&script);
     }
     Ok((script, map))
-}
-
-/// The first runtime keeps esbuild's `"development"`, because a released `apply` may read it.
-fn flags_of(folder: &Path) -> Vec<&'static str> {
-    let mut flags = ESBUILD_FLAGS.to_vec();
-    flags.extend((!runtime_lock::keeps_first_runtime(folder)).then_some(PRODUCTION));
-    flags
-}
-
-/// Returns the files that read `process.env.NODE_ENV`, among these files of `src` and their imports.
-pub(super) fn readers_of_node_env(
-    folder: &Path,
-    files: impl Iterator<Item = String>,
-) -> Result<BTreeSet<String>, String> {
-    let flags = [ESBUILD_FLAGS, &WITHOUT_GENERATED, &["--define:process.env.NODE_ENV=onebox$mode"]]
-        .concat();
-    let script = run(folder, "esbuild", &flags, &entry(files))?;
-    // The code of each file follows a comment with its name.
-    let readers = script.split("\n// ").filter(|code| code.contains("onebox$mode"));
-    let names = readers.filter_map(|code| code.trim_start_matches("// ").lines().next());
-    Ok(names.map(str::to_owned).collect())
 }
 
 /// Like [`bundle`], for a file whose default export is the function of a repair. The result does not
@@ -115,7 +92,7 @@ pub(super) fn imports(
     files: impl Iterator<Item = String>,
     follows_packages: bool,
 ) -> Result<BTreeMap<String, Vec<String>>, String> {
-    let mut flags = flags_of(folder);
+    let mut flags = [ESBUILD_FLAGS, &[PRODUCTION]].concat();
     flags.extend(WITHOUT_GENERATED);
     flags.extend(["--outfile=/dev/null", "--metafile=/dev/stdout"]);
     flags.extend((!follows_packages).then_some("--packages=external"));

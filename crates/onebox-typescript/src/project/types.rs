@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use onebox_schema::model::well_known::Form;
-use onebox_schema::model::{Edition, KeyField, Method, Model, Table};
+use onebox_schema::model::{KeyField, Method, Model, Table};
 use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
@@ -35,10 +35,9 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
     );
     let names = Names {
         by_full_name: identifiers::of_declarations(model),
-        has_handles: has_handles(model),
+        has_handles: model.has_personal_fields(),
     };
-    let has_whole_rows = model.edition >= Edition::E2027;
-    let whole = if has_whole_rows { stored_messages(model) } else { Vec::new() };
+    let whole = stored_messages(model);
     for owner in [model].into_iter().chain(&model.imports) {
         for method in &owner.methods {
             let (descriptor, request) = (&method.descriptor, method.descriptor.input());
@@ -65,7 +64,6 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
             let _ = writeln!(text, "\nexport type {} = {union};", names.of(values.full_name()));
         }
     }
-    let _ = writeln!(text, "\nexport type $HasWholeRows = {has_whole_rows};");
     text.push_str(&personal_types(model, &names));
     let reads = String::from_iter(model.tables.iter().map(|it| names.reads(it, false)));
     let writes = String::from_iter(model.tables.iter().map(|it| names.writes(it)));
@@ -80,21 +78,16 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
 /// The declaration of the type that stands for a personal value in `apply` and in workflows.
 pub(super) const HANDLE: &str = "export type $Handle<T> = onebox.Handle<T>;";
 
-/// A schema of edition 2026 has no kinds, even when a check tries the newer types.
-pub(super) fn has_handles(model: &Model) -> bool {
-    model.has_personal_fields() && model.edition_since_version != u32::MAX
-}
-
 fn personal_types(model: &Model, names: &Names) -> String {
     let kinds = Vec::from_iter(model.person_kinds().iter().map(|kind| format!("{kind:?}")));
     let kind = match &kinds[..] {
-        all if all.is_empty() || model.edition < Edition::E2027 => String::new(),
+        [] => String::new(),
         [only] => format!("kind?: {only}"),
         all => format!("kind: {}", all.join(" | ")),
     };
     let tables = model.tables.iter().filter(|_| names.has_handles);
     format!(
-        "export type $HasHandles = {};\n{HANDLE}\nexport type $PersonKind = [{kind}];\n\n\
+        "\nexport type $HasHandles = {};\n{HANDLE}\nexport type $PersonKind = [{kind}];\n\n\
          export interface $SealedReads {{\n{}}}\n",
         names.has_handles,
         String::from_iter(tables.map(|table| names.reads(table, true)))
@@ -110,7 +103,7 @@ fn timer_type(owner: &Model, method: &Method) -> String {
     let key = method.timer_key().unwrap_or_default();
     let fields = request.fields().filter(|it| key.contains(&it.number()));
     let names = Vec::from_iter(fields.map(|it| format!("{:?}", camel_case(it.name()))));
-    match names.is_empty() || owner.edition < Edition::E2027 {
+    match names.is_empty() {
         true => String::new(),
         false => format!(" & onebox.TimerKey<{}>", names.join(" | ")),
     }
@@ -135,7 +128,7 @@ fn stored_messages(model: &Model) -> Vec<MessageDescriptor> {
 
 /// Lists the names that stand for the same field after a rename. Code can pass one message as
 /// another, and would then drop a field that only one of them has renamed.
-pub(super) fn other_names(model: &Model) -> String {
+fn other_names(model: &Model) -> String {
     let mut synonyms = BTreeMap::<String, BTreeSet<String>>::new();
     let messages = model.imports.iter().chain([model]).flat_map(|it| &it.messages);
     for field in messages.flat_map(MessageDescriptor::fields) {

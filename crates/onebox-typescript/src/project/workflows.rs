@@ -1,10 +1,6 @@
 //! Names the lines of workflows that would not behave as in Node.
-//!
-//! Invariant: a project of edition 2026 gets only warnings.
 
 use std::collections::BTreeSet;
-
-use onebox_schema::model::Edition;
 
 use super::outer_variables::lost_changes;
 use super::source_lines::{ALLOW_ADVICE, SourceLines};
@@ -19,7 +15,7 @@ const RETURN_THE_VALUE: &str = "Return the value in a message of the schema, and
 
 /// Prints the warnings, and returns the error with which the check fails, if any.
 pub(crate) fn error_of_workflows(program: &Program) -> Option<String> {
-    if program.schema.edition < Edition::E2027 || !program.has_workflows() {
+    if !program.has_workflows() {
         return None;
     }
     let source = SourceLines::of(&program.script, &program.source_map)?;
@@ -37,28 +33,6 @@ pub(crate) fn error_of_workflows(program: &Program) -> Option<String> {
         "a cancelled run would skip the `finally` block of an async generator:{lines}\n\
          Move `try` and `finally` around the loop that reads the generator."
     ))
-}
-
-/// Warns of the code that has another meaning in edition 2027.
-pub(crate) fn warn_of_legacy_workflows(program: &Program) {
-    if program.schema.edition >= Edition::E2027 || !program.has_workflows() {
-        return;
-    }
-    let Some(source) = SourceLines::of(&program.script, &program.source_map) else { return };
-    let warn = |found: Vec<usize>, problem: &str| {
-        if let Some(lines) = own_lines(&source, found) {
-            eprintln!("warning: {problem}:{lines}\n  see docs/reference/editions.md");
-        }
-    };
-    warn(
-        finally_blocks(&source.tokens),
-        "in edition 2026, a cancelled run skips its `finally` blocks",
-    );
-    warn(
-        races(&source.tokens),
-        "in edition 2026, the loser of a race continues, and still consumes a signal",
-    );
-    warn(lost_changes(&source), LOST_CHANGE);
 }
 
 /// Lists the lines of the tokens that are in the project's own files.
@@ -88,12 +62,6 @@ fn catches_with_calls(tokens: &Tokens<'_>) -> Vec<usize> {
     tokens.all().filter(|at| tokens.text(*at) == "catch").filter(is_found).collect()
 }
 
-/// A cancellation can interrupt only a statement that waits.
-fn finally_blocks(tokens: &Tokens<'_>) -> Vec<usize> {
-    let methods = tokens.all().filter(|at| tokens.has(*at, &["finally", "("]));
-    methods.chain(tokens.all().filter_map(|at| finally_after_wait(tokens, at, "await"))).collect()
-}
-
 fn finally_blocks_of_generators(tokens: &Tokens<'_>) -> Vec<usize> {
     let is_in_generator = |at: usize| {
         let mut calls = tokens.parents(at).map(|it| tokens.before(it));
@@ -105,11 +73,11 @@ fn finally_blocks_of_generators(tokens: &Tokens<'_>) -> Vec<usize> {
         |at: usize| tokens.text(at + 7) == "__forAwait" || tokens.has(at + 8, &[".", "return"]);
     let statements = tokens.all().filter(|at| tokens.text(*at) == "try");
     let written = statements.filter(|at| is_in_generator(*at) && !is_of_loop(*at));
-    written.filter_map(|at| finally_after_wait(tokens, at, "__await")).collect()
+    written.filter_map(|at| finally_after_wait(tokens, at)).collect()
 }
 
-/// Returns the `finally` of the statement at a token, if the code before it has this word.
-fn finally_after_wait(tokens: &Tokens<'_>, at: usize, wait: &str) -> Option<usize> {
+/// Returns the `finally` of the statement at a token, if the code before it waits.
+fn finally_after_wait(tokens: &Tokens<'_>, at: usize) -> Option<usize> {
     if !tokens.has(at, &["try", "{"]) {
         return None;
     }
@@ -117,10 +85,6 @@ fn finally_after_wait(tokens: &Tokens<'_>, at: usize, wait: &str) -> Option<usiz
     while matches!(tokens.text(end), "{" | "catch" | "(") {
         end = tokens.after(end);
     }
-    (tokens.text(end) == "finally" && (at..end).any(|it| tokens.text(it) == wait)).then_some(end)
-}
-
-fn races(tokens: &Tokens<'_>) -> Vec<usize> {
-    let uses = tokens.all().filter(|at| tokens.has(*at, &["Promise", "."]));
-    uses.filter(|at| matches!(tokens.text(at + 2), "race" | "any")).collect()
+    (tokens.text(end) == "finally" && (at..end).any(|it| tokens.text(it) == "__await"))
+        .then_some(end)
 }

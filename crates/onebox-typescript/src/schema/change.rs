@@ -1,7 +1,6 @@
 //! Compares the schema of a push with the running one.
 
 use onebox_input::error_tags::OTHER_SCHEMA;
-use onebox_schema::model::Edition;
 use onebox_service::migration::{Migration, Origin};
 use onebox_service::pushed::{EventField, NewData, ServiceChange};
 use onebox_service::{Event, PersonErased};
@@ -10,11 +9,13 @@ use super::LoadedSchema;
 use super::fill::{self, Fate};
 use super::way_back::{self, Fit};
 use crate::bundle::SchemaSource;
+use crate::legacy;
 use crate::message::shape::{Field, Kind, Shape};
 
 /// Checks that `new` can replace `old`, and lists the data that only `new` understands.
 pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceChange, String> {
     let (was, now) = (LoadedSchema::of(old, None)?, LoadedSchema::of(new, None)?);
+    now.ancestry.check_is_runnable().map_err(|refusal| refusal.message)?;
     let mut change = ServiceChange { version: *now.versions.end(), ..ServiceChange::default() };
     let [running, pushed] =
         [was, now].map(|it| format!("{} draft {}", it.info.service, it.info.draft));
@@ -29,7 +30,7 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     if (&old.main, &old.files, ids(was)) == (&new.main, &new.files, ids(now)) {
         return Ok(change);
     }
-    let checked = new.check().and_then(|new| new.check_replaces(&old.check()?));
+    let checked = new.check().and_then(|new| new.check_replaces(&old.read()?));
     let advice = "After a merge, first take schema.lock from the deployed commit.";
     checked.map_err(|errors| {
         format!("the schema cannot replace the running one:\n{errors}\n{advice} {OTHER_SCHEMA}")
@@ -38,14 +39,10 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     if way_back::is_possible(was, now) {
         separate_extensions(was, now, &mut change);
     }
-    if was.edition >= Edition::E2027 {
-        change.event_fields = event_fields(was, now);
-    }
-    if was.edition != now.edition {
-        // The earlier edition expects other entries in the indexes of these tables.
-        let tables = new.check().map_err(|errors| errors.to_string())?.model.tables;
-        let ids = tables.iter().filter(|it| it.indexes_a_time()).map(|it| it.id);
-        change.new_data.tables.extend(ids);
+    change.event_fields = event_fields(was, now);
+    if was.ancestry.is_outdated() {
+        let tables = now.info.tables.iter().filter(|it| legacy::has_other_entries(it));
+        change.new_data.tables.extend(tables.map(|it| it.id));
     }
     let fill = fill::between(was, now).map_err(|why| {
         format!("the schema cannot replace the running one: {why} {OTHER_SCHEMA}")
@@ -72,19 +69,6 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         }
     }
     Ok(change)
-}
-
-/// Describes the change of edition that `now` would bring to a running version of `apply`.
-pub(crate) fn of_edition(was: &LoadedSchema, now: &LoadedSchema, version: u32) -> Option<String> {
-    let [was, now] =
-        [was, now].map(|it| if version < it.edition_since_version { 2026 } else { 2027 });
-    (was != now).then(|| {
-        format!(
-            "version {version} of apply has edition {was}, and would get edition {now}; take the \
-             locks and the options of the service from the deployed commit; to upgrade, then run \
-             `onebox upgrade`"
-        )
-    })
 }
 
 fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {

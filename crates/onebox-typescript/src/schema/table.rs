@@ -11,6 +11,7 @@ use onebox_service::untyped::{self, RowKeys};
 use onebox_service::{AddedIndex, FieldInfo, IndexInfo, Lifetime, TableInfo};
 
 use super::leak;
+use crate::legacy::Ancestry;
 use crate::message::Message;
 use crate::message::shape::{Field, ShapeRef, Shapes, camel_case};
 use crate::message::spans::{Brief, after_tag};
@@ -69,6 +70,7 @@ pub(crate) enum Access {
 pub(super) fn load(
     model: &Model,
     public: &Model,
+    ancestry: Ancestry,
     pasts: Vec<TablePast>,
     shapes: &mut Shapes,
 ) -> (&'static [TableInfo], Vec<Table>) {
@@ -79,7 +81,7 @@ pub(super) fn load(
         let lists = key_fields(table).map(|fields| fields.iter().position(|it| it.is_list));
         Layout { row, keys: key_fields(table).map(positions).collect(), lists: lists.collect() }
     }));
-    let since_version = model.edition_since_version;
+    let since_version = ancestry.edition_since;
     let infos = &*Vec::from_iter(
         public.tables.iter().zip(&layouts).map(|it| info(public, it, since_version)),
     )

@@ -51,16 +51,4 @@ function callLocalized(name, original, value, values) {
   return original.call(value);
 }
 
-/** Reads `1/31/2030, 1:00:00 PM`. Libraries find offsets in this way. @param {string} text */
-function parseLocalDate(text) {
-  const form = /^(\d\d?)\/(\d\d?)\/(\d{3,4})(?:,? (\d\d?):([0-5]\d)(?::([0-5]\d))?(?:\s([AP])M)?)?$/;
-  const match = form.exec(text);
-  if (!match) return NaN;
-  const [, month, day, year, hour, minute, second] = match.map((it) => Number(it ?? 0));
-  const half = match[7];
-  if (month < 1 || month > 12 || day < 1 || day > 31 || hour > (half ? 12 : 23)) return NaN;
-  const hourOfDay = half ? (hour % 12) + (half === "P" ? 12 : 0) : hour;
-  return Date.UTC(year, month - 1, day, hourOfDay, minute, second);
-}
-
-export { Intl, callLocalized, parseLocalDate };
+export { Intl, callLocalized };

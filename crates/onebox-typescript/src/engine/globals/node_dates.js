@@ -23,12 +23,6 @@ function parse(written) {
   return Math.abs(millis) <= MILLIS_MAX ? millis : NaN;
 }
 
-/** Returns false for a text whose meaning Node guesses, like "1.2.30". @param {string} text */
-function isUnambiguous(text) {
-  if (/^\s*(\d{4}[-/.]\d|\d\d?\/\d\d?\/\d{4})/.test(text)) return true;
-  return /\d{4}/.test(text) && new RegExp(`(?<![a-z])(${MONTHS.join("|")})`, "i").test(text);
-}
-
 /** Each method `read…` returns false for an invalid text. */
 class Parser {
   /** Hour, minute, second and millisecond. @type {number[]} */
@@ -185,4 +179,4 @@ function millisOf(fraction) {
   return Math.floor((numberOf(fraction) * 1_000) / 10 ** Math.min(fraction.length, 9));
 }
 
-export { isUnambiguous, parse };
+export { parse };

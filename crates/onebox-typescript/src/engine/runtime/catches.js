@@ -21,5 +21,4 @@ const catchWatchers = {
     },
   },
 };
-// The globals of edition 2026 are closed.
-if (schema?.edition !== 2026) Object.defineProperties(globalThis, catchWatchers);
+Object.defineProperties(globalThis, catchWatchers);

@@ -4,33 +4,13 @@
 
 /** @type {Foreign} */
 const SystemDate = Date;
-const { parse: systemParse, prototype: dates } = SystemDate;
+const { prototype: dates } = SystemDate;
 
 SystemDate.now = () => Number(host.Now() / 1_000_000n);
-const ISO_DATE = /^(?!-0{6})(\d{4}|[+-]\d{6})(-(?!00)\d\d){0,2}$/;
-const ISO_TIME = /^([-+\d]+)[T ](\d\d:[\d:.]+)(?:Z|([+-]\d\d):?(\d\d)?)?$/i;
-const TEXT_TIME = /^\w{3},? \w+ \w+ \d+ [\d:]{8} GMT([+-]\d{4})?( \(.*\))?$/;
-// QuickJS would read other forms in the zone of the machine.
-SystemDate.parse = (/** @type {Foreign} */ value) => {
-  const text = String(value).trim();
-  const [, day, time, hours = "+00", minutes = "00"] = ISO_TIME.exec(text) ?? [];
-  if (ISO_DATE.test(day)) return systemParse(`${day}T${time}${hours}:${minutes}`);
-  return ISO_DATE.test(text) || TEXT_TIME.test(text) ? systemParse(text) : NaN;
-};
 for (const part of "FullYear Month Date Day Hours Minutes Seconds Milliseconds".split(" ")) {
   dates[`get${part}`] = dates[`getUTC${part}`];
   if (part !== "Day") dates[`set${part}`] = dates[`setUTC${part}`];
 }
-function localFormat() {
-  throw new Error("a Date has no local formats; use toISOString()");
-}
-for (const name of ["Date", "Time", "Locale", "LocaleDate", "LocaleTime"]) {
-  dates[`to${name}String`] = localFormat;
-}
-delete dates.getYear;
-delete dates.setYear;
-dates.toString = dates.toUTCString;
-dates.getTimezoneOffset = () => 0;
 dates.constructor = globalThis.Date = new Proxy(SystemDate, {
   apply: () => new Date().toString(),
   construct(_, values, target) {

@@ -14,10 +14,6 @@ let crash;
 let begunCalls = [];
 /** `continueAs` waits for forgotten calls. Signals belong to the new run meanwhile. */
 let isContinuing = false;
-/** A run keeps the rules of the format in which it began. */
-let isOfFormat4 = false;
-/** False in a run of edition 2026. */
-let isTracked = false;
 /** Nothing is stored or sent before the first wait of a run that continues no other. */
 let hasWaited = false;
 let isCancelled = false;
@@ -50,7 +46,7 @@ function isFailureOfRun(error) {
 
 /** Returns the first bug of `Promise.any`, or its first failure. @type {Code} */
 function causeOf(error) {
-  if (!isTracked || !(error instanceof AggregateError)) return error;
+  if (!(error instanceof AggregateError)) return error;
   const causes = error.errors.map(causeOf);
   const bug = causes.find((it) => !isFailureOfRun(it));
   return bug ?? causes.find((it) => it instanceof Abort) ?? causes[0] ?? error;
@@ -74,7 +70,7 @@ function makeFlowErrorsErrors() {
 
 /** Returns the position of the step with the earliest input, or -1. @param {Pollable[]} steps */
 function earliest(steps) {
-  if (isOfFormat4 || steps.length === 1) return steps.findIndex((step) => step.poll());
+  if (steps.length === 1) return steps[0].poll() ? 0 : -1;
   const arrivals = steps.map((step) => step.arrival());
   const first = Math.min(...arrivals);
   return first < Infinity ? arrivals.indexOf(first) : -1;
@@ -115,10 +111,10 @@ class Step {
     );
   }
 
-  /** `trackPromises` replaces this method. @param {Code} [resolved] @param {Code} [rejected] */
+  /** @param {Code} [resolved] @param {Code} [rejected] */
   // oxlint-disable-next-line unicorn/no-thenable -- A promise would begin to wait at once.
   then(resolved, rejected) {
-    return untrackedThen(this, resolved, rejected);
+    return trackedThen.call(this, resolved, rejected);
   }
 
   /** @param {Code} rejected */
@@ -131,7 +127,7 @@ class Step {
   undoWith(method, request) {
     flow.compensate(() =>
       this.then(
-        (response) => flow.call(method, request(response), host.HasUndoneLocally() ? {} : this),
+        (response) => flow.call(method, request(response), this),
         (error) => error.isOutcomeUnknown && api.refuse("UNKNOWN", "a call may have taken effect"),
       ),
     );
@@ -205,7 +201,7 @@ const flow = {
       () => host.TakeSignal(type),
       () => (isContinuing ? undefined : host.SignalArrival(type)),
     );
-    if (isTracked) step.signals = [{ type, error: new Error(CONTESTED_SIGNAL) }];
+    step.signals = [{ type, error: new Error(CONTESTED_SIGNAL) }];
     return step;
   },
   within(duration, step) {
@@ -241,7 +237,6 @@ const flow = {
         };
       });
     };
-    if (isOfFormat4) return begin();
     isContinuing = true;
     return finishCalls([])
       .finally(() => (isContinuing = false))
@@ -258,9 +253,7 @@ async function finishCalls(earlier) {
   for (let at = 0; at <= begunCalls.length; at++) {
     if (at === 0 || at === begunCalls.length) await afterReactions();
     const step = begunCalls[at];
-    if (!step || step.isDetached) continue;
-    if (!step.isAwaited) await step;
-    else if (!isTracked && !hasRacedPromises && !step.poll()) await step.catch(() => {});
+    if (step && !step.isDetached && !step.isAwaited) await step;
   }
   for (const error of host.Rejections()) {
     if (isFailureOfRun(error) && !earlier.includes(error)) throw error;
@@ -296,13 +289,13 @@ async function drive(code) {
     const main = unsettled.get(returned);
     if (main) main.isMain = true;
     const result = await returned;
-    if (!isOfFormat4 && number === driveCount) await finishCalls(earlier);
+    if (number === driveCount) await finishCalls(earlier);
     if (number !== driveCount) return;
     if (unsettled.size > 0) await stopCode({ hasFailed: false });
     host.Complete(result);
   } catch (thrown) {
     const error = causeOf(thrown);
-    if (number !== driveCount && (!isTracked || isFailureOfRun(error))) return;
+    if (number !== driveCount && isFailureOfRun(error)) return;
     // A wait in a `finally` block would commit the steps of a request that is refused.
     const mustStop = hasWaited && unsettled.size > 0 && isFailureOfRun(error);
     if (mustStop) await stopCode({ hasFailed: true });
@@ -321,23 +314,19 @@ api.workflow = (method, code, options) => {
   retentions[register("workflow", method, code)] = options?.retention;
 };
 root.Retention = (position) => retentions[position] ?? api.days(7);
-root.Begin = (position, request, isLegacy, isContinued) => {
+root.Begin = (position, request, isContinued) => {
   // A refusal would end each open run, and skip its compensations.
   if (!methods[position]) throw new Error("the pushed code does not implement this workflow");
-  isOfFormat4 = isLegacy && host.IsOfFormat4();
-  isTracked = !isLegacy;
   hasWaited = isContinued;
-  if (isTracked) {
-    trackPromises();
-    guardSteps();
-    api.runAsync = runStoppable;
-  }
-  if (!isOfFormat4) makeFlowErrorsErrors();
+  trackPromises();
+  guardSteps();
+  api.runAsync = runStoppable;
+  makeFlowErrorsErrors();
   drive(() => methods[position](flow, request));
 };
 root.Undo = (number) => {
   // Earlier waits never end, but a compensation can await the promise of an earlier call.
-  waits = waits.filter((it) => isTracked && it.isCall);
+  waits = waits.filter((it) => it.isCall);
   drive(compensations[number]);
 };
 root.Advance = () => {
@@ -349,7 +338,7 @@ root.Advance = () => {
   const result = wait?.poll();
   if (result) waits.splice(waits.indexOf(wait), 1)[0].settle(result);
   if (wait) return true;
-  if (isTracked && open.length === 0 && !revokeContinuation) throw deadlock();
+  if (open.length === 0 && !revokeContinuation) throw deadlock();
   hasWaited = true;
   return false;
 };

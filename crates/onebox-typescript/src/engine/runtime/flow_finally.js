@@ -259,6 +259,22 @@ function unwindAll(functions) {
   return functions.length > 0;
 }
 
+/** Runs an async function outside of a run, where nothing stops it. */
+api.runAsync = async (/** @type {() => Generator} */ begin) => {
+  const generator = begin();
+  let next = generator.next();
+  while (!next.done) {
+    let result;
+    try {
+      result = await next.value;
+    } catch (error) {
+      next = generator.throw(error);
+      continue;
+    }
+    next = generator.next(result);
+  }
+  return next.value;
+};
 api.beginFinally = () => new CleanupBlock();
 root.CleanUp = () => {
   isCancelled = true;

@@ -231,8 +231,8 @@ function trackPromises() {
   }
   NativePromise.resolve = (/** @type {Foreign} */ value = undefined) =>
     value instanceof Step ? value.then(identity) : nativeResolve(value);
-  // oxlint-disable-next-line unicorn/no-thenable -- Both are thenable already.
-  NativePromise.prototype.then = Step.prototype.then = trackedThen;
+  // oxlint-disable-next-line unicorn/no-thenable -- A promise is thenable already.
+  NativePromise.prototype.then = trackedThen;
   NativePromise.prototype.finally = trackedFinally;
   globalThis.Promise = new Proxy(NativePromise, {
     construct: (_, [executor], target) =>

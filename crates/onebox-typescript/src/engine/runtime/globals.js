@@ -1,10 +1,8 @@
 // @ts-check
-// Adds the globals of runtime 2. Their code is in the folder `globals`, and loads at its first use.
+// Adds the globals of the web platform. Their code in the folder `globals` loads at its first use.
 
 /** @type {Record<string, Foreign>} */
 const modules = {};
-/** @type {string[]} */
-const provided = [];
 
 /** Returns the exports of a module. @param {string} name @returns {Foreign} */
 function load(name) {
@@ -13,7 +11,6 @@ function load(name) {
 
 /** @param {string} module @param {string[]} names */
 function provide(module, ...names) {
-  provided.push(...names);
   for (const name of names) {
     Object.defineProperty(globalThis, name, {
       configurable: true,
@@ -32,7 +29,6 @@ provide("exception", "DOMException");
 provide("intl", "Intl");
 provide("url", "URL", "URLSearchParams");
 Object.assign(globalThis, { self: globalThis });
-provided.push("self");
 
 /** @param {Foreign} object @param {string[]} names */
 function localize(object, ...names) {
@@ -48,9 +44,3 @@ Object.defineProperty(BigInt.prototype, "toLocaleString", { writable: true, conf
 for (const type of [Array, BigInt, Number]) localize(type.prototype, "toLocaleString");
 localize(dates, "toLocaleString", "toLocaleDateString", "toLocaleTimeString");
 localize(String.prototype, "toLocaleLowerCase", "toLocaleUpperCase", "localeCompare");
-
-const { parse: parseStandardDate } = Date;
-Date.parse = (text) => {
-  const millis = parseStandardDate(text);
-  return isNaN(millis) ? load("intl").parseLocalDate(text) : millis;
-};

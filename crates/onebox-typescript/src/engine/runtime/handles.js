@@ -124,5 +124,4 @@ root.ToHandle = (stored, owner) => {
   return handles.get(key);
 };
 root.FromHandle = Handle.content;
-// A run of edition 2026 has clear values instead.
 tx.openPersonal ??= (handle) => host.OpenPersonal(Handle.content(handle) ?? handle);

@@ -9,7 +9,6 @@ type Code = (...values: Foreign[]) => Foreign;
 type Slot = [type: string, name: string, role: string];
 type Accessor = [name: string, kind: string, index: number, count: number];
 type Description = {
-  edition: number;
   methods: Slot[];
   prepared: Slot[];
   events: Slot[];

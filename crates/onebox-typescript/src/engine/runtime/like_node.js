@@ -1,5 +1,5 @@
 // @ts-check
-// Follows Node in two places where the standard leaves the result open, and libraries rely on it.
+// Follows Node in the order of `sort`, which the standard leaves open, and on which libraries rely.
 
 const { sort: systemSort } = Array.prototype;
 
@@ -17,12 +17,4 @@ Array.prototype.sort = function (compare) {
 };
 Array.prototype.toSorted = function (compare) {
   return Array.from(this).sort(compare);
-};
-
-const { parse: parseCommonDate } = Date;
-Date.parse = (value) => {
-  const text = String(value).trim();
-  if (TEXT_TIME.test(text) && !load("written_dates").PRINTED.test(text)) return NaN;
-  const millis = parseCommonDate(text);
-  return Number.isNaN(millis) ? systemParse(load("written_dates").withZone(text)) : millis;
 };

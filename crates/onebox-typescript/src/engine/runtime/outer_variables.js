@@ -138,8 +138,8 @@
     Transact(name, watches.has(work) ? watched(work) : work, type);
 
   const { Begin } = root;
-  root.Begin = (position, request, isLegacy, isContinued) => {
-    isWatching = !isLegacy;
-    return Begin(position, request, isLegacy, isContinued);
+  root.Begin = (position, request, isContinued) => {
+    isWatching = true;
+    return Begin(position, request, isContinued);
   };
 }

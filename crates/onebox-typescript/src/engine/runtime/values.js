@@ -1,5 +1,5 @@
 // @ts-check
-// The conversions of runtime 2. They reject each value that they would change.
+// The conversions of JSON, times and durations. They reject each value that they would change.
 
 /** Names the class of an object that is neither plain nor an array. @type {Code} */
 root.ClassOf = (value) => {
@@ -28,12 +28,11 @@ root.ToJson = (whole) => {
 
 api.time = (date) => {
   // `Date` would guess the meaning of "01-02-03 12:00".
-  const millis = typeof date === "string" ? parseReleasedDate(date) : +new Date(date ?? NaN);
+  const millis = typeof date === "string" ? parseStandardDate(date) : +new Date(date ?? NaN);
   const text = typeof date === "string" ? date.trim() : "";
   // `Date` turns February 30 into a day of March, and drops the digits after the milliseconds.
   const [day] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
-  const isStandard = !text || [ISO_DATE, ISO_TIME, TEXT_TIME].some((form) => form.test(text));
-  if (!isStandard || Number.isNaN(millis) || (day && !new Date(day).toJSON().startsWith(day))) {
+  if (Number.isNaN(millis) || (day && !new Date(day).toJSON().startsWith(day))) {
     throw new RangeError(`${date} is no time; use a text like "2030-01-31T12:00:00Z"`);
   }
   const [, rest = ""] = /\.\d{3}(\d{1,6})/.exec(text) ?? [];

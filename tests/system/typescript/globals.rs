@@ -1,12 +1,8 @@
-//! The globals and conversions of runtime 2, and the code that keeps runtime 1.
+//! The globals and the conversions of the runtime.
 
 use std::fs;
 
 use expect_test::expect;
-use onebox_service::function::registry::{FunctionCommand, Registry};
-use onebox_service::keyspace::EachRow;
-use onebox_service::{Bytes, Fault, Format, Keyspace, format};
-use onebox_typescript::{Bundle, PushedService, Version};
 use serde_json::json;
 use test_harness::Server;
 
@@ -14,18 +10,17 @@ use super::shop::Shop;
 use super::{Project, check_error, run};
 use crate::setup::client::{Request, text};
 use crate::setup::programs;
-use crate::turn;
 
 const SOURCE: &str = "src/add_item.ts";
 
-const PROTO: &str = r#"
+pub(super) const PROTO: &str = r#"
 syntax = "proto3";
 package probe.v1;
 import "google/api/annotations.proto";
 import "google/protobuf/struct.proto";
 import "onebox/options.proto";
 service Probe {
-  option (onebox.service) = { newest_version: 1 };
+  option (onebox.service) = { edition: 2027 };
   rpc Run(RunRequest) returns (Text) { option (google.api.http) = { post: "/run" body: "*" }; }
 }
 message RunRequest { string code = 1; }
@@ -53,21 +48,13 @@ feature(Run, (tx, { code }) => {
   const store = (event) => (tx.record(Stored, event), tx.notes.get(1).text);
   return { text: `${new Function("store", `return ${code}`)(store)}` };
 });
-const atStart = typeof atob;
 apply(Stored, (rows, { json, small }) => {
-  rows.notes.put({ id: 1, text: `${JSON.stringify(json ?? small)} ${atStart} ${typeof atob}` });
+  rows.notes.put({ id: 1, text: `${JSON.stringify(json ?? small)}` });
 });
 specs(Run, (spec) => [
   spec("stores").when({ code: "store({}), 1" }).returns({ text: "1" }).records(Stored, {}),
 ]);
 "##;
-
-/// Gives a project the locks that release 0.2.0 has written.
-pub(super) fn use_first_runtime(project: &Project) {
-    fs::remove_file(project.path("runtime.lock")).unwrap();
-    let lock = fs::read_to_string(project.path("schema.lock")).unwrap();
-    project.write("schema.lock", &lock.replace("# This project began with runtime 2.\n", ""));
-}
 
 pub(super) fn project(name: &str) -> Project {
     let project = Project::of("services/starter", name);
@@ -156,7 +143,7 @@ fn a_value_that_would_change_fails_its_request() {
         onebox.hours(null)";
     let printed = String::from_iter(codes.lines().map(|code| evaluate(&server, code) + "\n"));
     expect![[r#"
-        {"a":[null,"1970-01-01T00:00:00.000Z","a:b"]} function function
+        {"a":[null,"1970-01-01T00:00:00.000Z","a:b"]}
         Stored.json has an instance of Map at "b", which JSON cannot hold; convert it to a plain object, an array or a text
         Stored.json is an instance of Set, which JSON cannot hold; convert it to a plain object, an array or a text
         Stored.json has an instance of Uint8Array at "a", which JSON cannot hold; convert it to a plain object, an array or a text
@@ -166,7 +153,7 @@ fn a_value_that_would_change_fails_its_request() {
         Stored.any has undefined at "0", which JSON cannot hold; convert it to a plain object, an array or a text
         Stored.any is Infinity, which JSON cannot hold; convert it to a plain object, an array or a text
         Stored.any is a bigint, which JSON cannot hold; convert it to a plain object, an array or a text
-        0.5 function function
+        0.5
         Stored.small is 16777217.0, which a float cannot hold; use a double, or call Math.fround()
         Stored.small is 1e39, which a float cannot hold; use a double, or call Math.fround()
         Stored.small is 1e-50, which a float cannot hold; use a double, or call Math.fround()
@@ -178,113 +165,6 @@ fn a_value_that_would_change_fails_its_request() {
         RangeError: null is no time; use a text like "2030-01-31T12:00:00Z"
         RangeError: hours() takes a finite number
     "#]].assert_eq(&printed);
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_released_apply_keeps_its_runtime() {
-    let _turn = turn();
-    let project = project("upgrade");
-    project.write("src/mode.ts", "// @ts-nocheck\nglobalThis.mode = process.env.NODE_ENV;");
-    project.run("build").unwrap();
-    let newest = fs::read_to_string(project.path("runtime.lock")).unwrap();
-    fs::remove_file(project.path("runtime.lock")).unwrap();
-    project.run("build").unwrap();
-    assert_eq!(fs::read_to_string(project.path("runtime.lock")).unwrap(), newest);
-    use_first_runtime(&project);
-    project.edit("schema.lock", "newest_version 1", "released 1\nnewest_version 1");
-    project.run("check").unwrap();
-    let server = project.serve(&[], &[]);
-    let lossy = "store({ json: { a: new Map() } })";
-    assert_eq!(evaluate(&server, lossy), r#"{"a":{}} undefined undefined"#);
-    assert_eq!(evaluate(&server, "mode"), "development");
-
-    check_error(project.run("build --upgrade-runtime"), "set newest_version of the service to 2");
-    project.write("runtime.lock", &newest);
-    check_error(project.run("check"), "the meaning of old events has changed");
-    check_error(project.run_at(&server, "push --unchecked"), "would get runtime 2");
-    use_first_runtime(&project);
-
-    project.edit("starter.proto", "newest_version: 1", "newest_version: 2");
-    let ran = project.command(&[]).args(["build", "--upgrade-runtime"]).output().unwrap();
-    let warning = String::from_utf8(ran.stderr).unwrap();
-    assert!(ran.status.success() && warning.contains("read it:\n  src/mode.ts\n"), "{warning}");
-    project.run_at(&server, "push").unwrap();
-    assert_eq!(evaluate(&server, "mode"), "production");
-    assert_eq!(evaluate(&server, "store({})"), "0 function function");
-    // The old `apply` lacks the globals even if the top level needs them.
-    project.edit(SOURCE, "atStart = typeof atob", "atStart = atob('') || undefined");
-    project.run("check").unwrap();
-    project.run_at(&server, "rollback").unwrap();
-    assert_eq!(evaluate(&server, "typeof URL"), "undefined");
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn an_upgrade_keeps_the_edition_and_the_runtime_of_a_deployed_apply() {
-    let project = project("edition");
-    project.run("build").unwrap();
-    use_first_runtime(&project);
-    project.edit("schema.lock", "newest_version 1", "released 1\nnewest_version 1");
-    let server = project.serve(&[], &[]);
-    project.run("upgrade").unwrap();
-    let lock = fs::read_to_string(project.path("schema.lock")).unwrap();
-    let head = "released 1\nedition 2027 since_version 2\nruntime 2 since_version 2\n";
-    assert!(lock.contains(head), "{lock}");
-    let (declarations, _) = lock.split_once("apply Stored 1 ").unwrap();
-    let bundle = project.run("build").unwrap();
-    assert_eq!(fs::read_to_string(project.path("schema.lock")).unwrap(), lock);
-
-    project.write("apply.lock", "");
-    check_error(project.run("build"), "edition 2027 does not read this file");
-    for file in ["apply.lock", "schema.lock"] {
-        fs::remove_file(project.path(file)).unwrap();
-    }
-    check_error(project.run("build"), "the schema is released or upgraded");
-    fs::remove_dir_all(project.path("generated")).unwrap();
-    check_error(project.run_at(&server, "push --unchecked"), "would get edition 2027");
-
-    project.write("schema.lock", declarations);
-    assert_eq!(project.run("build").unwrap(), bundle, "the bundle has no fingerprints");
-    project.run_at(&server, "push --unchecked").unwrap();
-    assert_eq!(evaluate(&server, "store({})"), "0 function function");
-    project.run_at(&server, "rollback").unwrap();
-    assert_eq!(evaluate(&server, "typeof URL"), "undefined");
-}
-
-#[test]
-fn a_bundle_of_an_unknown_runtime_is_rejected() {
-    let code = Bundle { runtimes: [(3, 1)].into(), ..Bundle::default() }.to_code().unwrap();
-    assert!(code.starts_with(b"onebox service 2\n"));
-    check_error(Version::load(&code).map(|_| String::new()), "needs runtime 3");
-}
-
-/// A state whose only row is the active format.
-struct InFormat(Format);
-
-impl Keyspace for InFormat {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        Ok((key == format::key()).then(|| self.0.encode().to_vec().into()))
-    }
-
-    fn scan(&self, _: &[u8], _: &[u8], _: &mut EachRow<'_>) -> Result<(), Fault> {
-        Ok(())
-    }
-}
-
-#[test]
-fn a_cluster_stores_runtime_2_only_from_format_5_on() {
-    let first = super::bundle(PROTO, "");
-    let second = Bundle { runtimes: [(2, 1)].into(), ..Bundle::default() }.to_code().unwrap();
-    let service = PushedService::new(Version::load(&first).unwrap());
-    let is_admitted = |code: &[u8], active| {
-        let mut store = FunctionCommand::store("", Vec::new(), code.to_vec());
-        store.module.service = Some(Default::default());
-        Registry::default().admit(&store, &service, &InFormat(active)).unwrap().is_ok()
-    };
-    assert!(is_admitted(&first, Format::V4));
-    assert!(!is_admitted(&second, Format::V4));
-    assert!(is_admitted(&second, Format::V5));
 }
 
 const LIBRARY: &str = r#"const hasWeakRef = typeof WeakRef === "function";
@@ -316,7 +196,7 @@ fn the_check_names_missing_globals() {
     project.write("src/typed.ts", "export const port: string = new URL(btoa(''), 'ws://a').port;");
     let error = project.run("check").unwrap_err();
     expect![[r#"
-        onebox: the code uses globals that runtime 2 lacks:
+        onebox: the code uses globals that the runtime lacks:
           Blob, at node_modules/library/index.js:9
           crypto.subtle, at node_modules/library/index.js:11
           fetch, at src/uses.ts:4
@@ -329,16 +209,6 @@ fn the_check_names_missing_globals() {
     let advice = error.split_once("package.json: ").unwrap().1;
     project.edit("package.json", "{", &format!("{{{advice},"));
     project.run("check").unwrap();
-
-    use_first_runtime(&project);
-    project.write("src/typed.ts", "");
-    let ran = project.command(&[]).arg("check").output().unwrap();
-    let warning = String::from_utf8(ran.stderr).unwrap();
-    assert!(ran.status.success(), "{warning}");
-    assert!(
-        warning.contains("lacks:\n  Buffer, at node_modules/library/index.js:10\n"),
-        "{warning}"
-    );
 }
 
 #[test]
@@ -349,15 +219,6 @@ fn the_top_level_can_probe_for_random_values() {
     project.write("src/probe.ts", probe);
     let server = project.serve(&[], &[]);
     assert_eq!(evaluate(&server, "[caught, crypto.randomUUID().length]"), "true,36");
-}
-
-#[test]
-#[ignore = "needs esbuild and tsc; run tests/all"]
-fn replayed_code_keeps_the_failure_of_a_date_format() {
-    let shop = shop_that_reads("formats", "new Date(text).toDateString()");
-    let run = shop.order("2030-01-31");
-    assert_eq!(shop.result(&run), "throws, Thu Jan 31 2030");
-    assert_eq!(shop.notes("default"), "throws");
 }
 
 const BUILT_INS: &str = r##"// @ts-nocheck
@@ -382,14 +243,9 @@ globalThis.launch = Date.parse("2030-1-31");
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn the_check_names_built_ins_that_differ_from_node() {
     let project = project("built-ins");
-    project.edit("starter.proto", "newest_version: 1", "edition: 2026");
     project.write(SOURCE, BUILT_INS);
     let ran = project.command(&[]).arg("check").output().unwrap();
     expect![[r#"
-        warning: in replayed code such as apply, toDateString(), toTimeString(), getYear() and setYear() throw; see docs/reference/editions.md:
-          src/add_item.ts:14
-        warning: at the top level, this use of Date differs from Node; move it into a function; see docs/reference/editions.md:
-          src/add_item.ts:16
         warning: the log can reproduce the values of crypto in a feature or a workflow; they are safe as ids, but draw tokens and keys in the step prepare (see docs/build/logins.md):
           src/add_item.ts:10
           src/add_item.ts:11
@@ -398,17 +254,4 @@ fn the_check_names_built_ins_that_differ_from_node() {
           src/add_item.ts:10
     "#]].assert_eq(&String::from_utf8_lossy(&ran.stderr));
     assert!(!ran.status.success());
-}
-
-/// Evaluates an expression with the `text` of an order: in `apply`, which notes the value, and then
-/// in the workflow and in a transaction, whose values are the result of the run.
-fn shop_that_reads(name: &str, expression: &str) -> Shop {
-    let workflow = "flow.record(Noted, { text: kind }); const outer = read(kind); \
-                    const inner = flow.transact('read', Noted, () => ({ text: read(kind) })); \
-                    return { text: `${outer}, ${inner.text}` };";
-    let project = Shop::project(name, workflow);
-    let read = format!("try {{ return String({expression}); }} catch {{ return 'throws'; }}");
-    project.write("src/read.ts", &format!("self.read = (text) => {{ {read} }};"));
-    project.edit(SOURCE, "${text}`.trim()", "${read(text)}`.trim()");
-    Shop::serve(name, project)
 }

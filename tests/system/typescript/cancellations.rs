@@ -1,15 +1,14 @@
-//! Cancellations, races and transactions of workflows in both editions.
+//! Cancellations, races and transactions of workflows.
 
 use serde_json::json;
 use test_harness::await_condition;
 
 use super::check_error;
-use super::pushes::PROTO;
 use super::shop::{SOURCE, Shop};
 use crate::setup::client::Request;
 use crate::turn;
 
-const CASES: &str = include_str!("run_editions.js");
+const CASES: &str = include_str!("cancellations.js");
 
 /// The check must name exactly the lines with a comment.
 const TRANSACTIONS: &str = r#"
@@ -42,30 +41,10 @@ const TRANSACTIONS: &str = r#"
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn new_runs_clean_up_and_lose_no_input_and_waiting_runs_keep_their_rules() {
+fn runs_clean_up_and_lose_no_input() {
     let _turn = turn();
-    let shop = Shop::start("run-editions", &format!("{CASES} return {{ text: \"done\" }};"));
-    let warnings = shop.project.command(&[]).arg("build").output().unwrap().stderr;
-    let warnings = String::from_utf8(warnings).unwrap();
-    for problem in ["skips its `finally` blocks", "still consumes a signal"] {
-        assert!(warnings.contains(&format!("{problem}:\n  {SOURCE}:")), "{warnings}");
-    }
-    let [cancelled, raced] = ["nested", "losers"].map(|kind| shop.order(kind));
-    shop.decide(&raced, &["reject"]);
-
-    shop.project.run("build --out old.bundle").unwrap();
-    // The verb ends with the check, which the shop fails because it has no types.
-    drop(shop.project.run("upgrade"));
-    assert!(std::fs::read_to_string(shop.project.path(PROTO)).unwrap().contains("edition: 2027"));
-    shop.run("workflows check").unwrap();
-    shop.run("push --unchecked").unwrap();
+    let shop = Shop::start("cancellations", &format!("{CASES} return {{ text: \"done\" }};"));
     let show = |run: &str| shop.run(&format!("workflows show {run}")).unwrap();
-    assert!(show(&raced).contains("edition 2026"));
-    shop.decide(&raced, &["approve", "cancel"]);
-    assert_eq!(shop.result(&raced), "ABORTED");
-    shop.decide(&cancelled, &["cancel"]);
-    assert_eq!(shop.result(&cancelled), "ABORTED");
-    assert_eq!(shop.notes("default"), "stolen undone");
 
     for line in CASES.lines().filter_map(|it| it.strip_prefix("  // ")) {
         let parts = Vec::from_iter(line.split('|').map(str::trim));
@@ -87,16 +66,11 @@ fn new_runs_clean_up_and_lose_no_input_and_waiting_runs_keep_their_rules() {
         shop.decide(&run, &["reject"]);
         await_condition("the run is parked", || show(&run).contains(problem));
         let shown = show(&run);
-        assert!(shown.contains(SOURCE) && !shown.contains("edition 2026"), "{shown}");
+        assert!(shown.contains(SOURCE), "{shown}");
     }
 
     let early = Request::post("/orders", &json!({ "kind": "early" }));
     assert_eq!(shop.server.connect().request(&early).json()["code"], "NOT_FOUND");
-
-    shop.order("nested");
-    let mut old = shop.project.command(&[("ONEBOX_SERVICE", "old.bundle")]);
-    old.args(["workflows", "check", "--at", &shop.server.url()]);
-    check_error(super::run(&mut old), "the run began in edition 2027");
 }
 
 #[test]
@@ -104,7 +78,6 @@ fn new_runs_clean_up_and_lose_no_input_and_waiting_runs_keep_their_rules() {
 fn the_check_names_lost_changes_and_skipped_blocks() {
     let _turn = turn();
     let project = Shop::project("lost-changes", TRANSACTIONS);
-    project.edit(PROTO, "Shop {", "Shop { option (onebox.service) = { edition: 2027 };");
     let source = std::fs::read_to_string(project.path(SOURCE)).unwrap();
     let lost = source.lines().zip(1..).filter(|(line, _)| line.ends_with("// lost"));
     let lines = String::from_iter(lost.map(|(_, number)| format!("\n  {SOURCE}:{number}")));
