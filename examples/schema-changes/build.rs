@@ -16,20 +16,23 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=released.proto");
     println!("cargo::rerun-if-changed=renamed.proto");
     let draft = onebox_schema::compile("released.proto".as_ref(), &[], None)?.lock;
-    let lock = draft.replace("newest_version 1", "released 1\nnewest_version 1");
+    let lock = draft.replace("edition 2027", "released 1\nedition 2027");
     let released = fs::read_to_string("released.proto")?;
     let note = "string note = 4 [(onebox.field) = { since_version: 2 }];";
     let open = released
-        .replace("service Kiosk {", "service Kiosk { option (onebox.service).newest_version = 2;")
+        .replace("edition: 2027", "edition: 2027 newest_version: 2")
         .replace("{ id: 1 };", &format!("{{ id: 1 }}; {note}"))
         + TAXED;
     let index = r#"key: ["id"] index: [{ fields: ["cents"] since_version: 2 }]"#;
     let wider = released.replace("message SellRequest {", "message SellRequest { string till = 3;");
-    let key = r#"(SellResponse) { option (onebox.method).timer = { key: ["size", "cents"] };"#;
+    let timed = |schema: &str, key: &str| {
+        let option = format!("option (onebox.method).timer = {{ key: [{key}] }};");
+        schema.replace("(SellResponse) {", &format!("(SellResponse) {{ {option}"))
+    };
     for (name, schema) in [
-        ("timed", released.clone()),
-        ("timed_keyed", wider.replace("(SellResponse) {", key)),
-        ("timed_wider", wider),
+        ("timed", timed(&released, "'size', 'cents'")),
+        ("timed_keyed", timed(&wider, "'size', 'cents'")),
+        ("timed_wider", timed(&wider, "'size', 'cents', 'till'")),
         ("released", released),
         ("renamed", fs::read_to_string("renamed.proto")?),
         ("open_retyped", open.replace("uint64 tax", "sint64 tax")),

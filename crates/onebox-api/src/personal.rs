@@ -1,4 +1,4 @@
-//! The Rust type of a personal `string` field, from edition 2027 on.
+//! The Rust type of a personal `string` field.
 //!
 //! Invariant: only a feature, a query or a transaction can read the text. `apply` and the body of a
 //! workflow run again after an erasure, and have a token in its place.

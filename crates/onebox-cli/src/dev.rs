@@ -15,7 +15,7 @@ use onebox_input::error_tags::{DRAFT_CHANGED, OTHER_SCHEMA};
 use self::build::Build;
 use self::service::{Running, Start};
 use self::stop::Stop;
-use crate::{legacy, schema, server};
+use crate::{schema, server};
 
 mod build;
 pub(crate) mod clock;
@@ -186,11 +186,10 @@ fn develop(
 
 /// Returns the question that the errors of a build, a push or a start raise.
 fn question_for(errors: &str) -> Option<Question> {
-    if errors.contains(DRAFT_CHANGED) || legacy::is_draft_change(errors) {
+    if errors.contains(DRAFT_CHANGED) {
         return Some(Question::AcceptSchema);
     }
-    (errors.contains(OTHER_SCHEMA) || legacy::is_other_schema(errors))
-        .then_some(Question::DeleteData)
+    errors.contains(OTHER_SCHEMA).then_some(Question::DeleteData)
 }
 
 /// The new code serves before its types and specs are checked.

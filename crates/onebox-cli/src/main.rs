@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use onebox_input::schema_lock::UPGRADE;
 
 use crate::new::Language;
 
 mod completions;
 mod dev;
-mod legacy;
 mod new;
 mod origin;
 mod pin;
@@ -98,6 +98,9 @@ fn main() -> ExitCode {
         Verb::New { name, language, dir, git } => create(&name, language, dir, git.as_deref()),
         Verb::Dev { advance: Some(by), .. } => dev::clock::advance(Path::new("."), by),
         Verb::Dev { preset, advance: None } => dev::run(Path::new("."), preset.as_ref()),
+        Verb::Other(arguments) if arguments[0] == "upgrade" => {
+            Err(format!("this release has no verb `upgrade`; {UPGRADE}"))
+        }
         Verb::Other(arguments) => Err(server::run(arguments.into_iter())),
         Verb::Verbs => Err(server::run(["--help".into()].into_iter())),
         Verb::Schema { action: None, .. } => Err(server::run(std::env::args_os().skip(1))),

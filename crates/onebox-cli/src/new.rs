@@ -51,7 +51,6 @@ const TYPESCRIPT_FILES: &[(&str, &str)] = &[
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Language {
     Rust,
-    #[value(alias = "ts")]
     Typescript,
 }
 

@@ -9,23 +9,11 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
-use onebox_input::schema_lock::{has_edition, with_fingerprints};
-
-/// The first format of the lock, which every build reads.
-const VERSION: &str = "version 1";
-/// Makes the next build rewrite a lock of the first format, which lacks most public names.
-const UPGRADE: &str = "# The next build completes this file.";
+use onebox_input::schema_lock::{EDITION, UPGRADE, predates_edition, with_fingerprints};
 
 /// Accepts any change of a draft. Returns what happened.
 pub(crate) fn accept(folder: &Path) -> Result<String, String> {
     let text = read(folder)?;
-    if predates_drafts(&text) {
-        return Err(
-            "schema.lock is older than drafts, so the schema counts as released and its data \
-                    must stay readable; undo the change, or follow the advice of the build"
-                .to_owned(),
-        );
-    }
     if let Some(version) = value_of(&text, "released") {
         return Err(format!(
             "the schema was released with version {version} of apply, so its data must stay readable; \
@@ -35,7 +23,7 @@ pub(crate) fn accept(folder: &Path) -> Result<String, String> {
     let next =
         value_of(&text, "draft").and_then(|number| number.parse::<u32>().ok()).unwrap_or(0) + 1;
     // The build adds the new shape to a lock without any.
-    write(folder, &format!("{VERSION}\ndraft {next}\n"))?;
+    write(folder, &format!("version 2\ndraft {next}\n"))?;
     Ok(format!(
         "Accepted: this is draft {next} of the schema. It cannot read data of earlier drafts, so delete \
          the data directory (./data)."
@@ -44,37 +32,20 @@ pub(crate) fn accept(folder: &Path) -> Result<String, String> {
 
 /// Protects the data and the public names from now on. Returns what happened.
 pub(crate) fn release(folder: &Path) -> Result<String, String> {
-    let mut text = read(folder)?;
+    let text = read(folder)?;
     let check = if crate::server::is_typescript(folder) { "onebox check" } else { "cargo test" };
-    let has_edition = has_edition(&text);
-    let locks = if has_edition { "schema.lock" } else { "schema.lock and apply.lock" };
-    let next_steps = format!("Run `{check}`, then commit {locks}.");
-    if text.lines().any(|line| line == VERSION) && !text.contains(UPGRADE) {
-        text = format!("{}\n{UPGRADE}\n", text.trim_end());
-    }
-    if predates_drafts(&text) {
-        write(folder, &text)?;
-        return Ok(format!("The schema counts as released already. {next_steps}"));
-    }
     let version = value_of(&text, "newest_version")
         .ok_or("schema.lock is incomplete; build the service once, then run the command again")?;
     // The lines about the previous release all begin with this word.
     let kept = text.lines().filter(|line| !line.starts_with("released "));
-    let successor = if has_edition { "edition " } else { "newest_version " };
-    let lines = kept.map(|line| match line.starts_with(successor) {
+    let lines = kept.map(|line| match line.starts_with(EDITION) {
         true => format!("released {version}\n{line}\n"),
         false => format!("{line}\n"),
     });
     write(folder, &lines.collect::<String>())?;
-    let end = match has_edition && crate::server::is_typescript(folder) {
-        true => {
-            " Changes of tables now need versions of apply; `onebox schema reopen` undoes that."
-        }
-        false => "",
-    };
     Ok(format!(
         "The schema of the last build is released with version {version} of apply. From now on, the build and the tests \
-         reject changes that existing data or clients would not survive. {next_steps}{end}"
+         reject changes that existing data or clients would not survive. Run `{check}`, then commit schema.lock."
     ))
 }
 
@@ -83,8 +54,6 @@ pub(crate) fn reopen(folder: &Path) -> Result<String, Box<dyn Error>> {
     let text = read(folder)?;
     if !crate::server::is_typescript(folder) {
         return Err("only the release protects the data of a Rust service, so it must stay".into());
-    } else if !has_edition(&text) {
-        return Err("changes without versions need edition 2027; run `onebox upgrade`".into());
     } else if value_of(&text, "released").is_none() {
         return Ok("The schema is not released.".to_owned());
     }
@@ -95,22 +64,22 @@ pub(crate) fn reopen(folder: &Path) -> Result<String, Box<dyn Error>> {
         .to_owned())
 }
 
-fn predates_drafts(text: &str) -> bool {
-    value_of(text, "draft").is_none() && text.lines().any(|line| line.starts_with("method "))
-}
-
 fn value_of<'t>(text: &'t str, name: &str) -> Option<&'t str> {
     text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
 }
 
 fn read(folder: &Path) -> Result<String, String> {
     let path = folder.join("schema.lock");
-    onebox_input::text::read(&path).map_err(|error| {
+    let text = onebox_input::text::read(&path).map_err(|error| {
         format!(
             "cannot read {}: {error}; run the command in the folder of the service",
             path.display()
         )
-    })
+    })?;
+    if predates_edition(&text) {
+        return Err(format!("{} is older than edition 2027; first {UPGRADE}", path.display()));
+    }
+    Ok(text)
 }
 
 fn write(folder: &Path, text: &str) -> Result<(), String> {
@@ -126,7 +95,8 @@ mod tests {
     fn run(command: fn(&Path) -> Result<String, String>, lock: &str) -> (bool, String) {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path(), lock).unwrap();
-        (command(folder.path()).is_ok(), read(folder.path()).unwrap())
+        let is_ok = command(folder.path()).is_ok();
+        (is_ok, fs::read_to_string(folder.path().join("schema.lock")).unwrap())
     }
 
     #[test]
@@ -137,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_typescript_project_of_the_new_edition_reopens() {
+    fn only_a_typescript_project_reopens() {
         let (head, edition) = ("version 2\ndraft 3\n", "edition 2027 since_version 2\n");
         let rest = "newest_version 2\nreleased with newest_version 1\napply Done 1 0a 0b\n";
         let folder = tempfile::tempdir().unwrap();
@@ -154,26 +124,19 @@ mod tests {
 
     #[test]
     fn a_release_replaces_the_previous_one() {
-        let lock = "version 2\ndraft 1\nreleased 1\nnewest_version 2\nevent 1 Done since 2\n\
-                    released without event 1 Done since 2\nreleased with newest_version 1\n";
-        let expected = "version 2\ndraft 1\nreleased 2\nnewest_version 2\nevent 1 Done since 2\n";
-        assert_eq!(run(release, lock), (true, expected.to_owned()));
-    }
-
-    #[test]
-    fn a_release_lets_the_build_complete_a_lock_of_the_first_format() {
-        let expected = format!("version 1\ndraft 1\nreleased 1\nnewest_version 1\n{UPGRADE}\n");
-        assert_eq!(
-            run(release, "version 1\ndraft 1\nnewest_version 1\n"),
-            (true, expected.clone())
+        let built = "edition 2027 since_version 1\nnewest_version 2\nevent 1 Done since 2\n";
+        let lock = format!(
+            "version 2\ndraft 1\nreleased 1\n{built}released without event 1 Done since 2\n\
+             released with newest_version 1\n"
         );
-        assert_eq!(run(release, &expected), (true, expected));
+        assert_eq!(run(release, &lock), (true, format!("version 2\ndraft 1\nreleased 2\n{built}")));
     }
 
     #[test]
-    fn a_lock_without_a_draft_counts_as_released() {
-        let lock = "version 1\nevent 1 Done\nmethod Look\n";
-        assert_eq!(run(accept, lock), (false, lock.to_owned()));
-        assert_eq!(run(release, lock), (true, format!("{lock}{UPGRADE}\n")));
+    fn no_command_changes_the_lock_of_an_older_project() {
+        for lock in ["version 1\nmethod Look\n", "version 2\ndraft 1\nnewest_version 1\n"] {
+            assert_eq!(run(accept, lock), (false, lock.to_owned()));
+            assert_eq!(run(release, lock), (false, lock.to_owned()));
+        }
     }
 }

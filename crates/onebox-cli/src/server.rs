@@ -36,7 +36,7 @@ pub(crate) fn run(arguments: impl Iterator<Item = std::ffi::OsString>) -> String
 
 pub(crate) fn cannot_start(error: &io::Error) -> String {
     format!(
-        "cannot start {NAME}, which has `upgrade` and the verbs of a TypeScript service: {error}; \
+        "cannot start {NAME}, which has the verbs of a TypeScript service: {error}; \
          install onebox with its server (see docs/start/install.md). A Rust service runs its \
          other verbs with `cargo run -- VERB`"
     )

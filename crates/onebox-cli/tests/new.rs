@@ -100,15 +100,23 @@ fn a_released_schema_is_protected() {
     let lock = || std::fs::read_to_string(project.join("schema.lock")).expect("the lock exists");
     assert!(lock().contains("\ndraft 1\n") && lock().contains("event 1 ItemAdded"), "{}", lock());
     assert!(schema("accept").0);
-    assert_eq!(lock(), "version 1\ndraft 2\n");
+    assert_eq!(lock(), "version 2\ndraft 2\n");
     let (succeeded, error) = schema("release");
     assert!(!succeeded && error.contains("build the service once"), "{error}");
-    std::fs::write(project.join("schema.lock"), "version 2\ndraft 2\nnewest_version 3\n")
+    let built = "edition 2027 since_version 1\nnewest_version 3\n";
+    std::fs::write(project.join("schema.lock"), format!("version 2\ndraft 2\n{built}"))
         .expect("the lock can be written");
     assert!(schema("release").0 && schema("release").0);
-    assert_eq!(lock(), "version 2\ndraft 2\nreleased 3\nnewest_version 3\n");
+    assert_eq!(lock(), format!("version 2\ndraft 2\nreleased 3\n{built}"));
     let (succeeded, error) = schema("accept");
     assert!(!succeeded && error.contains("released with version 3"), "{error}");
+}
+
+#[test]
+fn the_verb_upgrade_names_the_release_that_has_it() {
+    let output = Command::new(env!("CARGO_BIN_EXE_onebox")).arg("upgrade").output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("of release 0.4.0"), "{error}");
 }
 
 #[test]

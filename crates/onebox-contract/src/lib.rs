@@ -6,10 +6,7 @@
 //! the parts that the service ignores. The crate reads only descriptors, and performs no I/O.
 
 pub mod dialect;
-mod edition;
 pub mod logins;
 mod options;
 pub mod routes;
 pub mod rules;
-
-pub use edition::Edition;

@@ -22,8 +22,8 @@ use self::check::{Checker, Part};
 pub use self::findings::{Finding, findings};
 use self::mask::Mask;
 use self::plan::Plan;
+use crate::options;
 use crate::routes::{Binding, Template, field_path};
-use crate::{Edition, options};
 
 /// The rules for the requests of one method.
 pub struct Rules {
@@ -46,10 +46,9 @@ pub struct Violation {
     pub depends_on_time: bool,
 }
 
-/// Returns true if a service has the option `validate`, or an edition that implies it.
+/// Returns true unless a service has the option `validate: false`.
 pub fn are_enforced(service: &ServiceDescriptor) -> bool {
-    let stated = options::of_service(service, "validate").and_then(|it| it.as_bool());
-    stated.unwrap_or_else(|| Edition::of(service) >= Edition::E2027)
+    options::of_service(service, "validate").and_then(|it| it.as_bool()).unwrap_or(true)
 }
 
 /// A followed event is already committed, so no rule rejects it.

@@ -1,9 +1,12 @@
 //! The lines of `schema.lock` that programs without the schema compiler read.
 
-/// Precedes the first version of `apply` in edition 2027.
+/// Precedes the version of `apply` with which a project was upgraded, or 1.
 pub const EDITION: &str = "edition 2027 since_version ";
-/// Precedes the first version of `apply` in runtime 2, if earlier versions have runtime 1.
+/// Precedes a number that the upgrade of a TypeScript project has written, and that has no effect.
 pub const RUNTIME: &str = "runtime 2 since_version ";
+/// The advice for a project from before edition 2027.
+pub const UPGRADE: &str = "run `onebox upgrade` of release 0.4.0 (see \
+                           docs/reference/old-data.md#upgrade-an-older-project)";
 /// Precedes a fingerprint of `apply`. The specs write these lines, and the build keeps them.
 const APPLY: &str = "apply ";
 
@@ -12,9 +15,13 @@ pub fn number(lock: &str, prefix: &str) -> Option<u32> {
     lock.lines().find_map(|line| line.trim().strip_prefix(prefix)?.parse().ok())
 }
 
-/// Returns false for the lock of edition 2026, whose projects have further lock files.
-pub fn has_edition(lock: &str) -> bool {
-    number(lock, EDITION).is_some()
+/// Returns true if the lock describes a schema from before edition 2027. The lock of a new draft
+/// describes no schema.
+pub fn predates_edition(lock: &str) -> bool {
+    let describes_schema = |line: &str| {
+        ["newest_version ", "event ", "table ", "method "].iter().any(|it| line.starts_with(it))
+    };
+    number(lock, EDITION).is_none() && lock.lines().any(describes_schema)
 }
 
 /// Returns true if the tables have changed since the release, whose fingerprints then no longer hold.

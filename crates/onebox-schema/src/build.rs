@@ -4,10 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs, io, process};
 
-use crate::legacy::full_lock;
-use crate::lock::edition::check_lock_files;
+use crate::lock::witness::check_lock_files;
 use crate::model::contract_rules;
-use crate::{Compiled, SchemaError, SchemaErrors, compile, generate, upgrade};
+use crate::{Compiled, SchemaError, SchemaErrors, compile, generate};
 
 /// File name of the lock, in the folder of the proto file.
 pub(crate) const LOCK_NAME: &str = "schema.lock";
@@ -59,26 +58,13 @@ fn run(proto: &Path, folders: &[&str]) -> Result<(), SchemaErrors> {
     println!("cargo::rerun-if-changed={}", lock_path.display());
     println!("cargo::rerun-if-env-changed=CI");
     let lock = read_lock(&lock_path)?;
-    if lock.is_none() && proto.with_file_name("apply.lock").exists() {
-        let message = "the file is missing, but apply.lock shows that the schema is released; \
-                       restore the committed file";
-        return Err(SchemaError::of_file(lock_path.display(), message).into());
-    }
     let out = out_folder()?;
-    let compile = |lock: Option<&str>| compile(proto, folders, lock);
-    // The result on CI must depend only on committed files.
-    let compiled = match &lock {
-        Some(lock) if !in_ci() => full_lock::compile(compile, lock, &out)?,
-        lock => compile(lock.as_deref())?,
-    };
+    let compiled = compile(proto, folders, lock.as_deref())?;
     for file in &compiled.files {
         println!("cargo::rerun-if-changed={}", file.display());
     }
     for warning in contract_rules::warnings(&compiled.descriptors).iter().chain(&compiled.warnings)
     {
-        println!("cargo::warning={warning}");
-    }
-    if let Some(warning) = upgrade::reminder(&compiled.descriptors) {
         println!("cargo::warning={warning}");
     }
     let witness = out.join(format!("onebox.{}.locked", compiled.package));
@@ -113,7 +99,7 @@ fn in_ci() -> bool {
     env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"))
 }
 
-pub(crate) fn read_lock(path: &Path) -> Result<Option<String>, SchemaError> {
+fn read_lock(path: &Path) -> Result<Option<String>, SchemaError> {
     match onebox_input::text::read(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -141,7 +127,7 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), SchemaError> {
     fs::write(path, bytes).map_err(|error| failed("write", path, &error))
 }
 
-pub(crate) fn failed(operation: &str, path: &Path, error: &io::Error) -> SchemaError {
+fn failed(operation: &str, path: &Path, error: &io::Error) -> SchemaError {
     SchemaError::of_file(path.display(), format!("cannot {operation} the file: {error}"))
 }
 

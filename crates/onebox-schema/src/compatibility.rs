@@ -585,10 +585,10 @@ impl<'c> Comparison<'c> {
 
     /// Checks the `since_version` of each index. Only the activation of a version begins a fill,
     /// and each released version may be active already. For the newest version of a draft, a node
-    /// checks that at its start, unless the lock has the first format.
+    /// checks that at its start.
     fn check_index_versions(&self, id: u32, new: &LockedTable) -> Result<(), SchemaError> {
         let (old, newest) = (self.old.tables.get(&id), self.old.newest_version);
-        let is_open = self.old.released.is_none() && !self.old.service.is_empty() && newest > 1;
+        let is_open = self.old.released.is_none() && newest > 1;
         let next = if is_open { newest } else { newest + 1 };
         let is_copy = self.old.tables.values().any(|it| it.declared_id == new.declared_id);
         for (position, index) in new.indexes.iter().enumerate() {

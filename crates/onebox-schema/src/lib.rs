@@ -4,8 +4,8 @@
 //! An author's `build.rs` is one line: `fn main() { onebox_schema::build("inventory.proto") }`. An
 //! invalid schema fails the build with `inventory.proto:LINE: message`, and nothing is generated.
 //!
-//! Reading order: [`compile`], `source` (files to descriptors), `model` (descriptors to a validated
-//! schema), `public_names` (the schema as the outside sees it), `generate` (the Rust code), `lock`
+//! Reading order: [`compile`], `source` (files to descriptors), `model` (descriptors to a schema, and
+//! its checks), `public_names` (the schema as the outside sees it), `generate` (the Rust code), `lock`
 //! and `compatibility` (whether stored data and clients survive the new schema), `stored_parts`
 //! (what a node checks for unreleased data). Only [`build`] depends on cargo and its environment.
 
@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 use onebox_input::schema_lock;
 
 use crate::compatibility::Rules;
-use crate::legacy::first_format;
 use crate::load::{Checked, Deployment};
 use crate::lock::{Lock, LockFile, layouts, storage};
 use crate::model::Model;
@@ -39,8 +38,6 @@ mod sql;
 mod stored_parts;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
-pub mod upgrade;
 
 pub use build::{build, build_with_imports};
 
@@ -183,39 +180,23 @@ fn compile_sources(
     Ok(Compiled { package, rust, lock, descriptors, files: sources.files, warnings })
 }
 
-/// Checks a schema against the committed lock, which also selects the ids of its tables. Returns the
-/// lock of the schema, and its text.
+/// Returns the lock that follows `old`, and gives each table the id that this lock has for it.
 fn next_lock(
     [model, public]: [&mut Model; 2],
-    committed: Option<&str>,
+    old: Option<&LockFile>,
     deployment: Deployment,
-) -> Result<(LockFile, String), SchemaErrors> {
-    let Some(committed) = committed else {
-        compatibility::personal::check_rows(None, public)?;
-        let first = LockFile { built: Lock::from_model(public), release: None };
-        let text = first.text();
-        return Ok((first, text));
+) -> Result<LockFile, SchemaError> {
+    let Some(old) = old else {
+        return Ok(LockFile { built: Lock::from_model(public), release: None });
     };
-    let old = LockFile::parse(committed, public)?;
-    lock::edition::check(&old.built, public)?;
-    let rules = Rules::of(&old, public, deployment);
-    let ids = storage::select(&old, public, rules)?;
+    let rules = Rules::of(old, deployment);
+    let ids = storage::select(old, public, rules)?;
     storage::assign(model, &ids);
     storage::assign(public, &ids);
-    compatibility::personal::check_rows(Some(&old.built), public)?;
     let mut next = old.after_build(Lock::from_model(public));
     storage::keep_past(&old.built, &mut next.built, rules);
     if rules == Rules::Prepared {
-        layouts::advance(&old, &mut next.built);
+        layouts::advance(old, &mut next.built);
     }
-    let errors = compatibility::check(old.protected(), old.protected(), &next.built, public, rules);
-    if !errors.is_empty() {
-        return Err(SchemaErrors {
-            is_draft_change: old.release.is_none(),
-            ..SchemaErrors::new(errors)
-        });
-    }
-    let is_kept = first_format::is_up_to_date(committed, &next.built);
-    let text = if is_kept { committed.to_owned() } else { next.text() };
-    Ok((next, text))
+    Ok(next)
 }

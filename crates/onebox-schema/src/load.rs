@@ -1,5 +1,8 @@
-//! Checks a schema without generating code. A build and the generic server both begin here. Not a
+//! Loads a schema without generating code. A build and the generic server both begin here. Not a
 //! public API.
+//!
+//! Invariant: [`Checked::of_stored`] only reads. The checks of a new schema are in `model::checks`
+//! and `compatibility`, and none of them can keep a stored bundle from loading.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +12,16 @@ use crate::compatibility::Rules;
 use crate::declaration::Declaration;
 pub use crate::generate::sendable::sendable_methods;
 pub use crate::generate::tables::{Lookup, lookups, ranges};
+use crate::legacy::older_projects;
 pub use crate::lock::TablePast;
-pub use crate::lock::edition::check_lock_files;
+pub use crate::lock::witness::check_lock_files;
 use crate::lock::{Lock, LockFile};
 use crate::model::{self, Model, Origin, Table};
 use crate::source::own_requests::{self, RequestCopy};
 use crate::source::{self, Sources};
-use crate::{SchemaError, SchemaErrors, compatibility, next_lock, public_names};
+use crate::{SchemaError, SchemaErrors, compatibility, next_lock, options, public_names};
 
-/// A valid schema.
+/// A schema that this release or an earlier one has accepted.
 pub struct Checked {
     pub(crate) sources: Sources,
     pub(crate) copies: Vec<RequestCopy>,
@@ -27,7 +31,8 @@ pub struct Checked {
     /// The encoded descriptors of `public`.
     pub descriptors: Vec<u8>,
     pub(crate) locked: LockFile,
-    /// The contents of `schema.lock` for this schema, without the fingerprints of `apply`.
+    /// The contents of `schema.lock` for this schema. That of a new schema lacks the fingerprints of
+    /// `apply`.
     pub lock: String,
     rules: Rules,
 }
@@ -37,50 +42,96 @@ pub struct Checked {
 pub(crate) enum Deployment {
     Build,
     Push,
-    /// `onebox upgrade`, in either language. It changes no table.
-    Upgrade,
 }
 
-/// Reads a schema without the rules that depend on its lock.
-pub(crate) fn read_model(
-    resolver: impl FileResolver + 'static,
-    name: &str,
-) -> Result<(Sources, Vec<RequestCopy>, Model), SchemaErrors> {
-    let mut sources = source::read(resolver, name)?;
-    let copies = own_requests::add(&mut sources)?;
-    let mut model = model::read(&sources).map_err(SchemaErrors::new)?;
-    model::backfills::read(&mut model)?;
-    model::workflows::check(&model).map_err(SchemaErrors::new)?;
-    model::webhooks::check(&model).map_err(SchemaErrors::new)?;
-    model::declared::check(&model).map_err(SchemaErrors::new)?;
-    Ok((sources, copies, model))
+/// A schema before its lock has assigned the ids of its tables.
+struct Models {
+    sources: Sources,
+    copies: Vec<RequestCopy>,
+    model: Model,
+    public: Model,
+    descriptors: Vec<u8>,
 }
 
 impl Checked {
+    /// Reads and judges a new schema.
     pub(crate) fn new(
         resolver: impl FileResolver + 'static,
         name: &str,
         lock: Option<&str>,
         deployment: Deployment,
     ) -> Result<Checked, SchemaErrors> {
-        let (sources, copies, mut model) = read_model(resolver, name)?;
-        let (mut public, descriptors) =
-            public_names::schema(&sources).map_err(SchemaErrors::new)?;
-        model::contract_rules::check(&public).map_err(SchemaErrors::new)?;
-        let (locked, lock) = next_lock([&mut model, &mut public], lock, deployment)?;
-        let rules = Rules::of(&locked, &public, deployment);
-        model.edition_since_version = locked.built.edition_since_version.unwrap_or(u32::MAX);
-        public.edition_since_version = model.edition_since_version;
-        Ok(Checked { sources, copies, model, public, descriptors, locked, lock, rules })
+        older_projects::check_lock(lock)?;
+        let mut sources = source::read(resolver, name)?;
+        let copies = own_requests::add(&mut sources)?;
+        let model = model::checks::judge(&sources).map_err(SchemaErrors::new)?;
+        public_names::validation::check(&sources.pool).map_err(SchemaErrors::new)?;
+        let renamed = public_names::sources(&sources)?;
+        let public = model::checks::judge_public(&renamed).map_err(SchemaErrors::new)?;
+        let models = Models { sources, copies, model, public, descriptors: renamed.descriptors };
+        let old = lock.map(LockFile::parse).transpose()?;
+        let checked = Checked::with_lock(models, old.as_ref(), deployment)?;
+        checked.check_follows(old.as_ref()).map(|()| checked)
     }
 
-    /// Checks the file `name` among these texts, which are its imports by name.
+    /// Reads and judges the file `name` among these texts, which are its imports by name.
     pub fn of_texts(
         texts: BTreeMap<String, String>,
         name: &str,
         lock: Option<&str>,
     ) -> Result<Checked, SchemaErrors> {
         Checked::new(Texts(texts), name, lock, Deployment::Push)
+    }
+
+    /// Reads the schema and the lock of a bundle that any release has stored, and judges neither.
+    /// The schema of a push must pass [`Checked::of_texts`] first.
+    pub fn of_stored(
+        texts: BTreeMap<String, String>,
+        name: &str,
+        lock: Option<&str>,
+    ) -> Result<Checked, SchemaErrors> {
+        let mut sources = source::read(Texts(texts), name)?;
+        let copies = own_requests::add(&mut sources)?;
+        let model = model::read(&sources).map_err(SchemaErrors::new)?;
+        let renamed = public_names::sources(&sources)?;
+        let public = model::read(&renamed).map_err(SchemaErrors::new)?;
+        let models = Models { sources, copies, model, public, descriptors: renamed.descriptors };
+        let old = lock.map(LockFile::parse).transpose()?;
+        let stored = Checked::with_lock(models, old.as_ref(), Deployment::Push)?;
+        Ok(Checked { lock: lock.unwrap_or(&stored.lock).to_owned(), ..stored })
+    }
+
+    fn with_lock(
+        Models { sources, copies, mut model, mut public, descriptors }: Models,
+        old: Option<&LockFile>,
+        deployment: Deployment,
+    ) -> Result<Checked, SchemaError> {
+        model::backfills::read(&mut model);
+        let locked = next_lock([&mut model, &mut public], old, deployment)?;
+        model.read_absent_times(&locked.built);
+        public.read_absent_times(&locked.built);
+        let (lock, rules) = (locked.text(), Rules::of(&locked, deployment));
+        Ok(Checked { sources, copies, model, public, descriptors, locked, lock, rules })
+    }
+
+    /// Checks a new schema against the committed lock.
+    fn check_follows(&self, old: Option<&LockFile>) -> Result<(), SchemaErrors> {
+        let since = self.public.absent_times_since_version;
+        if since > self.public.versions.1 {
+            let message = format!(
+                "the project was upgraded with version {since} of apply; set newest_version to \
+                 {since} or more"
+            );
+            return Err(self.public.service.option_error(options::SERVICE, message).into());
+        }
+        compatibility::personal::check_rows(old.map(|it| &it.built), &self.public)?;
+        let Some(old) = old else { return Ok(()) };
+        let (was, now) = (old.protected(), &self.locked.built);
+        let errors = compatibility::check(was, was, now, &self.public, self.rules);
+        if errors.is_empty() {
+            return Ok(());
+        }
+        Err(SchemaErrors { is_draft_change: old.release.is_none(), ..SchemaErrors::new(errors) })
     }
 
     /// Checks the methods with the option `sql`, and returns their warnings.
@@ -132,7 +183,7 @@ impl Checked {
     }
 }
 
-pub(crate) struct Texts(pub(crate) BTreeMap<String, String>);
+struct Texts(BTreeMap<String, String>);
 
 impl FileResolver for Texts {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {

@@ -53,16 +53,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::model::owners::FIRST_KIND;
-use crate::model::{
-    Edition, KeyField, Method, Model, Retirable, is_optional, names, shape, type_text,
-};
+use crate::model::{KeyField, Method, Model, Retirable, is_optional, names, shape, type_text};
 use crate::options;
 
-pub(crate) mod edition;
 pub(crate) mod file;
 pub(crate) mod layouts;
 pub(crate) mod storage;
 mod text;
+pub(crate) mod witness;
 
 pub(crate) use file::LockFile;
 pub use storage::TablePast;
@@ -75,13 +73,14 @@ pub(crate) struct Lock {
     pub(crate) draft: u32,
     /// The newest version of `apply` in the last release. `None` before the first release.
     pub(crate) released: Option<u32>,
-    /// The first version of `apply` in edition 2027. `None` in edition 2026.
-    pub(crate) edition_since_version: Option<u32>,
-    /// In edition 2027, the first version in JavaScript runtime 2, if that version is above 1.
+    /// The number in the line `edition`: see [`Model::absent_times_since_version`].
+    pub(crate) absent_times_since_version: Option<u32>,
+    /// The number in the line `runtime` of an upgraded project. It has no effect, and the build keeps
+    /// it so that the file stays unchanged.
     pub(crate) runtime_since_version: Option<u32>,
     /// The newest version of `apply`. `onebox schema release` reads it.
     pub(crate) newest_version: u32,
-    /// The full name of the service. Empty in a lock of the first format.
+    /// The full name of the service.
     pub(crate) service: String,
     pub(crate) json_numbers: bool,
     pub(crate) events: BTreeMap<u32, String>,
@@ -140,8 +139,7 @@ pub(crate) struct LockedMethod {
     pub(crate) name: String,
     /// The log stores the requests of other methods, and replicas keep their responses for retries.
     pub(crate) read_only: bool,
-    /// `None` for a read-only method in a lock of the first format.
-    pub(crate) call: Option<Call>,
+    pub(crate) call: Call,
 }
 
 /// The message names of a method or a hook.
@@ -175,7 +173,7 @@ pub(crate) struct LockedField {
     pub(crate) label: String,
     pub(crate) new_id: bool,
     pub(crate) personal: bool,
-    /// The option `person_kind`. Empty for the kind of edition 2026, whose locks do not list it.
+    /// The option `person_kind`. Empty for [`FIRST_KIND`], which no lock lists.
     pub(crate) person_kind: String,
     pub(crate) api: FieldApi,
 }
@@ -219,7 +217,7 @@ impl LockedEnum {
 impl LockedMethod {
     /// Returns the messages of a method that writes.
     pub(crate) fn stored(&self) -> Option<&Call> {
-        self.call.as_ref().filter(|_| !self.read_only)
+        (!self.read_only).then_some(&self.call)
     }
 }
 
@@ -261,7 +259,7 @@ impl Lock {
     pub(crate) fn from_model(model: &Model) -> Lock {
         let mut lock = Lock {
             draft: 1,
-            edition_since_version: (model.edition >= Edition::E2027).then_some(1),
+            absent_times_since_version: Some(1),
             newest_version: model.versions.1,
             service: model.service.full_name().to_owned(),
             json_numbers: model.json_numbers,
@@ -377,7 +375,7 @@ impl Lock {
             let locked = LockedRoute { method: name.clone(), body: route.body, fields };
             self.routes.insert(route.name(), locked);
         }
-        let call = Some(self.add_call(package, [&descriptor.input(), &descriptor.output()]));
+        let call = self.add_call(package, [&descriptor.input(), &descriptor.output()]);
         self.methods.push(LockedMethod { name, read_only: *read_only, call });
     }
 

@@ -1,6 +1,7 @@
-//! Validates a schema and converts it from descriptors to a [`Model`].
+//! Reads the descriptors of a schema into a [`Model`]. [`checks`] judges a new schema.
 //!
-//! Code generation relies on the checks made here and does not validate again.
+//! Invariant: a function named `read` fails only if the model cannot express a declaration. Nodes
+//! read the schemas of stored bundles with these functions, so a new rule belongs in a check.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +11,13 @@ use prost_reflect::{
 };
 
 use crate::declaration::Declaration;
-use crate::options::{Code, FunctionOptions, LimitOptions, MethodOptions};
+use crate::options::{Code, FunctionOptions, LimitOptions};
 use crate::source::Sources;
 use crate::{SchemaError, keep};
 
 pub(crate) mod backfills;
 pub mod calls;
+pub(crate) mod checks;
 pub mod contract_rules;
 pub mod declared;
 pub mod dialect;
@@ -26,12 +28,13 @@ mod imports;
 mod key_fields;
 mod logins;
 mod messages;
+mod methods;
 mod migrations;
 pub(crate) mod names;
 pub(crate) mod owners;
 mod personal;
 mod prepared;
-pub(crate) mod published_fields;
+mod published_fields;
 mod refusals;
 mod replies;
 mod retired;
@@ -41,7 +44,7 @@ mod rust_names;
 mod secrets;
 pub(crate) mod services;
 mod shared_types;
-pub(crate) mod tables;
+mod tables;
 mod timers;
 pub mod webhooks;
 pub mod well_known;
@@ -52,7 +55,6 @@ pub(crate) use messages::{
     inner_message, is_optional, is_scalar, is_singular, is_time, value_kind,
 };
 pub use migrations::{Origin, equal_indexes};
-pub use onebox_contract::Edition;
 pub use replies::ReplyFields;
 pub(crate) use retired::Retirable;
 pub(crate) use routes::shape;
@@ -60,22 +62,19 @@ pub(crate) use rules::{contains_rules, holds_rules};
 pub use secrets::contains_secret;
 pub(crate) use secrets::{contains_newer_field, holds_secrets};
 
-/// A validated schema.
+/// A schema.
 pub struct Model {
     pub package: String,
     pub service: ServiceDescriptor,
-    pub edition: Edition,
-    /// The first version of `apply` that follows the rules of edition 2027, or `u32::MAX`. It is above
-    /// 1 in an upgraded project, whose earlier versions must still write the same rows.
-    pub edition_since_version: u32,
+    /// The first version of `apply` that stores an absent time in a key or an index as absent. It is
+    /// above 1 in an upgraded project, whose earlier versions must still write 1970-01-01.
+    pub absent_times_since_version: u32,
     /// The oldest and the newest version of `apply` that a build supports.
     pub versions: (u32, u32),
     /// JSON responses contain 64-bit integers as numbers.
     pub json_numbers: bool,
     /// In Rust, strings have the type `Text`.
     pub has_inline_text: bool,
-    /// In Rust, personal fields have the types `Personal` and `PersonalBytes`.
-    pub has_personal_type: bool,
     /// All messages of the package, including nested messages, without map entries. The used
     /// messages of shared packages follow, except in an imported schema.
     pub messages: Vec<MessageDescriptor>,
@@ -99,14 +98,14 @@ pub struct Model {
 }
 
 impl Model {
-    /// Returns true if the schema has the option `edition`, which release 0.3.0 cannot parse.
-    pub fn names_edition(&self) -> bool {
-        crate::options::service(&self.service).edition != 0
-    }
-
     /// Returns the short name of the service in Rust, for example `inventory`.
     pub fn name(&self) -> String {
         names::service(&self.service)
+    }
+
+    /// Returns the messages without those of shared packages.
+    fn own_messages(&self) -> impl Iterator<Item = &MessageDescriptor> {
+        self.messages.iter().filter(|message| message.package_name() == self.package)
     }
 }
 
@@ -215,14 +214,6 @@ pub struct Table {
     pub backfills: BTreeMap<u32, Backfill>,
 }
 
-impl Table {
-    /// Returns true if the key or an index has a time. Their absent values depend on the edition.
-    pub fn indexes_a_time(&self) -> bool {
-        let indexed = self.indexes.iter().flat_map(|index| &index.fields);
-        indexed.chain(&self.key).any(|it| it.kind == KeyKind::Time)
-    }
-}
-
 /// A secondary index. Stored keys contain the number of the index: its position in
 /// [`Table::indexes`] plus 1.
 pub struct Index {
@@ -290,102 +281,90 @@ pub enum KeyKind {
     Time,
 }
 
-/// Validates the schema and the schemas that it imports. Returns all errors.
-pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
-    let package = sources.main.package_name();
-    if package.is_empty() {
-        let message = "the schema has no package; add a line like `package inventory.v1;`";
-        return Err(vec![sources.main.error(message)]);
-    }
-    let mut model = read_package(sources, package.to_owned())?;
-    for service in sources.pool.services() {
-        let other = service.package_name();
-        let is_known = other == package || model.imports.iter().any(|it| it.package == other);
-        if is_known || other.is_empty() || services::is_shared(&sources.pool, other) {
-            continue;
-        }
-        let mut import = read_package(sources, other.to_owned())?;
-        imports::check_names(&model, &import).map_err(|error| vec![error])?;
-        import.messages.retain(|it| it.package_name() == other);
-        import.enums.retain(|it| it.package_name() == other);
-        // All parts of a JSON response have the same format.
-        model.imports.push(Model {
-            json_numbers: model.json_numbers,
-            has_inline_text: model.has_inline_text,
-            has_personal_type: model.has_personal_type,
-            ..import
-        });
-    }
-    // The imports have reported the errors in their shared types.
-    shared_types::add(&mut model, &mut Vec::new());
-    rust_names::assign(&mut model);
-    Ok(model)
+/// The packages with a service in the descriptors of a schema, each with its own model.
+pub(crate) struct Packages {
+    pub(crate) own: Model,
+    pub(crate) imports: Vec<Model>,
 }
 
-/// Validates a package with a service.
-fn read_package(sources: &Sources, package: String) -> Result<Model, Vec<SchemaError>> {
-    let files = package_files(sources, &package).map_err(|error| vec![error])?;
-    let mut errors = Vec::new();
-    let messages = messages::read(&files, &mut errors);
-    let Some(service) = keep(services::of_package(sources, &package), &mut errors) else {
-        return Err(errors);
-    };
-    let versions = keep(versions(&service), &mut errors).unwrap_or((1, 1));
-    let edition = keep(edition(&service), &mut errors).unwrap_or(Edition::E2026);
-    let mut methods = Vec::new();
-    for method in service.methods() {
-        methods.extend(keep(read_method(method), &mut errors));
+/// Reads the schema of a stored bundle, without any check.
+pub(crate) fn read(sources: &Sources) -> Result<Model, Vec<SchemaError>> {
+    let mut unreadable = Vec::new();
+    let packages = Packages::read(sources, &mut unreadable).map_err(|error| vec![error])?;
+    if unreadable.is_empty() { Ok(packages.join()) } else { Err(unreadable) }
+}
+
+impl Packages {
+    /// The models lack the declarations whose errors are added to `unreadable`.
+    fn read(sources: &Sources, unreadable: &mut Vec<SchemaError>) -> Result<Packages, SchemaError> {
+        let package = sources.main.package_name();
+        if package.is_empty() {
+            let message = "the schema has no package; add a line like `package inventory.v1;`";
+            return Err(sources.main.error(message));
+        }
+        let own = read_package(sources, package.to_owned(), unreadable)?;
+        let mut imports: Vec<Model> = Vec::new();
+        for service in sources.pool.services() {
+            let other = service.package_name();
+            let is_known = other == package || imports.iter().any(|it| it.package == other);
+            if !is_known && !other.is_empty() && !services::is_shared(&sources.pool, other) {
+                imports.push(read_package(sources, other.to_owned(), unreadable)?);
+            }
+        }
+        Ok(Packages { own, imports })
     }
-    check_requests(&methods, &mut errors);
-    routes::check_distinct(&methods, &mut errors);
-    let events = events::read(&messages, versions.1, &mut errors);
-    let mut refusals = Vec::new();
-    for refusal in messages.iter().filter_map(refusals::read) {
-        refusals.extend(keep(refusal, &mut errors));
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Model> {
+        std::iter::once(&self.own).chain(&self.imports)
     }
-    let hooks = hooks::read(&messages, &mut errors);
-    let calls = calls::read(&messages, &mut errors);
-    let tables = tables::read(&messages, versions.1, &mut errors);
+
+    /// Returns the model of the own package, with the imports and their shared types.
+    fn join(self) -> Model {
+        let Packages { own: mut model, imports } = self;
+        for mut import in imports {
+            import.messages.retain(|it| it.package_name() == import.package);
+            import.enums.retain(|it| it.package_name() == import.package);
+            // All parts of a JSON response have the same format.
+            model.imports.push(Model {
+                json_numbers: model.json_numbers,
+                has_inline_text: model.has_inline_text,
+                ..import
+            });
+        }
+        shared_types::add(&mut model);
+        rust_names::assign(&mut model);
+        model
+    }
+}
+
+fn read_package(
+    sources: &Sources,
+    package: String,
+    unreadable: &mut Vec<SchemaError>,
+) -> Result<Model, SchemaError> {
+    let messages = messages::read(&package_files(sources, &package)?);
+    let service = services::of_package(sources, &package)?;
     let options = crate::options::service(&service);
-    let enums = sources.pool.all_enums().filter(|it| it.package_name() == package).collect();
     let mut model = Model {
+        absent_times_since_version: 1,
+        versions: (options.oldest_version.max(1), options.newest_version.max(1)),
+        json_numbers: options.json_numbers,
+        has_inline_text: options.inline_text.unwrap_or(true),
+        enums: sources.pool.all_enums().filter(|it| it.package_name() == package).collect(),
+        methods: service.methods().filter_map(|it| keep(methods::read(it), unreadable)).collect(),
+        events: events::read(&messages),
+        refusals: refusals::read(&messages, unreadable),
+        hooks: hooks::read(&messages, unreadable),
+        calls: calls::read(&messages, unreadable),
+        tables: tables::read(&messages, unreadable),
         package,
         service,
-        edition,
-        edition_since_version: if edition >= Edition::E2027 { 1 } else { u32::MAX },
-        versions,
-        json_numbers: options.json_numbers,
-        has_inline_text: options.inline_text.unwrap_or(edition >= Edition::E2027),
-        has_personal_type: edition >= Edition::E2027,
         messages,
-        enums,
-        methods,
-        events,
-        refusals,
-        hooks,
-        calls,
-        tables,
         imports: Vec::new(),
         rust_names: rust_names::RustNames::default(),
     };
-    shared_types::add(&mut model, &mut errors);
-    imports::check_stored(&model, &mut errors);
-    migrations::check(&model, &mut errors);
-    secrets::check(&model, &mut errors);
-    personal::check(&model, &mut errors);
-    owners::check(&model, &mut errors);
-    prepared::check(&model, &mut errors);
-    functions::check(&model, &mut errors);
-    retired::check(&model, &mut errors);
-    rules::check(&model, &mut errors);
-    timers::check(&model, &mut errors);
-    dialect::check(&model, &mut errors);
-    logins::check(&model, &mut errors);
-    // The model lacks invalid tables.
-    if errors.is_empty() {
-        key_fields::check(&model, &mut errors);
-    }
-    if errors.is_empty() { Ok(model) } else { Err(errors) }
+    shared_types::add(&mut model);
+    Ok(model)
 }
 
 /// Returns the files of the schema's package. The generated module contains the messages of all
@@ -401,93 +380,6 @@ fn package_files(sources: &Sources, package: &str) -> Result<Vec<FileDescriptor>
         }
     }
     Ok(files)
-}
-
-fn edition(service: &ServiceDescriptor) -> Result<Edition, SchemaError> {
-    let stated = crate::options::service(service).edition;
-    let edition = Edition::of(service);
-    if stated == 0 || stated == edition as u32 {
-        return Ok(edition);
-    }
-    let message = format!(
-        "this release of onebox has no edition {stated}; write `edition: {}`, or install a newer \
-         release",
-        Edition::NEWEST as u32
-    );
-    Err(service.option_error(crate::options::SERVICE, message))
-}
-
-fn versions(service: &ServiceDescriptor) -> Result<(u32, u32), SchemaError> {
-    let options = crate::options::service(service);
-    let (oldest, newest) = (options.oldest_version.max(1), options.newest_version.max(1));
-    if oldest <= newest {
-        return Ok((oldest, newest));
-    }
-    let message = format!(
-        "oldest_version {oldest} is greater than newest_version {newest}; set newest_version to \
-         {oldest} or more"
-    );
-    Err(service.option_error(crate::options::SERVICE, message))
-}
-
-fn read_method(method: MethodDescriptor) -> Result<Method, SchemaError> {
-    if method.is_client_streaming() || method.is_server_streaming() {
-        return Err(method.error(format!(
-            "method {}: streaming is not supported; remove `stream`, and return long results in \
-             pages",
-            method.name()
-        )));
-    }
-    let follows = imports::followed_service(&method)?;
-    for message in [method.input(), method.output()] {
-        well_known::check_whole_message(&message)
-            .map_err(|problem| method.error(format!("method {}: {problem}", method.name())))?;
-    }
-    let MethodOptions { read_only, allow, function, limits, public: is_public, .. } =
-        crate::options::method(&method);
-    let routes = routes::read(&method)?;
-    let allow = match &follows {
-        Some(service) => vec![format!("service:{service}")],
-        None => allow,
-    };
-    if is_public && !allow.is_empty() {
-        let message = format!(
-            "method {} is public, but also requires the role {}; remove one of the two",
-            method.name(),
-            allow.join(" or ")
-        );
-        return Err(method.option_error(crate::options::METHOD, message));
-    }
-    let limits = limits.unwrap_or_default();
-    Ok(Method {
-        descriptor: method,
-        read_only,
-        allow,
-        is_public,
-        routes,
-        follows,
-        function,
-        limits,
-    })
-}
-
-/// Rejects two methods that follow the same event. The type of a request must identify its
-/// method, because specs and `google.protobuf.Any` contain only the message.
-fn check_requests(methods: &[Method], errors: &mut Vec<SchemaError>) {
-    for (position, method) in methods.iter().enumerate() {
-        let request = method.descriptor.input();
-        if let Some(other) =
-            methods[..position].iter().find(|other| other.descriptor.input() == request)
-        {
-            errors.push(method.descriptor.error(format!(
-                "methods {} and {} have the same request message {}; follow each event with one \
-                 method",
-                other.descriptor.name(),
-                method.descriptor.name(),
-                request.name()
-            )));
-        }
-    }
 }
 
 /// Returns the type of a field as written in the proto file, without the schema's package.

@@ -11,12 +11,12 @@ use prost_reflect::{
 
 use crate::SchemaError;
 use crate::declaration::Declaration;
-use crate::model::{self, Model, names};
+use crate::model::names;
 use crate::options;
 use crate::source::Sources;
 
 pub(crate) mod descriptors;
-mod validation;
+pub(crate) mod validation;
 
 /// The number of the field `json_name` in a `FieldDescriptorProto`.
 const JSON_NAME: i32 = 10;
@@ -34,26 +34,24 @@ pub trait PublicName {
     }
 }
 
-/// Returns the schema with the public names in place of the names, and its encoded descriptors. Its
-/// declarations have the same order and the same lines as those of `sources`.
-pub(crate) fn schema(sources: &Sources) -> Result<(Model, Vec<u8>), Vec<SchemaError>> {
-    validation::check(&sources.pool)?;
-    let noted = |error: SchemaError| SchemaError {
-        message: format!("with the public names: {}", error.message),
-        ..error
-    };
+/// Returns the descriptors with the public names in place of the names. Their declarations have the
+/// same order and the same lines as those of `sources`.
+pub(crate) fn sources(sources: &Sources) -> Result<Sources, SchemaError> {
     let descriptors = descriptors::with_public_names(sources);
     let pool = DescriptorPool::decode(&descriptors[..]).map_err(|error| {
-        vec![noted(SchemaError {
+        noted(SchemaError {
             file: error.file().unwrap_or(sources.main.name()).to_owned(),
             line: error.line().map_or(0, |line| line + 1),
             message: format!("{error}; choose another name"),
-        })]
+        })
     })?;
     let main = pool.get_file_by_name(sources.main.name()).expect("files keep their names");
-    let public = Sources { pool, main, descriptors, files: Vec::new() };
-    let model = model::read(&public).map_err(|all| Vec::from_iter(all.into_iter().map(noted)))?;
-    Ok((model, public.descriptors))
+    Ok(Sources { pool, main, descriptors, files: Vec::new() })
+}
+
+/// Marks an error whose text has public names.
+pub(crate) fn noted(error: SchemaError) -> SchemaError {
+    SchemaError { message: format!("with the public names: {}", error.message), ..error }
 }
 
 /// Returns the value of an option `public_name`, or `name` if the option is not set.

@@ -83,7 +83,9 @@ fn version_shape(lock: &Lock, version: u32) -> String {
         words.extend((table.filled_in == Some(version)).then(|| format!("fills:{id}")));
         words.extend((table.replaced_in == Some(version)).then(|| format!("replaces:{id}")));
     }
-    words.extend((lock.edition_since_version == Some(version)).then(|| "edition:2027".to_owned()));
+    // Data directories have this word for the version with which a project was upgraded.
+    let changes_absent_times = lock.absent_times_since_version == Some(version);
+    words.extend(changes_absent_times.then(|| "edition:2027".to_owned()));
     if words.is_empty() { "plain".to_owned() } else { words.join(",") }
 }
 

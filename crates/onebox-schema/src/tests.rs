@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use expect_test::expect_file;
+use onebox_input::schema_lock::{EDITION, number};
 use protox::file::{File, FileResolver};
 
 use crate::{Compiled, SchemaErrors, compile, compile_sources};
@@ -18,7 +19,6 @@ mod contracts;
 mod declared;
 mod edition_lock;
 mod errors;
-mod first_format;
 mod functions;
 mod imports;
 mod key_fields;
@@ -29,6 +29,7 @@ mod planned;
 mod public_names;
 mod released;
 mod routes;
+mod stored;
 mod timers;
 mod webhooks;
 mod workflows;
@@ -60,17 +61,33 @@ fn compile_text(text: &str, lock: Option<&str>) -> Result<Compiled, SchemaErrors
     compile_files(&[("shop.proto", &format!("{head}{service}{text}"))], lock)
 }
 
+/// Compiles the first file, whose service gets the option `edition` unless the file mentions it.
 fn compile_files(files: &[(&str, &str)], lock: Option<&str>) -> Result<Compiled, SchemaErrors> {
-    let sources =
-        files.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
-    compile_sources(Files(sources), files[0].0, lock)
+    let (main, text) = files[0];
+    let mut sources =
+        BTreeMap::from_iter(files.iter().map(|(name, text)| ((*name).into(), (*text).into())));
+    sources.insert(main.to_owned(), with_edition(text));
+    compile_sources(Files(sources), main, lock)
+}
+
+fn with_edition(text: &str) -> String {
+    const OPTION: &str = "option (onebox.service) = {";
+    if text.contains("edition") || !text.contains("onebox/options.proto") {
+        return text.to_owned();
+    }
+    if text.contains(OPTION) {
+        return text.replacen(OPTION, &format!("{OPTION} edition: 2027 "), 1);
+    }
+    let service = regex_lite::Regex::new(r"service \w+ \{").unwrap();
+    service.replace(text, "$0 option (onebox.service).edition = 2027;").into_owned()
 }
 
 /// Changes a lock like `onebox schema release`.
 fn release(lock: &str) -> String {
-    let line = |line: &str| match line.strip_prefix("newest_version ") {
-        Some(version) => format!("released {version}\n{line}\n"),
-        None => format!("{line}\n"),
+    let version = number(lock, "newest_version ").unwrap();
+    let line = |line: &str| match line.starts_with(EDITION) {
+        true => format!("released {version}\n{line}\n"),
+        false => format!("{line}\n"),
     };
     lock.lines().filter(|line| !line.starts_with("released ")).map(line).collect()
 }
@@ -120,7 +137,7 @@ fn a_missing_file_is_an_error() {
 
 #[test]
 fn a_package_that_rust_spells_differently_can_have_floats() {
-    let text = "syntax = \"proto3\"; package myShop.type.v1; \
+    let text = "syntax = \"proto3\"; package myShop.type.v1; import \"onebox/options.proto\"; \
                 service Shop { rpc Ask(AskRequest) returns (AskResponse); } \
                 message AskRequest { double price = 1; } message AskResponse {}";
     let compiled = compile_files(&[("shop.proto", text)], None).unwrap();

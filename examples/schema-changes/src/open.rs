@@ -8,7 +8,7 @@ impl Feature for Sell {
     fn run(tx: &mut Tx<'_>, SellRequest { size, cents }: SellRequest) -> Outcome<SellResponse> {
         let sale = tx.new_id();
         if tx.version() < 2 {
-            tx.record(Sold { sale, size, cents, note: String::new() });
+            tx.record(Sold { sale, size, cents, note: "".into() });
         } else {
             tx.record(Sold { sale, size, cents, note: "taxed".into() });
             tx.record(Taxed { sale, tax: 7 });

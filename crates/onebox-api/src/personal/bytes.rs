@@ -1,4 +1,4 @@
-//! The Rust type of a personal `bytes` field, from edition 2027 on.
+//! The Rust type of a personal `bytes` field.
 
 use std::hash::{Hash, Hasher};
 use std::ops::{Index, RangeFull};

@@ -12,16 +12,8 @@ use notify::{EventKind, RecommendedWatcher, RecursiveMode, Watcher as _};
 use super::{DATA, Event};
 
 /// Files and folders that a build or the running service writes.
-const WRITTEN: [&str; 8] = [
-    DATA,
-    "target",
-    "cluster-data",
-    "Cargo.lock",
-    "schema.lock",
-    "apply.lock",
-    "generated",
-    "node_modules",
-];
+const WRITTEN: &[&str] =
+    &[DATA, "target", "cluster-data", "Cargo.lock", "schema.lock", "generated", "node_modules"];
 
 /// Sends [`Event::Changed`] while it exists.
 pub(super) struct Watcher {

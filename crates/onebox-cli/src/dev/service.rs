@@ -46,7 +46,6 @@ impl Running {
     ) -> Result<Start, String> {
         let from = if data.exists() { next_entry } else { Some(1) };
         let (seconds_ahead, mut command) = (clock::wanted(data), isolation::command(binary));
-        // A service on an older release knows no such setting.
         if seconds_ahead > 0 {
             print(&clock::describe(seconds_ahead));
             command.env("ONEBOX_CLOCK_AHEAD_SECONDS", seconds_ahead.to_string());

@@ -12,7 +12,7 @@ const BEHAVIOR: &str = "google.api.field_behavior";
 const DESCRIPTIONS: [&str; 4] =
     ["FIELD_BEHAVIOR_UNSPECIFIED", "OPTIONAL", "UNORDERED_LIST", "NON_EMPTY_DEFAULT"];
 const UNSUPPORTED: &str = "onebox does not support it; implement it in the service's code";
-const WITHOUT_OPTION: &str = "add `validate: true` to the option (onebox.service)";
+const DISABLED: &str = "remove `validate: false` from the option (onebox.service)";
 const OUTSIDE_OF_REQUESTS: &str = "onebox checks only the requests of callers";
 
 /// A rule that has no effect.
@@ -37,7 +37,7 @@ pub(super) struct Place {
 /// Returns the findings in the package of a service, and in the messages of its requests.
 pub fn findings(service: &ServiceDescriptor) -> Vec<Finding> {
     let (plan, mut all) = read::plan(service.methods().filter(has_callers).map(|it| it.input()));
-    let in_requests = (!are_enforced(service)).then_some(WITHOUT_OPTION);
+    let in_requests = (!are_enforced(service)).then_some(DISABLED);
     if in_requests.is_some() {
         all.retain(|finding| !finding.is_error);
     }

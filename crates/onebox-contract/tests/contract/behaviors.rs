@@ -62,7 +62,7 @@ fn a_mask_from_json_selects_a_field_with_capital_letters() {
 #[test]
 fn output_only_fields_are_cleared_unless_they_select_the_resource() {
     check(
-        "service S { option (onebox.service).validate = true;
+        "service S {
            rpc Do(R) returns (R) { option (google.api.http) = { patch: '/{t.code}' body: '*' }; } }
          message R { T t = 1; repeated T list = 2; map<int32, T> map = 3;
            google.protobuf.FieldMask update_mask = 4; }

@@ -15,15 +15,15 @@ fn check(schema: &str, beginnings: &[&str]) {
 }
 
 #[test]
-fn without_the_option_no_rule_applies_and_none_is_an_error() {
-    let schema = "service S { rpc Do(R) returns (R); }
+fn with_validate_false_no_rule_applies_and_none_is_an_error() {
+    let schema = "service S { option (onebox.service).validate = false; rpc Do(R) returns (R); }
         message R { string a = 1 [$.int32.gt = 0, !REQUIRED]; string b = 2 [!OPTIONAL]; }";
     assert!(Rules::of_method(&method(schema)).is_none());
     check(
         schema,
         &[
-            "(buf.validate.field) is not enforced: add `validate: true`",
-            "(google.api.field_behavior) = REQUIRED is not enforced: add",
+            "(buf.validate.field) is not enforced: remove `validate: false`",
+            "(google.api.field_behavior) = REQUIRED is not enforced: remove",
         ],
     );
 }

@@ -12,8 +12,7 @@ use protox::file::{
 };
 
 const NOW_MICROS: u64 = 1_000_000_000;
-const SERVICE: &str =
-    "service S { option (onebox.service).validate = true; rpc Do(R) returns (R); }";
+const SERVICE: &str = "service S { rpc Do(R) returns (R); }";
 
 struct Text(String);
 

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::Comparison;
 use crate::declaration::Declaration;
 use crate::lock::{Lock, LockedField};
+use crate::model::Model;
 use crate::model::owners::{FIRST_KIND, missing_owner};
-use crate::model::{Edition, Model};
 use crate::{SchemaError, options};
 
 /// Nodes of the release serve beside a new Rust build, so the build must not seal their events
@@ -66,8 +66,7 @@ pub(crate) fn check_rows(old: Option<&Lock>, model: &Model) -> Result<(), Schema
         let table = old.and_then(|old| Some((old, old.tables.get(id)?)));
         table.is_some_and(|(old, table)| has_marks(old, &old.types_in([&table.row])))
     };
-    let new =
-        model.tables.iter().filter(|it| model.edition >= Edition::E2027 && !had_marks(&it.id));
+    let new = model.tables.iter().filter(|it| !had_marks(&it.id));
     new.filter_map(|table| missing_owner(model, "row", &table.row)).next().map_or(Ok(()), Err)
 }
 
@@ -77,8 +76,7 @@ pub(crate) fn check_kept_persons(running: &Model, model: &Model) -> Result<(), S
         let mut same = running.tables.iter().filter(|it| it.id == id);
         same.any(|it| missing_owner(running, "row", &it.row).is_none())
     };
-    let kept =
-        model.tables.iter().filter(|it| model.edition >= Edition::E2027 && had_person(it.id));
+    let kept = model.tables.iter().filter(|it| had_person(it.id));
     kept.filter_map(|table| missing_owner(model, "row", &table.row)).next().map_or(Ok(()), Err)
 }
 

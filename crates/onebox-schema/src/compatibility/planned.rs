@@ -4,7 +4,6 @@ use super::Comparison;
 use crate::declaration::Declaration;
 use crate::load::Deployment;
 use crate::lock::{LockFile, LockedTable};
-use crate::model::{Edition, Model};
 use crate::{SchemaError, options};
 
 /// The way in which the tables of a schema change.
@@ -20,12 +19,11 @@ pub(crate) enum Rules {
 }
 
 impl Rules {
-    pub(crate) fn of(lock: &LockFile, model: &Model, deployment: Deployment) -> Rules {
+    pub(crate) fn of(lock: &LockFile, deployment: Deployment) -> Rules {
         match deployment {
-            _ if model.edition < Edition::E2027 => Rules::Versioned,
             Deployment::Build => Rules::Prepared,
             Deployment::Push if lock.release.is_none() => Rules::Planned,
-            Deployment::Push | Deployment::Upgrade => Rules::Versioned,
+            Deployment::Push => Rules::Versioned,
         }
     }
 

@@ -150,7 +150,7 @@ impl<'c> Check<'c> {
                     was.name
                 )));
             }
-            let (Some(was), Some(now)) = (&was.call, &now.call) else { continue };
+            let (was, now) = (&was.call, &now.call);
             let is_redacted = !method.read_only;
             let request = Use { has_rules: method.follows.is_none(), is_redacted, ..SENT };
             self.call(was, now, [request, Use { is_redacted, ..READ }]);

@@ -19,7 +19,7 @@ pub(super) fn text(model: &Model) -> String {
     let mut codecs = BTreeMap::new();
     while let Some(message) = waiting.pop() {
         if message.package_name() == model.package && !codecs.contains_key(message.full_name()) {
-            let handled = message.fields().filter(|field| encoding(model, field).is_some());
+            let handled = message.fields().filter(|field| encoding(field).is_some());
             waiting.extend(handled.filter_map(|field| field.kind().as_message().cloned()));
             codecs.insert(message.full_name().to_owned(), codec_text(model, &message));
         }
@@ -47,7 +47,7 @@ fn codec_text(model: &Model, message: &MessageDescriptor) -> String {
     fields.sort_by_key(FieldDescriptor::number);
     let mut others = BTreeSet::new();
     for field in fields {
-        let Some(encoding) = encoding(model, &field) else {
+        let Some(encoding) = encoding(&field) else {
             let oneof = field.containing_oneof().filter(|_| !is_optional(&field));
             others.insert(
                 oneof.map_or_else(|| names::field(field.name()), |it| model.rust_member(&it)),
@@ -89,12 +89,12 @@ fn codec_text(model: &Model, message: &MessageDescriptor) -> String {
 }
 
 /// Returns the encoding of a field, or `None` if codecs do not handle its type.
-fn encoding(model: &Model, field: &FieldDescriptor) -> Option<&'static str> {
+fn encoding(field: &FieldDescriptor) -> Option<&'static str> {
     let parent = field.parent_message();
     match field.kind() {
         _ if !is_singular(field) && !field.is_list() => None,
-        _ if super::personal::has_type(model, field) => None,
-        _ if super::personal::has_bytes_type(model, field) => None,
+        _ if super::personal::has_type(field) => None,
+        _ if super::personal::has_bytes_type(field) => None,
         Kind::String | Kind::Bytes => Some("Delimited"),
         Kind::Message(inner) => {
             let has_codec = is_time(&inner) || inner.package_name() == parent.package_name();

@@ -13,7 +13,7 @@ use crate::model::{Model, is_optional, names};
 /// Generates `Debug` for these messages and their nested types.
 pub(crate) fn text(model: &Model) -> String {
     let mut text = String::new();
-    for message in model.messages.iter().filter(|message| is_inside(model, message)) {
+    for message in model.messages.iter().filter(|message| is_inside(message)) {
         text.push_str(&message_text(model, message));
         for enumeration in message.child_enums() {
             text.push_str(&enum_text(model, &enumeration));
@@ -22,21 +22,20 @@ pub(crate) fn text(model: &Model) -> String {
     text
 }
 
-pub(super) fn lacks_derived(model: &Model, message: &MessageDescriptor) -> bool {
+pub(super) fn lacks_derived(message: &MessageDescriptor) -> bool {
     // The derived code declares types with these names, which would hide the enum.
     let is_hidden = |it: &EnumDescriptor| ["Inner", "ScalarWrapper"].contains(&it.name());
     // The derived code also names the type of a list or an option, and assumes `Vec<u8>`.
     let has_other_type = |it: &FieldDescriptor| {
-        super::personal::has_bytes_type(model, it) && (it.is_list() || is_optional(it))
+        super::personal::has_bytes_type(it) && (it.is_list() || is_optional(it))
     };
     message.fields().any(|field| {
         field.is_map() || field.kind().as_enum().is_some_and(is_hidden) || has_other_type(&field)
     })
 }
 
-fn is_inside(model: &Model, message: &MessageDescriptor) -> bool {
-    lacks_derived(model, message)
-        || message.parent_message().is_some_and(|outer| is_inside(model, &outer))
+fn is_inside(message: &MessageDescriptor) -> bool {
+    lacks_derived(message) || message.parent_message().is_some_and(|outer| is_inside(&outer))
 }
 
 fn message_text(model: &Model, message: &MessageDescriptor) -> String {

@@ -1,6 +1,6 @@
 //! Generates the queries of the methods with the option `get`, `list` or `sql`.
 
-use super::tables::{field_value, indexed_value, tuple};
+use super::tables::{indexed_value, tuple};
 use crate::model::declared::{self, Declared};
 use crate::model::{Model, names};
 
@@ -105,8 +105,7 @@ fn list_text(declared: &Declared<'_>, item: &str) -> String {
 fn key_text(declared: &Declared<'_>) -> String {
     tuple(declared.selected.iter().map(|field| match field.name == declared.options.owner {
         true => "owner".to_owned(),
-        false if declared.has_absent_values => indexed_value("request", field),
-        false => field_value("request", field),
+        false => indexed_value("request", field),
     }))
 }
 

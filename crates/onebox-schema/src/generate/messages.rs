@@ -108,7 +108,7 @@ fn refusal_text(model: &Model, refusal: &Refusal) -> String {
             Piece::Text(literal) => writeln!(text, "text.push_str({literal:?});"),
             Piece::Field(field) => {
                 let declared = refusal.message.get_field_by_name(field);
-                let is_personal = declared.is_some_and(|it| super::personal::has_type(model, &it));
+                let is_personal = declared.is_some_and(|it| super::personal::has_type(&it));
                 let shown = if is_personal { ".as_str()" } else { "" };
                 writeln!(
                     text,

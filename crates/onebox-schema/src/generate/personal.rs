@@ -1,4 +1,4 @@
-//! Gives the personal fields of edition 2027 the Rust types `Personal` and `PersonalBytes`.
+//! Gives the personal fields the Rust types `Personal` and `PersonalBytes`.
 //!
 //! prost selects a type only by the kind of a field. Its copy of the descriptors therefore has such a
 //! string as `bytes`, and the module `personal` of `onebox-api` supplies the type. Personal bytes
@@ -18,21 +18,15 @@ use crate::{SchemaError, options};
 /// The attribute of a field whose `Vec<u8>` must become `PersonalBytes`.
 pub(super) const BYTES_MARK: &str = "#[personal_bytes]";
 
-/// Returns true if the schema has fields of the type `Personal`.
-pub(super) fn is_used(model: &Model) -> bool {
-    model.has_personal_type && model.has_personal_fields()
-}
-
-/// Returns true if `apply` fails when it compares the values of two persons. An upgrade keeps the
-/// version of `apply`, so a follower could fail on an event that a leader of edition 2026 has
-/// accepted.
+/// Returns true if `apply` fails when it compares the values of two persons. The log of an upgraded
+/// service can have events whose `apply` has made such a comparison.
 pub(super) fn guards_apply(model: &Model) -> bool {
-    is_used(model) && !model.person_kinds().contains(FIRST_KIND)
+    model.has_personal_fields() && !model.person_kinds().contains(FIRST_KIND)
 }
 
 /// Returns true if the values of a field have the type `PersonalBytes`.
-pub(super) fn has_bytes_type(model: &Model, field: &FieldDescriptor) -> bool {
-    model.has_personal_type && value_kind(field) == Kind::Bytes && options::field(field).personal
+pub(super) fn has_bytes_type(field: &FieldDescriptor) -> bool {
+    value_kind(field) == Kind::Bytes && options::field(field).personal
 }
 
 /// Replaces the type after each [`BYTES_MARK`]. `prost` is the path of that crate in the code.
@@ -44,14 +38,14 @@ pub(super) fn with_bytes_type(code: &str, prost: &str) -> String {
 }
 
 /// Returns true if the values of a field have the type `Personal`.
-pub(super) fn has_type(model: &Model, field: &FieldDescriptor) -> bool {
+pub(super) fn has_type(field: &FieldDescriptor) -> bool {
     let entry = field.parent_message();
     if entry.is_map_entry() {
         let outer = entry.parent_message().into_iter().flat_map(|it| Vec::from_iter(it.fields()));
         let mut maps = outer.filter(|it| it.kind().as_message() == Some(entry));
-        return field.name() == "value" && maps.any(|map| has_type(model, &map));
+        return field.name() == "value" && maps.any(|map| has_type(&map));
     }
-    model.has_personal_type && value_kind(field) == Kind::String && options::field(field).personal
+    value_kind(field) == Kind::String && options::field(field).personal
 }
 
 /// Returns the path under which prost looks up the type of a field. That of a map's value is
@@ -78,7 +72,7 @@ pub(super) fn retype(messages: &mut [DescriptorProto], scope: &str, fields: &BTr
 pub(super) fn check(model: &Model) -> Result<(), SchemaError> {
     for message in super::types::all_messages(model) {
         let has_shared_path = |it: &FieldDescriptor| it.is_map() || it.name() == "value";
-        let has_map = message.fields().any(|it| has_shared_path(&it) && has_type(model, &it));
+        let has_map = message.fields().any(|it| has_shared_path(&it) && has_type(&it));
         let shares_path =
             |it: &FieldDescriptor| value_kind(it) == Kind::Bytes && has_shared_path(it);
         if let Some(field) = message.fields().find(shares_path).filter(|_| has_map) {
@@ -93,7 +87,7 @@ pub(super) fn check(model: &Model) -> Result<(), SchemaError> {
         let Ok(Some(declared)) = declared::read(model, method) else { continue };
         for field in declared.item.fields() {
             let stored = declared.table.row.get_field_by_name(field.name());
-            let types = |it: &FieldDescriptor| (has_type(model, it), has_bytes_type(model, it));
+            let types = |it: &FieldDescriptor| (has_type(it), has_bytes_type(it));
             if stored.is_some_and(|it| types(&it) != types(&field)) {
                 return Err(field.error(format!(
                     "field `{}` needs the same mark `personal` as in {}, from which it is copied",

@@ -72,11 +72,11 @@ impl Renamed<'_> {
                 proto.name = Some(self.literals.marked_field(&name, &public, &json_name));
                 proto.json_name = Some(json_name);
             }
-            if !field.is_map() && personal::has_type(self.model, &field) {
+            if !field.is_map() && personal::has_type(&field) {
                 let path = personal::path_of_type(message, &full_name, proto.name());
                 self.personal.insert(format!("{full_name}.{}", proto.name()), path);
             }
-            if personal::has_bytes_type(self.model, &field) {
+            if personal::has_bytes_type(&field) {
                 let oneof = field.containing_oneof().filter(|it| !it.is_synthetic());
                 let oneof = oneof.map(|it| format!(".{}", self.name(it.full_name())));
                 let path = format!(".{full_name}{}.{}", oneof.unwrap_or_default(), proto.name());

@@ -35,9 +35,9 @@ fn method_text(model: &Model, position: usize, method: &Method) -> String {
          impl onebox_private::Request for {request} {{\n\
          type Method = {name};\n\
          const NAME: &'static str = {full_name:?};\n{secrets}{timer_key}{no_timers}}}\n",
-        no_timers = match model.forbids_timers(method) {
-            true => "const FORBIDS_TIMERS: bool = true;\n",
-            false => "",
+        no_timers = match method.timer_key() {
+            None => "const FORBIDS_TIMERS: bool = true;\n",
+            Some(_) => "",
         },
         timer_key = String::from_iter(method.timer_key().map(|numbers| format!(
             "const TIMER_KEY: ::core::option::Option<&'static [u32]> = \

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::model::{Edition, Index, KeyField, KeyKind, Model, Table, equal_indexes, names};
+use crate::model::{Index, KeyField, KeyKind, Model, Table, equal_indexes, names};
 
 /// Returns the generated code of all tables.
 pub(crate) fn text(model: &Model, public: &Model) -> String {
@@ -82,7 +82,7 @@ fn row_text(model: &Model, table: &Table, public: &Table) -> String {
         id = table.id,
         name = table.public_name,
         indexed = !table.indexes.is_empty(),
-        infos = super::service::index_infos(public, model.edition_since_version),
+        infos = super::service::index_infos(public, model.absent_times_since_version),
         absent_key = absent_key_text(model, table, public),
         added = added_indexes_text(table),
         personal_indexes = personal_indexes_text(table),
@@ -95,14 +95,14 @@ fn row_text(model: &Model, table: &Table, public: &Table) -> String {
 fn absent_key_text(model: &Model, table: &Table, public: &Table) -> String {
     let mut checks = String::new();
     for (field, public) in table.key.iter().zip(&public.key) {
-        if field.kind == KeyKind::Time && model.edition >= Edition::E2027 {
+        if field.kind == KeyKind::Time {
             let _ = writeln!(
                 checks,
                 "if self.{}.is_none() {{ return ::core::option::Option::Some(\
                  onebox_private::AbsentKey {{ field: {:?}, since_version: {} }}); }}",
                 names::field(&field.name),
                 public.name,
-                model.edition_since_version
+                model.absent_times_since_version
             );
         }
     }
@@ -329,7 +329,7 @@ fn field_values(fields: &[KeyField]) -> String {
 }
 
 /// Returns the expression for a field of the variable `message`, as a part of a key.
-pub(super) fn field_value(message: &str, field: &KeyField) -> String {
+fn field_value(message: &str, field: &KeyField) -> String {
     let member = format!("{message}.{}", names::field(&field.name));
     match field.kind {
         KeyKind::Text => format!("{member}.as_str()"),

@@ -84,14 +84,14 @@ fn prost_config(model: &Model) -> prost_build::Config {
     for (name, _) in BUILT_IN {
         config.extern_path(format!(".{name}"), model.rust_path(name));
     }
-    let without_debug = paths(model, |message| debug::lacks_derived(model, message));
+    let without_debug = paths(model, debug::lacks_derived);
     config.prost_path(prost_path(model)).btree_map(["."]).skip_debug(without_debug);
     config
 }
 
 /// The generated module depends only on the crate `onebox`.
 fn prost_path(model: &Model) -> &'static str {
-    match (model.has_inline_text, personal::is_used(model)) {
+    match (model.has_inline_text, model.has_personal_fields()) {
         (false, false) => "::onebox::private::prost",
         (true, false) => "::onebox::private::prost_with_text",
         (false, true) => "::onebox::private::prost_with_personal",

@@ -1,7 +1,7 @@
 //! Generates the features that start workflows, and the queries of the option `get_run`.
 
 use crate::model::workflows::RunFields;
-use crate::model::{Edition, Method, Model, names};
+use crate::model::{Method, Model, names};
 
 pub(crate) fn text(model: &Model) -> String {
     let texts = |method| [workflow_text(model, method), get_run_text(model, method)];
@@ -31,7 +31,7 @@ fn workflow_text(model: &Model, method: &Method) -> Option<String> {
     let RunFields { output, numbers } = RunFields::of(&response)?;
     Some(format!(
         "impl onebox_private::workflow::WorkflowMethod for {name} {{\n\
-         type Output = {output};\nconst FIELDS: [u32; 5] = {numbers:?};\n{handles}}}\n\
+         type Output = {output};\nconst FIELDS: [u32; 5] = {numbers:?};\nconst HAS_HANDLES: bool = true;\n}}\n\
          impl onebox_private::Feature for {name} {{\n\
          fn run(tx: &mut onebox_private::Tx<'_>, request: Self::Request) -> \
          onebox_private::Outcome<Self::Response> {{\n\
@@ -40,8 +40,6 @@ fn workflow_text(model: &Model, method: &Method) -> Option<String> {
          <Self as onebox_private::workflow::Workflow>::specs() }}\n}}\n",
         name = model.rust_path(method.descriptor.full_name()),
         output = model.rust_path(output.full_name()),
-        handles =
-            if model.edition >= Edition::E2027 { "const HAS_HANDLES: bool = true;\n" } else { "" },
     ))
 }
 

@@ -26,13 +26,11 @@ impl Lock {
         all.extend(self.layouts.iter().map(|id| format!("layout {id:016x}")));
         all.extend(self.messages.iter().map(|(name, message)| message_text(name, message)));
         all.extend(self.enums.iter().map(|(name, values)| enum_text(name, values)));
-        for LockedMethod { name, read_only, call } in &self.methods {
-            all.push(match call {
-                Some(Call { request, response }) => {
-                    format!("method {name} {request} {response}{}", flag(*read_only, "read_only"))
-                }
-                None => format!("method {name}"),
-            });
+        for LockedMethod { name, read_only, call: Call { request, response } } in &self.methods {
+            all.push(format!(
+                "method {name} {request} {response}{}",
+                flag(*read_only, "read_only")
+            ));
         }
         for (name, LockedRoute { method, body, fields }) in &self.routes {
             let fields = String::from_iter(fields.iter().flat_map(|it| [" ", it.as_str()]));
@@ -52,7 +50,7 @@ impl Lock {
     }
 
     /// Parses lines with their numbers. `draft` is 0 if no line sets it.
-    pub(crate) fn from_lines<'t>(
+    pub(super) fn from_lines<'t>(
         lines: impl IntoIterator<Item = (usize, &'t str)>,
     ) -> Result<Lock, SchemaError> {
         let mut reader = LockReader::default();
@@ -186,7 +184,8 @@ impl LockReader {
                 version.parse().ok().map(|version| self.lock.released = Some(version))
             }
             ["edition", "2027", "since_version", version] => {
-                unless_duplicate(self.lock.edition_since_version.replace(version.parse().ok()?))
+                let version = version.parse().ok()?;
+                unless_duplicate(self.lock.absent_times_since_version.replace(version))
             }
             ["runtime", "2", "since_version", version] => {
                 unless_duplicate(self.lock.runtime_since_version.replace(version.parse().ok()?))
@@ -232,14 +231,8 @@ impl LockReader {
                 self.section = Section::Enum(name.to_owned());
                 unless_duplicate(self.lock.enums.insert(name.to_owned(), LockedEnum::default()))
             }
-            ["method", name] => {
-                let method = LockedMethod { name: name.to_owned(), read_only: true, call: None };
-                self.lock.methods.push(method);
-                Some(())
-            }
             ["method", name, request, response, ref rest @ ..] => {
-                let (read_only, call) =
-                    (has_flag(rest, "read_only")?, Some(call(request, response)));
+                let (read_only, call) = (has_flag(rest, "read_only")?, call(request, response));
                 self.lock.methods.push(LockedMethod { name: name.to_owned(), read_only, call });
                 Some(())
             }

@@ -1,10 +1,10 @@
-//! Validates the options `backfill`, `from_events` and `from_rows`, which give the first values to a
-//! new field and to a new table.
+//! Reads and checks the options `backfill`, `from_events` and `from_rows`, which give the first
+//! values to a new field and to a new table.
 
 use prost::Message;
-use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 
-use super::{Edition, Model, Origin, is_singular, type_text};
+use super::{Model, Origin, is_singular, type_text};
 use crate::declaration::Declaration;
 use crate::{SchemaError, options};
 
@@ -18,7 +18,19 @@ pub struct Backfill {
 }
 
 /// Adds the values to their tables.
-pub(crate) fn read(model: &mut Model) -> Result<(), SchemaError> {
+pub(crate) fn read(model: &mut Model) {
+    for table in &mut model.tables {
+        for field in table.row.fields().filter(is_singular) {
+            let Some(text) = options::field(&field).backfill else { continue };
+            let Some(value) = parse(&field, &text) else { continue };
+            let mut row = DynamicMessage::new(table.row.clone());
+            row.set_field(&field, value);
+            table.backfills.insert(field.number(), Backfill { text, encoded: row.encode_to_vec() });
+        }
+    }
+}
+
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
     for table in &model.tables {
         let option = match (table.is_from_events, &table.from_rows) {
             (false, None) => continue,
@@ -27,44 +39,35 @@ pub(crate) fn read(model: &mut Model) -> Result<(), SchemaError> {
         };
         let problem = if table.is_from_events && table.from_rows.is_some() {
             "contradicts `from_events`; remove one of the options"
-        } else if model.edition < Edition::E2027 {
-            "needs edition 2027; run `onebox upgrade`"
         } else if table.origin != Origin::Empty {
             "contradicts `rebuilt_in_version` and `converted_from`; remove one of the options"
         } else {
             continue;
         };
         let message = format!("`{option}` of table `{}` {problem}", table.name);
-        return Err(table.row.option_error(options::TABLE, message));
+        errors.push(table.row.option_error(options::TABLE, message));
     }
-    for field in model.messages.iter().flat_map(|message| Vec::from_iter(message.fields())) {
-        let Some(text) = options::field(&field).backfill else { continue };
-        let fail = |problem: &str| {
-            Err(field.error(format!("`backfill` of field `{}` {problem}", field.name())))
-        };
-        let Some(table) = model.tables.iter_mut().find(|it| it.row == *field.parent_message())
-        else {
-            return fail("has no effect, because its message is no table; remove the option");
-        };
-        if model.edition < Edition::E2027 {
-            return fail("needs edition 2027; run `onebox upgrade`");
-        }
-        let options = options::field(&field);
-        if options.personal || options.person {
-            return fail("would give all persons the same value; remove the option");
-        }
-        if !is_singular(&field) || matches!(field.kind(), Kind::Message(_) | Kind::Bytes) {
-            return fail("needs a single text, number, bool or enum; remove the option");
-        }
-        let Some(value) = parse(&field, &text) else {
-            let kind = type_text(&model.package, &field.kind());
-            return fail(&format!("is {text:?}, which is no value of the type {kind}; correct it"));
-        };
-        let mut row = DynamicMessage::new(table.row.clone());
-        row.set_field(&field, value);
-        table.backfills.insert(field.number(), Backfill { text, encoded: row.encode_to_vec() });
+    for field in model.messages.iter().flat_map(MessageDescriptor::fields) {
+        let Some(problem) = problem_of(model, &field) else { continue };
+        errors.push(field.error(format!("`backfill` of field `{}` {problem}", field.name())));
     }
-    Ok(())
+}
+
+fn problem_of(model: &Model, field: &FieldDescriptor) -> Option<String> {
+    let options = options::field(field);
+    let text = options.backfill?;
+    Some(if model.tables.iter().all(|it| it.row != *field.parent_message()) {
+        "has no effect, because its message is no table; remove the option".to_owned()
+    } else if options.personal || options.person {
+        "would give all persons the same value; remove the option".to_owned()
+    } else if !is_singular(field) || matches!(field.kind(), Kind::Message(_) | Kind::Bytes) {
+        "needs a single text, number, bool or enum; remove the option".to_owned()
+    } else if parse(field, &text).is_none() {
+        let kind = type_text(&model.package, &field.kind());
+        format!("is {text:?}, which is no value of the type {kind}; correct it")
+    } else {
+        return None;
+    })
 }
 
 fn parse(field: &FieldDescriptor, text: &str) -> Option<Value> {

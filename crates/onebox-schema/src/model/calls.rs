@@ -1,8 +1,8 @@
-//! Validates outside calls: the messages with the option `(onebox.call)`.
+//! Reads and checks outside calls: the messages with the option `(onebox.call)`.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use super::{contains_secret, is_singular, names};
+use super::{Model, contains_secret, is_singular, names};
 use crate::declaration::Declaration;
 use crate::options::call_options::{Lists, Times};
 use crate::options::{self, CallOptions};
@@ -37,17 +37,25 @@ pub struct OutsideCall {
 }
 
 /// Returns all calls, in declaration order.
-pub(crate) fn read(
+pub(super) fn read(
     messages: &[MessageDescriptor],
     errors: &mut Vec<SchemaError>,
 ) -> Vec<OutsideCall> {
     let read = |request: &MessageDescriptor| {
-        let call = read_call(request, options::call(request)?).map_err(|problem| {
-            request.option_error(options::CALL, format!("call {}: {problem}", request.name()))
-        });
+        let call = read_call(request, options::call(request)?).map_err(|it| error(request, &it));
         keep(call, errors)
     };
     messages.iter().filter_map(read).collect()
+}
+
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    for call in &model.calls {
+        keep(check_call(call).map_err(|problem| error(&call.request, &problem)), errors);
+    }
+}
+
+fn error(request: &MessageDescriptor, problem: &str) -> SchemaError {
+    request.option_error(options::CALL, format!("call {}: {problem}", request.name()))
 }
 
 /// Returns the fields of a message at any depth, without those of protobuf's own types.
@@ -66,12 +74,7 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
     let lists =
         if options.lists.is_none() && !options.form { Lists::Repeated } else { options.lists() };
     let times = options.times();
-    check_retries(&options)?;
-    options.headers.iter().try_for_each(|line| check_header(line, request))?;
     let CallOptions { endpoint, returns, get, post, put, patch, delete, refusals, .. } = options;
-    if endpoint.is_empty() || !names::is_snake_case(&endpoint) {
-        return Err("name its endpoint in lower_snake_case, like `endpoint: \"stripe\"`".into());
-    }
     let routes = [("GET", get), ("POST", post), ("PUT", put), ("PATCH", patch), ("DELETE", delete)];
     let mut routes = routes.into_iter().filter(|(_, path)| !path.is_empty());
     let (Some((verb, path)), None) = (routes.next(), routes.next()) else {
@@ -79,28 +82,14 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
             "set one of get, post, put, patch and delete, like `post: \"/v1/charges\"`".into()
         );
     };
-    check_path(&path, request)?;
     let full_name = format!("{}.{returns}", request.package_name());
     let response = request.parent_pool().get_message_by_name(&full_name).ok_or_else(|| {
         format!(
             "it returns {returns:?}, which is no message of this schema; add `returns: \"NAME\"`"
         )
     })?;
-    check_secrets(request, &response)?;
-    let can_refuse =
-        |status: u32| matches!(status, 400..500) && !matches!(status, 401 | 407 | 408 | 425 | 429);
-    if let Some(status) = refusals.iter().find(|status| !can_refuse(**status)) {
-        return Err(format!(
-            "the status {status} does not prove that an earlier attempt had no effect; remove it \
-             from `refusals`"
-        ));
-    }
-    let deadline_seconds = options.deadline_seconds.unwrap_or(DEADLINE_SECONDS_DEFAULT);
-    if !(1..=DEADLINE_SECONDS_MAX).contains(&deadline_seconds) {
-        return Err(format!("deadline_seconds must be from 1 to {DEADLINE_SECONDS_MAX}"));
-    }
     let refusals = if refusals.is_empty() { vec![REFUSAL_DEFAULT] } else { refusals };
-    let call = OutsideCall {
+    Ok(OutsideCall {
         request: request.clone(),
         response,
         endpoint,
@@ -108,7 +97,7 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
         path,
         is_form: options.form,
         refusals,
-        deadline_seconds,
+        deadline_seconds: options.deadline_seconds.unwrap_or(DEADLINE_SECONDS_DEFAULT),
         error: find_error(&options.error, request)?,
         headers: options.headers,
         retry_header: options.retry_header,
@@ -118,15 +107,38 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
         times,
         body: options.body,
         omit: options.omit,
-    };
-    if options.lists.is_some() && call.has_json_body() {
+    })
+}
+
+fn check_call(call: &OutsideCall) -> Result<(), String> {
+    let OutsideCall { request, response, endpoint, refusals, .. } = call;
+    check_retries(call)?;
+    call.headers.iter().try_for_each(|line| check_header(line, request))?;
+    if endpoint.is_empty() || !names::is_snake_case(endpoint) {
+        return Err("name its endpoint in lower_snake_case, like `endpoint: \"stripe\"`".into());
+    }
+    check_path(&call.path, request)?;
+    check_secrets(request, response)?;
+    let can_refuse =
+        |status: u32| matches!(status, 400..500) && !matches!(status, 401 | 407 | 408 | 425 | 429);
+    if let Some(status) = refusals.iter().find(|status| !can_refuse(**status)) {
+        return Err(format!(
+            "the status {status} does not prove that an earlier attempt had no effect; remove it \
+             from `refusals`"
+        ));
+    }
+    if !(1..=DEADLINE_SECONDS_MAX).contains(&call.deadline_seconds) {
+        return Err(format!("deadline_seconds must be from 1 to {DEADLINE_SECONDS_MAX}"));
+    }
+    call.error.iter().try_for_each(|error| check_secrets(request, error))?;
+    if options::call(request).is_some_and(|it| it.lists.is_some()) && call.has_json_body() {
         return Err("`lists` applies to forms and queries; remove it, or add `form: true`".into());
     }
-    if let Some(field) = unspellable_field(&call) {
+    if let Some(field) = unspellable_field(call) {
         let name = field.name();
         return Err(format!("providers spell enums and bytes differently; make `{name}` a string"));
     }
-    check_body(&call).map(|()| call)
+    check_body(call)
 }
 
 impl OutsideCall {
@@ -144,8 +156,7 @@ fn find_error(
     }
     let full_name = format!("{}.{name}", request.package_name());
     let error = request.parent_pool().get_message_by_name(&full_name);
-    let error = error.ok_or_else(|| format!("its error {name:?} is no message of this schema"))?;
-    check_secrets(request, &error).map(|()| Some(error))
+    error.map(Some).ok_or_else(|| format!("its error {name:?} is no message of this schema"))
 }
 
 fn has_path(message: &MessageDescriptor, path: &str) -> bool {
@@ -176,7 +187,7 @@ fn check_body(call: &OutsideCall) -> Result<(), String> {
     }
 }
 
-fn check_retries(CallOptions { retry_header, retry_if, .. }: &CallOptions) -> Result<(), String> {
+fn check_retries(OutsideCall { retry_header, retry_if, .. }: &OutsideCall) -> Result<(), String> {
     if !retry_header.is_empty() && !is_header_name(retry_header) {
         return Err("`retry_header` must be a name like \"Stripe-Should-Retry\"".into());
     }

@@ -19,13 +19,10 @@ impl Model {
 }
 
 /// Rejects the wrong rules of a schema that enforces its rules.
-pub(crate) fn check(public: &Model) -> Result<(), Vec<SchemaError>> {
-    if !are_enforced(&public.service) {
-        return Ok(());
+pub(super) fn check(public: &Model, errors: &mut Vec<SchemaError>) {
+    if are_enforced(&public.service) {
+        errors.extend(findings(&public.service).into_iter().filter(|it| it.is_error).map(located));
     }
-    let wrong = findings(&public.service).into_iter().filter(|finding| finding.is_error);
-    let errors = Vec::from_iter(wrong.map(located));
-    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
 /// Returns the warnings for the descriptors of a valid schema. Equal ones of a file are joined.
@@ -46,8 +43,6 @@ pub fn warnings(descriptors: &[u8]) -> Vec<SchemaError> {
         }
         SchemaError { file, line, message }
     }));
-    all.extend(service.iter().flat_map(super::published_fields::warnings));
-    all.extend(service.iter().flat_map(crate::legacy::absent_times::warnings));
     all.sort_by_key(|warning| (warning.file.clone(), warning.line));
     all
 }

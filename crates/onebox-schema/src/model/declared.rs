@@ -1,11 +1,11 @@
-//! Validates the options `get` and `list`, with which a method needs no code.
+//! Reads and checks the options `get` and `list`, with which a method needs no code.
 //!
 //! Invariant: each field of the request and of the response has a meaning. A filter that a list
 //! ignored would return too many rows. The options use the names in the schema, not public names.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use super::{Edition, KeyField, Method, Model, Table, is_optional, is_singular, published_fields};
+use super::{KeyField, Method, Model, Table, is_optional, is_singular, published_fields};
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::options::{self, MethodOptions, ReadOptions};
@@ -19,48 +19,76 @@ pub struct Declared<'m> {
     pub index: usize,
     /// The first fields of the index, whose values the request and the caller provide.
     pub selected: &'m [KeyField],
-    /// An absent value selects no row. Otherwise an absent time stands for 1970-01-01.
-    pub has_absent_values: bool,
+    /// The remaining fields of the index.
+    others: &'m [KeyField],
     /// The row, or a message with some of its fields.
     pub item: MessageDescriptor,
     /// The field of the response with the items. `None` if the response is the item.
     pub item_field: Option<FieldDescriptor>,
 }
 
-pub(crate) fn check(model: &Model) -> Result<(), Vec<SchemaError>> {
-    let errors = Vec::from_iter(model.methods.iter().filter_map(|method| {
-        let problem = match read(model, method) {
-            Ok(declared) => published_fields::problem(model.edition, &declared?)?,
-            Err(problem) => problem,
-        };
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    errors.extend(model.methods.iter().filter_map(|method| {
+        let problem = check_one(model, method).err()?;
         let message = format!("method {}: {problem}", method.descriptor.name());
         Some(method.descriptor.option_error(options::METHOD, message))
     }));
-    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
 /// Returns `None` for a method without the options.
 pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>>, String> {
-    let MethodOptions { get, list, function, sql, get_run, .. } =
-        options::method(&method.descriptor);
-    let has_other_body =
-        get.is_some() || list.is_some() || function.is_some() || !get_run.is_empty();
-    if has_other_body && !sql.is_empty() {
-        return Err("keep only one of `sql`, `get`, `list`, `get_run` and `function`".to_owned());
-    }
-    let (options, is_list) = match (get, list, function) {
-        (None, None, _) => return Ok(None),
-        (Some(get), None, None) => (get, false),
-        (None, Some(list), None) => (list, true),
-        _ => return Err("keep only one of `get`, `list` and `function`".to_owned()),
-    };
+    let MethodOptions { get, list, .. } = options::method(&method.descriptor);
+    let is_list = get.is_none();
+    let Some(options) = get.or(list) else { return Ok(None) };
     let table = find_table(model, &options.table)?;
     let (index, fields) = find_index(table, &options.index)?;
-    check_owner(method, table, &options.owner)?;
     let (request, response) = (method.descriptor.input(), method.descriptor.output());
     let is_given =
         |it: &&KeyField| it.name == options.owner || request.get_field_by_name(&it.name).is_some();
     let (selected, others) = fields.split_at(fields.iter().take_while(is_given).count());
+    let mut messages = response.fields().filter(|it| it.kind().as_message().is_some());
+    let item_field = match is_list {
+        true => messages.find(FieldDescriptor::is_list),
+        false => messages
+            .find(|it| is_singular(it) && !is_like_row(it, table))
+            .filter(|_| response.fields().len() == 1),
+    };
+    let item = item_field.as_ref().and_then(|it| it.kind().as_message().cloned());
+    let item = item.unwrap_or_else(|| response.clone());
+    Ok(Some(Declared { is_list, options, table, index, selected, others, item, item_field }))
+}
+
+fn check_one(model: &Model, method: &Method) -> Result<(), String> {
+    let MethodOptions { get, list, function, sql, get_run, .. } =
+        options::method(&method.descriptor);
+    let bodies = [get.is_some(), list.is_some(), function.is_some()];
+    if (bodies.contains(&true) || !get_run.is_empty()) && !sql.is_empty() {
+        return Err("keep only one of `sql`, `get`, `list`, `get_run` and `function`".to_owned());
+    }
+    if bodies.into_iter().filter(|is_set| *is_set).count() > 1 {
+        return Err("keep only one of `get`, `list` and `function`".to_owned());
+    }
+    let Some(declared) = read(model, method)? else { return Ok(()) };
+    let Declared { table, item, .. } = &declared;
+    if table.replaced_in.is_some() || model.filled_in(table).is_some() {
+        return Err(format!(
+            "`{}` is part of a migration; until oldest_version is raised, write a query that \
+             chooses its table by `reader.version()`",
+            table.name
+        ));
+    }
+    check_owner(method, table, &declared.options.owner)?;
+    check_selection(method, &declared)?;
+    if *item != table.row {
+        item.fields().try_for_each(|field| check_like_row(&field, table))?;
+    }
+    published_fields::problem(&declared).map_or(Ok(()), Err)
+}
+
+/// Checks that the request selects one row, or one page of rows.
+fn check_selection(method: &Method, declared: &Declared<'_>) -> Result<(), String> {
+    let &Declared { is_list, ref options, table, index, selected, others, .. } = declared;
+    let request = method.descriptor.input();
     if let Some(list) = others.iter().find(|field| field.is_list && is_list) {
         return Err(format!(
             "the index has a row once for each item of `{}`; select one item in the request",
@@ -68,7 +96,7 @@ pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>
         ));
     }
     let is_selected = |name: &str| selected.iter().any(|field| field.name == name);
-    let listed = Vec::from_iter(fields.iter().map(|field| &field.name[..])).join(", ");
+    let listed = Vec::from_iter(selected.iter().chain(others).map(|it| &it.name[..])).join(", ");
     for field in request.fields() {
         match field.name() {
             "page_size" | "page_token" if is_list => check_omissible(&field)?,
@@ -90,43 +118,21 @@ pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>
             }
         }
     }
-    let item_field = if is_list {
+    if is_list {
         if !options.owner.is_empty() && !is_selected(&options.owner) {
             let owner = &options.owner;
             return Err(format!(
                 "name an `index` that begins with `{owner}`; this one has: {listed}"
             ));
         }
-        Some(items_of_page(&request, &response)?)
+        check_page(&request, &method.descriptor.output(), declared.item_field.as_ref())
     } else if options.descending || (index > 0 && !table.indexes[index - 1].unique) {
-        return Err("`get` needs a unique index, and has no order; use `list`".to_owned());
+        Err("`get` needs a unique index, and has no order; use `list`".to_owned())
     } else if let Some(missing) = others.first() {
-        return Err(format!("add the key's field `{}` to the request", missing.name));
+        Err(format!("add the key's field `{}` to the request", missing.name))
     } else {
-        let wraps = |it: &FieldDescriptor| {
-            is_singular(it)
-                && it.kind().as_message().is_some()
-                && check_like_row(it, table).is_err()
-        };
-        response.fields().find(wraps).filter(|_| response.fields().len() == 1)
-    };
-    let item =
-        item_field.as_ref().and_then(|it| it.kind().as_message().cloned()).unwrap_or(response);
-    if item != table.row {
-        item.fields().try_for_each(|field| check_like_row(&field, table))?;
+        Ok(())
     }
-    let has_absent_values =
-        model.edition >= Edition::E2027 || fields.iter().any(|it| it.is_optional);
-    Ok(Some(Declared {
-        is_list,
-        options,
-        table,
-        index,
-        selected,
-        has_absent_values,
-        item,
-        item_field,
-    }))
 }
 
 fn find_table<'m>(model: &'m Model, name: &str) -> Result<&'m Table, String> {
@@ -135,12 +141,6 @@ fn find_table<'m>(model: &'m Model, name: &str) -> Result<&'m Table, String> {
         let names = Vec::from_iter(tables().map(|table| &table.name[..])).join(", ");
         return Err(format!("there is no table `{name}`; the tables are: {names}"));
     };
-    if table.replaced_in.is_some() || model.filled_in(table).is_some() {
-        return Err(format!(
-            "`{name}` is part of a migration; until oldest_version is raised, write a query that \
-             chooses its table by `reader.version()`"
-        ));
-    }
     Ok(table)
 }
 
@@ -165,21 +165,20 @@ fn check_owner(method: &Method, table: &Table, owner: &str) -> Result<(), String
     require(&table.row, owner, ("string", &[Kind::String]))
 }
 
-/// Checks the fields of AIP-158, and returns the field with the items.
-fn items_of_page(
+/// Checks the fields of AIP-158.
+fn check_page(
     request: &MessageDescriptor,
     response: &MessageDescriptor,
-) -> Result<FieldDescriptor, String> {
+    items: Option<&FieldDescriptor>,
+) -> Result<(), String> {
     require(request, "page_size", ("int32", &[Kind::Int32, Kind::Uint32]))?;
     require(request, "page_token", ("string", &[Kind::String]))?;
     require(response, "next_page_token", ("string", &[Kind::String]))?;
-    let items = response.fields().find(|it| it.is_list() && it.kind().as_message().is_some());
-    items.filter(|_| response.fields().len() == 2).ok_or_else(|| {
-        format!(
-            "{} needs exactly two fields: the repeated rows, and next_page_token",
-            response.name()
-        )
-    })
+    if items.is_some() && response.fields().len() == 2 {
+        return Ok(());
+    }
+    let name = response.name();
+    Err(format!("{name} needs exactly two fields: the repeated rows, and next_page_token"))
 }
 
 /// Clients request the first page without a size and without a token.
@@ -201,8 +200,8 @@ fn require(
     }
 }
 
-/// Checks that the row has a field with the same name and the same Rust type.
-fn check_like_row(field: &FieldDescriptor, table: &Table) -> Result<(), String> {
+/// Returns true if the row has a field with the same name and the same Rust type.
+fn is_like_row(field: &FieldDescriptor, table: &Table) -> bool {
     let shape = |it: &FieldDescriptor| {
         let kinds = match it.kind() {
             Kind::Message(entry) if it.is_map() => entry.fields().map(|it| it.kind()).collect(),
@@ -212,7 +211,11 @@ fn check_like_row(field: &FieldDescriptor, table: &Table) -> Result<(), String> 
         (!is_in_oneof).then(|| (kinds, it.is_list(), it.supports_presence()))
     };
     let stored = table.row.get_field_by_name(field.name()).and_then(|it| shape(&it));
-    if stored.is_some() && stored == shape(field) {
+    stored.is_some() && stored == shape(field)
+}
+
+fn check_like_row(field: &FieldDescriptor, table: &Table) -> Result<(), String> {
+    if is_like_row(field, table) {
         return Ok(());
     }
     Err(format!(

@@ -71,17 +71,6 @@ pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
     }
 }
 
-/// Returns true if a schema has an option that release 0.3.0 cannot parse.
-pub fn is_declared(model: &Model) -> bool {
-    let has_form = |it: options::RefusalOptions| it.status != 0 || !it.body.is_empty();
-    let is_marked =
-        |it: options::FieldOptions| it.login_token || it.login_account || !it.header.is_empty();
-    options::service(&model.service).http.is_some()
-        || model.methods.iter().any(|it| options::method(&it.descriptor).status != 0)
-        || model.messages.iter().filter_map(options::refusal).any(has_form)
-        || model.messages.iter().flat_map(|it| it.fields()).any(|it| is_marked(options::field(&it)))
-}
-
 fn service_problem(http: &HttpOptions) -> Option<String> {
     for (option, name) in [("scheme", &http.scheme), ("login_cookie", &http.login_cookie)] {
         if !is_name(name) {

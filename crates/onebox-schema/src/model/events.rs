@@ -1,8 +1,8 @@
-//! Validates events: their ids, and the fields marked `new_id`.
+//! Reads and checks events: their ids, and the fields marked `new_id`.
 
 use prost_reflect::{Kind, MessageDescriptor};
 
-use super::{Event, is_optional};
+use super::{Event, Model, is_optional};
 use crate::declaration::Declaration;
 use crate::options::{self, EventOptions};
 use crate::{SchemaError, keep};
@@ -10,14 +10,19 @@ use crate::{SchemaError, keep};
 /// The smallest id of an event of onebox itself, such as those of timers.
 const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;
 
-/// Returns all events, sorted by id. `newest_version` is the newest version of `apply`.
-pub(crate) fn read(
-    messages: &[MessageDescriptor],
-    newest_version: u32,
-    errors: &mut Vec<SchemaError>,
-) -> Vec<Event> {
-    let mut events: Vec<Event> = Vec::new();
-    for message in messages {
+/// Returns all events, sorted by id.
+pub(super) fn read(messages: &[MessageDescriptor]) -> Vec<Event> {
+    let mut events = Vec::from_iter(messages.iter().filter_map(|message| {
+        let EventOptions { id, since_version, .. } = options::event(message)?;
+        Some(Event { id, since_version: since_version.max(1), message: message.clone() })
+    }));
+    events.sort_by_key(|event| event.id);
+    events
+}
+
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    let newest_version = model.versions.1;
+    for message in model.own_messages() {
         keep(check_newer_fields(message, newest_version), errors);
         keep(check_new_ids(message), errors);
         let Some(EventOptions { id, since_version, .. }) = options::event(message) else {
@@ -45,17 +50,15 @@ pub(crate) fn read(
                 "has id {id}; ids from {PLATFORM_EVENT_ID_MIN} on are reserved for onebox"
             ));
         }
-        if let Some(other) = events.iter().find(|event| event.id == id) {
+        let first = model.events.iter().find(|event| event.id == id);
+        if let Some(other) = first.filter(|event| event.message != *message) {
             fail(format!(
                 "has id {id}, which event {} already uses; choose an id that no event has ever \
                  used",
                 other.message.name()
             ));
         }
-        events.push(Event { id, since_version: since_version.max(1), message: message.clone() });
     }
-    events.sort_by_key(|event| event.id);
-    events
 }
 
 fn check_newer_fields(message: &MessageDescriptor, newest: u32) -> Result<(), SchemaError> {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
-use super::{Model, is_time, names, value_kind};
+use super::{Model, Packages, is_time, names, value_kind};
 use crate::declaration::Declaration;
 use crate::{SchemaError, options, public_names};
 
@@ -17,14 +17,17 @@ pub(super) fn service_of(pool: &DescriptorPool, package: &str) -> Option<String>
 }
 
 /// Returns the short name of the service whose event is the request of this method.
-pub(super) fn followed_service(method: &MethodDescriptor) -> Result<Option<String>, SchemaError> {
+pub(super) fn followed_service(method: &MethodDescriptor) -> Option<String> {
     let input = method.input();
     if input.package_name() == method.parent_service().package_name() {
-        return Ok(None);
+        return None;
     }
-    let Some(service) = service_of(method.parent_pool(), input.package_name()) else {
-        return Ok(None);
-    };
+    service_of(method.parent_pool(), input.package_name())
+}
+
+/// Checks a method whose request belongs to another service.
+pub(super) fn check_follower(method: &MethodDescriptor) -> Result<(), SchemaError> {
+    let input = method.input();
     let problem = if options::event(&input).is_none() {
         "the message is not an event; follow an event, or declare a request in this package"
     } else if options::method(method).read_only {
@@ -34,7 +37,7 @@ pub(super) fn followed_service(method: &MethodDescriptor) -> Result<Option<Strin
     } else if !options::method(method).allow.is_empty() {
         "only the followed service may call the method; remove `allow`"
     } else {
-        return Ok(Some(service));
+        return Ok(());
     };
     Err(method.error(format!(
         "method {} cannot follow {}: {problem}",
@@ -44,9 +47,14 @@ pub(super) fn followed_service(method: &MethodDescriptor) -> Result<Option<Strin
 }
 
 /// Rejects an import whose name or package conflicts with the schema or with an earlier import.
-pub(super) fn check_names(model: &Model, import: &Model) -> Result<(), SchemaError> {
+pub(super) fn check_names(packages: &Packages) -> Result<(), SchemaError> {
+    let all = Vec::from_iter(packages.all());
+    (1..all.len()).try_for_each(|at| check_name(&all[..at], all[at]))
+}
+
+fn check_name(earlier: &[&Model], import: &Model) -> Result<(), SchemaError> {
     let name = import.name();
-    let known = || std::iter::once(model).chain(&model.imports);
+    let known = || earlier.iter().copied();
     let is_nested = |other: &&Model| {
         names::is_inside(&other.package, &import.package)
             || names::is_inside(&import.package, &other.package)

@@ -2,30 +2,29 @@
 
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
+use super::Model;
 use crate::declaration::Declaration;
 use crate::{SchemaError, keep, options};
 
 pub(crate) const TIMESTAMP: &str = "google.protobuf.Timestamp";
 const DURATION: &str = "google.protobuf.Duration";
 
-/// Returns all messages, and the errors of all of them.
-pub(crate) fn read(
-    files: &[FileDescriptor],
-    errors: &mut Vec<SchemaError>,
-) -> Vec<MessageDescriptor> {
+/// Returns all messages, including nested ones.
+pub(super) fn read(files: &[FileDescriptor]) -> Vec<MessageDescriptor> {
     let mut messages = Vec::new();
-    for file in files {
-        for message in file.messages() {
-            collect(message, &mut messages);
-        }
-    }
-    for message in &messages {
-        keep(check_roles(message), errors);
-        for field in message.fields() {
-            keep(check_field(&field), errors);
-        }
+    for message in files.iter().flat_map(FileDescriptor::messages) {
+        collect(message, &mut messages);
     }
     messages
+}
+
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    for message in model.own_messages() {
+        keep(check_roles(message), errors);
+    }
+    for field in model.messages.iter().flat_map(MessageDescriptor::fields) {
+        keep(check_field(&field), errors);
+    }
 }
 
 pub(super) fn collect(message: MessageDescriptor, into: &mut Vec<MessageDescriptor>) {
@@ -63,7 +62,7 @@ fn check_roles(message: &MessageDescriptor) -> Result<(), SchemaError> {
     Ok(())
 }
 
-pub(super) fn check_field(field: &FieldDescriptor) -> Result<(), SchemaError> {
+fn check_field(field: &FieldDescriptor) -> Result<(), SchemaError> {
     super::well_known::check_type(&value_kind(field))
         .map_err(|problem| field.error(format!("field `{}`: {problem}", field.name())))
 }

@@ -1,6 +1,4 @@
 //! Checks that each stored personal value has a declared owner.
-//!
-//! Edition 2026 demands this only of events, and guesses the other owners at run time.
 
 use std::collections::BTreeSet;
 
@@ -9,43 +7,56 @@ use prost_reflect::{FieldDescriptor, MessageDescriptor};
 use super::calls::{OutsideCall, nested_fields};
 use super::personal::error;
 use super::secrets::first_field;
-use super::{Edition, Model, inner_message, names};
+use super::{Model, inner_message, names};
 use crate::declaration::Declaration;
+use crate::public_names::or_name;
 use crate::{SchemaError, options};
 
-/// The kind that has the ids and keys of edition 2026.
+/// The kind that has the ids and keys of persons whose data is older than kinds.
 pub(crate) const FIRST_KIND: &str = "person";
 const KIND_BYTES_MAX: usize = 32;
 /// The HTTP request of a call is sealed for each of its persons in turn.
 const PERSONS_PER_CALL_MAX: usize = 4;
 
 impl Model {
-    /// Returns the values of the option `person_kind` in the schema and its imports. From edition
-    /// 2027 on, an import of edition 2026 adds the kind `person`.
+    /// Returns the values of the option `person_kind` in the schema and its imports. The mark
+    /// `person` of an import or of a stored schema adds the kind `person`.
     pub fn person_kinds(&self) -> BTreeSet<String> {
         let fields =
             self.service.parent_pool().all_messages().flat_map(|it| Vec::from_iter(it.fields()));
-        let kinds =
-            fields.map(|it| options::field(&it)).filter_map(|marks| match marks.person_kind {
-                kind if !kind.is_empty() => Some(kind),
-                _ => {
-                    (marks.person && self.edition >= Edition::E2027).then(|| FIRST_KIND.to_owned())
-                }
-            });
-        kinds.collect()
+        let marks = fields.map(|it| options::field(&it)).filter(|it| it.person);
+        marks.map(|it| or_name(it.person_kind, FIRST_KIND)).collect()
     }
 }
 
+/// Checks the parts on which an importing schema relies: the names of the kinds, and the events.
+pub(super) fn check_events(model: &Model, errors: &mut Vec<SchemaError>) {
+    for field in model.own_messages().flat_map(MessageDescriptor::fields) {
+        let kind = options::field(&field).person_kind;
+        if !kind.is_empty() && (!names::is_snake_case(&kind) || kind.len() > KIND_BYTES_MAX) {
+            let problem = format!(
+                "needs a person_kind in lower_snake_case, of at most {KIND_BYTES_MAX} letters"
+            );
+            errors.push(error(&field, &problem));
+        }
+    }
+    errors.extend(model.events.iter().filter_map(|it| missing_owner(model, "event", &it.message)));
+}
+
+/// Checks that each person has a kind, and that the other stored messages name their persons.
 pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
-    let own = model.messages.iter().filter(|it| it.package_name() == model.package);
-    for field in own.flat_map(MessageDescriptor::fields) {
-        errors.extend(problem_of_kind(model, &field).map(|problem| error(&field, &problem)));
+    for field in model.own_messages().flat_map(MessageDescriptor::fields) {
+        let marks = options::field(&field);
+        if marks.person && marks.person_kind.is_empty() {
+            let problem = format!(
+                "has `person = true`, but each kind of person has its own ids; write `{}`",
+                suggested_mark(model)
+            );
+            errors.push(error(&field, &problem));
+        }
     }
-    let mut stored = Vec::from_iter(model.events.iter().map(|it| ("event", it.message.clone())));
-    if model.edition >= Edition::E2027 {
-        stored.extend(other_stored_messages(model));
-        errors.extend(model.calls.iter().filter_map(|call| check_call(model, call)));
-    }
+    errors.extend(model.calls.iter().filter_map(|call| check_call(model, call)));
+    let stored = other_stored_messages(model);
     errors.extend(stored.iter().filter_map(|(role, message)| missing_owner(model, role, message)));
 }
 
@@ -70,32 +81,7 @@ pub(crate) fn missing_owner(
     Some(error(&field, &problem))
 }
 
-fn problem_of_kind(model: &Model, field: &FieldDescriptor) -> Option<String> {
-    let marks = options::field(field);
-    let kind = &marks.person_kind;
-    Some(if kind.is_empty() && marks.person && model.edition >= Edition::E2027 {
-        format!(
-            "has `person = true`, but each kind of person has its own ids; write `{}`",
-            suggested_mark(model)
-        )
-    } else if kind.is_empty() {
-        return None;
-    } else if !names::is_snake_case(kind) || kind.len() > KIND_BYTES_MAX {
-        format!("needs a person_kind in lower_snake_case, of at most {KIND_BYTES_MAX} letters")
-    } else if kind != FIRST_KIND && model.edition < Edition::E2027 {
-        format!(
-            "has the person_kind {kind:?}, but edition 2026 has only the kind {FIRST_KIND:?}; run \
-             `onebox upgrade` first"
-        )
-    } else {
-        return None;
-    })
-}
-
 fn suggested_mark(model: &Model) -> String {
-    if model.edition < Edition::E2027 {
-        return "[(onebox.field).person = true]".to_owned();
-    }
     let mut fields = model.messages.iter().flat_map(MessageDescriptor::fields);
     let kind =
         fields.find_map(|it| Some(options::field(&it).person_kind).filter(|it| !it.is_empty()));

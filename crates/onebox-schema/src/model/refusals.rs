@@ -1,49 +1,54 @@
-//! Validates refusals: their codes and their message templates.
+//! Reads and checks refusals: their codes and their message templates.
 
 use prost_reflect::{Kind, MessageDescriptor};
 
-use super::{Piece, Refusal, is_optional, is_singular};
-use crate::SchemaError;
+use super::{Model, Piece, Refusal, is_optional, is_singular};
 use crate::declaration::Declaration;
-use crate::options::{self, Code};
+use crate::options::{self, Code, RefusalOptions};
+use crate::{SchemaError, keep};
 
-/// Returns the validated refusal, or `None` if the message is not a refusal.
-pub(crate) fn read(message: &MessageDescriptor) -> Option<Result<Refusal, SchemaError>> {
-    options::refusal(message).map(|options| checked(message, options.code, options.message))
+/// Returns all refusals, in declaration order.
+pub(super) fn read(messages: &[MessageDescriptor], errors: &mut Vec<SchemaError>) -> Vec<Refusal> {
+    let read = |message| keep(read_one(message, options::refusal(message)?), errors);
+    messages.iter().filter_map(read).collect()
 }
 
-fn checked(
-    message: &MessageDescriptor,
-    code: i32,
-    template: String,
-) -> Result<Refusal, SchemaError> {
-    let fail = |problem: String| {
-        message.option_error(options::REFUSAL, format!("refusal {}: {problem}", message.name()))
-    };
-    if code == 0 {
-        return Err(fail(
-            "the code is missing; add one, for example `code: FAILED_PRECONDITION`".to_owned(),
-        ));
-    }
+fn read_one(message: &MessageDescriptor, options: RefusalOptions) -> Result<Refusal, SchemaError> {
+    let RefusalOptions { code, message: template, .. } = options;
     let Ok(code) = Code::try_from(code) else {
-        return Err(fail(format!(
-            "code {code} does not exist; use a name from onebox.Code, for example NOT_FOUND"
-        )));
+        let advice = "use a name from onebox.Code, for example NOT_FOUND";
+        return Err(error(message, &format!("code {code} does not exist; {advice}")));
     };
-    if template.trim().is_empty() {
-        return Err(fail(
-            "the message is missing; add the text that callers receive, for example \
-             `message: \"only {free} left\"`"
-                .to_owned(),
-        ));
+    let pieces = pieces(&template).map_err(|problem| error(message, &problem))?;
+    Ok(Refusal { message: message.clone(), code, template, pieces })
+}
+
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    for refusal in &model.refusals {
+        keep(check_one(refusal), errors);
     }
-    let pieces = pieces(&template).map_err(fail)?;
-    for piece in &pieces {
+}
+
+fn check_one(Refusal { message, code, template, pieces }: &Refusal) -> Result<(), SchemaError> {
+    if *code as i32 == 0 {
+        let problem = "the code is missing; add one, for example `code: FAILED_PRECONDITION`";
+        return Err(error(message, problem));
+    }
+    if template.trim().is_empty() {
+        let problem = "the message is missing; add the text that callers receive, for example \
+                       `message: \"only {free} left\"`";
+        return Err(error(message, problem));
+    }
+    for piece in pieces {
         if let Piece::Field(name) = piece {
-            check_field(message, name).map_err(fail)?;
+            check_field(message, name).map_err(|problem| error(message, &problem))?;
         }
     }
-    Ok(Refusal { message: message.clone(), code, template, pieces })
+    Ok(())
+}
+
+fn error(refusal: &MessageDescriptor, problem: &str) -> SchemaError {
+    refusal.option_error(options::REFUSAL, format!("refusal {}: {problem}", refusal.name()))
 }
 
 fn check_field(message: &MessageDescriptor, name: &str) -> Result<(), String> {

@@ -1,4 +1,4 @@
-//! Validates HTTP routes. The crate `onebox-contract` has the syntax of their paths.
+//! Reads and checks HTTP routes. The crate `onebox-contract` has the syntax of their paths.
 //!
 //! No two routes may match the same request. This file rejects every path that the gateway's router
 //! does not support.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use onebox_contract::routes::{Segment, Template, field_path, has_text_form, unwrapped};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
-use super::{Method, Route, Verb, holds_secrets};
+use super::{Method, Model, Route, Verb, holds_secrets};
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::options::http_rule::Pattern;
@@ -19,22 +19,29 @@ const RESERVED_PREFIXES: [&str; 7] =
     ["onebox", "console", "health", "docs", "openapi.json", "metrics", "web"];
 
 /// Returns the routes of a method: the main binding, then the additional bindings.
-pub(crate) fn read(method: &MethodDescriptor) -> Result<Vec<Route>, SchemaError> {
-    let Some(rule) = options::http(method) else { return Ok(Vec::new()) };
-    let fail = |problem: String| {
-        method.option_error(options::HTTP, format!("route of {}: {problem}", method.name()))
-    };
-    let mut routes = vec![read_rule(method, &rule).map_err(fail)?];
-    for additional in &rule.additional_bindings {
-        if !additional.additional_bindings.is_empty() {
-            return Err(fail(
-                "additional_bindings cannot be nested; list all of them in the outer rule"
-                    .to_owned(),
-            ));
-        }
-        routes.push(read_rule(method, additional).map_err(fail)?);
+pub(super) fn read(method: &MethodDescriptor) -> Result<Vec<Route>, SchemaError> {
+    let routes = bindings(method).into_iter().map(|rule| read_rule(method, &rule));
+    routes.map(|route| route.map_err(|problem| error(method, &problem))).collect()
+}
+
+pub(super) fn check(Method { descriptor, routes, .. }: &Method) -> Result<(), SchemaError> {
+    let rules = bindings(descriptor);
+    if rules.iter().skip(1).any(|rule| !rule.additional_bindings.is_empty()) {
+        let problem = "additional_bindings cannot be nested; list all of them in the outer rule";
+        return Err(error(descriptor, problem));
     }
-    Ok(routes)
+    rules.iter().zip(routes).try_for_each(|(rule, route)| {
+        check_rule(descriptor, rule, route).map_err(|problem| error(descriptor, &problem))
+    })
+}
+
+fn bindings(method: &MethodDescriptor) -> Vec<HttpRule> {
+    let Some(rule) = options::http(method) else { return Vec::new() };
+    [vec![rule.clone()], rule.additional_bindings].concat()
+}
+
+fn error(method: &MethodDescriptor, problem: &str) -> SchemaError {
+    method.option_error(options::HTTP, format!("route of {}: {problem}", method.name()))
 }
 
 fn read_rule(method: &MethodDescriptor, rule: &HttpRule) -> Result<Route, String> {
@@ -57,18 +64,31 @@ fn read_rule(method: &MethodDescriptor, rule: &HttpRule) -> Result<Route, String
                 .to_owned());
         }
     };
+    let field = |name: &str, message: MessageDescriptor| {
+        message.get_field_by_name(name).map_or_else(String::new, |_| name.to_owned())
+    };
+    Ok(Route {
+        verb,
+        path: path.clone(),
+        body: !rule.body.is_empty(),
+        body_field: field(&rule.body, method.input()),
+        response_field: field(&rule.response_body, method.output()),
+    })
+}
+
+fn check_rule(method: &MethodDescriptor, rule: &HttpRule, route: &Route) -> Result<(), String> {
+    let Route { verb, path, body, body_field, response_field } = route;
     if !rule.selector.is_empty() {
         return Err("`selector` is not supported in a method; remove it".to_owned());
     }
-    let body = !rule.body.is_empty();
-    if verb == Verb::Get && body {
+    if *verb == Verb::Get && *body {
         return Err(
             "a GET request has no body; remove `body` to send the fields as query parameters"
                 .to_owned(),
         );
     }
-    let body_field = read_body("body", &rule.body, method.input())?;
-    let response_field = read_body("response_body", &rule.response_body, method.output())?;
+    check_body("body", &rule.body, method.input())?;
+    check_body("response_body", &rule.response_body, method.output())?;
     let has_fields = !body_field.is_empty() || !response_field.is_empty();
     if options::method(method).webhook.is_some() && (has_fields || path.contains('*')) {
         return Err(
@@ -85,14 +105,14 @@ fn read_rule(method: &MethodDescriptor, rule: &HttpRule) -> Result<Route, String
             method.input().name()
         ));
     }
-    Ok(Route { verb, path: path.clone(), body, body_field, response_field })
+    Ok(())
 }
 
-/// Returns the name of the field in `body` or `response_body`. Empty for the whole message.
-fn read_body(option: &str, name: &str, message: MessageDescriptor) -> Result<String, String> {
-    let (name, kind) = match message.get_field_by_name(name) {
-        Some(field) => (name, field.kind()),
-        None if matches!(name, "" | "*") => ("", Kind::Message(message)),
+/// Checks the option `body` or `response_body`.
+fn check_body(option: &str, name: &str, message: MessageDescriptor) -> Result<(), String> {
+    let kind = match message.get_field_by_name(name) {
+        Some(field) => field.kind(),
+        None if matches!(name, "" | "*") => Kind::Message(message),
         None => {
             return Err(format!(
                 "{option} \"{name}\" is not a field of {}; name one of its own fields, or \
@@ -108,7 +128,7 @@ fn read_body(option: &str, name: &str, message: MessageDescriptor) -> Result<Str
                 .to_owned(),
         );
     }
-    Ok(name.to_owned())
+    Ok(())
 }
 
 fn check_path(method: &MethodDescriptor, path: &str) -> Result<(), String> {
@@ -161,9 +181,9 @@ fn check_variable(
 }
 
 /// Rejects two routes that match the same requests.
-pub(crate) fn check_distinct(methods: &[Method], errors: &mut Vec<SchemaError>) {
+pub(super) fn check_distinct(model: &Model, errors: &mut Vec<SchemaError>) {
     let mut seen: BTreeMap<(Verb, String), &Method> = BTreeMap::new();
-    for method in methods {
+    for method in &model.methods {
         for route in &method.routes {
             if let Some(other) = seen.insert((route.verb, shape(&route.path)), method) {
                 errors.push(method.descriptor.option_error(

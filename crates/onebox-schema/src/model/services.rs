@@ -2,6 +2,7 @@
 
 use prost_reflect::{DescriptorPool, ServiceDescriptor};
 
+use super::Model;
 use crate::SchemaError;
 use crate::declaration::Declaration;
 use crate::source::Sources;
@@ -23,20 +24,23 @@ pub(crate) fn of_package(
             .error("the schema declares no service; add `service Name { ... }` with its methods")),
         [service] => Ok(service.clone()),
         [first, second, ..] => Err(second.error(format!(
-            "a schema serves one service; give only that one `option (onebox.service) = {{}};`, \
-             or move the methods of {} to {}",
+            "a schema serves one service; give only that one `option (onebox.service) = {{ edition: \
+             2027 }};`, or move the methods of {} to {}",
             second.name(),
             first.name()
         ))),
     }
 }
 
-/// Returns the service in the encoded descriptors of a valid schema.
-pub(crate) fn of_descriptors(descriptors: &[u8]) -> Option<ServiceDescriptor> {
-    let pool = DescriptorPool::decode(descriptors).ok()?;
-    let main = pool.files().last()?;
-    let sources = Sources { pool, main, descriptors: Vec::new(), files: Vec::new() };
-    of_package(&sources, sources.main.package_name()).ok()
+pub(super) fn check_versions(model: &Model, errors: &mut Vec<SchemaError>) {
+    let (oldest, newest) = model.versions;
+    if oldest > newest {
+        let message = format!(
+            "oldest_version {oldest} is greater than newest_version {newest}; set newest_version \
+             to {oldest} or more"
+        );
+        errors.push(model.service.option_error(crate::options::SERVICE, message));
+    }
 }
 
 pub(crate) fn is_shared(pool: &DescriptorPool, imported_package: &str) -> bool {

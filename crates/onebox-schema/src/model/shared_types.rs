@@ -6,9 +6,8 @@ use prost_reflect::{Kind, MessageDescriptor};
 
 use super::well_known::{self, Form};
 use super::{Model, messages, services, value_kind};
-use crate::{SchemaError, keep};
 
-pub(super) fn add(model: &mut Model, errors: &mut Vec<SchemaError>) {
+pub(super) fn add(model: &mut Model) {
     let pool = model.service.parent_pool().clone();
     let is_shared = |package: &str| package != model.package && services::is_shared(&pool, package);
     let mut pending = Vec::new();
@@ -31,7 +30,6 @@ pub(super) fn add(model: &mut Model, errors: &mut Vec<SchemaError>) {
                 let mut added = Vec::new();
                 messages::collect(it, &mut added);
                 for field in added.iter().flat_map(MessageDescriptor::fields) {
-                    keep(messages::check_field(&field), errors);
                     pending.push(value_kind(&field));
                 }
                 model.enums.extend(added.iter().flat_map(MessageDescriptor::child_enums));

@@ -1,12 +1,12 @@
-//! Validates tables: ids and names must be unique, and keys and indexes can contain only fields
-//! with a defined order.
+//! Reads and checks tables: ids and names must be unique, and keys and indexes can contain only
+//! fields with a defined order.
 
 use std::collections::BTreeMap;
 
 use prost_reflect::{Kind, MessageDescriptor};
 
 use super::messages::TIMESTAMP;
-use super::{Index, KeyField, KeyKind, Origin, Table, is_optional, is_singular, names};
+use super::{Index, KeyField, KeyKind, Model, Origin, Table, is_optional, is_singular, names};
 use crate::declaration::Declaration;
 use crate::options::{self, TableOptions};
 use crate::{SchemaError, keep, public_names};
@@ -32,129 +32,34 @@ const RESERVED_TABLE_NAMES: [&str; 14] = [
     "canvas",
     "canvas_mut",
 ];
+const CANVAS_FIELDS: &str =
+    "a canvas has exactly the fields `uint64 page = 1;` and `bytes data = 2;`";
 
-/// Returns all tables, sorted by id. `newest_version` is the newest version of `apply`.
-pub(crate) fn read(
-    messages: &[MessageDescriptor],
-    newest_version: u32,
-    errors: &mut Vec<SchemaError>,
-) -> Vec<Table> {
-    let mut tables: Vec<Table> = Vec::new();
-    for message in messages {
-        let Some(options) = options::table(message) else { continue };
-        let fail = |problem: String| {
-            message.option_error(options::TABLE, format!("table of {}: {problem}", message.name()))
-        };
-        let table = read_one(message, options, newest_version).map_err(fail);
-        let Some(table) = keep(table, errors) else { continue };
-        let mut is_unique = true;
-        for other in &tables {
-            if other.id == table.id {
-                is_unique = false;
-                errors.push(fail(format!(
-                    "id {} is already used by the table of {}; choose an id that no table has ever \
-                     used",
-                    table.id,
-                    other.row.name()
-                )));
-            }
-            if names::accessor(&other.name) == names::accessor(&table.name) {
-                is_unique = false;
-                errors.push(fail(format!(
-                    "the name `{}` generates the same Rust type as `{}` of {}; choose another name",
-                    table.name,
-                    other.name,
-                    other.row.name()
-                )));
-            }
-        }
-        if is_unique {
-            tables.push(table);
-        }
-    }
+/// Returns all tables, sorted by id.
+pub(super) fn read(messages: &[MessageDescriptor], errors: &mut Vec<SchemaError>) -> Vec<Table> {
+    let mut tables = Vec::from_iter(messages.iter().filter_map(|row| {
+        keep(read_one(row, options::table(row)?).map_err(|it| error(row, &it)), errors)
+    }));
     tables.sort_by_key(|table| table.id);
     tables
 }
 
-fn read_one(
-    row: &MessageDescriptor,
-    mut options: TableOptions,
-    newest_version: u32,
-) -> Result<Table, String> {
-    if options.id == 0 {
-        return Err("the id is missing; add `id: N` with an N from 1 that no table has ever used"
-            .to_owned());
-    }
-    if options.id > TABLE_ID_MAX {
-        return Err(format!("the id is too large; choose an id up to {TABLE_ID_MAX}"));
-    }
-    if options.name.is_empty() {
-        return Err("the name is missing; add the plural name of the rows, for example \
-             `name: \"locations\"`"
-            .to_owned());
-    }
-    if !names::is_snake_case(&options.name) || names::is_keyword(&options.name) {
-        return Err(format!(
-            "the name `{}` is not a valid Rust method name; write it in lower_snake_case, for \
-             example `locations`",
-            options.name
-        ));
-    }
-    if RESERVED_TABLE_NAMES.contains(&options.name.as_str()) {
-        return Err(format!(
-            "the name `{}` is reserved for onebox; choose another name",
-            options.name
-        ));
-    }
-    if options.canvas {
-        check_canvas(row, &options)?;
-        options.key = vec!["page".to_owned()];
-    }
-    if options.key.is_empty() {
-        return Err(
-            "the primary key is missing; list its fields, for example `key: [\"id\"]`".to_owned()
-        );
-    }
-    let key = key_fields(row, &options.key, "key")?;
-    if let Some(KeyField { name, .. }) = key.iter().find(|field| field.is_optional) {
-        return Err(format!(
-            "the key contains `{name}`, which is optional; remove `optional`, or put the field \
-             into an index"
-        ));
-    }
-    if let Some(KeyField { name, .. }) = key.iter().find(|field| field.is_list) {
-        return Err(format!("the key contains the list `{name}`; put the list into an index"));
-    }
-    let mut indexes: Vec<Index> = Vec::new();
+fn read_one(row: &MessageDescriptor, options: TableOptions) -> Result<Table, String> {
+    let fields = |names: &[String], what| {
+        Result::<Vec<_>, _>::from_iter(names.iter().map(|name| key_field(row, name, what)))
+    };
+    let key = match options.canvas {
+        true => fields(&["page".to_owned()], "key").map_err(|_| CANVAS_FIELDS)?,
+        false => fields(&options.key, "key")?,
+    };
+    let mut indexes = Vec::new();
     for index in options.index {
-        if index.fields.is_empty() {
-            return Err(
-                "an index has no fields; list them, for example `index: [{ fields: [\"parent\"] }]`"
-                .to_owned(),
-            );
-        }
-        let name = if index.name.is_empty() {
-            format!("by_{}", index.fields.join("_"))
-        } else {
-            index.name
-        };
-        if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
-            return Err(format!(
-                "the index name `{name}` is invalid; use letters, digits and `_`, for example \
-                 `by_parent`"
-            ));
-        }
-        if indexes.iter().any(|other| names::field(&other.name) == names::field(&name)) {
-            return Err(format!(
-                "two indexes have the name `{name}`; remove one of them, or set its `name`"
-            ));
-        }
-        let fields = key_fields(row, &index.fields, "index")?;
-        let since_version = index.since_version.max(1);
-        let index = Index { name, fields, unique: index.unique, since_version };
-        check_since_version(&index, newest_version)?;
-        list_problem(&index).map_or(Ok(()), Err)?;
-        indexes.push(index);
+        indexes.push(Index {
+            name: public_names::or_name(index.name, &format!("by_{}", index.fields.join("_"))),
+            fields: fields(&index.fields, "index")?,
+            unique: index.unique,
+            since_version: index.since_version.max(1),
+        });
     }
     let origin = match (options.rebuilt_in_version, options.converted_from) {
         (0, source) if source.is_empty() => Origin::Empty,
@@ -182,6 +87,111 @@ fn read_one(
     })
 }
 
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    let mut valid: Vec<&Table> = Vec::new();
+    // Of two conflicting tables, the error names the one that is declared later.
+    for table in model.messages.iter().filter_map(|it| model.tables.iter().find(|t| t.row == *it)) {
+        let problems = match check_one(table, model.versions.1) {
+            Ok(()) => Vec::from_iter(valid.iter().flat_map(|other| conflicts(table, other))),
+            Err(problem) => vec![problem],
+        };
+        valid.extend(problems.is_empty().then_some(table));
+        errors.extend(problems.iter().map(|problem| error(&table.row, problem)));
+    }
+}
+
+fn error(row: &MessageDescriptor, problem: &str) -> SchemaError {
+    row.option_error(options::TABLE, format!("table of {}: {problem}", row.name()))
+}
+
+fn conflicts(table: &Table, other: &Table) -> Vec<String> {
+    let mut problems = Vec::new();
+    if other.id == table.id {
+        problems.push(format!(
+            "id {} is already used by the table of {}; choose an id that no table has ever used",
+            table.id,
+            other.row.name()
+        ));
+    }
+    if names::accessor(&other.name) == names::accessor(&table.name) {
+        problems.push(format!(
+            "the name `{}` generates the same Rust type as `{}` of {}; choose another name",
+            table.name,
+            other.name,
+            other.row.name()
+        ));
+    }
+    problems
+}
+
+fn check_one(table: &Table, newest_version: u32) -> Result<(), String> {
+    if table.id == 0 {
+        return Err("the id is missing; add `id: N` with an N from 1 that no table has ever used"
+            .to_owned());
+    }
+    if table.id > TABLE_ID_MAX {
+        return Err(format!("the id is too large; choose an id up to {TABLE_ID_MAX}"));
+    }
+    if table.name.is_empty() {
+        return Err("the name is missing; add the plural name of the rows, for example \
+             `name: \"locations\"`"
+            .to_owned());
+    }
+    if !names::is_snake_case(&table.name) || names::is_keyword(&table.name) {
+        return Err(format!(
+            "the name `{}` is not a valid Rust method name; write it in lower_snake_case, for \
+             example `locations`",
+            table.name
+        ));
+    }
+    if RESERVED_TABLE_NAMES.contains(&table.name.as_str()) {
+        return Err(format!(
+            "the name `{}` is reserved for onebox; choose another name",
+            table.name
+        ));
+    }
+    if let Some(options) = options::table(&table.row).filter(|it| it.canvas) {
+        check_canvas(&table.row, &options)?;
+    }
+    if table.key.is_empty() {
+        return Err(
+            "the primary key is missing; list its fields, for example `key: [\"id\"]`".to_owned()
+        );
+    }
+    key_problem(&table.key, "key").map_or(Ok(()), Err)?;
+    if let Some(KeyField { name, .. }) = table.key.iter().find(|field| field.is_optional) {
+        return Err(format!(
+            "the key contains `{name}`, which is optional; remove `optional`, or put the field \
+             into an index"
+        ));
+    }
+    if let Some(KeyField { name, .. }) = table.key.iter().find(|field| field.is_list) {
+        return Err(format!("the key contains the list `{name}`; put the list into an index"));
+    }
+    for (position, index) in table.indexes.iter().enumerate() {
+        index_problem(index, &table.indexes[..position]).map_or(Ok(()), Err)?;
+        check_since_version(index, newest_version)?;
+        list_problem(index).map_or(Ok(()), Err)?;
+    }
+    Ok(())
+}
+
+fn index_problem(Index { name, fields, .. }: &Index, earlier: &[Index]) -> Option<String> {
+    if fields.is_empty() {
+        let example = "`index: [{ fields: [\"parent\"] }]`";
+        Some(format!("an index has no fields; list them, for example {example}"))
+    } else if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
+        Some(format!(
+            "the index name `{name}` is invalid; use letters, digits and `_`, for example \
+             `by_parent`"
+        ))
+    } else if earlier.iter().any(|other| names::field(&other.name) == names::field(name)) {
+        Some(format!("two indexes have the name `{name}`; remove one of them, or set its `name`"))
+    } else {
+        key_problem(fields, "index")
+    }
+}
+
 fn check_canvas(row: &MessageDescriptor, options: &TableOptions) -> Result<(), String> {
     let (id, name, public_name) = (options.id, options.name.clone(), options.public_name.clone());
     if *options != (TableOptions { id, name, public_name, canvas: true, ..TableOptions::default() })
@@ -194,7 +204,7 @@ fn check_canvas(row: &MessageDescriptor, options: &TableOptions) -> Result<(), S
     if is_plain && fields.eq(expected) {
         return Ok(());
     }
-    Err("a canvas has exactly the fields `uint64 page = 1;` and `bytes data = 2;`".to_owned())
+    Err(CANVAS_FIELDS.to_owned())
 }
 
 fn check_since_version(index: &Index, newest: u32) -> Result<(), String> {
@@ -225,25 +235,17 @@ fn list_problem(index: &Index) -> Option<String> {
     ))
 }
 
-fn key_fields(
-    row: &MessageDescriptor,
-    names: &[String],
-    what: &str,
-) -> Result<Vec<KeyField>, String> {
-    if names.len() > KEY_FIELDS_MAX {
-        return Err(format!(
-            "the {what} has {} fields; at most {KEY_FIELDS_MAX} are allowed",
-            names.len()
+fn key_problem(fields: &[KeyField], what: &str) -> Option<String> {
+    if fields.len() > KEY_FIELDS_MAX {
+        let count = fields.len();
+        return Some(format!(
+            "the {what} has {count} fields; at most {KEY_FIELDS_MAX} are allowed"
         ));
     }
-    let mut fields: Vec<KeyField> = Vec::new();
-    for name in names {
-        if fields.iter().any(|field| field.name == *name) {
-            return Err(format!("the {what} contains field `{name}` twice; remove one"));
-        }
-        fields.push(key_field(row, name, what)?);
-    }
-    Ok(fields)
+    fields.iter().enumerate().find_map(|(position, KeyField { name, .. })| {
+        let is_repeated = fields[..position].iter().any(|other| other.name == *name);
+        is_repeated.then(|| format!("the {what} contains field `{name}` twice; remove one"))
+    })
 }
 
 fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField, String> {

@@ -5,24 +5,18 @@
 use std::collections::BTreeSet;
 
 use super::secrets::first_field;
-use super::{Edition, Method, Model, contains_secret, inner_message};
+use super::{Method, Model, contains_secret, inner_message};
 use crate::declaration::Declaration;
 use crate::{SchemaError, options};
 
 impl Method {
-    /// Returns the numbers of the fields in the key of the option `timer`.
+    /// Returns the numbers of the fields in the key of the option `timer`. Without the option, no
+    /// code can schedule the method, and the key of a stored timer is its whole request.
     pub fn timer_key(&self) -> Option<Vec<u32>> {
         let (key, request) =
             (options::method(&self.descriptor).timer?.key, self.descriptor.input());
         let fields = key.iter().filter_map(|name| request.get_field_by_name(name));
         Some(fields.map(|field| field.number()).collect())
-    }
-}
-
-impl Model {
-    /// Returns true if `schedule` and `cancel` reject a method, because it lacks the option `timer`.
-    pub fn forbids_timers(&self, method: &Method) -> bool {
-        self.edition >= Edition::E2027 && method.timer_key().is_none()
     }
 }
 

@@ -1,11 +1,11 @@
-//! Validates the option `webhook`, and completes it with the defaults of its scheme.
+//! Checks the option `webhook`, and completes it with the defaults of its scheme.
 //!
 //! Invariant: a webhook takes no field from its URL, unless the signature covers the URL.
 
 mod schemes;
 mod templates;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 use prost_reflect::Kind;
@@ -31,45 +31,58 @@ pub struct Webhook {
 
 impl Method {
     pub fn webhook(&self) -> Option<Webhook> {
-        read(self, &options::method(&self.descriptor).webhook?).ok()
+        Some(read(self, &options::method(&self.descriptor).webhook?))
     }
 }
 
 /// Checks the schema with its own names, which the option uses.
-pub(crate) fn check(model: &Model) -> Result<(), Vec<SchemaError>> {
-    let errors = Vec::from_iter(model.methods.iter().filter_map(|method| {
-        let problem = read(method, &options::method(&method.descriptor).webhook?).err()?;
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    errors.extend(model.methods.iter().filter_map(|method| {
+        let problem = check_one(method, &options::method(&method.descriptor).webhook?).err()?;
         let message = format!("webhook {}: {problem}", method.descriptor.name());
         Some(method.descriptor.option_error(options::METHOD, message))
     }));
-    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
-fn read(method: &Method, given: &WebhookOptions) -> Result<Webhook, String> {
+fn read(method: &Method, given: &WebhookOptions) -> Webhook {
+    let (request, response) = (method.descriptor.input(), method.descriptor.output());
+    let public_name = |name: &str| Some(request.get_field_by_name(name)?.public_name());
+    let mut options = schemes::options_of(given.scheme());
+    options.merge(&given.encode_to_vec()[..]).expect("the message decodes its own encoding");
+    if !given.event_field.is_empty() {
+        let value = "{header.X-GitHub-Event}".to_owned();
+        options.fields.push(WebhookField { name: given.event_field.clone(), value });
+    }
+    let fields = options.fields.iter();
+    let response_field = response.get_field_by_name(&options.response_field);
+    Webhook {
+        fields: fields.filter_map(|it| Some((public_name(&it.name)?, it.value.clone()))).collect(),
+        response_field: response_field.as_ref().map(json_name).unwrap_or_default(),
+        event_field: public_name(&given.event_field).unwrap_or_default(),
+        signature: options.signature.take().unwrap_or_default(),
+        options,
+    }
+}
+
+fn check_one(method: &Method, given: &WebhookOptions) -> Result<(), String> {
     require(
         given.scheme() != Scheme::Unspecified,
         "set `scheme` to STANDARD_WEBHOOKS, STRIPE, GITHUB, ADYEN, PAYPAL, SHOPIFY, TWILIO, \
          SENDGRID or CUSTOM",
     )?;
     check_method(method)?;
-    let mut options = schemes::options_of(given.scheme());
-    options.merge(&given.encode_to_vec()[..]).expect("the message decodes its own encoding");
-    let field = method.descriptor.input().get_field_by_name(&given.event_field);
-    let event_field = field.as_ref().map(|it| it.public_name()).unwrap_or_default();
     if !given.event_field.is_empty() {
+        let field = method.descriptor.input().get_field_by_name(&given.event_field);
         require(
             given.scheme() == Scheme::Github
                 && field.is_some_and(|it| matches!(it.kind(), Kind::String | Kind::Enum(_))),
             "`event_field` is for GITHUB, and names a string or an enum in the request",
         )?;
-        let value = "{header.X-GitHub-Event}".to_owned();
-        options.fields.push(WebhookField { name: given.event_field.clone(), value });
     }
-    let signature = options.signature.take().unwrap_or_default();
+    let Webhook { options, signature, .. } = read(method, given);
     templates::check(&options, &signature)?;
-    let fields = read_fields(method, &options)?;
-    let response_field = read_response(method, &options)?;
-    Ok(Webhook { options, signature, fields, response_field, event_field })
+    check_fields(method, &options)?;
+    check_response(method, &options)
 }
 
 fn check_method(method: &Method) -> Result<(), &'static str> {
@@ -87,11 +100,8 @@ fn check_method(method: &Method) -> Result<(), &'static str> {
     Ok(())
 }
 
-fn read_fields(
-    method: &Method,
-    options: &WebhookOptions,
-) -> Result<BTreeMap<String, String>, String> {
-    let mut fields = BTreeMap::new();
+fn check_fields(method: &Method, options: &WebhookOptions) -> Result<(), String> {
+    let mut seen = BTreeSet::new();
     for WebhookField { name, value } in &options.fields {
         let field = method.descriptor.input().get_field_by_name(name);
         let field = field
@@ -99,15 +109,14 @@ fn read_fields(
             .ok_or_else(|| {
                 format!("`fields`: {name:?} is no scalar, enum or time in the request")
             })?;
-        if !value.contains('{') || fields.insert(field.public_name(), value.clone()).is_some() {
+        if !value.contains('{') || !seen.insert(field.number()) {
             return Err(format!("`fields`: {name:?} needs one `value`, like \"{{header.NAME}}\""));
         }
     }
-    Ok(fields)
+    Ok(())
 }
 
-/// Returns the name of `response_field` in JSON.
-fn read_response(method: &Method, options: &WebhookOptions) -> Result<String, String> {
+fn check_response(method: &Method, options: &WebhookOptions) -> Result<(), String> {
     let WebhookOptions { response_type, response_body, response_field, .. } = options;
     let is_printable = response_type.bytes().all(|byte| (b' '..=b'~').contains(&byte));
     require(
@@ -116,13 +125,14 @@ fn read_response(method: &Method, options: &WebhookOptions) -> Result<String, St
         "set `response_type` to a media type, like \"text/plain\"",
     )?;
     if response_field.is_empty() {
-        return Ok(String::new());
+        return Ok(());
     }
     let field = method.descriptor.output().get_field_by_name(response_field);
-    let field = field
-        .filter(|it| it.kind() == Kind::String && is_singular(it) && options.events.is_empty())
-        .ok_or("`response_field` names a string in the response, and a batch cannot have it")?;
-    Ok(json_name(&field))
+    require(
+        field.is_some_and(|it| it.kind() == Kind::String && is_singular(&it))
+            && options.events.is_empty(),
+        "`response_field` names a string in the response, and a batch cannot have it",
+    )
 }
 
 fn require(holds: bool, problem: &str) -> Result<(), String> {

@@ -40,13 +40,12 @@ impl Method {
     }
 }
 
-pub(crate) fn check(model: &Model) -> Result<(), Vec<SchemaError>> {
-    let errors = Vec::from_iter(model.methods.iter().filter_map(|method| {
+pub(super) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
+    errors.extend(model.methods.iter().filter_map(|method| {
         let problem = check_workflow(method).and_then(|()| check_get_run(model, method)).err()?;
         let message = format!("method {}: {problem}", method.descriptor.name());
         Some(method.descriptor.option_error(options::METHOD, message))
     }));
-    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
 fn check_workflow(method: &Method) -> Result<(), String> {

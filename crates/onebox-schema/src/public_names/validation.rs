@@ -8,7 +8,7 @@ use super::PublicName;
 use crate::SchemaError;
 use crate::declaration::Declaration;
 
-pub(super) fn check(pool: &DescriptorPool) -> Result<(), Vec<SchemaError>> {
+pub(crate) fn check(pool: &DescriptorPool) -> Result<(), Vec<SchemaError>> {
     let mut names = Names::default();
     for message in pool.all_messages().filter(|message| !message.is_map_entry()) {
         names.add(&message, message.name(), &[]);

@@ -122,8 +122,8 @@ fn unsupported_parts_are_refused_with_their_lines() {
 #[test]
 fn a_file_from_windows_compiles_and_is_watched() {
     let path = std::env::temp_dir().join(format!("onebox-marked-{}.proto", std::process::id()));
-    let text =
-        "\u{feff}syntax = 'proto3';\r\npackage a; import 'google/type/date.proto'; service S {}";
+    let text = "\u{feff}syntax = 'proto3';\r\npackage a; import 'google/type/date.proto'; \
+        import 'onebox/options.proto'; service S { option (onebox.service).edition = 2027; }";
     std::fs::write(&path, text).unwrap();
     let compiled = crate::compile(&path, &[], None);
     std::fs::remove_file(&path).unwrap();

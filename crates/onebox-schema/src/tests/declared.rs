@@ -1,7 +1,6 @@
 //! Tests of the errors of the options `get`, `list` and `public`.
 
 use super::compile_text;
-use crate::model::contract_rules::warnings;
 
 const PAGE: &str = "int32 page_size = 8; string page_token = 9;";
 const ORDERS: &str = "repeated Order orders = 1; string next_page_token = 2;";
@@ -82,29 +81,22 @@ fn a_table_in_a_migration_needs_a_query() {
 #[test]
 fn options_use_the_names_of_the_schema_after_a_rename() {
     let text = schema("list: { table: 'orders' index: 'of' owner: 'buyer' }", PAGE, ORDERS)
+        .replace("index: 'of'", "index: 'of' fields: ['id', 'buyer', 'day', 'card']")
         .replace("key: 'id'", "key: 'id' public_name: 'sales'")
         .replace("buyer = 2", "buyer = 2 [(onebox.field).public_name = 'customer']");
     assert!(compile_text(&text, None).unwrap().rust.contains("starting_with(1, &owner)"));
 }
 
 #[test]
-fn whole_rows_are_an_error_in_edition_2027_and_a_warning_before() {
+fn whole_rows_are_an_error() {
     let get = schema("get: { table: 'orders' }", ID, "Order order = 1;");
     let list = schema("list: { table: 'orders' }", PAGE, ORDERS);
-    let warned = |text: &str| {
-        let all = warnings(&compile_text(text, None).unwrap().descriptors);
-        Vec::from_iter(all.iter().filter(|it| it.message.contains("publishes")).map(|it| it.line))
-    };
     let fields = r#"fields: ["id", "buyer", "day", "card"]"#;
-    for old in [get.replace("returns (A)", "returns (Order)"), get, list] {
-        assert_eq!(warned(&old), [1]);
-        let new = old.replace("service S {", "service S { option (onebox.service).edition = 2027;");
-        let error = compile_text(&new, None).unwrap_err().to_string();
+    for text in [get.replace("returns (A)", "returns (Order)"), get, list] {
+        let error = compile_text(&text, None).unwrap_err().to_string();
         assert!(error.starts_with("shop.proto:1: method Do") && error.contains(fields), "{error}");
-        for text in [old, new] {
-            let advised = text.replace("table: 'orders'", &format!("table: 'orders' {fields}"));
-            assert!(warned(&advised).is_empty());
-        }
+        let advised = text.replace("table: 'orders'", &format!("table: 'orders' {fields}"));
+        compile_text(&advised, None).unwrap();
     }
 }
 

@@ -1,7 +1,7 @@
-//! The edition in `schema.lock`.
+//! The edition in the schema and in `schema.lock`.
 
-use super::compile_text;
-use crate::upgrade::reminder;
+use super::{compile_files, compile_text};
+use crate::load::check_lock_files;
 use crate::{Compiled, SchemaErrors};
 
 fn compile(options: &str, lock: Option<&str>) -> Result<Compiled, SchemaErrors> {
@@ -13,20 +13,58 @@ fn compile(options: &str, lock: Option<&str>) -> Result<Compiled, SchemaErrors> 
 }
 
 #[test]
-fn only_a_new_draft_can_change_its_edition_by_hand() {
-    let [old, new] = ["", "edition: 2027"].map(|options| compile(options, None).unwrap().lock);
-    let upgraded = new.replace("_version 1", "_version 2");
-    for (options, lock, advice) in [
-        ("edition: 2027", &old, "run `onebox upgrade`"),
-        ("", &new, "add `edition: 2027`"),
-        ("edition: 2026", &new, "add `edition: 2027`"),
-        ("edition: 2027", &upgraded, "set newest_version to 2"),
+fn an_older_project_is_refused_with_both_ways_out() {
+    let new = compile("edition: 2027", None).unwrap().lock;
+    let old = new.replace("edition 2027 since_version 1\n", "");
+    for (options, lock, place) in [
+        ("/* no edition */", None, "shop.proto:1: "),
+        ("edition: 2026", None, "shop.proto:1: "),
+        ("edition: 2026", Some(&new[..]), "shop.proto:1: "),
+        ("edition: 2027", Some(&old[..]), "schema.lock: "),
+        ("edition: 2026", Some("version 1\nmethod Ask\n"), "schema.lock: "),
     ] {
-        let error = compile(options, Some(lock.as_str())).unwrap_err().to_string();
-        assert!(error.starts_with("shop.proto:1: ") && error.contains(advice), "{error}");
+        let errors = compile(options, lock).unwrap_err();
+        let error = errors.to_string();
+        assert!(error.starts_with(place) && !errors.is_draft_change, "{error}");
+        assert!(error.contains("add `option (onebox.service) = { edition: 2027 };`"), "{error}");
+        assert!(error.contains("`onebox upgrade` of release 0.4.0"), "{error}");
     }
-    assert_eq!(compile("edition: 2026", Some(&old)).unwrap().lock, old);
-    assert_eq!(compile("edition: 2027", Some("version 1\ndraft 1\n")).unwrap().lock, new);
+    let error = compile("edition: 2028", None).unwrap_err().to_string();
+    assert!(error.contains("onebox has no edition 2028"), "{error}");
+}
+
+#[test]
+fn a_further_lock_of_an_older_project_is_refused() {
+    let folder = std::env::temp_dir().join(format!("onebox-locks-{}", std::process::id()));
+    std::fs::create_dir_all(&folder).unwrap();
+    let check = || check_lock_files(&folder.join("schema.lock"), "", &folder.join("locked"));
+    check().unwrap();
+    std::fs::write(folder.join("apply.lock"), "").unwrap();
+    let error = check().unwrap_err().to_string();
+    std::fs::remove_dir_all(&folder).unwrap();
+    assert!(error.contains("apply.lock: ") && error.contains("`onebox upgrade`"), "{error}");
+}
+
+#[test]
+fn a_new_draft_needs_no_edition_in_its_lock() {
+    let expected = compile("edition: 2027", None).unwrap().lock.replace("draft 1", "draft 3");
+    for lock in ["version 1\ndraft 3\n", "version 2\ndraft 3\n"] {
+        assert_eq!(compile("edition: 2027", Some(lock)).unwrap().lock, expected);
+    }
+}
+
+#[test]
+fn an_imported_service_needs_neither_the_option_nor_its_rules() {
+    let head = "syntax = 'proto3'; import 'onebox/options.proto';";
+    let shop = format!("{head} package shop.v1; import 'club.proto'; service Shop {{}}");
+    let club = format!(
+        "{head} package club.v1;
+        service Club {{ rpc Join(Q) returns (A); }} message Q {{}}
+        message A {{ string name = 1 [(onebox.field).personal = true]; }}
+        message Joined {{ option (onebox.event).id = 1;
+          uint64 id = 1 [(onebox.field).person = true]; A member = 2; }}"
+    );
+    compile_files(&[("shop.proto", &shop), ("club.proto", &club)], None).unwrap();
 }
 
 #[test]
@@ -38,10 +76,6 @@ fn a_build_keeps_the_lines_of_the_upgrade_and_of_the_specs() {
     let compiled = compile(options, Some(&lock)).unwrap();
     assert_eq!(compiled.lock, lock);
     assert!(String::from_utf8_lossy(&compiled.descriptors).contains("version/3 3 edition:2027"));
-}
-
-#[test]
-fn only_a_schema_without_an_edition_gets_the_reminder() {
-    let line = |options: &str| Some(reminder(&compile(options, None).unwrap().descriptors)?.line);
-    assert_eq!(["", "edition: 2026", "edition: 2027"].map(line), [Some(1), None, None]);
+    let error = compile("edition: 2027", Some(&lock)).unwrap_err().to_string();
+    assert!(error.contains("set newest_version to 3"), "{error}");
 }

@@ -147,7 +147,8 @@ fn a_package_can_have_several_files() {
     let other = ("b.proto", "syntax = \"proto3\"; package a.v1; message B {}");
     let main = (
         "a.proto",
-        "syntax = \"proto3\"; package a.v1; import \"b.proto\"; service S { rpc Do(B) returns (B); }",
+        "syntax = \"proto3\"; package a.v1; import \"b.proto\"; import \"onebox/options.proto\"; \
+         service S { rpc Do(B) returns (B); }",
     );
     let compiled = compile_files(&[main, other], None).unwrap();
     assert!(compiled.rust.contains("pub struct B {"), "{}", compiled.rust);
@@ -583,10 +584,10 @@ fn methods_and_services() {
     "#]],
     );
     check(
-        "message R {} service S {}\nservice T {}",
+        "message R {} service S {}\nservice T {} // Neither has an edition.",
         expect![[r#"
             shop.proto:2: a schema serves one service; give only that one `option
-            (onebox.service) = {};`, or move the methods of T to S
+            (onebox.service) = { edition: 2027 };`, or move the methods of T to S
         "#]],
     );
 }
@@ -681,6 +682,8 @@ fn refusals() {
         expect![[r#"
         shop.proto:2: refusal No: the message contains {token}, which is a secret field;
         remove it from the message
+        shop.proto:3: field `token` is secret, but refusal No would store it; store a hash
+        instead, in a field that is not secret
     "#]],
     );
     check(

@@ -3,7 +3,6 @@
 use expect_test::{Expect, expect};
 
 use super::{compile_text, release, wrapped};
-use crate::load::Checked;
 
 const OLD: &str = "id: 1 name: \"old\" key: \"id\" index: { fields: \"code\" }";
 const REPLACED: &str = "replaced_in_version: 2";
@@ -155,7 +154,7 @@ fn a_replaced_table_can_be_removed_with_its_version() {
     "#]],
     );
     check(
-        &after(&[third, schema((2, 2), &[OLD, plain])]),
+        &after(&[third, schema((2, 3), &[&format!("{OLD} rebuilt_in_version: 3"), plain])]),
         expect![[r#"
         shop.proto:2: table `old` has the id 1 of a removed table, whose rows can exist;
         choose another id
@@ -185,33 +184,11 @@ fn a_replaced_table_can_be_removed_with_its_version() {
     );
 }
 
-fn checked(versions: (u32, u32), tables: &[&str], lock: Option<&str>) -> Checked {
-    let head = "syntax = \"proto3\"; package shop.v1; import \"onebox/options.proto\";";
-    let files = [("shop.proto".to_owned(), format!("{head}{}", schema(versions, tables)))];
-    Checked::of_texts(files.into(), "shop.proto", lock).unwrap()
-}
-
-#[test]
-fn a_cleanup_needs_the_push_of_the_migration_but_not_of_its_release() {
-    let lock = release(&checked((1, 1), &[OLD], None).lock);
-    let first = checked((1, 1), &[OLD], Some(&lock));
-    let second = checked((1, 2), &[&format!("{OLD} {REPLACED}"), CONVERTED], Some(&lock));
-    let plain = "id: 2 name: \"new\" key: \"id\"";
-    let indexed = format!("{plain} index: {{ fields: \"code\" since_version: 3 }}");
-    for (newest, table) in [(2, plain), (3, &indexed[..])] {
-        let cleaned = checked((2, newest), &[table], Some(&release(&second.lock)));
-        assert_eq!(cleaned.check_replaces(&second), Ok(()));
-        let skipped = cleaned.check_replaces(&first).unwrap_err().to_string();
-        assert!(skipped.contains("oldest_version is 2"), "{skipped}");
-        assert!(skipped.contains("was removed"), "{skipped}");
-    }
-}
-
 #[test]
 fn a_draft_can_remove_a_new_table_until_its_migration_is_over() {
-    let wrong = checked((1, 2), &[OLD, REBUILT], None);
+    let wrong = compile_text(&schema((1, 2), &[OLD, REBUILT]), None).unwrap();
     let other = "id: 4 name: \"built\" key: \"id\" rebuilt_in_version: 2";
-    assert_eq!(checked((1, 2), &[OLD, other], Some(&wrong.lock)).check_replaces(&wrong), Ok(()));
+    compile_text(&schema((1, 2), &[OLD, other]), Some(&wrong.lock)).unwrap();
     let late = compile_text(&schema((2, 2), &[OLD]), Some(&wrong.lock)).unwrap_err();
     assert!(late.to_string().contains("was removed"), "{late}");
 }

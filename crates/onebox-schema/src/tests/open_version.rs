@@ -1,9 +1,10 @@
 //! Tests of the additions since the last release, which stay open to any change.
 
 use expect_test::expect;
+use onebox_input::schema_lock::has_open_layout;
 use prost::Message;
 
-use super::{compile_text, release, wrapped};
+use super::{compile_text, release};
 use crate::stored_parts::Extension;
 
 const SHOP: &str = "service Shop { option (onebox.service) = { newest_version: 1 };
@@ -52,8 +53,6 @@ fn edits() -> Vec<String> {
         field("string text = 2"),
         second("table", &index("b"), ""),
         second("table", &(index("c") + &index("b")), ""),
-        second("", "", &table("key: 'a'")),
-        second("", "", &table("key: 'b' index: { fields: 'a' }")),
         second("table", "replaced_in_version: 2", &table("key: 'a' converted_from: 'things'")),
         second("", "", &table("key: 'b' rebuilt_in_version: 2")),
         method("Sell", "uint64 a = 1;"),
@@ -84,7 +83,9 @@ fn the_next_release_closes_the_version() {
     let first = release(&compile_text(SHOP, None).unwrap().lock);
     for pair in edits().windows(2) {
         let lock = release(&compile_text(&pair[0], Some(&first)).unwrap().lock);
-        assert!(compile_text(&pair[1], Some(&lock)).is_err(), "{}", pair[1]);
+        // Other indexes need a new layout, for which `migrate prepare` copies the table.
+        let next = compile_text(&pair[1], Some(&lock)).ok();
+        assert!(next.is_none_or(|it| has_open_layout(&it.lock)), "{}", pair[1]);
     }
 }
 
@@ -109,13 +110,10 @@ fn the_lock_describes_the_release_as_a_difference() {
 fn indexes_of_a_draft_share_its_newest_version() {
     let first = compile_text(SHOP, None).unwrap().lock;
     let lock = compile_text(&second("table", &index("b"), ""), Some(&first)).unwrap().lock;
-    assert!(compile_text(&second("table", &(index("b") + &index("c")), ""), Some(&lock)).is_ok());
-    let plain = second("table", &(index("b") + "index: { fields: 'c' }"), "");
-    expect![[r#"
-        shop.proto:6: index [c] of table `things` is new and would not contain the stored
-        rows; set `since_version: 2` in the index, and newest_version of the service to 2
-    "#]]
-    .assert_eq(&wrapped(&compile_text(&plain, Some(&lock)).unwrap_err()));
+    let needs_layout =
+        |schema: &str| compile_text(schema, Some(&lock)).unwrap().lock.contains("\nlayout ");
+    assert!(!needs_layout(&second("table", &(index("b") + &index("c")), "")));
+    assert!(needs_layout(&second("table", &(index("b") + "index: { fields: 'c' }"), "")));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::{compile_text, release};
 
 const PERSONAL: &str = "[(onebox.field).personal = true]";
-const PERSON: &str = "[(onebox.field).person = true]";
+const PERSON: &str = r#"[(onebox.field).person_kind = "person"]"#;
 
 #[track_caller]
 fn check(text: &str, lock: Option<&str>, expected: &str) {
@@ -57,7 +57,7 @@ fn a_further_mark_waits_for_the_end_of_a_released_migration() {
         format!(
             "service S {{ option (onebox.service) = {{ oldest_version: {oldest} newest_version: 2 \
              }}; rpc F(R) returns (R); }} message R {{}} message T {{ option (onebox.table) = {{ \
-             id: 1 name: \"rows\" key: \"id\" {rebuilt} }}; uint64 id = 1; string name = 2 {name}; \
+             id: 1 name: \"rows\" key: \"id\" {rebuilt} }}; uint64 id = 1 {PERSON}; string name = 2 {name}; \
              string city = 3 {city}; }}"
         )
     };
@@ -70,16 +70,16 @@ fn a_further_mark_waits_for_the_end_of_a_released_migration() {
 
 const CUSTOMER: &str = r#"[(onebox.field).person_kind = "customer"]"#;
 
-/// Returns a schema of edition 2027 whose method has these options.
+/// Returns a schema whose method has these options.
 fn declared(method: &str, messages: &str) -> String {
     format!(
-        "service S {{ option (onebox.service).edition = 2027; rpc F(Q) returns (A) {{ {method} }} \
+        "service S {{ rpc F(Q) returns (A) {{ {method} }} \
          }} {messages}"
     )
 }
 
 #[test]
-fn edition_2027_demands_the_owner_of_each_stored_value() {
+fn each_stored_value_needs_an_owner() {
     let name = format!("string name = 1 {PERSONAL};");
     let plain = "message Q {} message A {}";
     let call = |options: &str, fields: &str, other: &str| {
@@ -93,7 +93,11 @@ fn edition_2027_demands_the_owner_of_each_stored_value() {
     let refusal = r#"option (onebox.refusal) = { code: NOT_FOUND message: "no" };"#;
     let timer = "option (onebox.method).timer = {};";
     for (method, messages, expected) in [
-        ("", format!("{plain} message M {{ uint64 id = 1 {PERSON}; }}"), CUSTOMER),
+        (
+            "",
+            format!("{plain} message M {{ uint64 id = 1 [(onebox.field).person = true]; }}"),
+            CUSTOMER,
+        ),
         ("", format!("{plain} message M {{ {table} {name} uint64 id = 2; }}"), "row M does not"),
         ("", format!("{plain} message M {{ {refusal} {name} }}"), "remove the field"),
         ("", format!("message Q {{}} message A {{ {name} }}"), "stored response A"),
@@ -136,34 +140,25 @@ fn stored_values_keep_their_kind_of_person() {
     let renamed = declared("", &event(&CUSTOMER.replace("customer", "client")));
     check(&renamed, Some(&lock), "has stored values of the person_kind \"customer\"");
 
-    let old = |mark| declared("", &event(mark)).replace("edition = 2027", "edition = 2026");
-    check(&old(CUSTOMER), None, "run `onebox upgrade` first");
-    let released = release(&compile_text(&old(PERSON), None).unwrap().lock);
-    let upgraded =
-        released.replacen("newest_version", "edition 2027 since_version 1\nnewest_version", 1);
+    let upgraded = release(&compile_text(&declared("", &event(PERSON)), None).unwrap().lock);
     check(&declared("", &event(CUSTOMER)), Some(&upgraded), "person_kind = \"person\"");
-    let first = declared("", &event(&CUSTOMER.replace("customer", "person")));
-    compile_text(&first, Some(&upgraded)).unwrap();
+    compile_text(&declared("", &event(PERSON)), Some(&upgraded)).unwrap();
 }
 
 #[test]
 fn only_a_table_from_before_an_upgrade_may_lack_its_person() {
     let schema = |id: u32, mark: &str| {
-        let first = CUSTOMER.replace("customer", "person");
         let messages = format!(
-            "message Q {{ uint64 id = 1 {first}; }} message A {{}} message M {{ option \
+            "message Q {{ uint64 id = 1 {PERSON}; }} message A {{}} message M {{ option \
              (onebox.table) = {{ id: {id} name: 'rows' key: 'id' }}; uint64 id = 1; string name = \
              2 {mark}; }}"
         );
         declared("", &messages)
     };
     check(&schema(1, PERSONAL), None, "row M does not name its person");
-    let upgraded = |mark| {
-        let old = schema(1, mark).replace("edition = 2027", "edition = 2026");
-        let lock = compile_text(&old, None).unwrap().lock;
-        lock.replacen("newest_version", "edition 2027 since_version 1\nnewest_version", 1)
-    };
-    compile_text(&schema(1, PERSONAL), Some(&upgraded(PERSONAL))).unwrap();
-    check(&schema(1, PERSONAL), Some(&upgraded("")), "row M does not name its person");
-    check(&schema(2, PERSONAL), Some(&upgraded(PERSONAL)), "row M does not name its person");
+    let unmarked = compile_text(&schema(1, ""), None).unwrap().lock;
+    let marked = unmarked.replace("name string single", "name string single personal");
+    compile_text(&schema(1, PERSONAL), Some(&marked)).unwrap();
+    check(&schema(1, PERSONAL), Some(&unmarked), "row M does not name its person");
+    check(&schema(2, PERSONAL), Some(&marked), "row M does not name its person");
 }

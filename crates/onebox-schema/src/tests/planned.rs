@@ -98,7 +98,6 @@ fn first_values_are_refused_where_they_would_have_no_effect() {
     check_error(compile_text(&replayed, Some(&first.lock)), "only a push");
     check_error(pushed(&filled.replace("\"7\"", "\"-7\""), None), "no value of the type uint32");
     check_error(pushed(&filled.replace("uint32 c", "repeated uint32 c"), None), "needs a single");
-    check_error(pushed(&filled.replace("edition: 2027", ""), None), "needs edition 2027");
     let request = r#"message A { bool a = 1 [(onebox.field).backfill = "true"]; }"#;
     check_error(pushed(&with("").replace("message A {}", request), None), "is no table");
 }

@@ -62,6 +62,12 @@ fn service(options: &str) -> String {
     format!("option (onebox.service) = {{ {options} }};")
 }
 
+/// Returns the schema with a migration that replaces its table. No plan can rename such a table.
+fn migrating() -> String {
+    let options = service("newest_version: 2");
+    edited(SHOP, &[("/* service */", &options), ("key: 'k'", "key: 'k' replaced_in_version: 2")])
+}
+
 #[test]
 fn the_lock_has_all_public_names() {
     let rules =
@@ -76,6 +82,7 @@ fn the_lock_has_all_public_names() {
         version 2
         draft 1
         released 1
+        edition 2027 since_version 1
         newest_version 1
         service shop.v1.Shop json_numbers
         event 1 Bought
@@ -162,7 +169,8 @@ fn a_field_keeps_its_names() {
     accepted(&[("cents = 1", "price_cents = 1 [(onebox.field).public_name = 'cents']")]);
     // In a request, a response, a query parameter, a row, a refusal, and both messages of a hook.
     for name in ["thing", "token", "words", "label", "number", "b", "days", "buyer", "accepts"] {
-        let error = after_release(SHOP, &[(&format!(" {name} = "), " other = ")]).unwrap_err();
+        let error =
+            after_release(&migrating(), &[(&format!(" {name} = "), " other = ")]).unwrap_err();
         assert!(error.contains(&format!("was released as `{name}`")), "{error}");
         assert_eq!(error.matches("shop.proto:").count(), 1, "{error}");
     }
@@ -238,14 +246,12 @@ fn a_type_keeps_its_name() {
 
 #[test]
 fn tables_the_service_and_the_package_keep_their_names() {
-    rejected(
-        &[("'things'", "'items'")],
-        expect![[r#"
+    expect![[r#"
         shop.proto:14: table `items` was released as `things`, and mirrors and exports depend
         on that name; restore the name, or add `public_name: "things"` to the option
         (onebox.table)
-    "#]],
-    );
+    "#]]
+    .assert_eq(&after_release(&migrating(), &[("'things'", "'items'")]).unwrap_err());
     rejected(
         &[("Shop", "Store")],
         expect![[r#"
@@ -261,7 +267,11 @@ fn tables_the_service_and_the_package_keep_their_names() {
         64-bit integers; restore the option
     "#]],
     );
-    let file = |package| format!("syntax = 'proto3';\npackage {package}; service Shop {{}}");
+    let file = |package| {
+        format!(
+            "syntax = 'proto3';\npackage {package}; import 'onebox/options.proto'; service Shop {{}}"
+        )
+    };
     let lock = release(&compile_files(&[("shop.proto", &file("a"))], None).unwrap().lock);
     let errors = compile_files(&[("shop.proto", &file("b"))], Some(&lock)).unwrap_err();
     expect![[r#"

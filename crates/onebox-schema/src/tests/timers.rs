@@ -20,16 +20,12 @@ fn a_key_has_the_numbers_of_its_fields() {
 }
 
 #[test]
-fn only_the_new_edition_demands_a_key() {
-    let undeclared = VALID.replace("timer: { key: ['customer'] }", "");
-    let forbids = |text: &str, edition| {
-        let option = format!("service S {{ option (onebox.service).edition = {edition};");
-        let rust = compile_text(&text.replace("service S {", &option), None).unwrap().rust;
-        rust.contains("const FORBIDS_TIMERS: bool = true")
+fn a_method_without_a_key_cannot_be_scheduled() {
+    let forbids = |text: &str| {
+        compile_text(text, None).unwrap().rust.contains("const FORBIDS_TIMERS: bool = true")
     };
-    assert!(forbids(&undeclared, 2027));
-    assert!(!forbids(&undeclared, 2026));
-    assert!(!forbids(VALID, 2027));
+    assert!(forbids(&VALID.replace("timer: { key: ['customer'] }", "")));
+    assert!(!forbids(VALID));
 }
 
 #[test]

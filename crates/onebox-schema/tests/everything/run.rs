@@ -734,15 +734,7 @@ fn schema_description() {
                             ],
                             unique: false,
                             personal: 0,
-                            absence: NullSince {
-                                version: 4294967295,
-                                times: [
-                                    (
-                                        1,
-                                        3,
-                                    ),
-                                ],
-                            },
+                            absence: Null,
                             list: None,
                         },
                         IndexInfo {
@@ -754,15 +746,7 @@ fn schema_description() {
                             ],
                             unique: false,
                             personal: 0,
-                            absence: NullSince {
-                                version: 4294967295,
-                                times: [
-                                    (
-                                        0,
-                                        3,
-                                    ),
-                                ],
-                            },
+                            absence: Null,
                             list: None,
                         },
                     ],

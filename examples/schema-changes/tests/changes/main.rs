@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests start processes")]
 
-mod apply_lock;
+mod fingerprints;
 mod node;
 mod open_version;
 mod renames;

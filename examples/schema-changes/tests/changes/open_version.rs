@@ -39,7 +39,6 @@ fn data_of_the_open_version_opens_only_with_its_schema() {
             succeed(&mut node.command(&["cluster", "activate"]));
         }
         let sales = sell("open", data);
-        // `onebox dev` recognizes the end of this text.
         refused(
             "open_retyped",
             data,

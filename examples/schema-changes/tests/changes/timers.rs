@@ -5,7 +5,7 @@ use test_harness::succeed;
 use crate::node::Node;
 
 #[test]
-fn a_new_field_in_the_request_of_a_stored_timer_needs_a_key() {
+fn a_new_field_in_the_request_of_a_stored_timer_stays_out_of_its_key() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path();
     drop(Node::start("timed_wider", data).unwrap());
