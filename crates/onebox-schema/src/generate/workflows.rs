@@ -31,7 +31,7 @@ fn workflow_text(model: &Model, method: &Method) -> Option<String> {
     let RunFields { output, numbers } = RunFields::of(&response)?;
     Some(format!(
         "impl onebox_private::workflow::WorkflowMethod for {name} {{\n\
-         type Output = {output};\nconst FIELDS: [u32; 5] = {numbers:?};\nconst HAS_HANDLES: bool = true;\n}}\n\
+         type Output = {output};\nconst FIELDS: [u32; 5] = {numbers:?};\n}}\n\
          impl onebox_private::Feature for {name} {{\n\
          fn run(tx: &mut onebox_private::Tx<'_>, request: Self::Request) -> \
          onebox_private::Outcome<Self::Response> {{\n\
