@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use onebox_replica::TimelineId;
-use onebox_replica::archive::{Archive, Cut, LogEnd};
+use onebox_replica::archive::{Archive, LogEnd};
 use onebox_replica::capabilities::erasure::erased_key;
 use onebox_replica::capabilities::placement::vacancy;
 use onebox_replica::capabilities::timelines::{BegunArchive, fence_key};
@@ -148,14 +148,15 @@ impl Survivor {
     }
 
     /// Lets a cut go back to the checkpoints in the archive of the survivor's timeline. An archive
-    /// that ends before the survivor's first entry, or begins after its checkpoint, is ignored.
+    /// that ends before the survivor's first entry, or has no state up to its checkpoint, is ignored.
     ///
     /// # Errors
-    /// The store failed, or has no checkpoint that is old enough.
+    /// The store failed.
     pub fn use_archive(&mut self, mut archive: Archive) -> Result<(), Fault> {
-        let oldest = archive.cut.as_ref().map_or(archive.start().0, Cut::oldest_state);
-        if archive.end()?.index.next() >= self.first_entry() && oldest <= self.checkpoint() {
-            let until = Moment::Entry(self.checkpoint());
+        let until = Moment::Entry(self.checkpoint());
+        if archive.end()?.index.next() >= self.first_entry()
+            && ArchivedCopy::exists(&archive, until)?
+        {
             let keys = self.rows.keys().clone();
             self.archive = Some(ArchivedCopy::open(archive, keys, until, false)?);
         }

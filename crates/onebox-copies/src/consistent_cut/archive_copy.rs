@@ -25,6 +25,13 @@ pub struct ArchivedCopy {
 }
 
 impl ArchivedCopy {
+    /// Returns true if the archive has a state up to a moment. Its first entry does not show that: the
+    /// timeline of a restored backup can begin long before its first checkpoint.
+    pub(crate) fn exists(archive: &Archive, until: Moment) -> Result<bool, Fault> {
+        let is_included = |name: &CheckpointName| until.includes(name.index, name.time);
+        Ok(archive.start().0 == LogIndex(0) || archive.checkpoints()?.iter().any(is_included))
+    }
+
     /// Lists the checkpoints. With `events_only`, only the oldest state is used.
     ///
     /// # Errors

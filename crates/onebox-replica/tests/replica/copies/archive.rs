@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use onebox_copies::pipeline::{Candidates, Damage};
 use onebox_copies::replacement::Replacement;
+use onebox_copies::survivor::Survivor;
 use onebox_copies::{
     Compacted, CompactedStream, Compaction, CompactionOptions, Moment, RebuildOptions,
 };
@@ -21,8 +23,8 @@ use onebox_replica::{
 use onebox_service::older_build::OlderBuild;
 use onebox_service::{Fault, FaultKind, Format, Service, TenantId};
 use onebox_store::keys::Keys;
-use onebox_store::log::LogEntry;
-use onebox_store::memory::MemoryDisk;
+use onebox_store::log::{LogEntry, LogOptions};
+use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::objects::ObjectStore;
 use onebox_store::state::StateOptions;
 use onebox_store::{Disk, LogIndex, NodeId};
@@ -348,6 +350,39 @@ fn a_timeline_that_begins_after_a_cut_inherits_the_stream_of_equal_entries() {
         let mut other = entries.clone();
         other[last].data = entries[last - 1].data.clone();
         assert_eq!(begin(before, &other).newest_stream().unwrap(), None);
+    }
+}
+
+/// A backup after a cut lacks the older entries. The timeline of its restore begins with the later
+/// entries, and gets its first checkpoint when the restored node runs.
+#[test]
+fn a_recovery_needs_no_archived_state_before_the_checkpoint_of_its_survivor() {
+    let (harness, store, config) = with_archived_writes(20);
+    let cut = compact(&config, |it| it.plan_cut(Moment::End).unwrap().expect("old chunks exist"));
+    let mut original = config.open().unwrap().unwrap();
+    original.give_up(&cut, &mut |_| {}).unwrap();
+    let (before, hash) = original.start();
+    let end = original.end().unwrap().index;
+    let later = (before.0 + 1..=end.0).flat_map(|it| original.entries(LogIndex(it), 0).unwrap());
+    let descriptor = Descriptor::new("cells", TimelineId(2), 0, 1).starting_after(before, hash);
+    let mut upload = EntriesUpload::begin(&config.store, descriptor, before).unwrap();
+    upload.append(later.collect()).unwrap();
+
+    for parent in [Some(TimelineId(1)), None] {
+        if parent.is_none() {
+            store.content().objects.retain(|name, _| name.contains(&TimelineId(2).to_string()));
+        }
+        let archive = Archive::open(&config.store, TimelineId(2), 0).unwrap().unwrap();
+        assert_eq!((archive.parent(), archive.checkpoints().unwrap().len()), (parent, 0));
+        let image = harness.disk.crash_image(0, CrashKind::KeepAll);
+        let options = LogOptions { segment_bytes: 64 << 10, node: harness.member.node };
+        let survivor = Survivor::open(&(Arc::new(image) as _), options).unwrap();
+        assert!(survivor.checkpoint() >= before);
+        let mut candidates = Candidates::new(0, Keys::default());
+        candidates.survivors.push(("survivor".to_owned(), Ok(survivor)));
+        candidates.archive = Some(archive);
+        let chosen = candidates.choose(Damage::Refused).map(|(it, _)| (it.name, it.end.index));
+        assert_eq!(chosen, Ok(("survivor".to_owned(), end)));
     }
 }
 
