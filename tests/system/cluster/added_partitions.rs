@@ -102,6 +102,43 @@ fn added_partitions_inherit_the_defaults_and_get_the_new_tenants_on_all_nodes() 
     }
 }
 
+/// A joining node lacks an added partition for a moment, and a removed node for good.
+#[test]
+fn a_change_of_the_members_fails_at_a_node_that_lacks_an_added_partition() {
+    let (_turn, site) = (turn(), Site::new("added-members"));
+    ["removed", "learner"].iter().for_each(|to| site.copy_keyring("a", to));
+    let a = start(&site);
+    let name = |node: &Server| {
+        let line: Value = serde_json::from_str(&node.await_line("of its cluster")).unwrap();
+        line["node"].as_str().unwrap().to_owned()
+    };
+    let removed = site.join("removed", &a);
+    removed.await_voter();
+    run(&site, &a, &format!("cluster remove {}", name(&removed)));
+    run(&site, &a, "cluster add-partitions --yes --total 2");
+    let peer = a.peer_address();
+    let line = format!("serve --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 --peers {peer}");
+    let mut serve = site.command("learner", &format!("{line} --data learner"));
+    serve.env("ONEBOX_VOTE", "false");
+    let learner = Server::run(serve);
+    let count = |role: &str| run(&site, &a, "cluster status").matches(role).count();
+    await_condition("it learns in both partitions", || count(" learner ") == 2);
+
+    let at = |verb: &str, node: &Server| {
+        format!("cluster {verb} {} --at {}", name(&learner), node.peer_address())
+    };
+    let is_unconfirmed = |verb: &str| {
+        let error = site.run("a", &at(verb, &removed)).expect_err("one partition is left out");
+        error.contains("has added partitions")
+    };
+    await_condition("the learner has caught up", || is_unconfirmed("promote"));
+    assert_eq!(count(" learner "), 1);
+    await_condition("the promotion is complete", || site.run("a", &at("promote", &a)).is_ok());
+    assert_eq!(count(" learner "), 0);
+    await_condition("the transfer has reached a leader", || is_unconfirmed("transfer"));
+    await_condition("the removal has reached a leader", || is_unconfirmed("remove"));
+}
+
 #[test]
 fn copies_from_before_and_after_an_addition_become_whole_clusters() {
     let (_turn, site) = (turn(), Site::new("added-copies"));

@@ -79,6 +79,23 @@ impl Command {
         }
     }
 
+    /// Returns true if the command must fail when the node that has listed the partitions turns out
+    /// to lack an added one. A joining node, for example, responds before it has opened them all.
+    fn confirms_partitions_afterwards(self) -> bool {
+        match self {
+            Command::Promote(..)
+            | Command::Transfer(_)
+            | Command::Activate
+            | Command::Resume
+            | Command::Pause
+            | Command::ActivateFormat(_) => true,
+            // A node joins an added partition by itself, and a drain stops the whole node.
+            Command::Add(_) | Command::Drain(_) => false,
+            // The confirmation comes first, because the command may go through the removed node.
+            Command::Remove(_) => false,
+        }
+    }
+
     pub(super) fn request(self) -> RequestBody {
         let (kind, node) = match self {
             Command::Add(node) => (AdminCommandKind::AddLearner, node),
@@ -164,8 +181,9 @@ impl AdminClient<'_> {
         address: &Address,
         command: Command,
     ) -> Result<(), OperationError> {
-        let partitions = self.status(address).await?.partitions;
-        if matches!(command, Command::Remove(_)) && partitions > self.status(address).await?.homes {
+        let ClusterStatus { partitions, homes, is_placed, .. } = self.status(address).await?;
+        // With the setting `replicas`, a removal need not wait for a first partition that is down.
+        if matches!(command, Command::Remove(_)) && (partitions > homes || !is_placed) {
             self.confirm_partitions(address, partitions).await?;
         }
         if command == Command::Resume
@@ -201,7 +219,7 @@ impl AdminClient<'_> {
                 }
             }
         }
-        if matches!(command, Command::Activate | Command::Pause | Command::Resume) {
+        if command.confirms_partitions_afterwards() {
             self.confirm_partitions(address, partitions).await.map_err(|it| doubt.add_to(it))?;
         }
         if already_active.len() < partitions as usize {

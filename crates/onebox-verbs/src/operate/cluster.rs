@@ -285,6 +285,7 @@ fn replace(
     loop {
         let statuses = operator.statuses()?;
         if statuses.iter().all(|status| status.voters.contains(&by)) {
+            operator.confirm_partitions(statuses.len() as u32)?;
             break;
         }
         if !statuses.iter().all(|status| status.is_member(by)) {
