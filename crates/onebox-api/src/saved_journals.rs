@@ -8,6 +8,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_input::text::TextReader;
 use onebox_node::admin::capabilities::workflows::Journal;
 use onebox_service::{Service, workflow};
 use prost::Message;
@@ -45,10 +46,10 @@ pub fn read(
 ) -> Result<(), String> {
     let (name, mut has_runs) = (path.display(), false);
     let unreadable = |error: std::io::Error| format!("cannot read {name}: {error}");
-    for (line, number) in BufReader::new(File::open(path).map_err(unreadable)?).lines().zip(1_u64..)
-    {
+    let input = TextReader::new(BufReader::new(File::open(path).map_err(unreadable)?));
+    for (line, number) in input.lines().zip(1_u64..) {
         let line = line.map_err(unreadable)?;
-        let line = line.trim_start_matches('\u{feff}').trim();
+        let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
         }

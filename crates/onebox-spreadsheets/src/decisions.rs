@@ -31,8 +31,6 @@ pub(super) struct Decisions<'a> {
     pub(super) learned: Vec<(String, String)>,
     pub(super) notes: Vec<String>,
     pub(super) warnings: Vec<String>,
-    /// Messages must not quote text whose field is unknown.
-    pub(super) has_secrets: bool,
     asked: BTreeSet<String>,
     ask: &'a mut dyn FnMut(&Question) -> Option<String>,
 }
@@ -73,24 +71,16 @@ impl fmt::Display for Doubt {
 impl<'a> Decisions<'a> {
     pub(super) fn new(
         options: Options,
-        has_secrets: bool,
         ask: &'a mut dyn FnMut(&Question) -> Option<String>,
     ) -> Decisions<'a> {
         let (learned, notes, warnings, asked) = Default::default();
-        Decisions { options, learned, notes, warnings, has_secrets, asked, ask }
+        Decisions { options, learned, notes, warnings, asked, ask }
     }
 
     /// Returns the user's answer.
     pub(super) fn require(&mut self, doubt: Doubt) -> Result<String, String> {
         let doubt = doubt.required();
         (self.ask)(&doubt.question).ok_or_else(|| doubt.to_string())
-    }
-
-    /// Returns the user's answer, or adds a warning.
-    pub(super) fn offer(&mut self, doubt: &Doubt) -> Option<String> {
-        let answer = (self.ask)(&doubt.question);
-        self.warnings.extend(answer.is_none().then(|| doubt.to_string()));
-        answer
     }
 
     pub(super) fn learn(&mut self, flag: &str, value: &str) -> Result<(), String> {

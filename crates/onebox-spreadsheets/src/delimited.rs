@@ -171,7 +171,7 @@ impl Delimited {
         }
         // An empty cell can shift the same names to other columns.
         let mut pairs = self.row.cells.iter().zip(&self.header.cells);
-        if !is_skipped || pairs.any(|(cell, name)| cell.trim_start_matches('\u{feff}') != name) {
+        if !is_skipped || pairs.any(|(cell, name)| cell != name) {
             self.survey.add_row(line, &self.row.cells, is_known);
         }
     }
@@ -202,8 +202,7 @@ impl Delimited {
 
     /// Joined files repeat their header. A single word could be a value.
     fn repeats_header(&self) -> bool {
-        let text = self.row.cells.as_slice().trim_start_matches('\u{feff}');
-        self.width > 1 && text == self.header.cells.as_slice()
+        self.width > 1 && self.row.cells.as_slice() == self.header.cells.as_slice()
     }
 
     fn is_filler(&self) -> bool {

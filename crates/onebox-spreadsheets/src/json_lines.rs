@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::io::{BufReader, Seek};
 
-use onebox_input::text::look_alike;
+use onebox_input::text::{look_alike, without_mark};
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -57,8 +57,8 @@ impl JsonLines {
             if end.is_empty() {
                 return Ok(None);
             }
-            let text = str::from_utf8(&line).map_err(temporary_file_error)?;
-            let text = text.trim_start_matches('\u{feff}').trim();
+            // Joined files repeat their byte order mark.
+            let text = str::from_utf8(without_mark(&line)).map_err(temporary_file_error)?.trim();
             if text.is_empty() {
                 continue;
             }

@@ -88,6 +88,7 @@ pub struct Table {
     reading: Vec<(String, String)>,
     /// The choices that a file of rejected rows needs besides the given options.
     learned: Vec<(String, String)>,
+    has_named_encoding: bool,
     other_rows: OtherRows,
     rows: Rows,
     mapping: Mapping,
@@ -107,8 +108,7 @@ impl Table {
         options: &Options,
         ask: &mut dyn FnMut(&Question) -> Option<String>,
     ) -> Result<Table, String> {
-        let has_secrets = fields.iter().any(Field::has_secrets);
-        let decisions = Decisions::new(options.effective(), has_secrets, ask);
+        let decisions = Decisions::new(options.effective(), ask);
         let former =
             options.as_format_4.then(|| Vec::from_iter(fields.iter().map(Field::in_format_4)));
         opening::open(input, former.as_deref().unwrap_or(fields), decisions)
@@ -220,7 +220,7 @@ impl Table {
     /// Returns an encoder for rows of this file.
     #[must_use]
     pub fn rejected_rows(&self, import: &str) -> RejectedRows {
-        RejectedRows::new(&self.rows, import, &self.learned)
+        RejectedRows::new(self, import)
     }
 }
 

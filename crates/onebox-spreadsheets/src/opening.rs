@@ -65,6 +65,7 @@ pub(super) fn open(
         import: survey.import,
         reading: reading::choices(&options, &text, &rows, &mapping, &conventions),
         learned,
+        has_named_encoding: options.encoding.is_some(),
         other_rows: survey.other_rows,
         rows,
         mapping,

@@ -5,6 +5,8 @@
 
 use std::io::BufRead;
 
+use onebox_input::text::without_mark;
+
 use super::rows::{Quoting, Row};
 use super::{ROW_BYTES_MAX, row_too_long, temporary_file_error};
 
@@ -129,12 +131,9 @@ impl<R: BufRead> Records<R> {
             if self.bytes - start >= ROW_BYTES_MAX {
                 return Err(row_too_long(row.line));
             }
-            let mut text = str::from_utf8(&self.line).map_err(temporary_file_error)?;
             // Joined files repeat their byte order mark.
-            let hides_quote = !splitter.syntax.is_lenient && text.starts_with("\u{feff}\"");
-            if is_first_line && (start == 0 || hides_quote) {
-                text = text.strip_prefix('\u{feff}').unwrap_or(text);
-            }
+            let line = if is_first_line { without_mark(&self.line) } else { &self.line };
+            let text = str::from_utf8(line).map_err(temporary_file_error)?;
             if !splitter.add_line(text, end, row) {
                 continue;
             }

@@ -6,8 +6,10 @@
 
 use std::borrow::Cow;
 
+use onebox_input::text::BYTE_ORDER_MARK;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
+use super::Table;
 use super::cells::write_string;
 use super::dialect::Dialect;
 use super::records::quoted;
@@ -72,11 +74,14 @@ pub struct RejectedRows {
     choices: String,
     /// The dialect gives a meaning to quotes that CSV does not need.
     keeps_quotes: bool,
+    /// The file is imported with the `--encoding` of its original.
+    has_named_encoding: bool,
 }
 
 impl RejectedRows {
-    pub(super) fn new(rows: &Rows, import: &str, choices: &[(String, String)]) -> RejectedRows {
-        let stored = choices.iter().filter(|(flag, _)| is_stored(flag));
+    pub(super) fn new(table: &Table, import: &str) -> RejectedRows {
+        let rows = &table.rows;
+        let stored = table.learned.iter().filter(|(flag, _)| is_stored(flag));
         let words = stored.map(|(flag, it)| format!("{flag} {}", utf8_percent_encode(it, ENCODED)));
         let words = Vec::from_iter(words).join(" ");
         RejectedRows {
@@ -85,6 +90,7 @@ impl RejectedRows {
             import: [IMPORT_PREFIX, import].concat(),
             choices: if words.is_empty() { words } else { format!("{CHOICES_PREFIX}{words}]") },
             keeps_quotes: rows.dialect().quotes_values() || rows.dialect() == Dialect::Xlsx,
+            has_named_encoding: table.has_named_encoding,
         }
     }
 
@@ -94,13 +100,16 @@ impl RejectedRows {
         if self.separator.is_some() { "csv" } else { "jsonl" }
     }
 
-    /// Returns the beginning of the file. Excel needs the byte order mark to read UTF-8.
+    /// Returns the beginning of the file. Excel needs the byte order mark to read UTF-8, and so
+    /// does a run with `--encoding`.
     #[must_use]
     pub fn header(&self) -> Vec<u8> {
-        let Some(separator) = self.separator else { return Vec::new() };
+        let Some(separator) = self.separator else {
+            return if self.has_named_encoding { BYTE_ORDER_MARK.into() } else { Vec::new() };
+        };
         let names = self.columns.iter().map(String::as_str).filter(|name| !is_own_column(name));
         [
-            onebox_input::text::BYTE_ORDER_MARK,
+            BYTE_ORDER_MARK,
             &record(
                 separator,
                 OWN_COLUMNS.into_iter().chain(names).map(|it| csv_cell(it, separator)),

@@ -27,7 +27,7 @@ pub fn check(disk: &dyn Disk, format_max: Format) -> Result<Format, Fault> {
     let mut bytes = vec![0; file.len()?.min(FILE_BYTES_MAX) as usize];
     file.read_at(0, &mut bytes)?;
     let text = String::from_utf8_lossy(&bytes);
-    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let mut lines = text.lines().map(str::trim);
     let (Some(Ok(format)), Some(release)) = (lines.next().map(str::parse), lines.next()) else {
         let detail = "the file does not contain a format and a release; copy it from another \
                       node, or delete it";

@@ -84,7 +84,7 @@ pub(crate) fn without_mark(json: &[u8]) -> Result<&[u8], Box<Problem>> {
     if onebox_input::text::is_utf16(json) {
         return Err(Problem::invalid("the JSON is in UTF-16; send it in UTF-8"));
     }
-    Ok(json.strip_prefix(onebox_input::text::BYTE_ORDER_MARK).unwrap_or(json))
+    Ok(onebox_input::text::without_mark(json))
 }
 
 /// An empty body means a request without fields, so that `curl -X POST` works.

@@ -21,8 +21,7 @@ pub(super) struct Layout {
 impl Layout {
     /// Applies a header to the next rows. Returns the number of its cells up to the last name.
     pub(super) fn follow(&mut self, header: &StringRecord) -> usize {
-        let names =
-            Vec::from_iter(header.iter().map(|it| unpadded(it.trim_start_matches('\u{feff}'))));
+        let names = Vec::from_iter(header.iter().map(unpadded));
         let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
         let mut occurrences = BTreeMap::<String, usize>::new();
         self.cells.clear();
@@ -58,6 +57,6 @@ impl Layout {
 
 /// Removes the differences between `Unit Price` and `unit_price`. `Tax %` and `Tax` stay two names.
 pub(super) fn key_of(name: &str) -> String {
-    let is_filler = |it: char| it.is_whitespace() || matches!(it, '_' | '-' | '"' | '\u{feff}');
+    let is_filler = |it: char| it.is_whitespace() || matches!(it, '_' | '-' | '"');
     name.chars().filter(|it| !is_filler(*it)).flat_map(char::to_lowercase).collect()
 }

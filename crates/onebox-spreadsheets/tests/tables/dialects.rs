@@ -1,6 +1,6 @@
 //! The quotes, escapes and missing values of each program.
 
-use crate::{check, check_all, check_warning, open, reject_next};
+use crate::{check, check_all, check_warning, open, read, reject_next};
 
 #[test]
 fn postgres_writes_text_with_escapes_or_csv_with_quotes() {
@@ -74,8 +74,6 @@ fn guards_against_spreadsheets_are_removed_on_request() {
     }
     check_all("tag\n'007\n=\"08\"", "answer spreadsheet", r#"{"tags":["007"]}{"tags":["08"]}"#);
     check_all("count\n'-5", "", r#"{"count":-5}"#);
-    let joined = "\u{feff}\"tag\",\"sku\"\n\"a\",\"b\"\n".repeat(2);
-    assert_eq!(open(joined, "").unwrap().row_count, 2);
 }
 
 #[test]
@@ -96,27 +94,39 @@ fn a_row_with_a_stray_quote_stays_rejected() {
 }
 
 #[test]
-fn a_code_page_is_proposed_unless_it_is_western() {
+fn another_encoding_needs_its_option() {
     for (label, text) in [
         ("windows-1250", "Káva\nČaj\nPepř"),
-        ("windows-1250", "Łódź\nGdańsk\nŚląsk"),
         ("windows-1251", "Москва\nНовосибирск"),
-        ("windows-1254", "Diyarbakır\nEskişehir\nMuğla"),
+        ("windows-1252", "Müller\n£67.40"),
         ("shift_jis", "東京の支店\nお振込み"),
     ] {
         let text = format!("tag\n{text}");
         let file = encoding_rs::Encoding::for_label(label.as_bytes()).unwrap().encode(&text).0;
-        check(&file, "", &format!("error: line 2 is not UTF-8, and may be {label}"));
-        check(&file, &format!("answer {label}"), text.lines().last().unwrap());
-    }
-    let words = "£67.40 5€ Müller Straße Genève crème São España Århus Søren città 20°C m² naïve";
-    for word in words.split(' ') {
         check(
-            encoding_rs::WINDOWS_1252.encode(&format!("tag\n{word}")).0,
+            &file,
             "",
-            &format!("[\"{word}\"]"),
+            "error: line 2 is not UTF-8; save the file as UTF-8, or name its encoding",
         );
+        check(&file, &format!("--encoding {label}"), text.lines().last().unwrap());
     }
-    check_warning(b"tag\nH\xe9l\xe8ne", "", 2, "but is read as windows-1252");
+    let unmarked = Vec::from_iter("tag\nJörg".encode_utf16().flat_map(u16::to_le_bytes));
+    check(&unmarked, "", "error: line 1 has a zero byte, like UTF-16 without a byte order mark");
+    check(&unmarked, "--encoding windows-1252", "error: line 1 has a zero byte");
+    check_all(&unmarked, "--encoding utf-16le", r#"{"tags":["Jörg"]}"#);
+    check_all(b"{\"tag\":\"J\xf6rg\"}", "--encoding latin1", r#"{"tags":["Jörg"]}"#);
     check_warning("tag\nMÃ¼ller", "", 2, "encoding");
+}
+
+#[test]
+fn the_marks_of_joined_files_are_no_part_of_a_row() {
+    let two_rows = r#"{"tags":["a"],"count":1}"#.repeat(2);
+    for (part, options) in [
+        ("tag,count\na,1\n", ""),
+        ("\"tag\",\"count\"\n\"a\",1\n", ""),
+        ("a,1\n", "--columns tag,count"),
+        ("{\"tag\":\"a\",\"count\":1}\n", ""),
+    ] {
+        assert_eq!(read(format!("\u{feff}{part}").repeat(2), options), two_rows, "{part}");
+    }
 }

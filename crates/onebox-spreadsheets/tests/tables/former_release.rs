@@ -19,7 +19,6 @@ fn the_former_reading_has_no_later_spelling_and_ignores_later_options() {
     {
         check(file, "format 4", "<2: ");
     }
-    check(b"tag\nK\xe1va\n\xc8aj\nPep\xf8", "format 4", "Pepø");
 }
 
 #[test]

@@ -125,10 +125,9 @@ fn each_way_to_save_a_table_gives_the_same_requests() {
         plain.into(),
         plain.replace('\n', "\r").into(),
         plain.replace(',', " | ").into(),
-        utf16(plain),
         utf16(&format!("\u{feff}{}", plain.replace(',', "\t"))),
-        b"Count;;\r\n\"Q4, draft\r\n\r\nFULL NAME;Count;\r\n\
-          J\xf6rg;1.200;\r\n;;\r\nAnn;-3,00;"
+        "Count;;\r\n\"Q4, draft\r\n\r\nFULL NAME;Count;\r\n\
+         Jörg;1.200;\r\n;;\r\nAnn;-3,00;"
             .into(),
         "sep=,\nfullName,count\nJörg,1 200\nfullName,count\n\"Ann\",(3)".into(),
         "{\"Full Name\":\"J\\u00f6rg\",\"count\":\"1200\"}\n\n\

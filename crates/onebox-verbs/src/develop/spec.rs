@@ -207,7 +207,7 @@ fn read(file: &str) -> Result<String, String> {
         "-" => std::io::stdin().read_to_end(&mut bytes).map(|_| bytes),
         path => fs::read(path),
     };
-    let read = read.map_err(|it| it.to_string()).and_then(|it| onebox_input::text::decode(&it));
+    let read = read.and_then(|it| onebox_input::text::decode(&it));
     read.map_err(|error| format!("cannot read {file}: {error}"))
 }
 

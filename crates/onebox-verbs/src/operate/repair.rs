@@ -87,7 +87,7 @@ fn read(file: &Path, arguments: &Args, bundler: Option<Bundler>) -> Result<NewRe
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(format!("the file exceeds {FILE_BYTES_MAX} bytes; split it"));
     }
-    let text = onebox_input::text::decode(&bytes)?;
+    let text = onebox_input::text::decode(&bytes).map_err(|error| error.to_string())?;
     let own_name = || file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let new = NewRepair {
         name: arguments.name.clone().unwrap_or_else(own_name),

@@ -176,6 +176,26 @@ fn rows_that_took_effect_under_the_wrong_header_are_not_repeated() {
     store.check(each, 0, "0 imported, 3 imported earlier", 25);
 }
 
+/// The first run leaves the marks and the reading of a run of release 0.4.0 without the flag.
+#[test]
+fn an_import_continues_only_in_the_encoding_of_its_marks() {
+    let store = Store::new("import-encoding");
+    let user = &store.user;
+    let write = |bytes: &[u8]| std::fs::write(user.folder.join("a.csv"), bytes).unwrap();
+    let import = "import AddProducts a.csv";
+    write(b"sku\nA\ncr\xe8me\n");
+    user.check(&format!("{import} --encoding windows-1252"), 0, "2 imported");
+    write(b"sku\nA\ncr\xe8me\nB\n");
+    let error = "a.csv: line 3 is not UTF-8; save the file as UTF-8, or name its encoding with \
+                 --encoding";
+    user.check(import, 1, error);
+    user.check(&format!("{import} --encoding windows-1250"), 1, "with --encoding windows-1252");
+    let accepted = format!("{import} --if-seen continue");
+    user.check(&format!("{accepted} --encoding latin1"), 0, "1 imported, 2 imported earlier");
+    user.write("a.csv", "sku\nA\ncrème\nB\nC\n");
+    user.check(&accepted, 0, "1 imported, 3 imported earlier");
+}
+
 #[test]
 fn a_row_that_took_effect_is_not_rejected_when_no_row_is_valid() {
     let store = Store::new("import-invalid");

@@ -4,7 +4,7 @@
 //! Invariant: such a value is never guessed. It becomes a placeholder, which is an error only if
 //! the schema declares its field. A broken structure is always an error.
 
-use onebox_input::text::BYTE_ORDER_MARK;
+use onebox_input::text::without_mark;
 use serde_json::{Map, Value};
 
 /// The only member of a placeholder.
@@ -20,7 +20,7 @@ const LEVELS: usize = 100;
 /// # Errors
 /// The structure is not that of JSON.
 pub fn parse_foreign_json(bytes: &[u8]) -> Result<Value, serde_json::Error> {
-    let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
+    let bytes = without_mark(bytes);
     serde_json::from_slice(bytes).or_else(|error| {
         let mut parser = Parser(bytes);
         let json = parser.value(LEVELS).filter(|json| !is_unreadable(json));

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use onebox_api::http_client::{HttpRequest, STREAM_PATH};
+use onebox_input::text::TextReader;
 use onebox_node::erased;
 use onebox_service::Service;
 use onebox_spreadsheets::Identities;
@@ -122,12 +123,12 @@ fn send_lines(
     progress: &Progress,
     mut send: impl FnMut(HttpRequest) -> Result<bytes::Bytes, String>,
 ) -> Result<ExitCode, String> {
-    let mut input = BufReader::with_capacity(BATCH_BYTES, std::io::stdin());
+    let mut input = TextReader::new(BufReader::with_capacity(BATCH_BYTES, std::io::stdin()));
     let (mut body, mut calls, mut exit) = (String::new(), 0, ExitCode::SUCCESS);
     let option = if import.is_some() { "the same --name".into() } else { format!("--key {key}") };
     for number in 1_u64.. {
-        let mut line = Vec::new();
-        let read = input.read_until(b'\n', &mut line).map_err(|error| error.to_string());
+        let mut line = String::new();
+        let read = input.read_line(&mut line).map_err(|error| error.to_string());
         let call = read.and_then(|_| call_of(&line, &format!("{key}-{number}"), import.as_mut()));
         if let Ok(Some(call)) = &call {
             body.push_str(call);
@@ -164,13 +165,11 @@ fn send_lines(
 }
 
 /// Converts `METHOD JSON` to a line of the stream. Returns `None` for empty lines and comments.
-fn call_of(line: &[u8], key: &str, import: Option<&mut Import>) -> Result<Option<String>, String> {
-    let text = str::from_utf8(line).ok().filter(|_| !onebox_input::text::is_utf16(line));
-    let text = text.ok_or("it is not UTF-8; convert the input, or use --file for UTF-16")?;
+fn call_of(text: &str, key: &str, import: Option<&mut Import>) -> Result<Option<String>, String> {
     if !text.ends_with('\n') && text.trim().contains('\r') {
         return Err("its lines end with CR; convert the input, or use --file".to_owned());
     }
-    let Some((method, json)) = split_line(text.trim_start_matches('\u{feff}')) else {
+    let Some((method, json)) = split_line(text) else {
         return Ok(None);
     };
     let request: &RawValue = serde_json::from_str(json)
@@ -196,7 +195,7 @@ mod tests {
     #[test]
     fn a_comment_hides_no_lines_that_end_with_cr() {
         assert!(
-            super::call_of(b"# import\rAdd {}\r", "k", None).unwrap_err().contains("end with CR")
+            super::call_of("# import\rAdd {}\r", "k", None).unwrap_err().contains("end with CR")
         );
     }
 }

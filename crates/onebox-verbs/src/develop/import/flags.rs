@@ -31,7 +31,7 @@ pub(super) struct ReadingFlags {
     /// Character between cells, or `tab` [default: comma, semicolon, tab or bar]
     #[arg(long, value_name = "CHARACTER")]
     separator: Option<String>,
-    /// Encoding of the file, like windows-1250 [default: UTF-8, UTF-16 or windows-1252]
+    /// Encoding of the file, like windows-1252, unless it has a byte order mark [default: UTF-8]
     #[arg(long, value_name = "NAME")]
     encoding: Option<String>,
     /// Rules for quotes, escapes and missing values: csv, plain, postgres, postgres-csv, mysql,

@@ -84,13 +84,16 @@ impl<'s> Source<'s> {
         Ok(Conversion::new(table, reading, self.service, self.method))
     }
 
-    /// Opens the file with the options of a former run. The `current` reading answers questions.
+    /// Opens the file with the options of a former run. The `current` reading answers questions,
+    /// and has the encoding if the options lack one.
     pub(super) fn reopen(&self, options: &Options, current: &Reading) -> Option<Conversion<'s>> {
         // An answer to an optional question would change the reading that `options` state.
         let mut answer = |question: &Question| {
             current.value(question.option).filter(|_| !question.is_optional).map(str::to_owned)
         };
-        self.open_with(&Options { as_former_run: true, ..options.clone() }, &mut answer).ok()
+        let encoding = options.encoding.clone().or_else(|| self.options.encoding.clone());
+        self.open_with(&Options { encoding, as_former_run: true, ..options.clone() }, &mut answer)
+            .ok()
     }
 
     /// Returns `None` if the file does not fit a former reading. It may have been saved in another

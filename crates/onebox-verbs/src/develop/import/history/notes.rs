@@ -95,14 +95,16 @@ impl Notes {
 }
 
 impl FileNote {
-    /// `sample` has identities of rows, which change with the schema.
+    /// `sample` has identities of rows, which change with the schema. The digest also depends on the
+    /// release, which can read a row outside of the sample differently.
     pub(super) fn of(source: &Source<'_>, rows: u64, sample: &[String]) -> FileNote {
         let is_public = is_public(source);
         let mut constants = source.options.set.clone();
         constants.sort();
         FileNote {
             rows,
-            digest: (is_public && rows >= HASHED_ROWS_MIN).then(|| hash(&(source.digest, sample))),
+            digest: (is_public && rows >= HASHED_ROWS_MIN)
+                .then(|| hash(&(source.digest, sample, env!("CARGO_PKG_VERSION")))),
             constants: is_public.then(|| hash(&constants)),
             sheet: source.options.sheet.as_ref().map(hash),
         }
