@@ -8,7 +8,7 @@ pub fn check(data: &[u8], to_file: impl Fn(&[u8]) -> Vec<u8>) {
     let Some(end) = data.iter().position(|byte| *byte == b'\n') else { return };
     let flags = String::from_utf8_lossy(&data[..end]);
     let mut words = flags.split(' ');
-    let mut options = Options { as_format_4: flags.ends_with(" old"), ..Options::default() };
+    let mut options = Options { as_former_run: flags.ends_with(" old"), ..Options::default() };
     while let (Some(flag), Some(value)) = (words.next(), words.next()) {
         // An unknown flag leaves the file worth reading.
         _ = options.add(flag, value);

@@ -1,7 +1,7 @@
 //! The admin client: queries the status of a cluster and sends admin commands, through any node.
 //!
 //! An [`Address`] selects the transport: the protocol between nodes, or the operations of the admin
-//! API at a URL. Only `legacy` relays packets through a URL.
+//! API at a URL. Only `relay` passes packets through a URL.
 
 #![allow(missing_docs, reason = "some items are public only for onebox-tools")]
 
@@ -14,7 +14,6 @@ pub mod format;
 mod growth;
 mod journals;
 pub mod leader_search;
-mod legacy;
 pub(crate) mod node_operations;
 pub mod observer;
 pub(crate) mod operations;
@@ -22,6 +21,7 @@ mod own_links;
 pub mod personal_values;
 mod placement;
 mod ports;
+mod relay;
 mod removal;
 mod replica_status;
 pub mod status;

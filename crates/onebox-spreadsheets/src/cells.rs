@@ -43,7 +43,6 @@ pub(super) struct Conventions {
     /// The file is a sheet, and the signs in its number formats count.
     pub(super) reads_formats: bool,
     pub(super) as_former_run: bool,
-    pub(super) as_format_4: bool,
 }
 
 impl Conventions {
@@ -56,7 +55,6 @@ impl Conventions {
             nulls: options.null.clone(),
             reads_formats: dialect == Dialect::Xlsx && options.reads_formats(),
             as_former_run: options.as_former_run,
-            as_format_4: options.as_format_4,
         })
     }
 
@@ -106,17 +104,17 @@ fn write_item(
         Kind::Bytes => write_string(&bytes::base64(cell.text(), target.form)?, json),
         Kind::Integer if target.scale.is_none() && numbers::is_plain(text) => json.push_str(text),
         Kind::Integer => *json += &amounts::integer(cell, target, conventions)?,
-        Kind::Float => match words::float(text, conventions) {
+        Kind::Float => match words::float(text) {
             Some(word) => write_string(word, json),
             None => *json += &amounts::read(cell, target, conventions)?.float(),
         },
-        Kind::Switch => *json += if words::switch(text, conventions)? { "true" } else { "false" },
-        Kind::Enum(names) => words::write_enum(text, names, target.form, conventions, json),
+        Kind::Switch => *json += if words::switch(text)? { "true" } else { "false" },
+        Kind::Enum(names) => words::write_enum(text, names, target.form, json),
         Kind::Time => write_string(&times::time(cell, target.form, conventions)?, json),
         Kind::Duration => write_string(&durations::read(cell, target.form, conventions)?, json),
-        Kind::Message(_) => write_message(text, conventions, json)?,
+        Kind::Message(_) => write_message(text, json)?,
         Kind::Money(_) | Kind::Date(_) | Kind::Decimal(_) if text.starts_with('{') => {
-            write_message(text, conventions, json)?;
+            write_message(text, json)?;
         }
         Kind::Money(_) => *json += &amounts::money(cell, target, conventions)?,
         Kind::Date(_) => *json += &times::date(cell, target.form, conventions)?,
@@ -135,16 +133,11 @@ pub(super) fn write_string(text: &str, json: &mut String) {
     }
 }
 
-fn write_message(
-    text: &str,
-    conventions: &Conventions,
-    json: &mut String,
-) -> Result<(), &'static str> {
+fn write_message(text: &str, json: &mut String) -> Result<(), &'static str> {
     if is_json(text) {
         json.extend(text.split(['\n', '\r']));
     } else {
-        *json +=
-            &python::to_json(text).filter(|_| !conventions.as_format_4).ok_or("is not JSON")?;
+        *json += &python::to_json(text).ok_or("is not JSON")?;
     }
     Ok(())
 }

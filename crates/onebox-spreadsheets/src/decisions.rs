@@ -91,7 +91,7 @@ impl<'a> Decisions<'a> {
     /// Returns false if the options have changed, so that the survey is outdated. Each doubt
     /// changes them at most once.
     pub(super) fn accept(&mut self, findings: Findings) -> Result<bool, String> {
-        if !self.options.as_format_4 && self.resolve(&findings.doubts)? {
+        if self.resolve(&findings.doubts)? {
             return Ok(false);
         }
         for doubt in findings.doubts.iter().filter(|doubt| doubt.proven.is_none()) {

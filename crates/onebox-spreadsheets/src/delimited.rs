@@ -264,7 +264,7 @@ fn syntax_of(dialect: Dialect, separator: u8, head: &str, options: &Options) -> 
         has_quotes: dialect.has_quotes(),
         has_escapes: dialect.has_escapes(),
         returns,
-        is_lenient: options.as_format_4,
+        is_lenient: false,
     }
 }
 

@@ -25,19 +25,6 @@ impl Field {
     pub(super) fn has_secrets(&self) -> bool {
         self.is_secret || self.kind.fields().iter().any(Field::has_secrets)
     }
-
-    /// Returns the field with the kinds and the names that release 0.2.0 had.
-    pub(super) fn in_format_4(&self) -> Field {
-        let kind = match &self.kind {
-            Kind::Bytes => Kind::Text,
-            Kind::Message(inner)
-            | Kind::Money(inner)
-            | Kind::Date(inner)
-            | Kind::Decimal(inner) => Kind::Message(inner.iter().map(Field::in_format_4).collect()),
-            other => other.clone(),
-        };
-        Field { name: self.name.clone(), kind, json_name: None, ..*self }
-    }
 }
 
 /// The types that cells spell in different ways.

@@ -80,13 +80,11 @@ impl Input {
             let has_no_items = *is_repeated && text.is_empty() && conventions.dialect.is_database();
             return (!has_no_items).then_some(cell);
         }
-        let is_current = !conventions.as_format_4;
         if matches!(text, "" | "NULL" | "null" | "\\N") || conventions.dialect.is_missing(text) {
             let is_name = matches!(kind, Kind::Enum(names) if names.iter().any(|it| it.0 == text));
-            return (is_name && is_current).then_some(cell);
+            return is_name.then_some(cell);
         }
-        if is_current
-            && text.starts_with(['\'', '='])
+        if text.starts_with(['\'', '='])
             && let Some(value) = guarded_text(text)
         {
             return Some(Cell::Text(value.to_owned().into()));

@@ -108,10 +108,7 @@ impl Table {
         options: &Options,
         ask: &mut dyn FnMut(&Question) -> Option<String>,
     ) -> Result<Table, String> {
-        let decisions = Decisions::new(options.effective(), ask);
-        let former =
-            options.as_format_4.then(|| Vec::from_iter(fields.iter().map(Field::in_format_4)));
-        opening::open(input, former.as_deref().unwrap_or(fields), decisions)
+        opening::open(input, fields, Decisions::new(options.clone(), ask))
     }
 
     /// Returns each choice that affects values, whether given, answered or detected, as a flag and

@@ -60,7 +60,7 @@ impl Mapping {
             mapping.add_column(name, column, &find_field(fields, field)?);
         }
         let others = columns.iter().enumerate().filter(|(column, _)| !is_decided[*column]);
-        mapping.add_by_name(others, fields, options)?;
+        mapping.add_by_name(others, fields)?;
         for (field, value) in &options.set {
             let source = Source::Constant(value.clone());
             mapping.add(format!("--set {field}"), source, &find_field(fields, field)?);
@@ -77,7 +77,6 @@ impl Mapping {
         &mut self,
         columns: impl Iterator<Item = (usize, &'c String)>,
         fields: &[Field],
-        options: &Options,
     ) -> Result<(), String> {
         let mut unknown = Vec::new();
         for (column, name) in columns {
@@ -86,9 +85,7 @@ impl Mapping {
                 false => self.add_column(name, column, &find_field(fields, name)?),
                 true if is_key => {}
                 // pandas gives this name to an index that it has read back.
-                true if name.is_empty() || (name == "Unnamed: 0" && !options.as_format_4) => {
-                    self.unnamed.push(column)
-                }
+                true if name.is_empty() || name == "Unnamed: 0" => self.unnamed.push(column),
                 true => unknown.push(name.clone()),
             }
         }

@@ -27,7 +27,7 @@ pub(super) fn open(
     let mut rows = open_rows(&decisions.options)?;
     let mut expected = Expected::default();
     let stored = rejected::stored_choices(&mut rows)?;
-    if !stored.is_empty() && !decisions.options.as_format_4 {
+    if !stored.is_empty() {
         expected = adopt(&stored, &mut decisions)?;
         rows = open_rows(&decisions.options)?;
     }

@@ -50,9 +50,6 @@ pub struct Options {
     /// Repeats the reading of an earlier run, to find its marks. A missing option then has the
     /// default of release 0.3.0, also where a new run stops.
     pub as_former_run: bool,
-    /// Reads exactly as release 0.2.0 did, and ignores the options that it lacked. The marks of
-    /// that release depend on its rows, requests and keys.
-    pub as_format_4: bool,
 }
 
 impl Options {
@@ -97,36 +94,9 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the options that the selected release has.
-    pub(super) fn effective(&self) -> Options {
-        match self.as_format_4 {
-            true => Options { as_former_run: true, ..self.in_format_4() },
-            false => self.clone(),
-        }
-    }
-
     pub(super) fn reads_formats(&self) -> bool {
         Formats::Read.is_in(self.formats.as_deref())
             || (self.formats.is_none() && !self.as_former_run)
-    }
-
-    /// Returns only the options that release 0.2.0 has. Does not change `as_format_4`.
-    #[must_use]
-    pub fn in_format_4(&self) -> Options {
-        Options {
-            dialect: None,
-            null: Vec::new(),
-            list: Vec::new(),
-            read_as: Vec::new(),
-            currency: Vec::new(),
-            sheet: None,
-            totals: None,
-            footer: None,
-            headers: None,
-            formats: None,
-            formulas: None,
-            ..self.clone()
-        }
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) fn choices(
     for input in mapping.inputs.iter().filter(|input| input.column().is_some()) {
         let target = &input.target;
         // Other rows could prove another spelling of a list, so the default is a choice, too.
-        let list = (target.is_repeated && !options.as_format_4).then_some(List::Single);
+        let list = target.is_repeated.then_some(List::Single);
         for (flag, value) in [
             ("--scale", target.scale.map(|places| places.to_string())),
             ("--list", target.list.or(list).map(|list| list.to_string())),

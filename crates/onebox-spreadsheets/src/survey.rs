@@ -1,7 +1,7 @@
 //! Reads all rows before the first one is used, and finds each doubt about their meaning.
 //!
 //! Invariant: a value with two meanings gets one from the user, from other values that all prove
-//! the same convention, or with a warning from the default of release 0.2.0.
+//! the same convention, or with a warning from a default.
 
 mod column;
 mod formulas;

@@ -10,7 +10,7 @@ use prost::Message;
 use crate::admin::address::{Address, Route};
 use crate::admin::error::OperationError::{self, Unavailable, Unconfirmed};
 use crate::admin::leader_search::{Leader, NoLeader, find_leader};
-use crate::admin::legacy;
+use crate::admin::relay;
 use crate::admin::status::{ClusterStatus, cluster_status};
 use crate::admin::url_client::UrlClient;
 use crate::peers::tls::Security;
@@ -156,7 +156,7 @@ impl AdminClient<'_> {
         let request = PeerRequest { number: 1, partition: self.partition, body: Some(body) };
         let response = within_timeout(async {
             match (UrlClient::of(address), &address.0) {
-                (Some(client), _) => legacy::relay::request(&client, &hello, request).await,
+                (Some(client), _) => relay::request(&client, &hello, request).await,
                 (None, Route::Linked { links, node }) => links.request(*node, hello, request).await,
                 (None, Route::Direct(_) | Route::Url { .. }) => {
                     self.request_directly(&address.to_string(), hello, request).await

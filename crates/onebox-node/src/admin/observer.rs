@@ -9,7 +9,7 @@ use onebox_service::{Format, Schema};
 use tokio::time::{Instant, timeout_at};
 
 use super::client::AdminClient;
-use super::legacy::relay;
+use super::relay;
 use super::status::cluster_status;
 use super::text_values::{base64, message};
 use super::url_client::UrlClient;

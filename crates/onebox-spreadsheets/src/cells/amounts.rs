@@ -76,9 +76,9 @@ pub(crate) struct Amount<'t> {
 
 impl<'t> Amount<'t> {
     /// Leaves all in `digits`, unless the text consists of digits and known signs.
-    pub(crate) fn of(text: &'t str, conventions: &Conventions) -> Amount<'t> {
+    pub(crate) fn of(text: &'t str) -> Amount<'t> {
         let is_bare = |it: &str| it.bytes().all(|it| it.is_ascii_digit() || b".,".contains(&it));
-        let has_signs = !conventions.as_format_4 && !is_bare(text.trim_start_matches('-'));
+        let has_signs = !is_bare(text.trim_start_matches('-'));
         let parsed = has_signs.then(|| Amount::parse(text)).flatten();
         parsed.unwrap_or(Amount { digits: text, ..Amount::default() })
     }
@@ -165,7 +165,7 @@ pub(super) fn read<'c>(
     target: &Target,
     conventions: &Conventions,
 ) -> Result<Number<'c>, &'static str> {
-    let amount = Amount::of(cell.text().trim(), conventions);
+    let amount = Amount::of(cell.text().trim());
     let mut number = numbers::read(amount.digits, conventions.mark_of(cell))?;
     if let Some(written) = amount.currency {
         check_currency(written, target)?;
@@ -210,7 +210,7 @@ pub(super) fn integer(
     let number = read(cell, target, conventions)?;
     let scale = target.scale.unwrap_or(0);
     let shown = number.integer(scale);
-    if conventions.as_format_4 || shown != Err(LOST_DIGITS) {
+    if shown != Err(LOST_DIGITS) {
         return shown;
     }
     let exact = number.exact_integer(scale)?;
@@ -235,7 +235,7 @@ pub(super) fn money(
     if cell.text().contains("E+") && target.form != Some(Form::Exact) {
         return Err(LOST_DIGITS);
     }
-    let written = Amount::of(cell.text().trim(), conventions).currency;
+    let written = Amount::of(cell.text().trim()).currency;
     let code = target.currency.as_deref().or(written).and_then(code_of).ok_or(
         "has no code of a currency; add --currency COLUMN=CODE, or --map a column to currency_code",
     )?;

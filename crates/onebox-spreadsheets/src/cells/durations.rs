@@ -21,8 +21,7 @@ pub(super) fn read(
     let nanos = match (form, numbers::read(text, conventions.mark_of(cell))) {
         (Some(form), Ok(number)) => nanos_of(&number, form)?,
         (_, number) => {
-            let other = || of_program(text).filter(|_| !conventions.as_format_4);
-            with_sign(text, of_person).or_else(other).ok_or(match number {
+            with_sign(text, of_person).or_else(|| of_program(text)).ok_or(match number {
                 Ok(_) => "has no unit; add --read-as COLUMN=seconds, or another unit",
                 Err(_) => "is no duration like 90s, 1h 30m or 01:30:00, without months and years",
             })?

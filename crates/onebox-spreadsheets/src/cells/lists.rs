@@ -63,7 +63,7 @@ pub(crate) fn may_join_numbers(text: &str, target: &Target, conventions: &Conven
     if !target.is_repeated || !target.kind.is_number() {
         return false;
     }
-    let digits = Amount::of(text, conventions).digits;
+    let digits = Amount::of(text).digits;
     let has_comma = digits.contains(',') && conventions.mark != Some(Mark::Comma);
     (has_comma || digits.contains(' '))
         && [Mark::Point, Mark::Comma].into_iter().any(|mark| Number::parse(digits, mark).is_some())
@@ -75,9 +75,6 @@ pub(crate) fn items(
     target: &Target,
     conventions: &Conventions,
 ) -> Result<Option<Vec<Cell<'static>>>, &'static str> {
-    if conventions.as_format_4 {
-        return Ok(None);
-    }
     let text = cell.text().trim();
     // In a list of texts, `[1 2]` is rather a label.
     if text.starts_with('[')

@@ -46,12 +46,11 @@ pub(super) fn time(
     form: Option<Form>,
     conventions: &Conventions,
 ) -> Result<String, &'static str> {
-    let Rewritten { text, zone } = rewrite(cell, form, conventions)?;
+    let Rewritten { text, zone } = rewrite(cell, form)?;
     let own = zone.map(|name| zone_of(name, &text, conventions)).transpose()?;
     let zone = own.as_ref().or(conventions.zone.as_ref());
     match dates::read(&text, conventions.order, zone) {
         Ok(time) => Ok(time.to_string()),
-        Err(cause) if conventions.as_format_4 => Err(cause),
         // The parser of requests decides about the rest of RFC 3339, such as ten decimal places.
         Err(_) if text.get(10..11) == Some("T") && Written::parse(&text).is_none() => {
             Ok(cell.text().trim().to_owned())
@@ -65,20 +64,16 @@ pub(super) fn date(
     form: Option<Form>,
     conventions: &Conventions,
 ) -> Result<String, &'static str> {
-    let date = dates::read_day(&rewrite(cell, form, conventions)?.text, conventions.order)?;
+    let date = dates::read_day(&rewrite(cell, form)?.text, conventions.order)?;
     Ok(format!(r#"{{"year":{},"month":{},"day":{}}}"#, date.year(), date.month(), date.day()))
 }
 
 pub(crate) fn rewrite<'c>(
     cell: &'c Cell<'_>,
     form: Option<Form>,
-    conventions: &Conventions,
 ) -> Result<Rewritten<'c>, &'static str> {
     let text = cell.text().trim();
     let plain = |text| Ok(Rewritten { text, zone: None });
-    if conventions.as_format_4 {
-        return plain(text.into());
-    }
     let digits = text.strip_prefix('-').unwrap_or(text);
     // These numbers have no groups of digits, so each mark is the decimal one.
     if digits.bytes().all(|it| it.is_ascii_digit() || b".,".contains(&it))

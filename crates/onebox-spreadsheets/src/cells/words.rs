@@ -1,52 +1,44 @@
 //! Reads the values that are one of a few words: switches, enums, and numbers that are not finite.
 
 use super::forms::Form;
-use super::{Conventions, write_string};
+use super::write_string;
 use crate::fields::folded;
 use crate::numbers;
 
 /// Adds the words of databases, and of spreadsheets in other languages.
-pub(super) fn switch(text: &str, conventions: &Conventions) -> Result<bool, &'static str> {
-    let is_current = !conventions.as_format_4;
+pub(super) fn switch(text: &str) -> Result<bool, &'static str> {
     match &text.to_lowercase()[..] {
-        "t" | "y" | "wahr" | "vrai" | "verdadero" | "vero" | "waar" => Ok(true),
-        "f" | "n" | "falsch" | "faux" | "falso" | "onwaar" => Ok(false),
-        "1.0" | "\u{1}" | "ja" | "oui" | "sí" | "sì" | "sim" | "verdadeiro" if is_current => {
-            Ok(true)
-        }
-        "0.0" | "\0" | "nein" | "nee" | "nej" | "non" | "não" if is_current => Ok(false),
+        "t" | "y" | "1.0" | "\u{1}" | "ja" | "oui" | "sí" | "sì" | "sim" => Ok(true),
+        "f" | "n" | "0.0" | "\0" | "nein" | "nee" | "nej" | "non" | "não" => Ok(false),
+        "wahr" | "vrai" | "verdadero" | "verdadeiro" | "vero" | "waar" => Ok(true),
+        "falsch" | "faux" | "falso" | "onwaar" => Ok(false),
         other => onebox_input::switch(other).map_err(|_| "is neither true nor false"),
     }
 }
 
-pub(super) fn float(text: &str, conventions: &Conventions) -> Option<&'static str> {
-    let word = match text.bytes().any(|byte| byte.is_ascii_digit()) {
-        true => return None,
-        false => match text.parse().ok()? {
-            f64::INFINITY => "Infinity",
-            f64::NEG_INFINITY => "-Infinity",
-            _ => "NaN",
-        },
-    };
-    (word == text || !conventions.as_format_4).then_some(word)
+pub(super) fn float(text: &str) -> Option<&'static str> {
+    if text.bytes().any(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    Some(match text.parse().ok()? {
+        f64::INFINITY => "Infinity",
+        f64::NEG_INFINITY => "-Infinity",
+        _ => "NaN",
+    })
 }
 
 pub(super) fn write_enum(
     text: &str,
     names: &[(String, i32)],
     form: Option<Form>,
-    conventions: &Conventions,
     json: &mut String,
 ) {
-    let is_current = !conventions.as_format_4;
     // pandas writes the integers of a column with gaps as floats.
-    let number = text.strip_suffix(".0").filter(|_| is_current).unwrap_or(text);
+    let number = text.strip_suffix(".0").unwrap_or(text);
     match numbers::is_plain(number) {
         true if form == Some(Form::Names) => write_string(enum_value(names, number), json),
         true => json.push_str(number),
-        false if is_current && names.iter().any(|(name, _)| name == text) => {
-            write_string(text, json)
-        }
+        false if names.iter().any(|(name, _)| name == text) => write_string(text, json),
         false => write_string(enum_value(names, text), json),
     }
 }

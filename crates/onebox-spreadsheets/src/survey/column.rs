@@ -201,7 +201,7 @@ impl<'s> ColumnSurvey<'s> {
                 let is_name = !is_number && words::is_name_and_other_number(names, text);
                 self.see_if(is_name, Sign::NumberOrName, place);
             }
-            Kind::Time | Kind::Date(_) => match times::rewrite(cell, target.form, self.given) {
+            Kind::Time | Kind::Date(_) => match times::rewrite(cell, target.form) {
                 Ok(time) => locale.add_time(&time.text, time.zone, place),
                 Err(_) if target.form.is_none() => {
                     let unit = times::unix_unit(text);
@@ -242,7 +242,7 @@ impl<'s> ColumnSurvey<'s> {
 
     fn add_number(&mut self, cell: &Cell<'_>, place: Place<'_>, locale: &mut Locale) {
         let target = &self.input.target;
-        let amount = Amount::of(place.text, self.given);
+        let amount = Amount::of(place.text);
         if self.given.mark_of(cell).is_none() {
             locale.add_number(amount.digits, place);
         }

@@ -113,8 +113,7 @@ impl<'s> TotalsSurvey<'s> {
         options: &Options,
     ) -> Result<TotalsSurvey<'s>, String> {
         let choice = options.totals.as_deref().map(Totals::named).transpose()?;
-        let is_all_data =
-            given.as_format_4 || given.dialect.is_database() || rows.separator().is_none();
+        let is_all_data = given.dialect.is_database() || rows.separator().is_none();
         let reason_column = rejected::reason_column(rows.columns());
         let footer = options.footer.as_deref().filter(|_| reason_column.is_none());
         let numbers = mapping.inputs.iter().filter(|input| input.target.kind.is_number());
@@ -275,7 +274,7 @@ fn value_of(cell: &str, given: &Conventions) -> [f64; 2] {
     if let Some(value) = cell.parse().ok().filter(is_plain) {
         return [value; 2];
     }
-    let amount = Amount::of(cell, given);
+    let amount = Amount::of(cell);
     let sign = if amount.is_negative { -1.0 } else { 1.0 };
     let with = |mark| Number::parse(amount.digits, mark)?.float().parse::<f64>().ok();
     [Mark::Point, Mark::Comma].map(|mark| sign * with(mark).unwrap_or(0.0))

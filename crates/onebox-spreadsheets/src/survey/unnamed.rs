@@ -36,7 +36,7 @@ impl UnnamedColumn {
         let number = number_of(rows.columns(), self.column).to_string();
         let is_index = self.count > Some(1) || (given.dialect == Dialect::Pandas && number == "1");
         // An option would find a column that has this number as its name.
-        if !is_index || given.as_format_4 || rows.columns().contains(&number) {
+        if !is_index || rows.columns().contains(&number) {
             return Err(format!(
                 "line {line}: column {number} has a value, but no name; use --ignore {number} or \
                  --map {number}=FIELD"

@@ -41,7 +41,6 @@ fn open(file: impl AsRef<[u8]>, words: &str) -> Result<Table, String> {
     for pair in words.chunks(2) {
         match pair[0] {
             "answer" => answers.insert(0, pair[1].to_owned()),
-            "format" => options.as_format_4 = true,
             "former" => options.as_former_run = true,
             flag => options.add(flag, pair[1].trim_matches('\'')).unwrap(),
         }

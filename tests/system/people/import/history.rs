@@ -225,23 +225,20 @@ fn a_run_with_other_options_stops_the_run_before_it() {
 
 /// A named stream marks its calls as release 0.2.0 marked rows, and leaves no notes.
 #[test]
-fn rows_of_an_import_without_notes_are_recognized_as_they_were_read() {
+fn an_import_without_notes_keeps_its_marks_and_is_not_continued() {
     let store = Store::new("import-released");
-    let user = &store.user;
-    user.write("calls", &format!("AddProducts {}\n", json!({"skus": ["a\\\\b"]})));
-    user.check("call --stream --name a.tsv < calls", 0, "");
-    user.write("a.tsv", "sku\tnote\na\\\\b\t\\N\nc\\\\d\t\\N\n");
-    let import = "import AddProducts a.tsv --ignore note --dialect mysql";
-    user.check(import, 0, "1 imported, 1 imported earlier");
-    user.check(import, 0, "1 of the rows imported earlier, first line 2");
-
     let product = store.import.rsplit('=').next().unwrap();
     let request = json!({"location": store.location, "product": product, "change": 12});
-    user.write("calls", &format!("UpdateStock {request}\n"));
-    user.check("call --stream --name b.csv < calls", 0, "");
-    user.write("b.csv", "change\n12.00\n3.00\n");
-    store.check("b.csv --scale change=2", 1, "took effect with other values", 12);
-    store.check("b.csv --scale change=2 --if-seen continue", 0, "1 imported,", 312);
+    store.user.write("calls", &format!("UpdateStock {request}\n"));
+    store.user.check("call --stream --name a.csv < calls", 0, "");
+    store.user.write("a.csv", "change\n12\n3\n");
+    for options in ["", " --if-seen continue", " --scale change=2 --if-seen continue"] {
+        store.check(&format!("a.csv{options}"), 1, "with `import` of release 0.4.0", 12);
+    }
+    store.check("a.csv --name copy", 1, "--name \"a.csv\"", 12);
+    store.user.check("call --stream --name a.csv < calls", 0, "\"repeated\":true");
+    store.user.write("rest.csv", "change\n3\n");
+    store.check("rest.csv", 0, "1 imported", 15);
 }
 
 #[test]

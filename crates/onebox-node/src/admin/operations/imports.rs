@@ -48,7 +48,6 @@ impl Execute for ForgetImport {
 
 impl Execute for InspectImport {
     fn execute(operator: &Operator<'_>, query: ImportRows) -> Result<ImportState, OperationError> {
-        crate::admin::legacy::require_upgraded_leaders(operator)?;
         let rows = query.rows.lines().map(str::to_owned).collect();
         let inspect =
             imports::InspectImport { tenant: operator.tenant.into(), name: query.name, rows };

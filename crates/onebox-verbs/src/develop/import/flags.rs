@@ -112,7 +112,6 @@ impl ReadingFlags {
             formats: self.formats.clone(),
             formulas: self.formulas.clone(),
             as_former_run: false,
-            as_format_4: false,
         }
     }
 }

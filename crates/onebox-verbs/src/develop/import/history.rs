@@ -7,7 +7,6 @@
 mod comparison;
 mod doubt;
 mod evidence;
-mod legacy;
 mod notes;
 mod original;
 mod remote;
@@ -20,11 +19,10 @@ pub(super) use self::comparison::Lines;
 use self::doubt::Doubt;
 pub(super) use self::doubt::IfSeen;
 use self::evidence::Evidence;
-use self::notes::{FileNote, Notes};
+use self::notes::{FileNote, Notes, UnknownReading};
 pub(super) use self::remote::RemoteImport;
 use super::conversion::Conversion;
 use super::source::Source;
-use crate::process::logging::print_error;
 
 /// The comparisons of one run, while other runs change the import.
 const ATTEMPTS_MAX: usize = 8;
@@ -57,38 +55,19 @@ pub(super) fn plan<'s>(
     if sample.is_empty() {
         // No row is valid, so the run leaves no note. But a row that took effect in another reading
         // must not count as rejected, or it would be mended and sent again.
-        let state = match import.inspect(&[]) {
-            Err(error) if matches!(error.status, Some(403 | 404 | 501)) => None,
-            state => Some(state?).filter(|it| it.marks > 0 && !it.refuses_rows),
-        };
-        let Some(state) = state else { return Ok(Plan::default()) };
+        let state = import.inspect(&[])?;
+        if state.marks == 0 || state.refuses_rows {
+            return Ok(Plan::default());
+        }
         let notes = Notes::of(&state)?;
+        notes.check_comparable(&state, &current.reading.method)?;
         let evidence =
             Evidence::collect(source, current, &notes, state.marks, &|rows| import.look_up(rows))?;
         return Ok(Plan { reread: evidence.comparison.reread, epoch: None });
     }
     let mut run = Run { import, source, current, if_seen, sample };
     for _ in 0..ATTEMPTS_MAX {
-        let state = match import.inspect(&run.sample[..1]) {
-            // These are the responses of older nodes.
-            Err(error) if matches!(error.status, Some(403 | 404 | 501)) => {
-                if if_seen == Some(IfSeen::Stop) {
-                    return Err(format!(
-                        "--if-seen stop needs the earlier runs, which the cluster does not report \
-                         ({}); if nodes run release 0.2.0, upgrade them first",
-                        error.message
-                    ));
-                }
-                legacy::check_without_lookup(source, run.current, &error.message)?;
-                print_error(&format!(
-                    "warning: the file is not compared with earlier runs ({}); without --key, \
-                     rows take effect again if changed options give them other values",
-                    error.message
-                ));
-                return Ok(Plan::default());
-            }
-            state => state?,
-        };
+        let state = import.inspect(&run.sample[..1])?;
         if let Some(plan) = run.attempt(&state)? {
             return Ok(plan);
         }
@@ -105,6 +84,7 @@ impl Run<'_, '_> {
         }
         let mut notes = Notes::of(state)?;
         let reading = self.current.reading.clone();
+        notes.check_comparable(state, &reading.method)?;
         let table = &self.current.table;
         let file = table
             .import
@@ -121,6 +101,10 @@ impl Run<'_, '_> {
                 import.look_up(rows)
             })?,
         };
+        // Without notes, only the marks can show that the options are the same.
+        if !state.keeps_notes && file.is_some() && evidence.missing() > 0 {
+            return Err(UnknownReading::of(state).into());
+        }
         if let Some(doubt) = evidence.doubt(&reading, file, notes.file) {
             doubt.settle(self.if_seen, self.source.schema())?;
             if let Doubt::Incomparable { contrast, .. } = &doubt {

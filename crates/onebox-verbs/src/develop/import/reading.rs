@@ -23,6 +23,7 @@ type Flag = (String, String);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reading {
     pub(super) method: String,
+    /// Release 0.2.0 has read the file, by rules that no flag selects. No run repeats this reading.
     pub(super) as_format_4: bool,
     pub(super) flags: Vec<Flag>,
 }
@@ -35,13 +36,13 @@ struct Words {
 }
 
 impl Reading {
-    pub(super) fn of(table: &Table, method: &str, options: &Options) -> Reading {
+    pub(super) fn of(table: &Table, method: &str) -> Reading {
         let mut flags = table.reading();
         flags.retain(|(flag, _)| !SELECTING.contains(&&flag[..]));
         for (_, value) in flags.iter_mut().filter(|(flag, _)| flag == "--set") {
             value.truncate(value.find('=').unwrap_or(0));
         }
-        Reading { method: method.to_owned(), as_format_4: options.as_format_4, flags }
+        Reading { method: method.to_owned(), as_format_4: false, flags }
     }
 
     /// Takes the key, the selection of rows and the values of `--set` from `given`. Returns `None`
@@ -57,7 +58,7 @@ impl Reading {
         let words: Vec<String> = self.flags.iter().map(word).collect::<Option<_>>()?;
         let options = Words::try_parse_from(words).ok()?.flags.options();
         let Options { key, sheet, footer, .. } = given.clone();
-        Some(Options { key, sheet, footer, as_format_4: self.as_format_4, ..options })
+        Some(Options { key, sheet, footer, ..options })
     }
 
     pub(super) fn value(&self, name: &str) -> Option<&str> {
@@ -79,8 +80,7 @@ impl Reading {
         let is_unused = |(flag, _): &Flag| {
             ONLY_IF_NEEDED.contains(&&flag[..]) && self.value(flag).and(other.value(flag)).is_none()
         };
-        self.as_format_4 == other.as_format_4
-            && self.beyond(other).chain(other.beyond(self)).all(is_unused)
+        self.beyond(other).chain(other.beyond(self)).all(is_unused)
     }
 
     /// Returns true if one command line can have led to both readings.
@@ -112,8 +112,7 @@ impl Reading {
                 String::from_iter(one.beyond(other).map(|(it, value)| format!(" {it} {value}")));
             (!flags.is_empty()).then(|| format!("{word}{flags}"))
         };
-        let release = self.as_format_4.then(|| "as in release 0.2.0".to_owned());
-        let parts = [release, list("with", self, later), list("without", later, self)];
+        let parts = [list("with", self, later), list("without", later, self)];
         Vec::from_iter(parts.into_iter().flatten()).join(", ")
     }
 

@@ -80,7 +80,7 @@ impl<'s> Source<'s> {
         ask: &mut dyn FnMut(&Question) -> Option<String>,
     ) -> Result<Conversion<'s>, String> {
         let table = Table::open(&mut self.start()?, &self.fields, options, ask)?;
-        let reading = Reading::of(&table, self.service.schema().info(self.method).name, options);
+        let reading = Reading::of(&table, self.service.schema().info(self.method).name);
         Ok(Conversion::new(table, reading, self.service, self.method))
     }
 

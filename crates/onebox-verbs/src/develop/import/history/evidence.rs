@@ -2,8 +2,8 @@
 
 use super::comparison::{Comparison, LookUp, compare};
 use super::doubt::Doubt;
+use super::hash;
 use super::notes::{FileNote, Notes};
-use super::{hash, legacy};
 use crate::develop::import::conversion::Conversion;
 use crate::develop::import::reading::Reading;
 use crate::develop::import::source::Source;
@@ -36,42 +36,14 @@ impl Evidence {
         let mut evidence =
             Evidence { former: notes.readings_of(&reading.method), marks, ..Evidence::default() };
         evidence.original_marks = notes.original_marks;
-        let has_notes = !evidence.former.is_empty();
-        evidence.is_expected = !has_notes
+        evidence.is_expected = evidence.former.is_empty()
             || evidence.former.contains(&reading)
             || evidence.former.contains(&reading.without("--formats"));
-        let mut tables = match has_notes {
-            true => evidence.replay(source, &reading),
-            false => Vec::from_iter(legacy::open(source, &reading)),
-        };
-        if !has_notes {
-            evidence.former.extend(tables.iter().map(|table| table.reading.clone()));
-        }
-        if notes.readings.is_empty()
-            && (tables.is_empty() || legacy::has_later_options(&source.options))
-        {
-            evidence.unchecked = Some("with options that the cluster has not stored".to_owned());
-        }
+        let mut tables = evidence.replay(source, &reading);
         if evidence.unchecked.as_ref().map(hash) == notes.accepted {
             evidence.unchecked = None;
         }
         evidence.comparison = compare(&mut tables, current, marks, look_up)?;
-        for guess in evidence.guesses(source, current) {
-            let Some(table) = source.replay(&guess, &reading) else { continue };
-            if table.reading == reading || evidence.former.contains(&table.reading) {
-                continue;
-            }
-            tables.insert(0, table);
-            let comparison = compare(&mut tables, current, marks, look_up)?;
-            // A wrong guess can hit some marks by chance.
-            if 2 * marks.saturating_sub(comparison.explained) < evidence.missing() {
-                evidence.former.insert(0, tables[0].reading.clone());
-                evidence.comparison = comparison;
-                evidence.is_expected = false;
-                break;
-            }
-            tables.remove(0);
-        }
         evidence.replayed = tables.into_iter().map(|table| table.reading).collect();
         Ok(evidence)
     }
@@ -117,7 +89,7 @@ impl Evidence {
     }
 
     /// Returns the number of marks that belong to no row of the file.
-    fn missing(&self) -> u64 {
+    pub(super) fn missing(&self) -> u64 {
         self.marks.saturating_sub(self.comparison.explained)
     }
 
@@ -139,19 +111,6 @@ impl Evidence {
             }
         }
         tables
-    }
-
-    /// Returns further readings, if one of them could explain most of the other marks.
-    fn guesses(&self, source: &Source<'_>, current: &Conversion<'_>) -> Vec<Reading> {
-        let unmarked = current.table.row_count.saturating_sub(self.comparison.explained);
-        if !(1..2 * unmarked).contains(&self.missing()) {
-            return Vec::new();
-        }
-        if self.former.is_empty() || self.former.iter().any(|it| it.as_format_4) {
-            return legacy::guesses(source, &current.reading);
-        }
-        // The command of release 0.2.0 can continue any import, and leaves no note.
-        Vec::from_iter(legacy::open(source, &current.reading).map(|it| it.reading))
     }
 }
 

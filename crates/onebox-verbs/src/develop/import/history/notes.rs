@@ -4,12 +4,15 @@
 //! Invariant: the notes contain no cell, and no hash with which a secret or a personal value could
 //! be guessed.
 
+use std::fmt;
+
 use onebox_admin::ImportState;
 use serde::{Deserialize, Serialize};
 
 use super::hash;
 use crate::develop::import::reading::Reading;
 use crate::develop::import::source::Source;
+use crate::terminal::grouped;
 
 /// The readings of one import. A run can have to read its file in each of them.
 const READINGS_MAX: usize = 32;
@@ -45,6 +48,13 @@ pub(super) struct FileNote {
     pub(super) sheet: Option<u64>,
 }
 
+/// An import has marks that no run can relate to the rows of a file.
+#[derive(Debug)]
+pub(super) struct UnknownReading {
+    import: String,
+    marks: u64,
+}
+
 impl Notes {
     pub(super) fn of(state: &ImportState) -> Result<Notes, String> {
         if state.notes.is_empty() {
@@ -56,6 +66,17 @@ impl Notes {
                 state.name
             )
         })
+    }
+
+    /// Refuses an import whose marks lack a reading that this build can repeat.
+    pub(super) fn check_comparable(
+        &self,
+        state: &ImportState,
+        method: &str,
+    ) -> Result<(), UnknownReading> {
+        let is_unknown = (state.keeps_notes && self.readings.is_empty())
+            || self.readings_of(method).iter().any(|reading| reading.as_format_4);
+        if is_unknown && state.marks > 0 { Err(UnknownReading::of(state)) } else { Ok(()) }
     }
 
     pub(super) fn readings_of(&self, method: &str) -> Vec<Reading> {
@@ -94,6 +115,34 @@ impl Notes {
     }
 }
 
+impl UnknownReading {
+    pub(super) fn of(state: &ImportState) -> UnknownReading {
+        UnknownReading { import: state.name.clone(), marks: state.marks }
+    }
+}
+
+impl fmt::Display for UnknownReading {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "the import {:?} has {} rows whose options the cluster has not stored, because release \
+             0.2.0 or `call --name` has sent them, so rows of this file could take effect twice; \
+             finish that import with `import` of release 0.4.0, or give the rows that it lacks \
+             another --name",
+            self.import,
+            grouped(self.marks)
+        )
+    }
+}
+
+impl std::error::Error for UnknownReading {}
+
+impl From<UnknownReading> for String {
+    fn from(error: UnknownReading) -> String {
+        error.to_string()
+    }
+}
+
 impl FileNote {
     /// `sample` has identities of rows, which change with the schema. The digest also depends on the
     /// release, which can read a row outside of the sample differently.
@@ -123,6 +172,19 @@ fn is_public(source: &Source<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_import_that_release_0_2_0_began_is_refused() {
+        let notes = r#"{"readings":[{"method":"Put","as_format_4":true,"flags":[]},
+            {"method":"Put","as_format_4":false,"flags":[]}],"latest":1}"#;
+        let check = |notes: &str, marks, method| {
+            let state =
+                ImportState { notes: notes.into(), marks, keeps_notes: true, ..Default::default() };
+            Notes::of(&state).unwrap().check_comparable(&state, method)
+        };
+        assert!(check("", 1, "Put").is_err() && check(notes, 1, "Put").is_err());
+        assert!(check("", 0, "Put").is_ok() && check(notes, 1, "Remove").is_ok());
+    }
 
     #[test]
     fn only_a_further_reading_exceeds_the_limit() {

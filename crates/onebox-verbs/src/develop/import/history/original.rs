@@ -6,7 +6,6 @@
 
 use onebox_admin::ImportState;
 
-use super::legacy;
 use super::notes::Notes;
 use super::remote::RemoteImport;
 use crate::develop::import::conversion::Conversion;
@@ -16,8 +15,6 @@ use crate::process::logging::print_error;
 
 /// The rows with which a renamed copy is recognized.
 pub(super) const SAMPLE_ROWS: usize = 40;
-/// The same, for each guess at a reading without notes.
-const GUESSED_SAMPLE_ROWS: usize = 8;
 /// Each of these opens the file again.
 const KEYED_READINGS_MAX: usize = 64;
 
@@ -35,18 +32,10 @@ pub(super) fn find(
     current: &Reading,
     sample: &[String],
 ) -> Result<Option<String>, String> {
-    let head = source.head()?;
-    let unscaled =
-        current.value("--scale").and_then(|_| head.replay(&current.without("--scale"), current));
-    let mut rows = sample.to_vec();
-    for mut guess in legacy::open(&head, current).into_iter().chain(unscaled) {
-        rows.extend(guess.sample(GUESSED_SAMPLE_ROWS)?);
-    }
-    rows.sort();
-    rows.dedup();
-    if let Some(name) = import.find_original(&current.method, &rows)? {
+    if let Some(name) = import.find_original(&current.method, sample)? {
         return Ok(Some(name));
     }
+    let head = source.head()?;
     let others = import.search(&current.method, &[])?;
     for former in keyed_readings(&others, current, source.options.key.as_deref()) {
         let is_current = former.reading == *current && former.key == source.options.key;

@@ -56,7 +56,7 @@ impl RemoteImport<'_> {
     }
 
     /// Returns the other imports of a method that have marked one of the rows. Without rows, it
-    /// returns all of them, but none if the leader runs release 0.3.0.
+    /// returns all of them.
     pub(super) fn search(
         self,
         method: &str,

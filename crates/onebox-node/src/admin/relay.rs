@@ -12,7 +12,7 @@ use crate::peers::AdminResponse;
 use crate::peers::wire::{Body, Hello, Packet, PeerRequest};
 
 /// Like [`exchange`], for an admin request.
-pub(in crate::admin) async fn request(
+pub(super) async fn request(
     client: &UrlClient,
     hello: &Hello,
     request: PeerRequest,
@@ -21,7 +21,7 @@ pub(in crate::admin) async fn request(
 }
 
 /// Sends a hello and a packet to the client's node. Returns its hello and its reply.
-pub(in crate::admin) async fn exchange(
+pub(super) async fn exchange(
     client: &UrlClient,
     hello: &Hello,
     packet: &Packet,
