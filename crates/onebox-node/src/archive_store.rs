@@ -22,6 +22,14 @@ pub const CHUNK_BYTES: usize = 4 << 20;
 pub fn open_store(url: &str) -> Result<Arc<dyn ObjectStore>, String> {
     match url.split_once("://") {
         Some(("file", rest)) if let Some(path) = folder_of(rest) => {
+            // Releases up to e124071 took the path literally.
+            let literal = Path::new(rest.strip_prefix("localhost").unwrap_or(rest));
+            if literal != path && onebox_input::path::holds_data(literal) {
+                return Err(format!(
+                    "the archive {url} means the folder {path:?}, but {literal:?} holds data; to \
+                     use that data, write %25 for each %"
+                ));
+            }
             Ok(Arc::new(folder_store::FolderStore::new(&path)))
         }
         #[cfg(feature = "cloud")]
@@ -65,7 +73,7 @@ fn folder_of(rest: &str) -> Option<PathBuf> {
     let path =
         Some(rest.strip_prefix("localhost").unwrap_or(rest)).filter(|it| it.starts_with('/'))?;
     let decoded = OsString::from_vec(percent_encoding::percent_decode_str(path).collect());
-    Some(onebox_input::path::unless_in_use(Path::new(path), decoded.into()))
+    Some(decoded.into())
 }
 
 fn store_fault(operation: &'static str, name: &str, error: impl ToString) -> Fault {
@@ -94,13 +102,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_url_is_decoded_unless_its_literal_folder_holds_data() {
+    fn a_file_url_is_decoded_and_refused_if_its_literal_folder_holds_data() {
         assert_eq!(folder_of("localhost/srv/my%20archive"), Some("/srv/my archive".into()));
         assert_eq!(folder_of("/srv/100%"), Some("/srv/100%".into()));
         assert_eq!(folder_of("srv/archive"), None);
         let root = tempfile::tempdir().unwrap();
         let literal = root.path().join("my%20archive");
         std::fs::create_dir_all(literal.join("timelines")).unwrap();
-        assert_eq!(folder_of(literal.to_str().unwrap()), Some(literal));
+        let url = format!("file://{}", literal.display());
+        assert!(open_store(&url).err().unwrap().contains("write %25"));
+        assert!(open_store(&url.replace('%', "%25")).is_ok());
     }
 }

@@ -27,7 +27,6 @@
 //! | `admin_api` | the operations below `/onebox/v1/admin/` |
 //! | `routing` | the gateway's backend: from a client's request to a partition |
 //! | `startup` | starts and stops a node with data; creates or joins its cluster |
-//! | [`legacy`] | the settings and the commands of older releases |
 //! | `gateway_node` | a node without data |
 //!
 //! To follow a write, read `startup::node`, `routing::calls`, `partition::handle`,
@@ -41,7 +40,6 @@ pub mod directory;
 mod exit;
 mod gateway_node;
 mod kafka;
-pub mod legacy;
 pub mod machine;
 pub mod outgoing_http;
 pub mod partition;

@@ -39,8 +39,6 @@ pub use report::verdict::{FailedInvariant, Verdict};
 pub use report::{MigrationCounts, Report};
 pub use report::{panics, timeline_view, trace, trace_page};
 pub use simulation::run::run;
-#[doc(hidden)]
-pub use workload::legacy;
 pub use workload::{
     Call, CallResult, Operation, ProviderCall, ProviderResponse, SentMessage, Workload,
 };

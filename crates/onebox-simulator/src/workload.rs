@@ -6,8 +6,6 @@
 //! are `endless`, the calls to a `provider`, and a workload made of `specs`.
 
 pub mod endless;
-#[doc(hidden)]
-pub mod legacy;
 pub mod linearizability;
 mod provider;
 pub mod specs;
@@ -36,7 +34,6 @@ pub const TENANTS: [&str; 2] = ["default", "other"];
 
 /// The workload of a service. Only [`service`](Workload::service) and
 /// [`next_call`](Workload::next_call) are required.
-#[expect(deprecated, reason = "the defaults call the methods of older workloads")]
 pub trait Workload {
     /// Returns the service.
     fn service(&self) -> Arc<dyn Service>;
@@ -45,7 +42,7 @@ pub trait Workload {
     /// upgrade and downgrade nodes while the cluster serves, and finally activate the newest
     /// version of apply. If its tables differ, they first run `migrate prepare`.
     fn previous_build(&self) -> Option<Arc<dyn Service>> {
-        self.before()
+        None
     }
 
     /// Returns WebAssembly modules. The operator pushes them, and activates and rolls back random
@@ -70,9 +67,7 @@ pub trait Workload {
 
     /// Returns the next request of a client. All choices must be drawn from `random`, otherwise the
     /// run cannot be repeated.
-    fn next_call(&mut self, client: usize, random: &mut Random) -> Call {
-        self.next(client, random).into()
-    }
+    fn next_call(&mut self, client: usize, random: &mut Random) -> Call;
 
     /// Returns a call that is not read-only and never changes anything, for example because the
     /// service always refuses it. Its response must depend on the state. `None` if the workload has
@@ -116,13 +111,11 @@ pub trait Workload {
     /// workload. In this case, a refusal by a feature also counts as proof that the cluster has
     /// recovered.
     fn may_refuse_everything(&self) -> bool {
-        self.runs_out()
+        false
     }
 
     /// Called when a client receives the response to a call, or a refusal.
-    fn completed(&mut self, call: &Call, result: Result<&[u8], &Refusal>) {
-        self.told(&call.clone().into(), result);
-    }
+    fn completed(&mut self, _call: &Call, _result: Result<&[u8], &Refusal>) {}
 
     /// Called before [`committed`](Workload::committed), with the log time of that request.
     fn set_time(&mut self, _now: Time) {}
@@ -141,8 +134,8 @@ pub trait Workload {
     ///
     /// # Errors
     /// A description of the violated condition.
-    fn check_state(&self, state: &Reader<'_>) -> Result<(), String> {
-        self.holds(state)
+    fn check_state(&self, _state: &Reader<'_>) -> Result<(), String> {
+        Ok(())
     }
 
     /// Checks the last state of the tenant, when no message, outside call or webhook is under way.
@@ -159,11 +152,9 @@ pub trait Workload {
     ///
     /// # Errors
     /// A description of the operations that no order explains.
-    fn check_history(&self, operations: &[Operation]) -> Result<u64, String> {
-        self.explains(operations)
+    fn check_history(&self, _operations: &[Operation]) -> Result<u64, String> {
+        Ok(0)
     }
-
-    crate::workload::legacy::workload_methods!();
 }
 
 /// A message to another service, for [`Workload::respond`].

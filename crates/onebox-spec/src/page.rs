@@ -19,15 +19,6 @@ pub struct Page {
 /// Returns the index page, then a page for each method that has specs, in the order of the schema.
 #[must_use]
 pub fn pages(catalogue: &Catalogue, specs: &[Spec]) -> Vec<Page> {
-    pages_with(catalogue, specs, common_events)
-}
-
-/// Like [`pages`]. `common` selects the first lines that the examples of a page do not repeat.
-pub fn pages_with(
-    catalogue: &Catalogue,
-    specs: &[Spec],
-    common: fn(&[String]) -> &str,
-) -> Vec<Page> {
     let schema = catalogue.schema;
     let mut index = format!(
         "# {}\n\nThe methods of `{}`, with examples. Written by `{} spec \
@@ -53,18 +44,13 @@ pub fn pages_with(
             first.replace('|', "\\|"),
             own.len()
         );
-        pages.push(Page { file, text: page(catalogue, method, &own, common) });
+        pages.push(Page { file, text: page(catalogue, method, &own) });
     }
     pages.insert(0, Page { file: "README.md".to_owned(), text: index });
     pages
 }
 
-fn page(
-    catalogue: &Catalogue,
-    method: &MethodInfo,
-    specs: &[&Spec],
-    common: fn(&[String]) -> &str,
-) -> String {
+fn page(catalogue: &Catalogue, method: &MethodInfo, specs: &[&Spec]) -> String {
     let mut out = format!("# {}\n", method.name);
     let comment = comment(catalogue, method);
     if !comment.is_empty() {
@@ -78,7 +64,7 @@ fn page(
         whole.split_once('\n').map_or_else(String::new, |(_, steps)| steps.to_owned())
     };
     let examples: Vec<String> = specs.iter().map(example).collect();
-    let common = common(&examples);
+    let common = common_events(&examples);
     if !common.is_empty() {
         let _ = write!(out, "\n`COMMON EVENTS` in the examples are:\n\n```text\n{common}```\n");
     }

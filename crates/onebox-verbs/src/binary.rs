@@ -62,25 +62,15 @@ impl Binary {
     /// Exit codes: 0 for success, 1 for a failure that standard error explains, 2 for a wrong
     /// command line.
     pub fn run(self) -> ExitCode {
-        self.run_with(None)
-    }
-
-    /// Like [`Binary::run`]. `workload` replaces the workload of the binary.
-    pub(crate) fn run_with(self, workload: Option<&NewWorkload<'_>>) -> ExitCode {
         this_program::restore_name();
         let matches = verbs::command(self.service.schema().name).get_matches();
-        self.run_verb(workload, None, &matches)
+        self.run_verb(None, &matches)
     }
 
     /// Runs a parsed verb. `position` is that of the service, if the binary has several.
-    pub(super) fn run_verb(
-        self,
-        workload: Option<&NewWorkload<'_>>,
-        position: Option<usize>,
-        matches: &ArgMatches,
-    ) -> ExitCode {
-        let Binary { service, workload: own_workload, load, web } = self;
-        let (workload, load) = (workload.or(own_workload.as_deref()), Cell::new(load));
+    pub(super) fn run_verb(self, position: Option<usize>, matches: &ArgMatches) -> ExitCode {
+        let Binary { service, workload, load, web } = self;
+        let (workload, load) = (workload.as_deref(), Cell::new(load));
         let context = Context { service, workload, load, web, position, settings: OnceCell::new() };
         exit_code(context.schema().name, verbs::run(&context, matches))
     }

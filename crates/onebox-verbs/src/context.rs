@@ -68,7 +68,7 @@ pub(crate) fn read_settings(file: Option<&Path>) -> Result<Settings, String> {
             variables.push((name, value));
         }
     }
-    onebox_node::legacy::read_settings(file.or(from_variable.as_deref()), variables)
+    Settings::read(file.or(from_variable.as_deref()), variables)
         .inspect(|settings| settings.use_proxy.apply())
         .map_err(|error| error.to_string())
 }

@@ -4,7 +4,7 @@ pub(super) mod archive;
 pub(super) mod backup;
 mod events;
 #[cfg(feature = "sqlite")]
-pub(super) mod export;
+mod export;
 mod log;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod mirror;

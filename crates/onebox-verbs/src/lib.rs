@@ -29,7 +29,5 @@ mod values;
 pub(crate) mod verbs;
 
 pub use binary::{Binary, main};
-#[expect(deprecated, reason = "the crate onebox keeps the former name")]
-pub use legacy::main_with;
 pub use services::Services;
 pub use verbs::{GROUPS, command};

@@ -72,7 +72,7 @@ impl Services {
         let (name, arguments) = matches.subcommand().expect("clap requires a subcommand");
         let position = self.names().position(|service| service == name);
         if let Some(position) = position {
-            return self.services.swap_remove(position).run_verb(None, Some(position), arguments);
+            return self.services.swap_remove(position).run_verb(Some(position), arguments);
         }
         let verb = Verb::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         exit_code(self.name, self.run_verb(&verb))

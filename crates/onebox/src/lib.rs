@@ -3,8 +3,6 @@
 //!
 //! A service needs no other crate of onebox, except `onebox-schema` in its `build.rs`.
 
-#[doc(hidden)]
-pub use legacy::*;
 pub use onebox_api::load::{Load, ServiceClient};
 pub use onebox_api::personal::{OpenPersonal, Personal, PersonalBytes};
 pub use onebox_api::saved_journals::check_workflows;
@@ -35,7 +33,6 @@ pub use onebox_verbs::{Binary, Services, main};
 #[doc(hidden)]
 pub use onebox_verbs::{GROUPS as VERB_GROUPS, command as command_line};
 
-mod legacy;
 #[doc(hidden)]
 pub mod private;
 

@@ -13,7 +13,19 @@ const OTHER_VARIABLES: [&str; 4] =
     ["ONEBOX_SERVICE", "ONEBOX_SETTINGS", "ONEBOX_TOKEN", "ONEBOX_URL"];
 
 impl Settings {
-    pub(crate) fn read_file(path: &Path) -> Result<Table, SettingsError> {
+    /// Reads a settings file, if there is one, and applies the `ONEBOX_*` variables.
+    ///
+    /// # Errors
+    /// Names the invalid setting and the reason.
+    pub fn read(
+        file: Option<&Path>,
+        variables: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Settings, SettingsError> {
+        let file = file.map(|path| Settings::read_file(path).map(|it| (path, it))).transpose()?;
+        Settings::from_sources(file, variables)
+    }
+
+    fn read_file(path: &Path) -> Result<Table, SettingsError> {
         let text = onebox_input::text::read(path)
             .map_err(|error| SettingsError(format!("cannot read {}: {error}", path.display())))?;
         text.parse().map_err(|error: toml::de::Error| {
@@ -55,7 +67,7 @@ impl Settings {
 }
 
 /// Returns the environment variable of a setting, like `ONEBOX_GATEWAY_CONNECTIONS_MAX`.
-pub(crate) fn variable(setting: &str) -> String {
+fn variable(setting: &str) -> String {
     format!("ONEBOX_{}", setting.replace('.', "_").to_uppercase())
 }
 
@@ -114,9 +126,13 @@ fn table_of_variable(name: &str, value: &str) -> Result<Table, SettingsError> {
             false => Err(SettingsError(format!("{name} is not a setting; --help lists them"))),
         };
     };
-    // A value from a file ends with a line end. A path that exists with it stays as it is.
-    let is_path = value.ends_with(['\r', '\n']) && Path::new(value).exists();
-    let value = if is_path { value } else { value.trim_end_matches(['\r', '\n']) };
+    // A value from a file ends with a line end, which a node must not drop to reach an empty folder.
+    if value.ends_with(['\r', '\n']) && Path::new(value).exists() {
+        return Err(SettingsError(format!(
+            "{name}: the path {value:?} exists, but a line end is no part of a value; rename it"
+        )));
+    }
+    let value = value.trim_end_matches(['\r', '\n']);
     let entry = |key: &str, value: Value| Table::from_iter([(key.to_owned(), value)]);
     Ok(match setting.name.split_once('.') {
         None => entry(setting.name, value.into()),
@@ -188,6 +204,24 @@ mod tests {
             let error = read(file, &[]).unwrap_err();
             assert!(error.contains(words), "{error}");
         }
+    }
+
+    #[test]
+    fn an_unknown_setting_is_refused() {
+        for name in ["join", "confirm", "gateway.answers_in_flight_bytes_max"] {
+            let error = read(&format!("{name} = '1'"), &[]).unwrap_err();
+            assert!(error.contains(name.trim_start_matches("gateway.")), "{error}");
+            assert!(read("", &[(&variable(name), "1")]).unwrap_err().contains("is not a setting"));
+        }
+    }
+
+    #[test]
+    fn a_line_end_does_not_lead_away_from_an_existing_folder() {
+        let root = tempfile::tempdir().unwrap();
+        let data = format!("{}/data\r", root.path().display());
+        assert_eq!(read("", &[("ONEBOX_DATA", &data)]).unwrap().data, root.path().join("data"));
+        std::fs::create_dir(&data).unwrap();
+        assert!(read("", &[("ONEBOX_DATA", &data)]).unwrap_err().contains("rename"));
     }
 
     #[test]

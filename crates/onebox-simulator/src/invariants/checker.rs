@@ -312,8 +312,7 @@ impl Checker {
         self.functions.tell(modules, &mut **workload);
         workload.set_time(time);
         workload.set_caller(&private.caller(record.caller));
-        workload.committed(&call, &response)?;
-        crate::workload::legacy::report_committed(&mut **workload, record, private)
+        workload.committed(&call, &response)
     }
 
     /// Checks the status that a replica reported for a request. `Pending` proves nothing, because

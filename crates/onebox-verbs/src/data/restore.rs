@@ -32,7 +32,7 @@ pub(crate) struct Args {
     pub(crate) from: String,
     /// The last log entry to include: a time like 2026-11-27T18:30:00Z, a position token or the id
     /// of an event [default: the end of the archive]
-    #[arg(long, alias = "at", value_name = "TIME|ID", value_parser = Target::parse)]
+    #[arg(long, value_name = "TIME|ID", value_parser = Target::parse)]
     until: Option<Target>,
     /// Selects a timeline, if the archive has several
     #[arg(long, value_name = "ID", value_parser = values::timeline, action = ArgAction::Set)]

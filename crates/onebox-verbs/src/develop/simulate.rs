@@ -13,7 +13,6 @@ use clap::value_parser;
 use onebox_service::buggify::IS_COMPILED;
 use onebox_service::migration::Kind;
 use onebox_simulator::capabilities::NEEDS;
-use onebox_simulator::legacy::RENAMED_FAULTS;
 use onebox_simulator::register::RegisterWorkload;
 use onebox_simulator::specs::SpecWorkload;
 use onebox_simulator::trace::TraceEventKind;
@@ -108,7 +107,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "LIST")]
     keep: Option<String>,
     /// Simulate the built-in register service and check its linearizability
-    #[arg(long, alias = "toy")]
+    #[arg(long)]
     registers: bool,
     /// Let the register service replace its tables
     #[arg(long, value_name = "KIND", value_parser = ["conversion", "rebuild"])]
@@ -417,7 +416,6 @@ fn parse_capabilities<'a>(arguments: &'a Args) -> Result<(Mix, Mix), String> {
 }
 
 fn fault_named(name: &str) -> Result<Fault, String> {
-    let name = RENAMED_FAULTS.iter().find(|it| it.0 == name).map_or(name, |it| it.1);
     Fault::named(name).ok_or_else(|| {
         let names: Vec<&str> = FAULTS.iter().map(|(_, name)| *name).collect();
         format!("unknown fault {name:?}; expected one of {}", names.join(", "))

@@ -13,7 +13,6 @@ mod status;
 mod wait;
 
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::thread;
 use std::time::Duration;
@@ -98,8 +97,7 @@ enum Action {
     /// Activates the newest version of apply, once all nodes run a build that has it
     Activate(Cluster),
     Format(format::Args),
-    #[command(flatten)]
-    Legacy(legacy::ClusterAction),
+    Convert(legacy::Convert),
 }
 
 #[derive(clap::Args)]
@@ -147,12 +145,10 @@ struct Init {
     #[arg(long)]
     force: bool,
     /// Waits up to this time until all peers respond, and also succeeds if they have a cluster
-    #[arg(long, value_name = "DURATION", conflicts_with_all = ["force", "data"], value_parser = values::duration)]
+    #[arg(long, value_name = "DURATION", conflicts_with = "force", value_parser = values::duration)]
     wait: Option<Duration>,
     #[command(flatten)]
     cluster: Cluster,
-    #[arg(long, hide = true, conflicts_with_all = ["at", "force"], value_parser = values::path())]
-    data: Option<PathBuf>,
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
@@ -205,7 +201,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             );
         }
         Action::Format(arguments) => return format::run(context, arguments),
-        Action::Legacy(action) => return legacy::run_cluster(context, action),
+        Action::Convert(arguments) => return legacy::convert(context, arguments),
     }
     print("done\n");
     if matches!(arguments.action, Action::Activate(_)) && !added_unique(schema).is_empty() {
@@ -215,9 +211,6 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 }
 
 fn init(context: &Context<'_>, arguments: &Init) -> Result<ExitCode, String> {
-    if let Some(data) = &arguments.data {
-        return legacy::init(context.settings()?, data.clone(), arguments.partitions);
-    }
     let operator = &arguments.cluster.operator(context)?;
     let new = NewCluster { partitions: arguments.partitions.unwrap_or(0), force: arguments.force };
     let mut retries = arguments.wait.map(wait::Retries::within);

@@ -1,6 +1,5 @@
 //! Sets up logging to standard error: text on a terminal, JSON otherwise.
 
-mod legacy;
 mod output;
 
 use std::io::{IsTerminal, Write};
@@ -13,6 +12,9 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use self::output::Output;
+
+/// Modules of release 0.3.0, whose level would be ignored without an error.
+const MISSING_MODULES: [&str; 3] = ["onebox::", "onebox_node::roles", "onebox_node::tools"];
 
 /// Set once this process logs.
 static OUTPUT: OnceLock<Arc<Output>> = OnceLock::new();
@@ -58,7 +60,12 @@ fn levels(setting: &str) -> Result<Targets, String> {
     let has_level = onebox_input::list(setting).any(|item| level(item).is_some());
     let is_module = |item: &str| has_level || item.starts_with("onebox") || item.contains("::");
     let default = Targets::new().with_default(LevelFilter::ERROR);
-    let named = onebox_input::list(setting).try_fold(default, |levels, item| {
+    onebox_input::list(setting).try_fold(default, |levels, item| {
+        if MISSING_MODULES.iter().any(|module| item.starts_with(module)) {
+            return Err(format!(
+                "{item:?} names no module; use onebox_api, onebox_node, onebox_tools or onebox_verbs"
+            ));
+        }
         let with_level = match item.split_once('=') {
             Some((module, word)) => level(word).map(|it| levels.with_target(module.trim(), it)),
             None if level(item).is_none() && is_module(item) => {
@@ -67,8 +74,7 @@ fn levels(setting: &str) -> Result<Targets, String> {
             None => level(item).map(|level| levels.with_default(level)),
         };
         with_level.ok_or_else(|| format!("{item:?} has no level; use error, warn, info or debug"))
-    })?;
-    Ok(legacy::with_moved_modules(&named))
+    })
 }
 
 /// Gives the log a moment to reach standard error. Call it before the process ends.
@@ -105,16 +111,11 @@ mod tests {
     use super::levels;
 
     #[test]
-    fn a_moved_module_has_the_level_of_its_former_path() {
-        let logs = |setting| {
-            levels(setting)
-                .unwrap()
-                .would_enable("onebox_tools::second_site::backend", &Level::INFO)
-        };
-        assert!(logs("info") && logs("onebox_node=info") && logs("onebox_tools=info"));
-        assert!(logs("onebox_node::roles::second_site::backend=info"));
-        assert!(!logs("onebox_node=info,onebox_node::roles=warn"));
-        assert!(!logs("onebox_node=info,onebox_tools=warn") && !logs("onebox_node::tools=info"));
+    fn the_level_of_a_missing_module_is_refused() {
+        for setting in ["onebox::cli=debug", "info, onebox_node::roles::mirror"] {
+            assert!(levels(setting).unwrap_err().contains("names no module"), "{setting}");
+        }
+        assert!(levels("onebox=info,onebox_node::routing=debug").is_ok());
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub(crate) struct NodeFlags {
     peer_listen: Option<String>,
     /// Peer addresses of all nodes, separated by commas; a new node joins their cluster, which
     /// `cluster init` creates
-    #[arg(long, value_name = "ADDRS", alias = "join")]
+    #[arg(long, value_name = "ADDRS")]
     peers: Option<String>,
     /// Also runs specs that clients send (onebox.spec.v1), each on an empty state in memory
     #[arg(long)]

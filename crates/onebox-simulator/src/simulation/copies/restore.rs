@@ -1,5 +1,5 @@
 //! Verifies the archive at the end of a run, and restores random moments from a copy of the store,
-//! as `archive verify` and `restore --at` do. Store faults and power losses interrupt the restores.
+//! as `archive verify` and `restore --until` do. Store faults and power losses interrupt the restores.
 
 use onebox_copies::{ArchivedState, Moment, RebuildOptions, Verified};
 use onebox_replica::archive::Archive;
