@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{OPERATIONS, RunsOn, TextFields, legacy};
+use crate::{OPERATIONS, RunsOn, TextFields};
+
+/// These routes also work on a node that ignores tokens.
+const WITHOUT_TOKEN: [&str; 5] = ["move", "functions", "versions", "timers", "workflows"];
 
 /// An operation of the admin API.
 pub trait Operation: Copy + Send + 'static {
@@ -124,7 +127,13 @@ impl Declaration {
         use RunsOn::{AllLeaders, FirstLeader, NamedReplica, TenantLeader};
         matches!(self.runs_on, TenantLeader | FirstLeader | AllLeaders | NamedReplica)
             && self.role.is_empty()
-            && self.admin_name().is_some_and(|name| !legacy::WITHOUT_TOKEN.contains(&name))
+            && self.admin_name().is_some_and(|name| !WITHOUT_TOKEN.contains(&name))
+    }
+
+    /// Returns true if each failure of a command has the code `FAILED_PRECONDITION`.
+    #[must_use]
+    pub fn has_one_error_code(&self) -> bool {
+        matches!(self.admin_name(), Some("timers" | "workflows"))
     }
 }
 

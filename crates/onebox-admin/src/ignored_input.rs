@@ -3,10 +3,9 @@
 
 use std::fmt;
 
-use crate::text_fields::is_declared;
 use crate::{
-    CancelSql, CreateTenant, Declaration, InjectFault, ListSqlTables, Operation, RunsOn,
-    TextFields, legacy,
+    CancelSql, ChangeQuota, CreateTenant, Declaration, InjectFault, ListSqlTables, Operation,
+    RunsOn, StartRecording, TextFields,
 };
 
 /// A part of a request that would have no effect.
@@ -40,11 +39,12 @@ impl Declaration {
     pub fn check_input(
         &self,
         tenant: Option<&str>,
+        idempotency_key: Option<&str>,
         fields: &TextFields,
     ) -> Result<(), IgnoredInput> {
         if let Some(tenant) = tenant
             && !self.is_restricted_to(tenant, fields)
-            && !legacy::tolerates_tenant_header(self, tenant, fields)
+            && !self.may_ignore_tenant_header(tenant, fields)
         {
             return Err(IgnoredInput::TenantHeader(self.tenant_field()));
         }
@@ -58,46 +58,20 @@ impl Declaration {
                 if text != tenant.unwrap_or("default") {
                     return Err(IgnoredInput::TenantField);
                 }
-            } else if self.is_command() && self.parser_overlooks(name) {
+            } else if (self.is_command() || name == "node") && self.parser_overlooks(name) {
                 return Err(IgnoredInput::UnknownField(name.clone()));
             }
         }
-        Ok(())
-    }
-
-    /// Returns the ignored input that passes [`Self::check_input`], because a correct script for a
-    /// service of edition 2026 can send it.
-    #[must_use]
-    pub fn tolerated_input(
-        &self,
-        tenant: Option<&str>,
-        idempotency_key: Option<&str>,
-        fields: &TextFields,
-    ) -> Option<IgnoredInput> {
-        // `sql --tenant` of each release sends the header with all its requests.
-        let is_of_sql = [ListSqlTables::NAME, CancelSql::NAME].contains(&self.name);
-        // The header `default` equals an absent one.
-        let is_ignored = |it: &str| it != "default" && !self.is_restricted_to(it, fields);
-        if !is_of_sql && tenant.is_some_and(is_ignored) {
-            return Some(IgnoredInput::TenantHeader(self.tenant_field()));
-        }
         if idempotency_key.is_some() && self.is_command() {
-            return Some(IgnoredInput::IdempotencyKey);
+            return Err(IgnoredInput::IdempotencyKey);
         }
         if self.name == InjectFault::NAME
             && fields.get("node").is_some_and(|it| !it.is_empty())
             && fields.get("fault").is_some_and(|it| it.ends_with("Disk"))
         {
-            return Some(IgnoredInput::NodeOfDiskFault);
+            return Err(IgnoredInput::NodeOfDiskFault);
         }
-        let is_lax = self.admin_name().is_some_and(legacy::ignores_unknown_fields);
-        let is_overlooked = |name: &str| match name {
-            _ if self.is_command() || is_declared(self, name) => false,
-            "node" => self.parser_overlooks(name),
-            _ => is_lax,
-        };
-        let unknown = fields.iter().find(|(name, text)| !text.is_empty() && is_overlooked(name));
-        unknown.map(|(name, _)| IgnoredInput::UnknownField(name.clone()))
+        Ok(())
     }
 
     /// Returns true if a request with this tenant in its header concerns only that tenant.
@@ -105,6 +79,19 @@ impl Declaration {
     pub fn is_restricted_to(&self, tenant: &str, fields: &TextFields) -> bool {
         let named = self.tenant_field().and_then(|name| fields.get(name));
         self.reads_tenant_header() || named.is_some_and(|named| named == tenant)
+    }
+
+    /// Returns true if a header `Onebox-Tenant` that the operation does not read misleads nobody.
+    fn may_ignore_tenant_header(&self, tenant: &str, fields: &TextFields) -> bool {
+        // `sql --tenant` sends the header with all its requests.
+        if [ListSqlTables::NAME, CancelSql::NAME].contains(&self.name) {
+            return true;
+        }
+        // Scripts send `default` for no tenant. A command for all could be meant for that tenant.
+        let changes_no_other =
+            !self.is_command() || [CreateTenant::NAME, StartRecording::NAME].contains(&self.name);
+        let limits_all = self.name == ChangeQuota::NAME && !fields.contains_key("tenant");
+        tenant == "default" && (changes_no_other || !(limits_all || self.needs_token()))
     }
 
     /// Returns the field with which the request selects tenants.
@@ -181,25 +168,27 @@ mod tests {
 
     fn check(name: &str, tenant: Option<&str>, query: &str) -> Option<IgnoredInput> {
         let (operation, fields) = request(name, query);
-        operation.check_input(tenant, &fields).err()
+        operation.check_input(tenant, None, &fields).err()
     }
 
     #[test]
-    fn input_that_only_edition_2026_accepts_is_found() {
+    fn a_read_and_a_command_refuse_the_input_that_they_would_ignore() {
         for (name, tenant, key, query, expected) in [
             ("GetCluster", Some("a"), None, "", Some(TenantHeader(None))),
             ("GetCluster", Some("default"), Some("k"), "", None),
             ("GetCluster", None, None, "node=1", Some(UnknownField("node".into()))),
             ("ListSqlTables", Some("a"), None, "", None),
             ("ListRows", Some("a"), None, "table=t&where.id=1&node=1&limit=", None),
-            ("ListRows", None, None, "limit=5", Some(UnknownField("limit".into()))),
             ("CreateApiKey", None, Some("k"), "", Some(IgnoredInput::IdempotencyKey)),
             ("InjectFault", None, None, "fault=cutLink&node=1", None),
             ("InjectFault", None, None, "fault=slowDisk&node=1", Some(NodeOfDiskFault)),
         ] {
             let (operation, fields) = request(name, query);
-            assert_eq!(operation.check_input(tenant, &fields), Ok(()), "{name} {query}");
-            assert_eq!(operation.tolerated_input(tenant, key, &fields), expected, "{name} {query}");
+            assert_eq!(
+                operation.check_input(tenant, key, &fields).err(),
+                expected,
+                "{name} {query}"
+            );
         }
     }
 
@@ -207,7 +196,7 @@ mod tests {
     fn a_command_for_all_tenants_refuses_the_header_of_one() {
         let for_all = OPERATIONS.iter().filter(|it| it.is_command() && !it.reads_tenant_header());
         let tolerant = for_all.map(|it| it.name).filter(|it| check(it, Some("a"), "").is_none());
-        assert_eq!(Vec::from_iter(tolerant), ["StartRecording", "CancelSql", "CreateTenant"]);
+        assert_eq!(Vec::from_iter(tolerant), ["CancelSql"]);
         for (tenant, query) in [("a", ""), ("default", ""), ("a", "tenant=b")] {
             let found = check("ChangeQuota", Some(tenant), query);
             assert_eq!(found, Some(TenantHeader(Some("tenant"))), "{tenant} {query}");
@@ -220,7 +209,7 @@ mod tests {
         assert_eq!(check("ChangeQuota", Some("a"), "tenant=a"), None);
         assert_eq!(check("ChangeQuota", Some("default"), "tenant=a"), None);
         assert_eq!(check("ChangeVersion", Some("default"), "action=store"), None);
-        assert_eq!(check("GetCluster", Some("a"), ""), None);
+        assert_eq!(check("CreateTenant", Some("default"), "name=a"), None);
         assert_eq!(check("ListRows", Some("a"), "tenant=a"), None);
     }
 

@@ -6,7 +6,6 @@
 
 mod declaration;
 mod ignored_input;
-mod legacy;
 mod openapi;
 mod text_fields;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::{Declaration, Field, Kind, Operation, Presence, legacy};
+use crate::{Declaration, Field, Kind, Operation, Presence};
 
 /// The fields of a request, by name.
 pub type TextFields = BTreeMap<String, String>;
@@ -69,16 +69,12 @@ fn key_of<'f>(field: &'f str, map: &str) -> Option<&'f str> {
 }
 
 /// Returns true for the name of a field of the request, or of an entry in one of its maps.
-pub(crate) fn is_declared(operation: &Declaration, name: &str) -> bool {
+fn is_declared(operation: &Declaration, name: &str) -> bool {
     let is_entry = |it: &Field| matches!(it.kind, Kind::Map(_)) && key_of(name, it.name).is_some();
     operation.request.fields.iter().any(|field| field.name == name || is_entry(field))
 }
 
 fn check_names(operation: &Declaration, given: &TextFields) -> Result<(), String> {
-    if !operation.is_command() && operation.admin_name().is_some_and(legacy::ignores_unknown_fields)
-    {
-        return Ok(());
-    }
     let fields = operation.request.fields;
     // A node adds `node` when it forwards an operation.
     let is_known = |name: &str| name == "node" || is_declared(operation, name);
@@ -140,8 +136,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_released_read_ignores_an_unknown_field() {
-        assert_eq!(error(ListRows, &[("table", "a"), ("_", "17")]), None);
+    fn an_unknown_field_is_refused() {
+        let read = error(ListRows, &[("table", "a"), ("limit", "17")]);
+        assert!(read.unwrap().starts_with("unknown field limit"));
         let dry = error(ChangeTimer, &[("action", "cancel"), ("id", "1"), ("dryRun", "true")]);
         assert!(dry.unwrap().starts_with("unknown field dryRun"));
         assert!(error(CreateApiKey, &[("name", "a"), ("tenant", "acme")]).is_some());

@@ -176,7 +176,7 @@ declare_settings! {
         keyring_first: String = String::new(),
         /// source of the keyring's master key: file:PATH, env:VARIABLE or command:COMMAND
         master_key: String = String::new(),
-        /// for tests: lets a service of edition 2027 store personal values without a keyring
+        /// for tests: lets a service store personal values without a keyring
         without_keyring: bool = false,
         /// object store for the log and for checkpoints: s3://BUCKET/PREFIX, gs://, az:// or
         /// file:///PATH; the same on all nodes; empty to keep all events on the nodes

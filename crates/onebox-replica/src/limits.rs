@@ -47,7 +47,7 @@ pub struct Limits {
     pub index_fill_rows_max: u32,
     /// Bytes of rows at which such a step ends early; at least 1.
     pub index_fill_bytes_max: u32,
-    /// Code of edition 2027 with personal fields needs a keyring. False for development and tests.
+    /// Code with personal fields needs a keyring. False for development and tests.
     pub requires_keyring: bool,
     /// The node is in the zone that the operator prefers for leaders.
     pub prefers_to_lead: bool,

@@ -10,9 +10,9 @@ pub(crate) mod load;
 
 use onebox_replica::capabilities::deliveries::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
+use onebox_service::Format;
 use onebox_service::migration::layout;
 use onebox_service::person::FIRST_KIND;
-use onebox_service::{Edition, Format};
 use onebox_store::NodeId;
 use onebox_store::log::LogOptions;
 
@@ -365,7 +365,7 @@ impl Plan {
 }
 
 /// Returns the capabilities of a run. A workload with a migration or with modules always uses them,
-/// unless the options exclude that. The same holds for persons, from edition 2027 on.
+/// unless the options exclude that. The same holds for persons.
 fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
     let mut mix = Mix::draw(options);
     let is_allowed = |capability| options.with.has(capability) || !options.without.has(capability);
@@ -407,9 +407,7 @@ fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
             mix.set(other, false);
         }
     }
-    let erases_by_default = is_allowed(Capability::Persons)
-        && options.without != Mix::ALL
-        && service.schema().edition() >= Edition::E2027;
+    let erases_by_default = is_allowed(Capability::Persons) && options.without != Mix::ALL;
     let erases = options.with.has(Capability::Persons) || erases_by_default;
     mix.set(Capability::Persons, erases && service.personal_fields().is_some());
     mix

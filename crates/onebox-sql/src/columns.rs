@@ -13,7 +13,6 @@ use prost_reflect::{
     SerializeOptions, Value,
 };
 
-use crate::legacy;
 use crate::struct_numbers::restore_integers;
 
 /// The column with the name of the tenant.
@@ -65,8 +64,6 @@ pub struct Column {
     pub name: String,
     /// The type.
     pub kind: ColumnType,
-    /// The column has JSON, whose messages include the fields with default values.
-    pub has_defaults: bool,
     pub(crate) is_key: bool,
 }
 
@@ -86,13 +83,11 @@ impl Layout {
         let mut fields: Vec<FieldDescriptor> = message.fields().collect();
         fields.sort_by_key(FieldDescriptor::number);
         let mut taken = RESERVED_COLUMNS.map(str::to_owned).to_vec();
-        let omits_defaults = legacy::omits_defaults(&message);
         let column = |field: FieldDescriptor| {
             let is_key = info.key.iter().any(|key| key.name == field.name());
             let name = free_name(field.name(), field.number(), &mut taken);
             let kind = type_of(&field, is_key);
-            let has_defaults = kind == ColumnType::Json && !omits_defaults;
-            Column { name, kind, field, has_defaults, is_key }
+            Column { name, kind, field, is_key }
         };
         Layout { info, columns: fields.into_iter().map(column).collect(), message }
     }
@@ -184,7 +179,7 @@ impl Column {
     #[cfg(feature = "sqlite")]
     pub(crate) fn of_parameter(field: FieldDescriptor) -> Column {
         let kind = type_of(&field, false);
-        Column { name: field.name().to_owned(), kind, field, has_defaults: true, is_key: false }
+        Column { name: field.name().to_owned(), kind, field, is_key: false }
     }
 
     pub(crate) fn cell(&self, row: &DynamicMessage) -> Cell {
@@ -224,7 +219,7 @@ impl Column {
                     (true, false) => Cell::Text(format!("{}s {}ns", time.seconds, time.nanos)),
                 }
             }
-            Value::Message(_) | Value::List(_) | Value::Map(_) => json(row, self),
+            Value::Message(_) | Value::List(_) | Value::Map(_) => json(row, &self.field),
         }
     }
 }
@@ -251,10 +246,10 @@ pub(crate) fn write_sortable(time: Timestamp, text: &mut String) -> &str {
 }
 
 /// Returns the JSON value of a field, or NULL if it has none, like a time after the year 9999.
-fn json(row: &DynamicMessage, Column { field, has_defaults, .. }: &Column) -> Cell {
+fn json(row: &DynamicMessage, field: &FieldDescriptor) -> Cell {
     let mut alone = DynamicMessage::new(row.descriptor());
     alone.set_field(field, row.get_field(field).into_owned());
-    let options = SerializeOptions::new().skip_default_fields(!*has_defaults);
+    let options = SerializeOptions::new().skip_default_fields(false);
     let whole = alone.serialize_with_options(serde_json::value::Serializer, &options);
     let Ok(mut whole) = whole else { return Cell::Null };
     restore_integers(&row.descriptor(), &mut whole);

@@ -214,7 +214,7 @@ fn object(text: &str, members: &[&str]) -> Option<Json> {
     is_known.then_some(json)
 }
 
-/// In edition 2026, the JSON of a row omits a field that is 0.
+/// A text in a query can omit a field that is 0.
 fn integer(member: &Json) -> Option<i128> {
     let number = member.as_i64().or_else(|| member.as_str()?.parse().ok());
     if member.is_null() { Some(0) } else { number.map(i128::from) }

@@ -9,7 +9,6 @@
 //! | module | job |
 //! |---|---|
 //! | [`struct_numbers`] | the JSON of a `Struct`, also for events |
-//! | `legacy` | the JSON of rows in edition 2026 |
 //! | [`columns`] | the columns of a table, also for the mirror and for exports |
 //! | [`limits`], `query`, `tokens` | the inputs of a query |
 //! | `value`, `decimal`, `conversion`, `lists`, `shapes` | values, and their types in the schema |
@@ -25,7 +24,6 @@ mod conversion;
 mod decimal;
 #[cfg_attr(not(feature = "sqlite"), path = "without_sqlite.rs")]
 mod engine;
-mod legacy;
 pub mod limits;
 #[cfg(feature = "sqlite")]
 mod lists;

@@ -1,7 +1,5 @@
 //! Converts data of format 1: with `cluster convert`, or at the start of a single node.
 
-pub(crate) mod guesses;
-
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;

@@ -25,6 +25,7 @@ mod serve;
 pub(crate) mod services;
 mod target;
 mod terminal;
+mod unclear_command;
 mod values;
 pub(crate) mod verbs;
 

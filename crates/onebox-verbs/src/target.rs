@@ -14,7 +14,7 @@ use onebox_node::Settings;
 use onebox_node::admin::{Address, Operator, UrlAccess, client_address};
 
 use super::context::Context;
-use super::legacy::guesses;
+use super::unclear_command::refuse_ignored;
 use super::values;
 
 /// The peer address of the first node of `cluster local`.
@@ -131,7 +131,7 @@ impl Target {
         // A verb for TypeScript can need the token to fetch its service from the cluster.
         let is_ignored = is_direct && self.has_token_flag() && !context.service.logs_rows();
         let situation = "at a peer address or a data directory";
-        guesses::refuse_ignored(context.schema(), &[("--token", is_ignored)], situation)?;
+        refuse_ignored(&[("--token", is_ignored)], situation)?;
         Ok(address)
     }
 

@@ -249,7 +249,7 @@ impl Refused<'_> {
     }
 }
 
-/// A new run takes the edition of its build, which is no change of behavior.
+/// A run that an earlier release has recorded lacks two fields, which is no change of behavior.
 fn without_edition((id, bytes): (EventId, &[u8])) -> (EventId, Cow<'_, [u8]>) {
     let advanced = (id == WorkflowAdvanced::ID).then(|| WorkflowAdvanced::decode(bytes).ok());
     let Some(mut event) = advanced.flatten() else { return (id, bytes.into()) };

@@ -2,12 +2,10 @@
 //!
 //! A command needs a JSON body, which a page of another origin cannot send without a permission.
 
-use std::sync::Once;
 use std::time::Duration;
 
 use http::{HeaderMap, Method, StatusCode};
 use onebox_admin::{Declaration, TextFields};
-use onebox_service::Edition;
 use onebox_service::function::registry::BUNDLE_BYTES_MAX;
 
 use crate::backend::admin_request::AdminRequest;
@@ -50,7 +48,7 @@ pub(crate) async fn handle(
         query.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
     };
     if let Some(operation) = Declaration::find(is_command, &name, &parameters) {
-        check_input(gateway, operation, &request.parts.headers, &parameters)?;
+        check_input(operation, &request.parts.headers, &parameters)?;
     }
     let (caller, tenant) = (headers.caller.name, headers.tenant);
     let permit = gateway.acquire_call()?;
@@ -64,26 +62,11 @@ pub(crate) async fn handle(
 
 /// Refuses a request with a header or a field that its operation would ignore.
 pub(super) fn check_input(
-    gateway: &Gateway,
     operation: &Declaration,
     headers: &HeaderMap,
     fields: &TextFields,
 ) -> Result<(), Box<Problem>> {
-    // A script that polls would fill the log.
-    static WARNING: Once = Once::new();
     let tenant = headers.get("onebox-tenant").and_then(|value| value.to_str().ok());
     let key = headers.get("idempotency-key").and_then(|value| value.to_str().ok());
-    operation.check_input(tenant, fields).map_err(|it| Problem::invalid(it.to_string()))?;
-    let Some(ignored) = operation.tolerated_input(tenant, key, fields) else { return Ok(()) };
-    if gateway.schema().edition() >= Edition::E2027 {
-        return Err(Problem::invalid(ignored.to_string()));
-    }
-    WARNING.call_once(|| {
-        tracing::warn!(
-            operation = operation.name,
-            problem = ?ignored.to_string(),
-            "edition 2027 refuses this request; see docs/reference/editions.md"
-        );
-    });
-    Ok(())
+    operation.check_input(tenant, key, fields).map_err(|it| Problem::invalid(it.to_string()))
 }

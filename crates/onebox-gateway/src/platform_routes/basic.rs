@@ -55,7 +55,7 @@ pub(crate) async fn create_tenant(
         parse_new_tenant(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
     drop(body);
     let fields = TextFields::from_iter([("name".to_owned(), name.clone())]);
-    check_input(gateway, CreateTenant::DECLARATION, &request.parts.headers, &fields)?;
+    check_input(CreateTenant::DECLARATION, &request.parts.headers, &fields)?;
     let permit = gateway.acquire_call()?;
     let timeout = time_until(deadline)?;
     let answer =

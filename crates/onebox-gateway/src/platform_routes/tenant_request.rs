@@ -64,7 +64,7 @@ impl<'r> TenantRequest<'r> {
             [] => to_text(&request.json::<Value>()?),
             [..] => TextFields::new(),
         };
-        check_input(gateway, operation, &parts.headers, &fields)?;
+        check_input(operation, &parts.headers, &fields)?;
         Ok(request)
     }
 

@@ -16,7 +16,7 @@ use crate::state::gateway::{Content, Gateway, Reply};
 /// Handles `GET /onebox/v1/traces`.
 pub(crate) fn list(gateway: &Gateway, request: &RoutedRequest<'_>) -> Result<Reply, Box<Problem>> {
     check_admin(&gateway.authenticate(&request.parts.headers)?)?;
-    check_input(gateway, ListTraces::DECLARATION, &request.parts.headers, &TextFields::new())?;
+    check_input(ListTraces::DECLARATION, &request.parts.headers, &TextFields::new())?;
     let query = request.parts.uri.query().unwrap_or("slow_ms=0");
     let slow_ms = query.strip_prefix("slow_ms=").and_then(|digits| digits.parse().ok());
     let slow_ms = slow_ms.ok_or_else(|| {

@@ -23,7 +23,7 @@ pub(crate) async fn report(
 ) -> Result<Reply, Box<Problem>> {
     let headers = gateway.parse_headers(&request.parts.headers)?;
     check_admin(&gateway.authenticate(&request.parts.headers)?)?;
-    check_input(gateway, GetUsage::DECLARATION, &request.parts.headers, &TextFields::new())?;
+    check_input(GetUsage::DECLARATION, &request.parts.headers, &TextFields::new())?;
     let after = match request.parts.uri.query().map(|query| query.strip_prefix("after=")) {
         None => None,
         Some(Some(name)) if name.is_empty() || check_tenant_name(name).is_ok() => Some(name),
@@ -49,7 +49,7 @@ pub(crate) async fn change_quota(
     let (body, _bytes_permit) = json::read_json(gateway, &mut request, deadline).await?;
     let change: QuotaChange =
         parse_json(json::or_empty_object(&body)).map_err(Problem::bad_request)?;
-    check_input(gateway, ChangeQuota::DECLARATION, &request.parts.headers, &to_text(&change))?;
+    check_input(ChangeQuota::DECLARATION, &request.parts.headers, &to_text(&change))?;
     let QuotaChange { tenant, quota, reset } = change;
     let NewQuota { requests_per_second, bytes, keys, subscriptions, messages } = quota;
     let quota = usage::Quota { requests_per_second, bytes, keys, subscriptions, messages };

@@ -6,12 +6,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use onebox_gateway::{Access, GatewaySettings, Page};
 use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_service::login::token::{Claims, is_of_login};
-use onebox_service::{ANONYMOUS, Caller, Code, Edition, Refusal, Schema, Service, Signer};
+use onebox_service::{ANONYMOUS, Caller, Code, Refusal, Signer};
 
 use crate::access::jwt::Issuers;
 use crate::access::oidc;
 use crate::access::shared_callers::SharedCallers;
-use crate::machine::per_schema::PerSchema;
 
 /// The beginning of every API key.
 const API_KEY_PREFIX: &str = "ob_";
@@ -21,7 +20,6 @@ pub struct Authentication {
     mode: Mode,
     jwt: Option<Issuers>,
     shared_callers: SharedCallers,
-    edition: PerSchema<Edition>,
     login_pages: [Page; 2],
 }
 
@@ -54,7 +52,6 @@ impl Authentication {
             mode,
             jwt,
             shared_callers: SharedCallers::new(settings.shared_callers.clone()),
-            edition: PerSchema::default(),
             login_pages: oidc::login_pages(settings),
         })
     }
@@ -65,16 +62,10 @@ impl Authentication {
     }
 
     /// Returns what a token allows.
-    pub fn authenticate(
-        &self,
-        token: Option<&str>,
-        keys: &[ApiKey],
-        service: &dyn Service,
-    ) -> Result<Access, Refusal> {
+    pub fn authenticate(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
         let access = self.check(token, keys)?;
         if self.mode != Mode::None && token.is_some() && !is_api_key(token) {
-            let edition = || self.edition.get(service.schema(), Schema::edition);
-            self.shared_callers.check(&access, keys, edition)?;
+            self.shared_callers.check(&access, keys)?;
         }
         Ok(access)
     }
@@ -92,7 +83,7 @@ impl Authentication {
         }
         let claims = Claims::verify(token, signer, seconds_since_1970())?;
         let access = Access { caller: claims.caller(), tenants: vec![claims.tenant] };
-        self.shared_callers.check(&access, keys, || Edition::E2027).map(|()| access)
+        self.shared_callers.check(&access, keys).map(|()| access)
     }
 
     fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {

@@ -3,25 +3,18 @@
 //! Rows, runs and idempotency keys store only the name of a caller. A user who signs up as `shop`
 //! would therefore own the data of the key `shop`.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
-
 use onebox_gateway::Access;
-use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
-use onebox_service::{Code, Edition, Refusal};
-
-use crate::machine::mutex::lock;
+use onebox_replica::capabilities::api_keys::ApiKey;
+use onebox_service::{Code, Refusal};
 
 pub(super) struct SharedCallers {
     /// The setting `gateway.shared_callers`.
     allowed: Vec<String>,
-    /// The names that have caused a warning.
-    reported: Mutex<BTreeSet<String>>,
 }
 
 impl SharedCallers {
     pub(super) fn new(allowed: Vec<String>) -> SharedCallers {
-        SharedCallers { allowed, reported: Mutex::default() }
+        SharedCallers { allowed }
     }
 
     /// Checks the caller of a valid JWT. An expired key counts, because it still owns its rows.
@@ -29,7 +22,6 @@ impl SharedCallers {
         &self,
         Access { caller, tenants }: &Access,
         keys: &[ApiKey],
-        edition: impl FnOnce() -> Edition,
     ) -> Result<(), Refusal> {
         let name = &caller.name;
         let shares_tenant = |key: &ApiKey| {
@@ -46,14 +38,7 @@ impl SharedCallers {
             "the caller {name:?} of a token has the name of an API key; if both are one caller, add \
              the name to gateway.shared_callers"
         );
-        if edition() >= Edition::E2027 {
-            return Err(Refusal::platform(Code::Unauthenticated, problem));
-        }
-        let mut reported = lock(&self.reported);
-        if reported.len() < API_KEYS_MAX && reported.insert(name.clone()) {
-            tracing::warn!("{problem}; edition 2027 refuses it, see docs/reference/editions.md");
-        }
-        Ok(())
+        Err(Refusal::platform(Code::Unauthenticated, problem))
     }
 }
 
@@ -83,9 +68,8 @@ mod tests {
             let caller = Caller { name: name.to_owned(), roles: Vec::new(), has_all_roles: false };
             let access = Access { caller, tenants: list(tenants) };
             let shared = SharedCallers::new(list(allowed));
-            let result = shared.check(&access, &keys, || Edition::E2027);
+            let result = shared.check(&access, &keys);
             assert_eq!(result.is_ok(), is_accepted, "{name} in {tenants:?} with {allowed:?}");
-            assert!(shared.check(&access, &keys, || Edition::E2026).is_ok());
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn check(data: &Path) -> Result<(), String> {
             return Err(format!(
                 "onebox 0.1.0 (commit 9932910) has written {shown} in format 1; run `serve --data \
                  {shown}` once, which converts it, or `cluster convert` for a node of a cluster \
-                 (see docs/reference/editions.md#convert-format-1)"
+                 (see docs/reference/old-data.md#convert-format-1)"
             ));
         }
     }

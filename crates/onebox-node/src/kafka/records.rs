@@ -15,7 +15,7 @@ use onebox_service::kafka::{
     SeriesMark,
 };
 use onebox_service::timer::AnyRequest;
-use onebox_service::{BadRequest, Edition, MethodId, Service};
+use onebox_service::{BadRequest, MethodId, Service};
 use prost_reflect::prost_types::Timestamp;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 use rdkafka::message::{BorrowedMessage, Headers, Message};
@@ -108,12 +108,7 @@ impl<'d> Decoder<'d> {
             Data::Json(mut json) => {
                 match_json_fields(message, &json).map_err(|it| it.to_string())?;
                 check_record_values(message, &json).map_err(|it| it.to_string())?;
-                // A program of edition 2026 may convert such seconds to days itself.
-                if let Err(error) = check_record_times(message, &json)
-                    && self.service.schema().edition() != Edition::E2026
-                {
-                    return Err(error.to_string());
-                }
+                check_record_times(message, &json).map_err(|it| it.to_string())?;
                 onebox_gateway::keep_declared(message, &mut json)?;
                 self.service.request_from_json(*method, json.to_string().as_bytes(), &[])
             }

@@ -8,8 +8,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::connect::{CaptureConnection, capture_connection};
 use onebox_replica::capabilities::deliveries::dispatcher::{Completion, Failure, FailureKind};
+use onebox_service::Schema;
 use onebox_service::outside_call::EndpointCalled;
-use onebox_service::{Edition, Schema};
 use prost::bytes::Bytes;
 use prost_reflect::DescriptorPool;
 use tokio::time::timeout;
@@ -55,9 +55,7 @@ impl OutgoingHttp {
             let _slot = endpoint.slots.acquire().await;
             let response = self.exchange(endpoint, &call, &mut connection).await?;
             let returns = find(&call.http.returns)?;
-            let edition = || schema().map_or(Edition::E2026, Schema::edition);
-            let mut answer =
-                response.answer(&call.http, &returns, edition, || find(&call.http.error).ok());
+            let mut answer = response.answer(&call.http, &returns, || find(&call.http.error).ok());
             if is_pushed && response.status != StatusCode::NO_CONTENT {
                 answer.body = answer.body.map(|body| known_fields::marked(body, returns));
             }

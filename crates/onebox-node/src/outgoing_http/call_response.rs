@@ -4,12 +4,10 @@
 //! means.
 
 use std::cell::LazyCell;
-use std::sync::Once;
 
 use http::{HeaderMap, StatusCode};
 use onebox_gateway::{NoMatchingField, keep_declared, match_json_fields, parse_foreign_json};
 use onebox_replica::capabilities::deliveries::dispatcher::{Advice, Answer};
-use onebox_service::Edition;
 use onebox_service::outside_call::HttpCall;
 use prost::Message;
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor};
@@ -40,7 +38,6 @@ impl CallResponse {
         &self,
         call: &HttpCall,
         returns: &MessageDescriptor,
-        edition: impl Fn() -> Edition,
         error: impl Fn() -> Option<MessageDescriptor>,
     ) -> Answer {
         let json = LazyCell::new(|| parse_foreign_json(&self.body).unwrap_or_default());
@@ -50,7 +47,7 @@ impl CallResponse {
         let body = match (self.status, condition) {
             (_, Some(condition)) => Err(format!("({condition})")),
             (StatusCode::NO_CONTENT, None) => Ok(Vec::new()),
-            (status, None) if status.is_success() => self.success(returns, edition),
+            (status, None) if status.is_success() => self.success(returns),
             // Such a body often quotes a part of the token.
             (StatusCode::UNAUTHORIZED, None) => Err("(check the setting endpoint_tokens)".into()),
             (status, None) if status.is_redirection() => Err("(redirects are not followed)".into()),
@@ -73,11 +70,7 @@ impl CallResponse {
         }
     }
 
-    fn success(
-        &self,
-        returns: &MessageDescriptor,
-        edition: impl Fn() -> Edition,
-    ) -> Result<Vec<u8>, String> {
+    fn success(&self, returns: &MessageDescriptor) -> Result<Vec<u8>, String> {
         if returns.fields().len() == 0 {
             return Ok(Vec::new());
         }
@@ -85,7 +78,7 @@ impl CallResponse {
         let response = parse_foreign_json(&self.body).map_err(|error| error.to_string());
         let response = response.and_then(|json| {
             let json = self.without_secrets(json);
-            check_fields(&json, returns, edition).map_err(|error| error.to_string())?;
+            check_fields(&json, returns).map_err(|error| error.to_string())?;
             encoded(json, returns)
         });
         response.map_err(|error| format!("the body is no {}: {error}", returns.name()))
@@ -146,24 +139,9 @@ fn has_value(json: &Value, path: &str, expected: &str) -> bool {
 }
 
 /// Refuses an object that has only undeclared fields, because it would become an empty message.
-fn check_fields(
-    json: &Value,
-    returns: &MessageDescriptor,
-    edition: impl Fn() -> Edition,
-) -> Result<(), NoMatchingField> {
-    static WARNING: Once = Once::new();
+fn check_fields(json: &Value, returns: &MessageDescriptor) -> Result<(), NoMatchingField> {
     match match_json_fields(returns, json) {
         Err(_) if may_be_empty(returns) => Ok(()),
-        Err(_) if edition() == Edition::E2026 => {
-            WARNING.call_once(|| {
-                tracing::warn!(
-                    returns = returns.name(),
-                    "the response of an outside call has no declared field, and is read as empty; \
-                     see docs/reference/editions.md"
-                );
-            });
-            Ok(())
-        }
         result => result,
     }
 }

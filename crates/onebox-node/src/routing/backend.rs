@@ -105,7 +105,7 @@ impl Backend for NodeBackend {
         {
             return self.authentication.authenticate_login(token, &signer, known);
         }
-        let access = self.authentication.authenticate(token, known, &**self.partitions.service());
+        let access = self.authentication.authenticate(token, known);
         access.map_err(|refusal| {
             if authentication::is_api_key(token)
                 && (keys.is_none() || !self.partitions.health().ready)

@@ -116,7 +116,7 @@ impl fmt::Display for Capability {
 
 impl Mix {
     /// All capabilities but [`Capability::Persons`], which is the last one of the simulator itself.
-    /// A workload of edition 2026 need not expect it, also not with `--with all`.
+    /// That one is never drawn: each run of a service with personal fields has it by default.
     pub const ALL: Mix = Mix((1 << (OWN.len() + SIMULATED.len())) - 1 - (1 << (OWN.len() - 1)));
 
     /// Returns true if the set contains a capability.

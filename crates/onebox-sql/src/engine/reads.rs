@@ -13,7 +13,8 @@ use crate::Query;
 /// `table` is an id, and `column` a position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rejection {
-    /// Edition 2026 stores an absent time as 1970, but SQL sorts NULL first. SQLite must then sort.
+    /// An index from before release 0.4.0 has an absent time at 1970, but SQL sorts NULL first.
+    /// SQLite must then sort.
     TimeOrder,
     /// The query compares a text column with a number. '1' and '01' can then be equal, so no index
     /// receives a condition on that column.

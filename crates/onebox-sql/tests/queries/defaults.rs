@@ -4,7 +4,7 @@ use onebox_service::TableInfo;
 use onebox_sql::columns::{Cell, Layout};
 use serde_json::json;
 
-use crate::sales::{Sales, compile};
+use crate::sales::compile;
 use crate::things::THINGS;
 
 static ORDERS: TableInfo = TableInfo { row: "defaults.Order", key: &[], ..THINGS };
@@ -15,9 +15,4 @@ fn the_json_of_a_row_has_zeros_but_no_absent_fields() {
     let cells = Layout::new(&compile("defaults.proto"), &ORDERS).cells(one_empty_line).unwrap();
     let lines = json!([{ "amount": "0", "isPaid": false, "note": "" }]);
     assert_eq!(cells, [Cell::Json(lines), Cell::Null]);
-}
-
-#[test]
-fn the_json_of_a_row_omits_zeros_in_edition_2026() {
-    Sales::new([json!({ "part": { "big": 0 } })]).check("select part from sales", json!([["{}"]]));
 }

@@ -113,7 +113,7 @@ fn open_single_node(data: &Path, progress: &mut dyn FnMut(Progress)) -> Result<C
         format!(
             "onebox 0.1.0 (commit 9932910) has written {shown} in format 1, as a node of a \
              cluster; stop all nodes, and run `cluster convert --data {shown} --data OTHER... --to \
-             NEW` (see docs/reference/editions.md#convert-format-1)"
+             NEW` (see docs/reference/old-data.md#convert-format-1)"
         )
     };
     if cluster_words(data).get(1).is_some_and(|word| word == "joined") {

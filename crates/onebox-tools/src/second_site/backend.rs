@@ -290,7 +290,7 @@ impl Backend for SiteBackend {
 
     fn authenticate(&self, token: Option<&str>) -> Result<Access, Refusal> {
         let keys = Arc::clone(&self.reads.partitions.borrow()[0].borrow().api_keys.1);
-        self.authentication.authenticate(token, &keys, &*self.reads.service)
+        self.authentication.authenticate(token, &keys)
     }
 
     fn call(&self, call: Call) -> Pending<Answer> {

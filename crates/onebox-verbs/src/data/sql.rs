@@ -19,10 +19,10 @@ use serde_json::json;
 use self::output::{Format, Rows};
 use crate::admin_api::{decode, encode};
 use crate::context::Context;
-use crate::legacy::guesses;
 use crate::process::runtime;
 use crate::target::TenantTarget;
 use crate::terminal::print;
+use crate::unclear_command::refuse_ignored;
 use crate::values;
 
 /// The wait for a response, in addition to the timeout of the query.
@@ -81,7 +81,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     };
     let may_print_csv = arguments.csv || script.as_ref().is_none_or(|it| it.contains(".mode"));
     let ignored = [("--separator", arguments.separator.is_some() && !may_print_csv)];
-    guesses::refuse_ignored(context.schema(), &ignored, "without --csv")?;
+    refuse_ignored(&ignored, "without --csv")?;
     let (node, runtime) = (&arguments.target.node, runtime()?);
     let mut session =
         Session { arguments, client: node.client(context)?, token: node.token()?, format };

@@ -18,7 +18,6 @@ use self::request::Request;
 use super::row_calls::ImportName;
 use crate::admin_api::AdminApi;
 use crate::context::Context;
-use crate::legacy::guesses;
 use crate::target::TenantTarget;
 use crate::terminal::print;
 use crate::values;
@@ -81,7 +80,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         let parse = |method: &str, json: &str| parse(service, &codec, method, json);
         let calls = file::read(path, (key, arguments.name.as_deref()), parse)?;
         if calls.depends_on_line_numbers() {
-            guesses::refuse(context.schema(), file::advise_name(path))?;
+            return Err(file::advise_name(path));
         }
         return calls.send(&connect()?);
     }

@@ -29,10 +29,10 @@ use super::call::{INTERRUPTED, PERSONAL_WARNING, find_method};
 use super::row_calls::{self, ImportName};
 use crate::admin_api::AdminApi;
 use crate::context::Context;
-use crate::legacy::guesses;
 use crate::process::logging::print_error;
 use crate::target::TenantTarget;
 use crate::terminal::Form;
+use crate::unclear_command::refuse_ignored;
 use crate::values;
 
 /// Calls a method once for each row of a CSV, JSON Lines or xlsx file
@@ -90,16 +90,13 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let options = Options { key: arguments.key.clone(), ..arguments.flags.options() };
     let mut source =
         Source::copy(&arguments.file, &*context.service, method, options).map_err(unsent)?;
-    let may_guess = match arguments.if_unsure {
-        Some(choice) => choice == IfUnsure::Continue,
-        None => guesses::are_tolerated(context.schema()),
-    };
+    let may_guess = arguments.if_unsure == Some(IfUnsure::Continue);
     let mut conversion = source.open(&mut |it: &Question| ask(it, may_guess)).map_err(unsent)?;
     let table = &conversion.table;
     // Rejected rows are never a workbook, but take the options of their original.
     if table.import.is_none() {
         let ignored = arguments.flags.of_other_files(source.options.sheet.is_some());
-        guesses::refuse_ignored(context.schema(), &ignored, "on this kind of file")?;
+        refuse_ignored(&ignored, "on this kind of file")?;
     }
     table.overview.iter().for_each(|line| print_error(line));
     table.notes.iter().for_each(|note| print_error(&format!("note: {note}")));

@@ -23,8 +23,8 @@ use onebox_spec::{Catalogue, Modes, Runner, SpecResult, coverage, page, text};
 
 use crate::context::Context;
 use crate::develop::function::read_module;
-use crate::legacy::guesses;
 use crate::terminal::{escaped, print, print_coloured};
+use crate::unclear_command::refuse_ignored;
 
 /// Runs the specs of the service
 #[derive(clap::Args)]
@@ -82,7 +82,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         ("--jobs", arguments.jobs.is_some() && has_no_threads),
         ("--plain", arguments.plain && (has_no_threads || arguments.bench)),
     ];
-    guesses::refuse_ignored(context.schema(), &ignored, "in this mode of `spec`")?;
+    refuse_ignored(&ignored, "in this mode of `spec`")?;
     let service = &context.service;
     let catalogue = Catalogue::new(service.schema());
     let mut specs = select_specs(service, &catalogue, arguments)?;

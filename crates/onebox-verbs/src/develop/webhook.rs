@@ -13,11 +13,11 @@ use onebox_service::webhook::{Algorithm, WebhookInfo};
 
 use super::call::find_method;
 use crate::context::Context;
-use crate::legacy::guesses;
 use crate::process::logging::print_error;
 use crate::process::runtime;
 use crate::target::TenantTarget;
 use crate::terminal::print;
+use crate::unclear_command::refuse_ignored;
 use crate::values;
 
 const GITHUB_EVENT: &str = "X-GitHub-Event";
@@ -88,7 +88,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         ("--base-url", test.base_url.is_some() && !signs_url),
     ];
     let situation = format!("in the scheme of {}", test.method);
-    guesses::refuse_ignored(context.schema(), &ignored, &situation)?;
+    refuse_ignored(&ignored, &situation)?;
     let base_url = if signs_url { test.read_base_url(context, tenant)? } else { String::new() };
     let base_url = base_url.trim_end_matches('/');
     let path = context.schema().info(method).routes[0].path;

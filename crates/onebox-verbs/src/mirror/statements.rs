@@ -406,14 +406,14 @@ impl Table {
 
 /// Describes everything on which the cells of each column depend.
 fn descriptions(layout: &Layout, sql: &dyn Connection) -> Descriptions {
-    let describe = |Column { field, kind: column_type, has_defaults, .. }: &Column| {
+    let describe = |Column { field, kind: column_type, .. }: &Column| {
         let kind = describe_kind(&field.kind(), &mut BTreeSet::new());
         // A mirror of e124071 has times with fewer digits, and needs a new copy.
         let is_time = field.kind().as_message().is_some_and(|it| it.name() == "Timestamp");
         let is_text = sql.type_name(*column_type) == sql.type_name(ColumnType::Text);
         let digits = if is_time && is_text { " with nine digits" } else { "" };
-        // The rows that a mirror has written in edition 2026 need a new copy, too.
-        let defaults = if *has_defaults { " with defaults" } else { "" };
+        // A mirror whose JSON omits default values lacks these words, and needs a new copy, too.
+        let defaults = if *column_type == ColumnType::Json { " with defaults" } else { "" };
         format!(
             "{}.{} {:?} {kind}{digits}{defaults}",
             layout.info.id,

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use onebox_node::admin::{OperationError, Operator};
 use onebox_node::directory::own_keyring;
 use onebox_node::{Keyring, Settings};
-use onebox_service::Edition;
 use onebox_tools::spare_keyring::{self, Destination};
 use onebox_tools::{erasure, persons};
 use serde_json::{Value, json};
@@ -164,15 +163,11 @@ fn read_spare(from: &Path, service: &str) -> std::io::Result<Vec<u8>> {
 fn describe_setup(context: &Context<'_>, settings: &Settings) -> String {
     let Settings { keyring, master_key, .. } = settings;
     let activate = format!("`{} keyring activate`", command_name(&*context.service));
-    let activation = match context.schema().edition() {
-        Edition::E2026 => format!("and run {activate}"),
-        Edition::E2027 => "which activates the keyring".to_owned(),
-    };
     format!(
         "the keyring is in {keyring}\n\
          Keep its master key, and a spare copy from `keyring save`. Without them, all personal values \
          are lost.\n\
-         A single node: start or restart it, {activation}.\n\
+         A single node: start or restart it, which activates the keyring.\n\
          A cluster: copy the folder beside the data directory of each node, as DIR-keys, before \
          its first start. If the cluster runs already, restart each node and run {activate}.\n\
          A command with another data directory needs these variables:\n  \

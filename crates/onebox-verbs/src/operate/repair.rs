@@ -10,9 +10,9 @@ use onebox_admin::{ListRepairs, NewRepair, RepairQuery, RepairResult, RunRepair}
 
 use crate::admin_api::AdminApi;
 use crate::context::Context;
-use crate::legacy::guesses;
 use crate::target::TenantTarget;
 use crate::terminal::{Form, is_confirmed};
+use crate::unclear_command::refuse_ignored;
 use crate::values;
 
 /// Bytes of a file of events. The setting `gateway.body_bytes_max` is usually lower.
@@ -70,7 +70,7 @@ pub(crate) fn run(
     bundler: Option<Bundler>,
 ) -> Result<ExitCode, String> {
     let ignored = [("--allow-other-values", arguments.allow_other_values && arguments.list)];
-    guesses::refuse_ignored(context.schema(), &ignored, "with --list")?;
+    refuse_ignored(&ignored, "with --list")?;
     let api = AdminApi::new(context, &arguments.target)?;
     let Some(file) = &arguments.file else {
         return list(&api, arguments.form).map(|()| ExitCode::SUCCESS);

@@ -10,7 +10,6 @@ use onebox_node::admin::capabilities::workflows::{
     Journal, RunFilter, RunList, RunOperation, WorkflowCommand,
 };
 use onebox_node::admin::{Operator, PartitionCommand};
-use onebox_service::Edition;
 use prost::Message;
 use serde_json::json;
 
@@ -143,13 +142,7 @@ impl Runs<'_, '_> {
     fn show(&self, id: u64, form: Form) -> Result<(), String> {
         let Journal { run, entries, .. } = self.send(RunOperation::Read(id))?;
         let described = (onebox_web::formats(self.context.schema()).run)(&run, &entries);
-        // A run in Rust stores no edition, because its rules are the same in both.
-        let is_legacy = run.edition == 0
-            && run.consumed > 0
-            && self.context.service.logs_rows()
-            && self.context.schema().edition() > Edition::E2026;
-        let rules = if is_legacy { "edition 2026; see docs/reference/editions.md" } else { "" };
-        form.print(&described, || display::details(&described, rules))
+        form.print(&described, || display::details(&described))
     }
 
     fn decide(&self, run: u64, action: DecisionAction) -> Result<(), String> {

@@ -9,8 +9,8 @@
 use std::path::Path;
 
 use onebox_input::error_tags::OTHER_SCHEMA;
+use onebox_service::Schema;
 use onebox_service::migration::layout::is_wider;
-use onebox_service::{Edition, Schema};
 use prost::Message;
 
 use super::log_search::{self, Found};
@@ -87,7 +87,6 @@ pub(super) fn check(data: &Path, schema: &Schema) -> Result<(), String> {
 struct Build {
     parts: Vec<Part>,
     newest_version: u32,
-    edition: Edition,
 }
 
 impl Build {
@@ -96,11 +95,7 @@ impl Build {
             Extension::decode(schema.descriptors).expect("the generated descriptors are valid");
         let parse = |line: &String| Part::parse(&line.split(' ').collect::<Vec<_>>());
         let parts = parts.iter().map(parse).collect::<Option<_>>();
-        Build {
-            parts: parts.expect("the generated parts are valid"),
-            newest_version,
-            edition: schema.edition(),
-        }
+        Build { parts: parts.expect("the generated parts are valid"), newest_version }
     }
 
     /// Returns the list after the start of this build, or the change that prevents the start.
@@ -151,8 +146,7 @@ impl Build {
     /// has undone the table has also deleted its rows, and the reverted lock has forgotten its id.
     fn reuses_table(&self, listed: &[Listed], part: &Part) -> bool {
         let table = Vec::from_iter(part.place.split('/').take(2)).join("/");
-        self.edition >= Edition::E2027
-            && table.starts_with("table/")
+        table.starts_with("table/")
             && self.part(&table).is_some()
             && listed.iter().any(|it| it.was_removed && it.part.place == table)
     }
@@ -164,7 +158,7 @@ impl Build {
         let is_moved = |part: &Part| {
             part.name == *name && part.parent() == old.parent() && part.place != *place
         };
-        if let Some(now) = now.filter(|now| now.shape != *shape && !self.is_of_layout(old, now)) {
+        if let Some(now) = now.filter(|now| now.shape != *shape && !old.is_other_layout(now)) {
             Some(match old.parent() {
                 "version" if shape.contains("edition") != now.shape.contains("edition") => {
                     format!("version {name} of apply has another edition")
@@ -174,24 +168,13 @@ impl Build {
             })
         } else if let Some(now) = now.filter(|now| *was_removed && now.name != *name) {
             Some(format!("`{name}` ({place}) has the number of `{}`", now.name))
-        } else if old.parent() == "table" && self.edition >= Edition::E2027 {
+        } else if old.parent() == "table" {
             // A table with another key gets another id, and the build another layout.
             None
         } else {
             let now = self.parts.iter().find(|part| !was_removed && is_moved(part))?;
             Some(format!("`{name}` is {place} instead of {}", now.place))
         }
-    }
-
-    /// Returns true for a change that gives a build another layout, which each replica checks: a
-    /// further index or another width of an integer.
-    fn is_of_layout(&self, old: &Part, now: &Part) -> bool {
-        let [was, is] = [old, now].map(|part| Vec::from_iter(part.shape.split(',')));
-        self.edition >= Edition::E2027
-            && match old.parent() {
-                "table" => was.starts_with(&is) || is.starts_with(&was),
-                _ => was[1..] == is[1..] && (is_wider(was[0], is[0]) || is_wider(is[0], was[0])),
-            }
     }
 
     /// A build cannot replay an event that it lacks. If it also lacks the version of the event, the
@@ -208,6 +191,16 @@ impl Part {
         let [place, name, shape, state] = *words else { return None };
         let version = if state == "released" { None } else { Some(state.parse().ok()?) };
         Some(Part { place: place.into(), name: name.into(), shape: shape.into(), version })
+    }
+
+    /// Returns true for a change that gives a build another layout, which each replica checks: a
+    /// further index or another width of an integer.
+    fn is_other_layout(&self, now: &Part) -> bool {
+        let [was, is] = [self, now].map(|part| Vec::from_iter(part.shape.split(',')));
+        match self.parent() {
+            "table" => was.starts_with(&is) || is.starts_with(&was),
+            _ => was[1..] == is[1..] && (is_wider(was[0], is[0]) || is_wider(is[0], was[0])),
+        }
     }
 
     fn parent(&self) -> &str {
@@ -248,11 +241,7 @@ mod tests {
     fn start(listed: &str, parts: &str, found: Found) -> Result<String, String> {
         let listed: Vec<Listed> = listed.lines().map(|it| Listed::parse(it).unwrap()).collect();
         let part = |line: &str| Part::parse(&line.split(' ').collect::<Vec<_>>()).unwrap();
-        let build = Build {
-            parts: parts.lines().map(part).collect(),
-            newest_version: 2,
-            edition: Edition::E2027,
-        };
+        let build = Build { parts: parts.lines().map(part).collect(), newest_version: 2 };
         let next = build.next_list(&listed, |_| found, || vec![9])?;
         Ok(next.iter().map(Listed::line).collect())
     }

@@ -1,10 +1,11 @@
-//! Keeps a service of edition 2027 from storing personal values with public keys.
+//! Keeps a service from storing personal values with public keys.
 //!
 //! Invariant: no request fails for the lack of a keyring. The leader refuses the code instead: its
-//! push, or the activation of its version.
+//! push, or the activation of its version. Code that is active already, such as a bundle of an
+//! earlier release, stays active without a keyring.
 
 use onebox_service::person::Sealing;
-use onebox_service::{Code, Edition, Fault, Format, Keyspace, Service, TenantId};
+use onebox_service::{Code, Fault, Format, Keyspace, Service, TenantId};
 
 use crate::capabilities::migrations::pushes::has_events;
 use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refuse};
@@ -12,7 +13,7 @@ use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refus
 /// Returns true if a service must have a keyring outside of development.
 #[must_use]
 pub fn needs_keyring(service: &dyn Service) -> bool {
-    service.personal_fields().is_some() && service.schema().edition() >= Edition::E2027
+    service.personal_fields().is_some()
 }
 
 /// Returns the beginning of the error for such a service without a keyring.

@@ -106,7 +106,7 @@ impl Run<'_, '_> {
             return Err(UnknownReading::of(state).into());
         }
         if let Some(doubt) = evidence.doubt(&reading, file, notes.file) {
-            doubt.settle(self.if_seen, self.source.schema())?;
+            doubt.settle(self.if_seen)?;
             if let Doubt::Incomparable { contrast, .. } = &doubt {
                 notes.accepted = Some(hash(contrast));
             }
@@ -115,7 +115,7 @@ impl Run<'_, '_> {
             && file.is_some()
             && let Some(original) = original::find(import, self.source, &reading, &self.sample)?
         {
-            Doubt::Copy { original }.settle(self.if_seen, self.source.schema())?;
+            Doubt::Copy { original }.settle(self.if_seen)?;
         }
         let reread = evidence.comparison.reread;
         if !state.keeps_notes {

@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::path::Path;
 
-use onebox_service::{MethodId, Schema, Service};
+use onebox_service::{MethodId, Service};
 use onebox_spec::Catalogue;
 use onebox_spreadsheets::{Field, Options, Question, Table};
 
@@ -146,10 +146,6 @@ impl<'s> Source<'s> {
     /// Returns true if the request has a secret field. A service copies a request only then.
     pub(super) fn has_secrets(&self) -> bool {
         matches!(self.service.redact_request(self.method, &[]), Cow::Owned(_))
-    }
-
-    pub(super) fn schema(&self) -> &'static Schema {
-        self.service.schema()
     }
 
     pub(super) fn has_personal_fields(&self) -> bool {

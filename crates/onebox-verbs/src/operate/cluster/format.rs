@@ -48,7 +48,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     if report.partitions[0] < Format::OLDEST {
         return Err(format!(
             "the cluster has format {}, whose nodes cannot work with this build; stop and convert \
-             it (see docs/reference/editions.md#convert-format-1)",
+             it (see docs/reference/old-data.md#convert-format-1)",
             report.partitions[0]
         ));
     }

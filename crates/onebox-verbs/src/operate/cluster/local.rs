@@ -63,7 +63,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let given = Settings { data: nodes[0].data.clone(), ..read_settings(None)? };
     if !given.data.exists() {
         let archive = context.settings()?.archive.clone();
-        isolation::check(schema, &Settings { archive, ..given.clone() })?;
+        isolation::check(&Settings { archive, ..given.clone() })?;
     }
     if context.position.is_none() {
         let others = Vec::from_iter(nodes[1..].iter().map(|it| it.data.as_path()));

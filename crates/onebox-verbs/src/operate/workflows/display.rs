@@ -14,14 +14,13 @@ pub(super) fn list(runs: &[Run]) -> String {
     table(["run", "workflow", "state", "started", "cause"], rows)
 }
 
-pub(super) fn details(run: &Run, rules: &str) -> String {
+pub(super) fn details(run: &Run) -> String {
     let entries = run.entries.clone().unwrap_or_default();
     let is_reason_in_journal = entries.iter().any(|entry| entry.reason == run.reason);
     let facts: [(&str, &str); _] = [
         ("run", &run.run),
         ("workflow", &run.workflow),
         ("state", &run.state),
-        ("rules", rules),
         ("caller", &run.caller),
         ("response", &run.response.as_ref().map(cell).unwrap_or_default()),
         ("refusal", &run.refusal),

@@ -3,9 +3,6 @@
 use std::fmt;
 use std::io::IsTerminal;
 
-use onebox_service::Schema;
-
-use crate::legacy::guesses;
 use crate::process::logging::print_error;
 use crate::terminal::grouped;
 
@@ -53,7 +50,7 @@ pub(super) enum Doubt {
 
 impl Doubt {
     /// Returns an error unless the run continues.
-    pub(super) fn settle(&self, choice: Option<IfSeen>, schema: &Schema) -> Result<(), String> {
+    pub(super) fn settle(&self, choice: Option<IfSeen>) -> Result<(), String> {
         let is_asked =
             choice.is_none() && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         if is_asked {
@@ -64,33 +61,11 @@ impl Doubt {
                 _ => Err("it was not confirmed".to_owned()),
             };
         }
-        if choice.unwrap_or(self.default_choice(schema)) == IfSeen::Stop {
+        if choice != Some(IfSeen::Continue) {
             return Err(format!("{self}; --if-seen continue accepts this"));
         }
         print_error(&format!("warning: {self}"));
-        if choice.is_none() {
-            print_error(
-                "warning: this run continues, and its rows would take effect again under another \
-                 name; with --if-seen stop, such a run sends nothing",
-            );
-        }
         Ok(())
-    }
-
-    /// Scripts of edition 2026 rely on the rule that only the name connects the files of an import.
-    fn default_choice(&self, schema: &Schema) -> IfSeen {
-        if !guesses::are_tolerated(schema) {
-            return IfSeen::Stop;
-        }
-        match self {
-            Doubt::Reread { .. } | Doubt::Incomparable { .. } | Doubt::OtherSheet => IfSeen::Stop,
-            Doubt::OtherOptions { .. }
-            | Doubt::OtherConstants
-            | Doubt::Unmended { .. }
-            | Doubt::OtherFile { .. }
-            | Doubt::LongerFile { .. }
-            | Doubt::Copy { .. } => IfSeen::Continue,
-        }
     }
 }
 

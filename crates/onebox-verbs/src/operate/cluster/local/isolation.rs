@@ -2,25 +2,24 @@
 
 use onebox_node::Settings;
 use onebox_node::archive_store::is_in_use;
-use onebox_service::Schema;
 
-use crate::legacy::guesses::{UnclearCommand, refuse};
+use crate::unclear_command::UnclearCommand;
 
 /// Checks the settings of a cluster without data.
-pub(super) fn check(schema: &Schema, settings: &Settings) -> Result<(), UnclearCommand> {
+pub(super) fn check(settings: &Settings) -> Result<(), UnclearCommand> {
     let Settings { keyring, archive, .. } = settings;
     if !keyring.is_empty() {
         let problem = format!(
             "an erasure in a new local cluster would destroy keys in {keyring}, which another \
              cluster may need; remove the settings keyring and master_key"
         );
-        refuse(schema, problem)?;
+        return Err(UnclearCommand(problem));
     }
     // The nodes report a store that fails.
     if is_in_use(archive) {
         let problem = "the setting archive names the store of another cluster, to which a new \
                        local cluster would add its data; remove that setting, or name an empty place";
-        refuse(schema, problem.to_owned())?;
+        return Err(UnclearCommand(problem.to_owned()));
     }
     Ok(())
 }
