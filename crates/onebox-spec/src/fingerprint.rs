@@ -11,12 +11,14 @@ use std::ops::{Bound, ControlFlow};
 
 use onebox_service::dialogue::SpecStep;
 use onebox_service::execute::{self, Context, RecordedEvents};
-use onebox_service::keyspace::{EachRow, tenant_of};
+use onebox_service::keyspace::{self, EachRow, PLATFORM_TABLE, tenant_of};
+use onebox_service::row_numbers::WORKFLOW_RUN;
 use onebox_service::spec::{Given, Then};
 use onebox_service::{
     Budget, Bytes, EncodedEvent, Event, Fault, Format, Keyspace, KeyspaceMut, PersonErased,
-    Service, Spec, TenantId, format, person, version,
+    Service, Spec, TenantId, format, journal, person, version,
 };
+use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::{Catalogue, older_event, personal};
@@ -54,7 +56,7 @@ fn collect(
     for spec in service.specs() {
         for version in service.versions().filter(|version| *version <= version_max) {
             let mut rows = Rows::default();
-            // The hashes include rows of the platform, so a later format would change apply.lock.
+            // The hashes include rows of the platform, so a later format would change the lock.
             let oldest = if service.personal_fields().is_some() { Format::V5 } else { Format::V4 };
             let _ = format::set_active(&mut rows, oldest);
             let _ = version::set_active(&mut rows, version);
@@ -222,7 +224,7 @@ impl Rows {
         let mut hash = Xxh3::new();
         for (key, value) in &self.0 {
             if tenant_of(key) != Some(TenantId::PLATFORM) {
-                for part in [&key[..], value] {
+                for part in [&key[..], &as_in_locks(key, value)] {
                     hash.update(&(part.len() as u64).to_le_bytes());
                     hash.update(part);
                 }
@@ -230,6 +232,21 @@ impl Rows {
         }
         hash
     }
+}
+
+/// Returns a row as the fingerprints in released locks cover it. There, a run has only the fields
+/// that the format of its start had.
+fn as_in_locks<'r>(key: &[u8], row: &'r [u8]) -> Cow<'r, [u8]> {
+    let is_run = keyspace::split(key)
+        .is_some_and(|key| (key.table, key.index) == (PLATFORM_TABLE, WORKFLOW_RUN));
+    let Some(mut run) = is_run.then(|| <journal::Run>::decode(row).ok()).flatten() else {
+        return Cow::Borrowed(row);
+    };
+    run.has_handles &= Format(run.format) >= Format::V6;
+    if Format(run.format) == Format::V4 {
+        (run.format, run.compensations) = (0, 0);
+    }
+    Cow::Owned(run.encode_to_vec())
 }
 
 impl Keyspace for Rows {

@@ -5,10 +5,11 @@
 //!
 //! Reading order: `fields` finds the values with the help of `descriptors` and `encoding`, `sealer`
 //! seals them for one request, `rows` guards the tables, and `handles` the bodies of workflows.
-//! `owners` lists the values that a request has met, from which `legacy` guesses undeclared owners.
-//! `escapes` finds them in the text of an error. `comparisons` guards `==` in Rust.
+//! `owners` lists the values that a request has met, and `escapes` finds them
+//! in the text of an error. `comparisons` guards `==` in Rust.
 //! `doubts` finds the work that must wait after an erasure.
-//! `older` and `respelling` concern the values from before a mark or a keyring.
+//! `older` and `respelling` concern the values from before a mark or a keyring, and `legacy` those
+//! whose message names no owner.
 
 pub(crate) mod comparisons;
 pub(crate) mod descriptors;
@@ -18,7 +19,7 @@ pub(crate) mod envelope;
 mod escapes;
 pub(crate) mod fields;
 pub(crate) mod handles;
-pub(crate) mod legacy;
+mod legacy;
 pub(crate) mod older;
 pub(crate) mod owners;
 pub(crate) mod respelling;

@@ -681,7 +681,7 @@ impl<'a> Rows<'a> {
     pub fn apply<E: Apply>(&mut self, event: E) {
         event.new_ids(&mut |id| self.ids.created(id));
         self.note_needed_version(E::ID, event.needed_version());
-        let _replayed = E::HAS_HANDLES.then(|| Replayed::begin(true));
+        let _replayed = E::HAS_HANDLES.then(Replayed::begin);
         event.apply(self);
     }
 

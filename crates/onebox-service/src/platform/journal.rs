@@ -98,11 +98,11 @@ pub struct Run<P: Payload = Vec<u8>> {
     /// The source of the run's random numbers and idempotency keys.
     #[prost(fixed64, tag = "17")]
     pub seed: u64,
-    /// The format in which the run began, or 0 for format 4. The run keeps the rules of that format,
-    /// because other rules could lead it to other steps.
+    /// The format in which the run began, or 0 if it has only taken steps under the rules of release
+    /// 0.2.0.
     #[prost(uint32, tag = "18")]
     pub format: u32,
-    /// The compensations that the function has registered. Always 0 in a run of format 4.
+    /// The compensations that the function has registered.
     #[prost(uint32, tag = "19")]
     pub compensations: u32,
     /// True if the run is parked because a restore or an erasure may have swapped its steps' persons.
@@ -111,11 +111,10 @@ pub struct Run<P: Payload = Vec<u8>> {
     /// The time of the restore after which an operator has accepted these keys, in microseconds.
     #[prost(uint64, tag = "21")]
     pub accepted_restore: u64,
-    /// The edition of the TypeScript code that began the journal, whose rules the run keeps. It is 0
-    /// for edition 2026 and for Rust. Another value needs format 6, like the bundle that writes it.
+    /// 2027 for a run in TypeScript. Only release 0.4.0 reads it, and applies older rules without it.
     #[prost(uint32, tag = "22")]
     pub edition: u32,
-    /// The function sees handles in place of personal values. Needs format 6.
+    /// False if an older release has shown clear personal values to the function, and not handles.
     #[prost(bool, tag = "23")]
     pub has_handles: bool,
 }

@@ -136,7 +136,7 @@ pub(super) fn open_request<'r>(
         };
         sealer.note(name, &clear);
         // A refusal over a value that the caller has not sent would stop the work for everybody.
-        if sealer.fields.declares_owners && sealer.after_erasure == AfterErasure::Refuse {
+        if sealer.after_erasure == AfterErasure::Refuse {
             sealer.after_erasure = AfterErasure::of_request(sealer.fields, name, &clear);
         }
         Ok(clear)

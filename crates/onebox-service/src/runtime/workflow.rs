@@ -43,9 +43,6 @@ pub trait WorkflowMethod: Method<Request: Request> {
     /// The numbers of the fields `run`, `done`, `response`, `refusal` and `reason`. The last is 0 if
     /// there is no such field.
     const FIELDS: [u32; 5];
-    /// True from edition 2027 on: a new run sees handles in place of personal values.
-    #[doc(hidden)]
-    const HAS_HANDLES: bool = false;
 }
 
 /// The implementation of a method with the option `workflow`. See `docs/build/workflows.md`.

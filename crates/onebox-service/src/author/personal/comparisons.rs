@@ -17,8 +17,8 @@ std::thread_local! {
 pub(crate) struct Replayed(bool);
 
 impl Replayed {
-    pub(crate) fn begin(has_handles: bool) -> Replayed {
-        Replayed(HAS_HANDLES.replace(has_handles))
+    pub(crate) fn begin() -> Replayed {
+        Replayed(HAS_HANDLES.replace(true))
     }
 }
 

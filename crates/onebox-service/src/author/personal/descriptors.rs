@@ -1,7 +1,7 @@
-//! Reads the marks `personal` and `person`, and the edition, from the descriptors of a schema. The
-//! types of `prost_types` would drop these options.
+//! Reads the marks `personal` and `person` from the descriptors of a schema. The types of
+//! `prost_types` would drop these options.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use prost_types::field_descriptor_proto::{Label, Type};
 
@@ -33,7 +33,6 @@ const ONEBOX_FIELD: u32 = 52_704;
 const ONEBOX_SERVICE: u32 = 52_705;
 const ONEBOX_CALL: u32 = 52_710;
 const RETURNS: u32 = 2;
-const OMIT: u32 = 19;
 const EDITION: u32 = 11;
 const SECRET: u32 = 2;
 const PERSONAL: u32 = 13;
@@ -70,8 +69,6 @@ pub(super) struct Declarations {
     pub(super) responses: BTreeMap<String, String>,
     /// The response for each outside call.
     pub(super) call_responses: BTreeMap<String, String>,
-    /// The fields of outside calls that the provider does not receive.
-    pub(super) omitted: BTreeSet<String>,
 }
 
 impl Declarations {
@@ -85,8 +82,6 @@ impl Declarations {
                 let call = Vec::from_iter(call).concat();
                 let returns = name(&call, RETURNS);
                 let request = format!("{package}.{}", name(message, NAME));
-                let omitted = parts(&call, OMIT).map(String::from_utf8_lossy);
-                all.omitted.extend(omitted.map(|field| format!("{request}.{field}")));
                 if !returns.is_empty() {
                     all.call_responses.insert(request, format!("{package}.{returns}"));
                 }

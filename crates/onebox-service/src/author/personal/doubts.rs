@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use super::envelope::{Header, SealedValue};
 use super::older::Unnamed;
 use super::sealer::Sealer;
-use crate::person::{Opened, Persons, person_of};
+use crate::person::{Persons, person_of};
 use crate::{Fault, Keyspace, Sealed, TenantId};
 
-/// Returns true if a stored message lacks a value that has several guessed owners. Its true owner
-/// may be alive.
+/// Returns true if a stored message lacks a value that an older release has sealed for several
+/// guessed owners. Its true owner may be alive.
 ///
 /// # Errors
 /// A row cannot be read, or the node lacks the keyring.
@@ -43,25 +43,6 @@ pub(crate) fn with_lost_value(stored: &[u8]) -> Vec<u8> {
 }
 
 impl Sealer {
-    /// Returns the erased persons who have taken stored values of other guessed owners with them.
-    pub(crate) fn erased_co_owners(
-        &mut self,
-        space: &dyn Keyspace,
-        stored: &[u8],
-    ) -> Result<Vec<String>, Fault> {
-        let mut erased = Vec::new();
-        for SealedValue { mut token, layers, .. } in guessed_values(stored) {
-            for _ in 0..layers {
-                let Opened::Value(inner) = self.keys(space)?.open(space, &token)? else {
-                    erased.extend(person_of(&token));
-                    break;
-                };
-                token = inner;
-            }
-        }
-        Ok(erased)
-    }
-
     /// Returns true if a stored call lacks a value, and may be for a living person.
     pub(crate) fn is_doubtful_call(
         &mut self,

@@ -12,7 +12,7 @@ use super::encoding::{self, Edit, NESTING_MAX, Value, rewrite};
 use super::envelope::without_header;
 use super::owners::Owners;
 use crate::person::{self, FIRST_KIND};
-use crate::{Code, Edition, EventId, Failure, Refusal, Schema};
+use crate::{Code, EventId, Failure, Refusal, Schema};
 
 /// The personal fields of a schema and its imports. Each `name` is the full name of a message.
 #[derive(Debug)]
@@ -22,12 +22,10 @@ pub struct PersonalFields {
     personal: BTreeSet<String>,
     events: BTreeMap<u32, String>,
     rows: BTreeMap<u32, &'static str>,
-    /// True from edition 2027 on, in which onebox guesses no owner.
-    pub(crate) declares_owners: bool,
-    /// The kinds of persons. Edition 2026 treats the kinds of an imported schema as one.
+    /// The kinds of persons.
     kinds: BTreeSet<String>,
-    /// The short names of the personal fields in indexes, and whether such an index is unique.
-    indexed: BTreeSet<(&'static str, bool)>,
+    /// True if an index has a personal field.
+    pub(super) has_index: bool,
     /// The highest `personal_since`.
     pub(super) newest_mark: u32,
     /// The full name of each generated message, by the name of its Rust type.
@@ -102,24 +100,16 @@ impl PersonalFields {
         let events = schema.events.iter().map(|it| (it.id.0, format!("{package}.{}", it.name)));
         let events = events.collect();
         let rows = schema.tables.iter().map(|table| (table.id, table.row)).collect();
-        let declares_owners = schema.edition() >= Edition::E2027;
         let ids = declared.messages.values().flat_map(BTreeMap::values);
         let ids = ids.filter(|field| field.mark == Mark::Person);
-        let kinds = ids.map(|field| kind_of(field, declares_owners).to_owned()).collect();
-        let mut indexed = BTreeSet::new();
-        for table in schema.tables {
-            for (number, index) in (1..).zip(table.indexes).filter(|it| it.1.personal != 0) {
-                let mut added = table.added_indexes.iter();
-                let is_unique = index.unique || added.any(|it| it.number == number && it.is_unique);
-                indexed.extend(index.fields.iter().map(|field| (field.name, is_unique)));
-            }
-        }
+        let kinds = ids.map(|field| kind_of(field).to_owned()).collect();
+        let mut indexes = schema.tables.iter().flat_map(|table| table.indexes);
+        let has_index = indexes.any(|index| index.personal != 0);
         let all = declared.messages.values().flat_map(BTreeMap::values);
         let newest_mark = all.map(|field| field.personal_since).max().unwrap_or(0);
         (!personal.is_empty()).then_some(PersonalFields {
-            declares_owners,
             kinds,
-            indexed,
+            has_index,
             newest_mark,
             declared,
             personal,
@@ -152,9 +142,7 @@ impl PersonalFields {
     pub fn person(&self, kind: Option<&str>, id: &str) -> Result<String, Refusal> {
         let kinds = || Vec::from_iter(self.kinds()).join(", ");
         let problem = match kind {
-            None | Some(FIRST_KIND) if !self.declares_owners || self.kinds.is_empty() => {
-                return Ok(id.to_owned());
-            }
+            None | Some(FIRST_KIND) if self.kinds.is_empty() => return Ok(id.to_owned()),
             Some(kind) if self.kinds.contains(kind) => return Ok(person::of_kind(kind, id)),
             Some(kind) => format!("{kind:?} is no kind of person; the schema has: {}", kinds()),
             None if self.kinds.len() == 1 => return Ok(person::of_kind(&kinds(), id)),
@@ -171,11 +159,9 @@ impl PersonalFields {
         let person = self.person(Some(kind).filter(|it| !it.is_empty()), id).map_err(|it| {
             Refusal::platform(Code::InvalidArgument, format!("{} (--kind)", it.message))
         })?;
-        let kind = if self.declares_owners { person::kind_and_id(&person).0 } else { FIRST_KIND };
+        let kind = person::kind_and_id(&person).0;
         let all = self.declared.messages.values().flat_map(BTreeMap::values);
-        let ids =
-            all.filter(|it| it.mark == Mark::Person && kind_of(it, self.declares_owners) == kind);
-        let ids = Vec::from_iter(ids);
+        let ids = Vec::from_iter(all.filter(|it| it.mark == Mark::Person && kind_of(it) == kind));
         let number = id.trim().parse::<i128>().ok();
         let is_hexadecimal = id.bytes().all(|it| it.is_ascii_hexdigit());
         let can_hold = |field: &&Field| match field.kind {
@@ -183,9 +169,7 @@ impl PersonalFields {
             Type::Bytes => is_hexadecimal && id.len().is_multiple_of(2) && id == id.to_lowercase(),
             _ => number.is_some_and(|it| it.to_string() == id),
         };
-        // Edition 2026 accepts any word, and blocks it.
-        let is_word = !self.declares_owners && number.is_none() && !is_hexadecimal;
-        match ids.first().filter(|_| !is_word && !ids.iter().any(can_hold)) {
+        match ids.first().filter(|_| !ids.iter().any(can_hold)) {
             None => Ok(person),
             Some(field) => Err(Refusal::platform(
                 Code::InvalidArgument,
@@ -459,36 +443,9 @@ impl PersonalFields {
         })
     }
 
-    /// Returns true if the value of an event's field can reach an index. In edition 2026, `apply` can
-    /// test for an empty value, so only a namesake of a field in a unique index counts.
-    pub(super) fn may_be_indexed(&self, field: &Field) -> bool {
-        let name = field.full_name.rsplit('.').next().unwrap_or_default();
-        match self.declares_owners {
-            true => !self.indexed.is_empty(),
-            false => self.indexed.iter().any(|it| *it == (name, true)),
-        }
-    }
-
-    /// Returns true for a schema of edition 2027 that has only the persons of edition 2026.
+    /// Returns true if the schema has only the persons of release 0.3.0.
     pub(super) fn is_upgraded(&self) -> bool {
-        self.declares_owners && self.kinds().eq([FIRST_KIND])
-    }
-
-    /// Returns a message without the id of the person at its outermost level.
-    pub(crate) fn without_person(&self, name: &str, bytes: &[u8]) -> Vec<u8> {
-        let is_id =
-            |number: &u32| self.field(name, *number).is_some_and(|it| it.mark == Mark::Person);
-        let others = encoding::fields(bytes).map(|it| it.0).filter(|number| !is_id(number));
-        encoding::select(bytes, &Vec::from_iter(others))
-    }
-
-    /// Returns an outside call without the id of its person, unless the provider receives that id.
-    pub(crate) fn without_omitted_person<'b>(&self, name: &str, bytes: &'b [u8]) -> Cow<'b, [u8]> {
-        let mut ids = self.fields(name).filter(|it| it.mark == Mark::Person);
-        match ids.any(|it| self.declared.omitted.contains(&it.full_name)) {
-            true => Cow::Owned(self.without_person(name, bytes)),
-            false => Cow::Borrowed(bytes),
-        }
+        self.kinds().eq([FIRST_KIND])
     }
 
     /// Returns the person that the outermost level of a message names.
@@ -509,7 +466,7 @@ impl PersonalFields {
             }
             (Value::Delimited(id), _) => String::from_utf8_lossy(id).into_owned(),
         };
-        Some(if self.declares_owners { person::of_kind(kind_of(field, true), &id) } else { id })
+        Some(person::of_kind(kind_of(field), &id))
     }
 
     fn field(&self, name: &str, number: u32) -> Option<&Field> {
@@ -521,6 +478,6 @@ impl PersonalFields {
     }
 }
 
-fn kind_of(id: &Field, declares_owners: bool) -> &str {
-    if declares_owners && !id.person_kind.is_empty() { &id.person_kind } else { FIRST_KIND }
+fn kind_of(id: &Field) -> &str {
+    if id.person_kind.is_empty() { FIRST_KIND } else { &id.person_kind }
 }

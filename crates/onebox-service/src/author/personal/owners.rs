@@ -8,7 +8,7 @@ use std::ops::Range;
 use super::escapes::DECODERS;
 use super::fields::PersonalFields;
 
-/// Persons whose values one outside call has, and for whom edition 2026 seals one value.
+/// Persons whose values one outside call has.
 pub const OWNERS_MAX: usize = 4;
 /// A shorter value equals other text by chance.
 const EVIDENCE_BYTES_MIN: usize = 3;
@@ -41,7 +41,7 @@ impl Owners {
         !self.values.is_empty()
     }
 
-    pub(super) fn is_known(&self, value: &[u8]) -> bool {
+    fn is_known(&self, value: &[u8]) -> bool {
         self.values.contains_key(&normalized(value))
     }
 
@@ -65,7 +65,7 @@ impl Owners {
     }
 
     fn without_quotes(&self, text: &str) -> String {
-        let mut ranges = Vec::from_iter(self.quotes(text.as_bytes()).map(|(range, _)| range));
+        let mut ranges = Vec::from_iter(self.quotes(text.as_bytes()));
         ranges.retain(|range| text.get(range.clone()).is_some());
         ranges.sort_by_key(|range| range.start);
         let mut out = String::new();
@@ -80,24 +80,18 @@ impl Owners {
     }
 
     /// Finds the known values that stand in a text as whole words.
-    pub(super) fn quotes<'o>(
-        &'o self,
-        text: &'o [u8],
-    ) -> impl Iterator<Item = (Range<usize>, &'o BTreeSet<String>)> {
+    fn quotes<'o>(&'o self, text: &'o [u8]) -> impl Iterator<Item = Range<usize>> {
         let is_word = move |at: usize| text.get(at).is_some_and(u8::is_ascii_alphanumeric);
         let is_border = move |at: usize| at == 0 || !is_word(at - 1) || !is_word(at);
         let starts = text.windows(EVIDENCE_BYTES_MIN).enumerate();
         starts.filter(move |(start, _)| is_border(*start)).flat_map(move |(start, prefix)| {
             let prefix = prefix.to_ascii_lowercase();
             let similar = self.values.range(prefix.clone()..);
-            similar.take_while(move |it| it.0.starts_with(&prefix)).filter_map(
-                move |(it, persons)| {
-                    let end = start + it.len();
-                    let is_quoted =
-                        is_border(end) && text.get(start..end)?.eq_ignore_ascii_case(it);
-                    is_quoted.then_some((start..end, persons))
-                },
-            )
+            similar.take_while(move |it| it.0.starts_with(&prefix)).filter_map(move |(it, _)| {
+                let end = start + it.len();
+                let is_quoted = is_border(end) && text.get(start..end)?.eq_ignore_ascii_case(it);
+                is_quoted.then_some(start..end)
+            })
         })
     }
 }

@@ -143,9 +143,7 @@ impl PersonalAccess {
                      value in the feature"
                 )));
             }
-            let is_checked = sealer.fields.declares_owners || sealer.guesses.changes_owner(&leaf);
             if leaf.is_personal()
-                && is_checked
                 && let Some(owner) = other_person(leaf.public())
                 // The rows of an upgraded service need not name their person.
                 && (leaf.person.is_some() || kind_and_id(&owner).0 != FIRST_KIND)
@@ -210,10 +208,7 @@ impl Tx<'_> {
 
     /// Marks the request as a timer or a wake. No caller could react to its refusal.
     pub(crate) fn begin_stored_work(&self) {
-        self.configure_sealer(|sealer| {
-            sealer.after_erasure = AfterErasure::Omit;
-            sealer.guesses.is_stored_work = true;
-        });
+        self.configure_sealer(|sealer| sealer.after_erasure = AfterErasure::Omit);
     }
 
     /// Returns the stored form of an event, unless it is the event itself.

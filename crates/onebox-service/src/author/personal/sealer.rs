@@ -14,7 +14,6 @@ use super::encoding::{Edit, Value};
 use super::envelope::{Header, OpenedValue, SealedValue, is_envelope};
 use super::fields::{Leaf, PersonalFields};
 use super::handles::{Handles, PLACEHOLDER};
-use super::legacy::{Guesses, STAND_IN, has_stand_in};
 use super::owners::{OMITTED, OWNERS_MAX, Owners};
 use crate::person::{self, MARK, Opened, Persons, SealError, erased_token, person_of};
 use crate::{Code, Failure, Fault, Format, Keyspace, Refusal, Sealed, TenantId, format, version};
@@ -45,7 +44,7 @@ pub(crate) enum AfterErasure {
 }
 
 impl AfterErasure {
-    /// Returns the treatment for a request of edition 2027. A sign-up can name any person.
+    /// Returns the treatment for the request of a caller. A sign-up can name any person.
     pub(crate) fn of_request(fields: &PersonalFields, name: &str, clear: &[u8]) -> AfterErasure {
         let mut persons = Vec::new();
         fields.visit(name, clear, &mut |it| persons.push(it.person.map(str::to_owned)));
@@ -86,7 +85,10 @@ pub struct Sealer {
     /// The number of values that were erased or not stored.
     pub(crate) missing: usize,
     pub(crate) handles: Handles,
-    pub(crate) guesses: Guesses,
+    /// An operator has accepted that an erasure may have withdrawn a call of the current run.
+    pub(crate) has_accepted_doubts: bool,
+    /// Present for the result of a call from an older release, with the persons that it names.
+    pub(crate) stored_result_owners: Option<BTreeSet<String>>,
     /// The owner of the values for which the current message names none: the person of its reply,
     /// of its handles, or of the call that it answers.
     pub(crate) default_owner: Option<String>,
@@ -97,8 +99,6 @@ pub struct Sealer {
     pub(super) copyable: BTreeSet<Vec<u8>>,
     /// Those of them whose stored message names another person than their owner, with that person.
     pub(super) misplaced: BTreeSet<(Option<String>, Vec<u8>)>,
-    /// The values from before their mark in the rows that the request has read.
-    pub(super) unsealed: BTreeSet<Vec<u8>>,
     keys: Option<Persons>,
     has_format: bool,
 }
@@ -119,13 +119,13 @@ impl Sealer {
             after_erasure: AfterErasure::Refuse,
             missing: 0,
             handles: Handles::default(),
-            guesses: Guesses { is_enabled: !fields.declares_owners, ..Guesses::default() },
+            has_accepted_doubts: false,
+            stored_result_owners: None,
             default_owner: None,
             result: None,
             subjects: BTreeSet::new(),
             copyable: BTreeSet::new(),
             misplaced: BTreeSet::new(),
-            unsealed: BTreeSet::new(),
             keys: None,
             has_format: false,
         }
@@ -225,10 +225,7 @@ impl Sealer {
         refusal.detail = detail.into_stored().into_owned();
         let mut text = SealedValue::default();
         if self.owners.is_quoted_in(refusal.message.as_bytes()) {
-            let owners = match self.guesses.is_enabled {
-                true => self.guess_owners_of_text(refusal.message.as_bytes()),
-                false => Vec::from_iter(named),
-            };
+            let owners = Vec::from_iter(named);
             let sealed = self.seal_value(space, refusal.message.as_bytes(), &owners);
             text = unless_refused(sealed)?.unwrap_or_default();
             refusal.message = self.scrub(&refusal.message);
@@ -262,7 +259,7 @@ impl Sealer {
         let clear = header.fill::<Fault>(message, |sealed| {
             let Some(OpenedValue { value, owners }) = sealed.open(self.keys(space)?, space)? else {
                 self.missing += 1;
-                return Ok(if self.guesses.has_stand_ins { STAND_IN.to_vec() } else { Vec::new() });
+                return Ok(Vec::new());
             };
             // A logged request must run again as it ran at first, without these persons.
             if !header.is_record {
@@ -301,7 +298,6 @@ impl Sealer {
                 Opened::NotSealed | Opened::Foreign => {
                     if is_noted {
                         self.owners.note(leaf.value, leaf.person.map(str::to_owned));
-                        self.unsealed.insert(leaf.value.to_vec());
                     }
                     Edit::Keep
                 }
@@ -317,9 +313,6 @@ impl Sealer {
         event: &'b [u8],
     ) -> Result<Cow<'b, [u8]>, Failure> {
         let fields = self.fields;
-        if !fields.declares_owners {
-            self.guesses.recorded_persons.extend(fields.persons(name, event));
-        }
         if !fields.has(name) {
             self.note(name, event);
             return self.open_handles(space, name, event);
@@ -330,7 +323,7 @@ impl Sealer {
             let Some(person) = leaf.person else {
                 return match is_before(space, leaf.field.personal_since)? {
                     true => Ok(Edit::Keep),
-                    false => Err(self.unnamed_person(&leaf.field.full_name)),
+                    false => Err(unnamed_person(&leaf.field.full_name)),
                 };
             };
             self.subjects.insert(person.to_owned());
@@ -349,9 +342,6 @@ impl Sealer {
         let sealed = self.mark_erased(space, name, &sealed)?.unwrap_or_else(|| sealed.into_owned());
         fields.visit(name, &sealed, &mut |it| {
             self.copyable.insert(it.value.to_vec());
-            if !fields.declares_owners {
-                self.guesses.recorded_values.insert(it.value.to_vec());
-            }
         });
         Ok(Cow::Owned(sealed))
     }
@@ -368,7 +358,7 @@ impl Sealer {
         let mut salt = xxh3_64(event);
         fields.fill_empty(name, event, None, &mut Vec::new(), &mut |person, field| {
             salt = salt.wrapping_add(1);
-            let is_erased = fields.may_be_indexed(field)
+            let is_erased = fields.has_index
                 && !is_before(space, field.personal_since)?
                 && self.is_erased(space, Some(person))?;
             Ok(is_erased.then(|| erased_token(person, salt).into_bytes()))
@@ -376,17 +366,13 @@ impl Sealer {
     }
 
     /// Fills the empty fields of a call whose person is erased, so that the sealing reports them as
-    /// omitted. The call of a living person is sent, with empty values for the erased ones. Edition
-    /// 2026 sends each call in that way.
+    /// omitted. The call of a living person is sent, with empty values for the erased ones.
     pub(crate) fn prepare_call(
         &mut self,
         space: &dyn Keyspace,
         name: &str,
         clear: &[u8],
     ) -> Result<Vec<u8>, Fault> {
-        if self.guesses.is_enabled {
-            return Ok(clear.to_vec());
-        }
         let fields = self.fields;
         // A call with only nested persons belongs to all of them.
         let own = fields.own_person(name, clear);
@@ -490,14 +476,10 @@ impl Sealer {
         let mut header = Header { is_record: purpose == Purpose::Record, ..Header::default() };
         let mut added_bytes = 0;
         let message = fields.edit::<Failure>(name, clear, &mut |leaf| {
-            let owners = match self.guesses.is_enabled {
-                true => self.guess_owners((name, clear), &leaf, purpose)?,
-                false => self.declared_owner(&leaf, purpose)?,
-            };
-            let Some(mut owners) = owners else { return Ok(Edit::Keep) };
-            if purpose == Purpose::Work {
-                owners = self.living_among(space, owners)?;
+            if !leaf.is_personal() {
+                return Ok(Edit::Keep);
             }
+            let owners = self.owners_of(&leaf, purpose)?;
             let sealed = SealedValue {
                 path: leaf.path.to_vec(),
                 has_presence: leaf.field.has_presence,
@@ -513,22 +495,18 @@ impl Sealer {
         Ok((!header.values.is_empty()).then(|| header.wrap(&message)))
     }
 
-    /// Returns `None` for a field without the mark, and no person for a value that is omitted.
-    fn declared_owner(
-        &self,
-        leaf: &Leaf<'_>,
-        purpose: Purpose,
-    ) -> Result<Option<Vec<String>>, Failure> {
+    /// Returns no person for a value that is omitted.
+    fn owners_of(&self, leaf: &Leaf<'_>, purpose: Purpose) -> Result<Vec<String>, Failure> {
         let of_result = self.result.as_ref().filter(|it| it.covers(leaf)).map(|it| &it.owner[..]);
-        match of_result.or(leaf.person).or(self.default_owner.as_deref()) {
-            _ if !leaf.is_personal() => Ok(None),
-            None if purpose == Purpose::Work
-                && let Some(owner) = self.owner_in_upgraded_row(leaf.value) =>
-            {
-                Ok(Some(vec![owner]))
-            }
-            None if purpose == Purpose::Work => Err(self.unnamed_person(&leaf.field.full_name)),
-            owner => Ok(Some(Vec::from_iter(owner.map(str::to_owned)))),
+        let named = of_result.or(leaf.person);
+        if named.is_none()
+            && let Some(owners) = self.stored_owners(leaf.value, purpose)
+        {
+            return Ok(owners);
+        }
+        match named.or(self.default_owner.as_deref()) {
+            None if purpose == Purpose::Work => Err(unnamed_person(&leaf.field.full_name)),
+            owner => Ok(Vec::from_iter(owner.map(str::to_owned))),
         }
     }
 
@@ -540,8 +518,7 @@ impl Sealer {
         owners: &[String],
     ) -> Result<SealedValue, Failure> {
         self.require_format(space)?;
-        let is_omitted = owners.is_empty() || (self.guesses.has_stand_ins && has_stand_in(clear));
-        let mut token = if is_omitted { Vec::new() } else { clear.to_vec() };
+        let mut token = if owners.is_empty() { Vec::new() } else { clear.to_vec() };
         for person in owners {
             self.require_format_of(space, person)?;
             token = match self.keys(space)?.seal(space, person, &token) {
@@ -550,9 +527,7 @@ impl Sealer {
             };
         }
         self.missing += usize::from(token.is_empty());
-        // A stand-in certainly belongs to an erased person, whatever the guess is.
-        let layers = if is_omitted { 0 } else { owners.len() as u32 };
-        Ok(SealedValue { token, layers, ..SealedValue::default() })
+        Ok(SealedValue { token, layers: owners.len() as u32, ..SealedValue::default() })
     }
 
     pub(crate) fn require_format(&mut self, space: &dyn Keyspace) -> Result<(), Failure> {
@@ -570,25 +545,24 @@ impl Sealer {
         space: &dyn Keyspace,
         person: &str,
     ) -> Result<(), Failure> {
-        if self.fields.declares_owners && person.contains(MARK) {
+        if person.contains(MARK) {
             let checked = format::active(space)?.require(Format::V6, "a kind of person");
             checked.map_err(|it| Failure::Refused(Refusal::platform(Code::Unimplemented, it)))?;
         }
         self.require_format(space)
     }
 
-    pub(crate) fn unnamed_person(&self, field: &str) -> Failure {
-        let option = if self.fields.declares_owners { "person_kind" } else { "person" };
-        Failure::Bug(format!(
-            "{field} has a personal value, but its message names no person; set a field with \
-             `(onebox.field).{option}` to an id that is not 0 or empty"
-        ))
-    }
-
     pub(crate) fn keys(&mut self, space: &dyn Keyspace) -> Result<&Persons, Fault> {
         let keys = self.keys.take().map_or_else(|| Persons::of(space, self.tenant), Ok)?;
         Ok(self.keys.insert(keys))
     }
+}
+
+pub(crate) fn unnamed_person(field: &str) -> Failure {
+    Failure::Bug(format!(
+        "{field} has a personal value, but its message names no person; set a field with \
+         `(onebox.field).person_kind` to an id that is not 0 or empty"
+    ))
 }
 
 fn unless_refused<T>(result: Result<T, Failure>) -> Result<Option<T>, Fault> {

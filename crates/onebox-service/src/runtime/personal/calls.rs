@@ -12,7 +12,7 @@ use crate::author::personal::doubts::{lacks_guessed_value, with_lost_value};
 use crate::author::personal::encoding;
 use crate::author::personal::envelope::Header;
 use crate::author::personal::owners::Owners;
-use crate::author::personal::sealer::{CallResult, Purpose};
+use crate::author::personal::sealer::{CallResult, Purpose, unnamed_person};
 use crate::person::Persons;
 use crate::platform::message::{MessageSent, RETURNED, Receipt, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, HttpCall, may_be_withdrawn};
@@ -136,16 +136,16 @@ impl Sealer {
             owner,
             person_of_reply: fields.own_person(reply.name(), &reply.value),
         });
-        // Only edition 2026 has stored a call whose values or whose result have guessed owners.
-        fields.visit(reply.name(), &reply.value, &mut |it| {
-            self.guesses.is_enabled |= it.person.is_none()
-        });
-        self.guesses.is_enabled |= header.as_ref().is_some_and(|it| !it.result_owners.is_empty());
+        // An older release has stored the owners of a result in its call, and those of the values
+        // of a reply in their tokens.
+        let stored_owners = BTreeSet::from_iter(header.iter().flat_map(|it| &it.result_owners));
+        let mut is_older = !stored_owners.is_empty();
+        fields.visit(reply.name(), &reply.value, &mut |it| is_older |= it.person.is_none());
+        self.stored_result_owners = is_older.then(|| stored_owners.into_iter().cloned().collect());
         // Like all data from before a mark, the result of such a call stays clear.
         let is_before_mark = header.is_none()
             && self.owners.persons.is_empty()
             && !fields.names_all_persons(returns);
-        self.prefer(header.into_iter().flat_map(|it| it.result_owners).collect());
         let mut receipt = Receipt {
             response: self.open(space, &receipt.response)?.into_owned(),
             reason: match keeps_reason {
@@ -214,7 +214,7 @@ impl Sealer {
         let returns = fields.response_name(request.name());
         match reply {
             Some(reply) => self.seal_with_reply(space, request, reply, returns),
-            None => self.seal_request(space, request, Vec::new()),
+            None => self.seal_request(space, request),
         }
     }
 
@@ -258,48 +258,33 @@ impl Sealer {
         returns: &str,
     ) -> Result<(), Failure> {
         let fields = self.fields;
-        let mut result_owners = Vec::new();
         let needs_result_owner = !fields.names_all_persons(returns);
-        if self.guesses.is_enabled {
-            let mut named = fields.persons(reply.request.name(), &reply.request.value);
-            named.extend(fields.persons(request.name(), &request.value));
-            self.prefer(named);
-            if needs_result_owner {
-                result_owners =
-                    self.guess_result_owners((request.name(), &request.value), returns)?;
-            }
-        } else {
-            let of_reply = fields.own_person(reply.request.name(), &reply.request.value);
-            let is_named = fields.own_person(request.name(), &request.value).is_some();
-            if needs_result_owner && of_reply.is_none() && !is_named {
-                return Err(self.unnamed_person(&format!("the result of {}", request.name())));
-            }
-            self.default_owner = self.handles.implied_owner.take().or(of_reply);
+        let of_reply = fields.own_person(reply.request.name(), &reply.request.value);
+        let is_named = fields.own_person(request.name(), &request.value).is_some();
+        if needs_result_owner && of_reply.is_none() && !is_named {
+            return Err(unnamed_person(&format!("the result of {}", request.name())));
         }
+        self.default_owner = self.handles.implied_owner.take().or(of_reply);
         if needs_result_owner {
             self.require_format(space)?;
         }
-        let sealed = self.seal_request(space, request, result_owners);
+        let sealed = self.seal_request(space, request);
         self.default_owner = None;
-        sealed.and_then(|()| self.seal_request(space, &mut reply.request, Vec::new()))?;
-        self.guesses.preferred.clear();
-        Ok(())
+        sealed.and_then(|()| self.seal_request(space, &mut reply.request))
     }
 
     pub(super) fn seal_request(
         &mut self,
         space: &dyn Keyspace,
         request: &mut AnyRequest,
-        result_owners: Vec<String>,
     ) -> Result<(), Failure> {
         if is_envelope(&request.value) {
             return Ok(());
         }
         let sealed = self.seal_work(space, request.name(), request.value.clone())?.into_stored();
-        if is_envelope(&sealed) || !result_owners.is_empty() {
-            let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
+        if let Some((header, message)) = Header::split(&sealed) {
             let identity = identity_of(self.fields, request);
-            request.value = Header { identity, result_owners, ..header }.wrap(message);
+            request.value = Header { identity, ..header }.wrap(message);
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use prost::Message;
 
 use super::{PersonalFields, Sealer, calls, is_envelope, open_stored};
+use crate::author::personal::sealer::unnamed_person;
 use crate::platform::journal::{Entry, EntryKind, WorkflowAdvanced};
 use crate::platform::message::MessageSent;
 use crate::platform::outside_call::EndpointCalled;
@@ -151,9 +152,9 @@ impl Sealer {
         request: &mut AnyRequest,
     ) -> Result<(), Failure> {
         self.fields.replace(request.name(), &request.value, &mut |it| {
-            it.person.map(|_| Vec::new()).ok_or_else(|| self.unnamed_person(it.field))
+            it.person.map(|_| Vec::new()).ok_or_else(|| unnamed_person(it.field))
         })?;
-        self.seal_request(space, request, Vec::new())
+        self.seal_request(space, request)
     }
 
     fn seal_journal(
@@ -162,17 +163,11 @@ impl Sealer {
         WorkflowAdvanced { run, entries, .. }: &mut WorkflowAdvanced,
     ) -> Result<(), Failure> {
         let fields = self.fields;
-        for entry in entries.iter_mut().filter(|entry| !is_envelope(&entry.data)) {
-            entry.data = match entry.kind() {
-                // The transaction has sealed its result, whose type the journal does not state.
-                EntryKind::Transaction if run.has_handles => continue,
-                EntryKind::Transaction => {
-                    self.seal_untyped(space, std::mem::take(&mut entry.data))?
-                }
-                _ => {
-                    self.seal_step(space, &fields.type_of_entry(&run.workflow, entry), &entry.data)?
-                }
-            };
+        // A transaction has sealed its result, whose type the journal does not state.
+        let is_clear = |it: &Entry| it.kind() != EntryKind::Transaction && !is_envelope(&it.data);
+        for entry in entries.iter_mut().filter(|entry| is_clear(entry)) {
+            let name = fields.type_of_entry(&run.workflow, entry);
+            entry.data = self.seal_step(space, &name, &entry.data)?;
         }
         run.response = self.seal_step(space, fields.output_name(&run.workflow), &run.response)?;
         run.reason = self.scrub(&run.reason);

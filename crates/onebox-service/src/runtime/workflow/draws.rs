@@ -44,8 +44,6 @@ pub(super) struct Purpose<'p> {
     pub(super) blank: &'p [u8],
     /// The form of the data that determines a new number: blank, by the marks of that time.
     pub(super) source: &'p [u8],
-    /// The clear and the blank data that the call had before an upgrade made it name its person.
-    pub(super) unnamed: Option<[&'p [u8]; 2]>,
     /// A hash of the persons of its values, if each value has exactly one.
     pub(super) persons: Option<u64>,
     /// The number of a call with personal fields, which the journal keeps.
@@ -62,7 +60,6 @@ impl<'p> Purpose<'p> {
             clear: data,
             blank: data,
             source: data,
-            unnamed: None,
             persons: None,
             stored: None,
             is_personal: false,
@@ -78,11 +75,7 @@ impl Draws {
         let hash_of = |data: &[u8]| if data == purpose.clear { request } else { hash(data, seed) };
         let (blank, persons) = (hash_of(purpose.blank), purpose.persons);
         self.stored.extend(purpose.stored);
-        let known =
-            purpose.stored.or_else(|| self.earlier(request, blank, &purpose)).or_else(|| {
-                let [request, blank] = purpose.unnamed?.map(hash_of);
-                self.earlier(request, blank, &purpose)
-            });
+        let known = purpose.stored.or_else(|| self.earlier(request, blank, &purpose));
         let number = known.unwrap_or_else(|| self.unused(hash_of(purpose.source)));
         let only = self.requests.entry(blank).or_insert(Some((request, persons)));
         only.take_if(|it| *it != (request, persons));

@@ -14,10 +14,8 @@ use super::step::{Either, Received, first};
 use super::wake::{Wake, WakeAction};
 use crate::author::personal::comparisons::Replayed;
 use crate::platform::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
-
 use crate::simulation_hooks::mutant::mutant;
-use crate::values::failure::or_abort;
-use crate::{Code, Duration, Format, Read, Refusal, Time, Tx, format};
+use crate::{Code, Duration, Read, Refusal, Time, Tx};
 
 /// The execution of a workflow's function. Its result is encoded.
 pub type Execution<'f> = Pin<Box<dyn Future<Output = FlowResult<Vec<u8>>> + 'f>>;
@@ -28,19 +26,10 @@ pub struct Definition<'d> {
     pub request: &'d str,
     /// The time for which an ended run is kept.
     pub retention: Duration,
-    /// The function of a new run sees handles in place of personal values.
-    pub has_handles: bool,
     /// Begins the function with the first entry of the journal.
     pub function: &'d dyn for<'f> Fn(&'f Flow<'_>, Entry) -> Execution<'f>,
     /// Takes the last steps of a cancelled function, before the compensations.
     pub clean_up: &'d dyn for<'f> Fn(&'f Flow<'_>) -> Execution<'f>,
-}
-
-impl Definition<'_> {
-    /// Returns [`Run::has_handles`] for a new journal.
-    pub(super) fn begins_with_handles(&self, tx: &Tx<'_>) -> bool {
-        self.has_handles && or_abort(format::active(tx.keyspace())) >= Format::V6
-    }
 }
 
 /// Passes all inputs to the function, and records its new steps. `event` has the run and its new
@@ -55,18 +44,13 @@ pub(super) fn advance<'t>(
     if let Some(number) = flow.replay.borrow().sealed.doubtful {
         erased_calls::stop_at_doubt(number);
     }
-    if let Some(journal) = &flow.replay.borrow().sealed.clear {
-        journal.check_certainty();
-    }
     // The end of the execution drops the sleeps for which the function still waits.
     let dropped_sleeps = {
         let future = pin!(drive(workflow, &flow));
         feed(&flow, future);
         flow.dropped_sleeps.take()
     };
-    if !flow.is_of_format_4() {
-        run_of(&flow).compensations = flow.compensations.registered.get();
-    }
+    run_of(&flow).compensations = flow.compensations.registered.get();
     let (mut tx, received) = (flow.tx.into_inner(), flow.received.into_inner());
     let Replay { mut event, inputs, received: consumed, lookups, .. } = flow.replay.into_inner();
     let continuation = flow.continuation.into_inner().filter(|_| !event.run.has_ended());
@@ -83,23 +67,16 @@ pub(super) fn advance<'t>(
         tx.cancel_encoded(Wake::request(&event.run, WakeAction::Result, step));
     }
     if let Some(request) = continuation {
-        event.run.has_handles |= workflow.begins_with_handles(&tx);
-        tx.configure_sealer(|sealer| sealer.guesses.is_enabled = !event.run.has_handles);
         event = continued(event.run, tx.now(), request, received.untaken.into_iter().chain(inputs));
         tx.record(Wake::timer(&event.run, WakeAction::Continue, tx.now()));
     }
     let mut run = event.run.clone();
-    if run.has_handles {
-        let response = tx.with_sealer(|it, space| {
-            let fields = it.fields;
-            Ok((
-                it.readable(space, fields.output_name(&run.workflow), &run.response)?,
-                it.scrub(&run.reason),
-            ))
-        });
-        if let Some(readable) = response {
-            (run.response, run.reason) = readable;
-        }
+    let response = tx.with_sealer(|it, space| {
+        let output = it.fields.output_name(&run.workflow);
+        Ok((it.readable(space, output, &run.response)?, it.scrub(&run.reason)))
+    });
+    if let Some(readable) = response {
+        (run.response, run.reason) = readable;
     }
     store(workflow, &mut tx, event);
     (tx, run)
@@ -140,7 +117,7 @@ pub(super) fn unpark(run: &mut Run, state: RunState) {
 /// Polls the future once after each input.
 fn feed(flow: &Flow<'_>, mut future: Pin<&mut dyn Future<Output = ()>>) {
     let context = &mut Context::from_waker(Waker::noop());
-    let _replayed = Replayed::begin(flow.replay.borrow().event.run.has_handles);
+    let _replayed = Replayed::begin();
     loop {
         flow.replay.borrow().check_wait(flow.compensations.registered.get());
         let Some(input) = flow.replay.borrow_mut().next_input() else { return };

@@ -17,7 +17,6 @@ use super::replay::{Replay, stop};
 use super::step::{Received, Step, check_success, data_of};
 use super::uncertain_keys;
 use super::wake::{Wake, WakeAction};
-use crate::author::personal::fields::PersonalFields;
 use crate::platform::journal::{Entry, EntryKind, Run, RunState};
 use crate::platform::message::{MessageSent, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, EndpointRequest, record_call, typed_call};
@@ -25,8 +24,7 @@ use crate::platform::timer::TimerSet;
 use crate::runtime::nested;
 use crate::values::failure::catch_value_taken;
 use crate::{
-    Apply, Caller, Duration, Event, Outcome, Read, Reason, Refusal, Request, Sendable, Time,
-    Timestamp, To, Tx,
+    Apply, Caller, Duration, Event, Outcome, Read, Request, Sendable, Time, Timestamp, To, Tx,
 };
 
 /// A request that [`Flow::call`] accepts. The compiler infers `Via`.
@@ -201,20 +199,10 @@ impl<'a> Flow<'a> {
         tenant: &str,
         request: &R,
     ) -> Step<'_, R::Response> {
-        match tenant.is_empty() || self.has_undone_locally() {
+        match tenant.is_empty() {
             true => self.call(request),
             false => request.call_tenant(self, tenant),
         }
-    }
-
-    /// Returns true if release 0.2.0 has sent the next step, a compensation, to the run's own tenant.
-    pub(super) fn has_undone_locally(&self) -> bool {
-        self.replay.borrow().due_step().is_some_and(|step| step.tenant.is_empty())
-    }
-
-    /// See [`Run::format`].
-    pub(super) fn is_of_format_4(&self) -> bool {
-        self.replay.borrow().event.run.format == 0
     }
 
     /// Runs `work` once, like a feature: it can read rows and record events. The journal stores its
@@ -234,21 +222,7 @@ impl<'a> Flow<'a> {
             let of = tx.with_sealer(|it, _| it.type_of_result(name, type_name::<T>(), &result));
             Ok(seal_result(tx, of.unwrap_or_default(), result))
         })?;
-        self.note_older_result(&entry, |fields| fields.name_of_rust_type(type_name::<T>()));
         Ok(data_of(&entry))
-    }
-
-    /// `name` returns the full name of the type of the result.
-    pub(super) fn note_older_result<'n>(
-        &self,
-        result: &Entry,
-        name: impl FnOnce(&'static PersonalFields) -> Option<&'n str>,
-    ) {
-        let Some(journal) = &self.replay.borrow().sealed.clear else { return };
-        self.transaction().with_sealer(|sealer, _| {
-            journal.note_older_result(sealer, name(sealer.fields).unwrap_or_default(), result);
-            Ok(())
-        });
     }
 
     pub(super) fn take_transaction(
@@ -265,7 +239,6 @@ impl<'a> Flow<'a> {
                 }) {
                     Ok(result) => step.data = result,
                     Err(refusal) if refusal.is_temporary() => stop(refusal),
-                    Err(refusal) if may_be_erased_value(tx, &refusal) => stop(refusal),
                     Err(refusal) => {
                         let error = FlowError::from(refusal);
                         let scrubbed = tx.with_sealer(|sealer, _| Ok(sealer.scrub(&error.reason)));
@@ -290,7 +263,7 @@ impl<'a> Flow<'a> {
     /// Returns the log time at which the run first reached this step.
     pub fn now(&self) -> Time {
         let inputs = self.replay.borrow().received;
-        let known = self.last_time.get().filter(|(at, _)| *at == inputs && !self.is_of_format_4());
+        let known = self.last_time.get().filter(|(at, _)| *at == inputs);
         let time =
             known.map_or_else(|| Time(self.number("now", |tx| tx.now().0)), |(_, time)| time);
         self.last_time.set(Some((inputs, time)));
@@ -407,7 +380,7 @@ impl<'a> Flow<'a> {
 
     /// Removes the timer of a sleep for which nothing will wait.
     pub(super) fn drop_sleep(&self, number: u64) {
-        if !self.is_of_format_4() && !self.replay.borrow().is_replaying() {
+        if !self.replay.borrow().is_replaying() {
             self.dropped_sleeps.borrow_mut().push(number);
         }
     }
@@ -458,10 +431,4 @@ impl Drop for Sleep<'_, '_> {
 
 fn call_entry(name: &str, request: &impl Message) -> Entry {
     Entry { data: request.encode_to_vec(), ..Entry::new(EntryKind::Call, name) }
-}
-
-/// Erased values are empty, and can collide in a unique index. The run then repeats with stand-ins.
-fn may_be_erased_value(tx: &Tx<'_>, refusal: &Refusal) -> bool {
-    Reason::ValueTaken.explains(refusal)
-        && tx.with_sealer(|sealer, _| Ok(sealer.guesses.is_journal_erased)) == Some(true)
 }

@@ -12,7 +12,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::draws::Purpose;
 use super::erased_calls::doubtful_call;
-use super::legacy::ClearJournal;
 use crate::author::personal::envelope::{Header, is_envelope, open_stored};
 use crate::author::personal::fields::PersonalFields;
 use crate::author::personal::older::Unnamed;
@@ -24,11 +23,9 @@ use crate::{Format, Read, Sealed, Tx, format};
 /// The facts about sealed calls that a replay needs.
 #[derive(Default)]
 pub(super) struct SealedCalls {
-    pub(super) fields: Option<&'static PersonalFields>,
+    fields: Option<&'static PersonalFields>,
     /// The headers of the calls, by the numbers of their entries.
     headers: BTreeMap<u64, Header>,
-    /// Present for a run of edition 2026, whose function sees clear values.
-    pub(super) clear: Option<ClearJournal>,
     /// The entry of a call that needs an operator before the function receives its result.
     pub(super) doubtful: Option<u64>,
 }
@@ -54,13 +51,8 @@ impl SealedCalls {
         tx.with_sealer(|sealer, space| {
             sealer.hide_in_journal(space, &run.workflow, entries, Unnamed::Show)?;
             calls.fields = Some(sealer.fields);
-            sealer.guesses.is_enabled = !run.has_handles;
-            if !sealer.guesses.is_order_accepted {
+            if !sealer.has_accepted_doubts {
                 calls.doubtful = doubtful_call(sealer, space, run, entries)?;
-            }
-            if !run.has_handles {
-                calls.clear = Some(ClearJournal::open(sealer, space, run, entries)?);
-                return Ok(());
             }
             for (position, entry) in entries.iter_mut().enumerate() {
                 let mut data = std::mem::take(&mut entry.data);
@@ -84,22 +76,12 @@ impl SealedCalls {
         self.fields.map_or(Cow::Borrowed(data), |fields| fields.blank(name, data))
     }
 
-    /// Returns the part of a call that determines its key. A run of edition 2026 can gain an omitted
-    /// id in an upgrade, and must draw the same keys after a restore to before that push.
-    fn keyed<'c>(&self, call: &'c Entry) -> Cow<'c, [u8]> {
-        match self.fields.filter(|_| self.clear.is_some()) {
-            Some(fields) => fields.without_omitted_person(&call.name, &call.data),
-            None => Cow::Borrowed(&call.data),
-        }
-    }
-
     /// Repeats the draw of a stored call.
     pub(super) fn draw_stored(&self, call: &Entry, draw: impl FnOnce(Purpose<'_>) -> u64) -> u64 {
-        let data = self.keyed(call);
-        let blank = self.blank(&call.name, &data);
+        let blank = self.blank(&call.name, &call.data);
         let header = self.headers.get(&call.number);
         let (stored, persons) = (header.map(|it| it.identity), header.and_then(hash_of_persons));
-        draw(Purpose { blank: &blank, persons, stored, ..Purpose::new(&call.name, &data) })
+        draw(Purpose { blank: &blank, persons, stored, ..Purpose::new(&call.name, &call.data) })
     }
 
     /// Draws the number of a new call. With personal fields, its data becomes an envelope.
@@ -113,50 +95,35 @@ impl SealedCalls {
             if !sealer.fields.has(&call.name) || format::active(space)? < Format::V5 {
                 return Ok(None);
             }
-            sealer.prefer(sealer.fields.persons(&call.name, &call.data));
-            let sealed = sealer.seal_step(space, &call.name, &call.data);
-            sealer.guesses.preferred.clear();
-            let sealed = sealed?;
+            let sealed = sealer.seal_step(space, &call.name, &call.data)?;
             // A replay draws from the stored call, in which a constant has become a handle, too.
-            let replayed = self.clear.is_none().then(|| sealer.handles.hand_out(sealed.clone()));
+            let replayed = sealer.handles.hand_out(sealed.clone());
             Ok(Some((sealed, replayed)))
         });
-        let data = self.keyed(call);
         let Some((sealed, replayed)) = sealed.flatten() else {
-            return draw(Purpose::new(&call.name, &data));
+            return draw(Purpose::new(&call.name, &call.data));
         };
-        let purpose = Purpose::new(&call.name, replayed.as_deref().unwrap_or(&data));
-        let blank = self.blank(&call.name, &data);
+        let blank = self.blank(&call.name, &call.data);
         let (header, message) = Header::split(&sealed).unwrap_or((Header::default(), &sealed));
-        let persons = hash_of_persons(&header);
-        let unnamed = self.fields.filter(|it| it.declares_owners && self.clear.is_some());
-        let unnamed =
-            unnamed.map(|it| [&data[..], &blank].map(|data| it.without_person(&call.name, data)));
         let identity = draw(Purpose {
             blank: &blank,
             source: &blank,
-            unnamed: unnamed.as_ref().map(|[clear, blank]| [&clear[..], blank]),
-            persons,
+            persons: hash_of_persons(&header),
             is_personal: true,
-            ..purpose
+            ..Purpose::new(&call.name, &replayed)
         });
         call.data = Header { identity, ..header }.wrap(message);
         identity
     }
+}
 
-    /// Returns true if the function has repeated a stored call, apart from erased values.
-    pub(super) fn is_same_request(&self, tx: &Tx<'_>, stored: &Entry, step: &Entry) -> bool {
-        let is_same = tx.with_sealer(|sealer, space| {
-            Ok(match &self.clear {
-                Some(clear) => clear.is_same_request(sealer.fields, stored, step),
-                None => {
-                    sealer.readable(space, &stored.name, &stored.data)?
-                        == sealer.readable(space, &step.name, &step.data)?
-                }
-            })
-        });
-        is_same.unwrap_or(false)
-    }
+/// Returns true if the function has repeated a stored call, apart from erased values.
+pub(super) fn is_same_request(tx: &Tx<'_>, stored: &Entry, step: &Entry) -> bool {
+    let is_same = tx.with_sealer(|sealer, space| {
+        Ok(sealer.readable(space, &stored.name, &stored.data)?
+            == sealer.readable(space, &step.name, &step.data)?)
+    });
+    is_same.unwrap_or(false)
 }
 
 /// Returns a request of the function with clear values, or `None` if it has no handles.
@@ -170,14 +137,7 @@ pub(super) fn open_request(tx: &Tx<'_>, name: &str, request: &[u8]) -> Option<Ve
 
 /// Returns the result of a transaction as its entry keeps it. `name` is the full name of its type.
 pub(super) fn seal_result(tx: &Tx<'_>, name: &str, result: Vec<u8>) -> Vec<u8> {
-    let sealed = tx.with_sealer(|sealer, space| {
-        if sealer.guesses.is_enabled {
-            sealer.note(name, &result);
-            return Ok(None);
-        }
-        sealer.seal_step(space, name, &result).map(Some)
-    });
-    sealed.flatten().unwrap_or(result)
+    tx.with_sealer(|sealer, space| sealer.seal_step(space, name, &result)).unwrap_or(result)
 }
 
 /// Returns the persons of the sealed values in an entry or a call. `None` stands for an omitted value.
@@ -187,7 +147,6 @@ pub(super) fn owners_in(header: &Header) -> impl Iterator<Item = Option<String>>
 
 /// Returns `None` unless a call has values, each of one person. An erasure keeps the result.
 fn hash_of_persons(header: &Header) -> Option<u64> {
-    let persons = header.values.iter().map(|it| person_of(&it.token).filter(|_| it.layers <= 1));
-    let persons = persons.collect::<Option<BTreeSet<_>>>().filter(|it| !it.is_empty())?;
+    let persons = owners_in(header).collect::<Option<BTreeSet<_>>>().filter(|it| !it.is_empty())?;
     Some(persons.iter().fold(0, |hash, person| xxh3_64_with_seed(person.as_bytes(), hash)))
 }

@@ -65,9 +65,6 @@ impl Flow<'_> {
 
     /// Runs `poll` without the unread inputs after this entry.
     fn up_to<T>(&self, last: u64, poll: impl FnOnce() -> T) -> T {
-        if self.is_of_format_4() {
-            return poll();
-        }
         let outer = self.received.borrow().last_visible;
         self.received.borrow_mut().last_visible = Some(outer.map_or(last, |it| it.min(last)));
         let result = poll();

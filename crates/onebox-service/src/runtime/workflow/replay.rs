@@ -9,8 +9,9 @@ use std::panic::resume_unwind;
 use std::rc::Rc;
 
 use super::draws::{Draws, Purpose};
+use super::legacy;
 use super::lookups::Lookups;
-use super::personal::SealedCalls;
+use super::personal::{SealedCalls, is_same_request};
 use crate::platform::journal::{
     Entry, EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Room, RunState, WorkflowAdvanced,
 };
@@ -29,12 +30,14 @@ pub(super) struct Replay {
     pub(super) draws: Draws,
     pub(super) lookups: Rc<RefCell<Lookups>>,
     pub(super) sealed: SealedCalls,
+    /// An older release has taken the stored steps.
+    is_adopted: bool,
 }
 
 impl Replay {
     pub(super) fn new(
         tx: &Tx<'_>,
-        event: WorkflowAdvanced,
+        mut event: WorkflowAdvanced,
         mut stored: Vec<Entry<Sealed>>,
     ) -> Replay {
         let lookups = Rc::<RefCell<Lookups>>::default();
@@ -44,9 +47,11 @@ impl Replay {
                 .add_stored(entry.data.as_stored())
                 .expect("the rows of workflows are valid");
         }
+        let is_adopted = legacy::adopt(tx, &mut event.run, &stored);
         let (sealed, entries) = SealedCalls::open(tx, &event, stored);
         let (inputs, steps) = entries.into_iter().partition(Entry::is_input);
-        Replay { event, inputs, steps, received: 0, draws: Draws::default(), lookups, sealed }
+        let draws = Draws::default();
+        Replay { event, inputs, steps, received: 0, draws, lookups, sealed, is_adopted }
     }
 
     /// Returns true while the function repeats an earlier execution.
@@ -102,7 +107,7 @@ impl Replay {
         if let Some(stored) = self.due_step().filter(|_| step.kind() == EntryKind::Call)
             && (stored.kind, &stored.name) == (step.kind, &step.name)
             && stored.data != step.data
-            && self.sealed.is_same_request(tx, stored, step)
+            && is_same_request(tx, stored, step)
         {
             step.data.clone_from(&stored.data);
         }
@@ -141,10 +146,14 @@ impl Replay {
             Some(step) => format!("entry {} of the journal is {}", step.number, describe(step)),
             None => format!("the run waited after its input {}", self.received),
         };
-        let message = format!(
-            "{stored}, but this build {action} there; restore the earlier code, or guard the change \
-             with `flow.has_change` (`hasChange` in TypeScript)"
-        );
+        let remedy = match self.is_adopted {
+            true => legacy::REMEDY,
+            false => {
+                "restore the earlier code, or guard the change with `flow.has_change` (`hasChange` \
+                 in TypeScript)"
+            }
+        };
+        let message = format!("{stored}, but this build {action} there; {remedy}");
         stop(Refusal::platform(Code::FailedPrecondition, message))
     }
 

@@ -18,7 +18,6 @@ use crate::author::context::{RecordedEvents, unlimited};
 use crate::platform::journal::{
     Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
 };
-use crate::platform::timer::TimerSet;
 use crate::runtime::personal::Opener;
 use crate::runtime::prefetch::{Empty, Overlay};
 use crate::runtime::{execute, nested};
@@ -32,10 +31,6 @@ use crate::{
 const RETRY_AFTER: u64 = 30_000_000;
 /// The characters of a panic's message that a parked run keeps.
 const PROBLEM_CHARACTERS_MAX: usize = 1_000;
-
-/// The `step` of a wake that continues a run with stand-ins for its erased values.
-const WITH_STAND_INS: u64 = 1;
-const NEEDS_ERASED_VALUES: &str = "the run cannot continue without the values of an erased person";
 
 /// Starts a run, and executes it up to its first wait.
 ///
@@ -56,7 +51,6 @@ fn definition<W: Workflow>() -> Definition<'static> {
     Definition {
         request: W::Request::NAME,
         retention: W::RETENTION,
-        has_handles: W::HAS_HANDLES,
         function: &function::<W>,
         clean_up: &clean_up,
     }
@@ -79,8 +73,8 @@ pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> O
         has_all_roles: caller.has_all_roles,
         started_at: tx.now().0,
         seed: tx.random(),
-        format: if format > Format::V4 { format.0 } else { 0 },
-        has_handles: workflow.begins_with_handles(tx),
+        format: format.0,
+        has_handles: true,
         ..Run::default()
     });
     event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Start, "") });
@@ -114,52 +108,16 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
         }
         WakeAction::Skip => run.has_failed_compensation.then_some(EntryKind::Skip),
     };
-    let has_stand_ins = wake.action() == WakeAction::Continue && wake.step == WITH_STAND_INS;
     tx.begin_stored_work();
-    tx.configure_sealer(|sealer| {
-        sealer.guesses.has_stand_ins = has_stand_ins;
-        // The wake before this one has passed that check.
-        sealer.guesses.is_order_accepted |= has_stand_ins;
-    });
     let (caller, mut event) = (run.starter(), WorkflowAdvanced::of(run));
     if let Some(kind) = kind {
         inbox::append(tx, &mut event, wake.into_input(kind));
     }
     let advanced =
         nested::run(tx, &caller, |tx| guarded(|| Ok(driver::advance(workflow, tx, event.clone()))));
-    let Err(failure) = advanced else { return };
-    if !may_stem_from_erasure(tx, &failure) {
+    if let Err(failure) = advanced {
         park(tx, event, failure);
-    } else if !has_stand_ins {
-        // The function may have tested whether a value is empty.
-        let request = Some(Wake::request(&event.run, WakeAction::Continue, WITH_STAND_INS));
-        tx.record(TimerSet { at: Some(tx.now().into()), request, ..TimerSet::default() });
-        tx.record(event);
-    } else if tx.with_sealer(|sealer, _| Ok(sealer.guesses.has_several_persons)) == Some(true) {
-        let problem = format!(
-            "{NEEDS_ERASED_VALUES}, because its steps would then concern other persons; complete \
-             its work, and abandon it"
-        );
-        park(tx, event, Failure::Refused(Refusal::platform(Code::FailedPrecondition, problem)));
-    } else if event.run.compensations == 0 && event.run.format > 0 {
-        abort(workflow, tx, event.run, NEEDS_ERASED_VALUES);
-    } else {
-        let problem = format!(
-            "{NEEDS_ERASED_VALUES}, so its compensations cannot run; undo its steps, and abandon it"
-        );
-        park(tx, event, Failure::Refused(Refusal::platform(Code::FailedPrecondition, problem)));
     }
-}
-
-fn may_stem_from_erasure(tx: &Tx<'_>, failure: &Failure) -> bool {
-    let is_lasting = match failure {
-        Failure::Fault(_) => false,
-        Failure::Bug(_) => true,
-        Failure::Refused(it) if Reason::CallOfErasedPerson.explains(it) => false,
-        _ if uncertain_keys::explains(failure) => false,
-        Failure::Refused(it) => !it.is_temporary() && it.code != Code::ResourceExhausted,
-    };
-    is_lasting && tx.with_sealer(|sealer, _| Ok(sealer.guesses.is_journal_erased)) == Some(true)
 }
 
 /// Executes a wake for a method that is no workflow in this build.
@@ -205,14 +163,10 @@ fn park(tx: &mut Tx<'_>, mut event: WorkflowAdvanced, failure: Failure) {
     tx.record(event);
 }
 
-fn abandon(workflow: &Definition<'_>, tx: &mut Tx<'_>, run: Run) {
-    abort(workflow, tx, run, "an operator has ended the run without its compensations");
-}
-
-fn abort(workflow: &Definition<'_>, tx: &mut Tx<'_>, mut run: Run, reason: &str) {
+fn abandon(workflow: &Definition<'_>, tx: &mut Tx<'_>, mut run: Run) {
     driver::unpark(&mut run, RunState::Failed);
     Code::Aborted.name().clone_into(&mut run.refusal);
-    reason.clone_into(&mut run.reason);
+    "an operator has ended the run without its compensations".clone_into(&mut run.reason);
     driver::store(workflow, tx, WorkflowAdvanced::of(run));
 }
 

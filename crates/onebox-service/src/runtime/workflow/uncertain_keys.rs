@@ -18,9 +18,7 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
     if replay.is_replaying() || !(replay.draws.depends_on_order || is_envelope(&call.data)) {
         return;
     }
-    let Some(restored_at) = last_restore(tx, run).filter(|at| at.0 != run.accepted_restore) else {
-        return;
-    };
+    let Some(restored_at) = unaccepted_restore(tx, run) else { return };
     if tx.with_sealer(|sealer, space| Ok(has_lost_a_person(sealer, space, call, restored_at)?))
         == Some(true)
     {
@@ -37,15 +35,6 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
              swapped their idempotency keys; look up the lost calls at the provider; `retry` this \
              run by its id if it makes them for the same persons in the same order, or else \
              `abandon` it",
-            call.name
-        )));
-    }
-    let clear = replay.sealed.clear.as_ref().zip(replay.sealed.fields);
-    if clear.is_some_and(|(it, fields)| it.may_have_served_another(fields, call, restored_at)) {
-        stop(Reason::CallKeysUncertain.refusal(format!(
-            "the call `{}` sends no person's id, so a restore may have swapped its idempotency key \
-             with that of a call for another person; look up the lost calls at the provider; `retry` \
-             this run by its id if there is no such call, or else `abandon` it",
             call.name
         )));
     }
@@ -76,9 +65,14 @@ pub(super) fn explains(failure: &Failure) -> bool {
 /// Lets a run that [`check`] has parked make all its calls, until the next restore.
 pub(super) fn accept(tx: &Tx<'_>, run: &mut Run) {
     if run.has_uncertain_keys {
-        tx.configure_sealer(|sealer| sealer.guesses.is_order_accepted = true);
+        tx.configure_sealer(|sealer| sealer.has_accepted_doubts = true);
         run.accepted_restore = last_restore(tx, run).unwrap_or_default().0;
     }
+}
+
+/// Returns the time of a restore since the start of a run, unless an operator has accepted it.
+pub(super) fn unaccepted_restore(tx: &Tx<'_>, run: &Run) -> Option<Time> {
+    last_restore(tx, run).filter(|at| at.0 != run.accepted_restore)
 }
 
 fn last_restore(tx: &Tx<'_>, run: &Run) -> Option<Time> {

@@ -11,7 +11,6 @@ use super::error::FlowResult;
 use super::flow::{Flow, send_encoded};
 pub use super::lookups::Lookups;
 use super::personal::seal_result;
-use super::replay::stop;
 pub use super::requests::{encode_response, resume_run, start_run, visible_run};
 use super::step::check_success;
 use super::wake::Wake;
@@ -19,7 +18,7 @@ use crate::platform::journal::{Entry, EntryKind};
 use crate::platform::message::{MessageSent, ReplyTemplate};
 use crate::platform::outside_call::{EndpointCalled, prepared_request, record_call};
 use crate::platform::timer::AnyRequest;
-use crate::{Code, EventInfo, Outcome, Refusal, Time, To, Tx};
+use crate::{EventInfo, Outcome, Time, To, Tx};
 
 /// Calls a method.
 pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
@@ -74,37 +73,9 @@ pub fn lookups(flow: &Flow<'_>) -> Rc<RefCell<Lookups>> {
     Rc::clone(&flow.replay.borrow().lookups)
 }
 
-/// Returns [`Run::edition`](crate::journal::Run::edition), which a new run takes from the build.
-/// Ends the execution of a run whose edition is newer than the build's.
-pub fn pin_edition(flow: &Flow<'_>, of_build: u32) -> u32 {
-    let mut replay = flow.replay.borrow_mut();
-    if !replay.is_replaying() {
-        replay.event.run.edition = of_build;
-    }
-    let edition = replay.event.run.edition;
-    if edition > of_build {
-        let message = format!(
-            "the run began in edition {edition}, but this build has an earlier edition; push code \
-             of edition {edition} until the run has ended"
-        );
-        stop(Refusal::platform(Code::FailedPrecondition, message));
-    }
-    edition
-}
-
-/// See [`Run::format`](crate::journal::Run::format).
-pub fn is_of_format_4(flow: &Flow<'_>) -> bool {
-    flow.is_of_format_4()
-}
-
-/// Returns true if release 0.2.0 has sent the next step, a compensation, to the run's own tenant.
-pub fn has_undone_locally(flow: &Flow<'_>) -> bool {
-    flow.has_undone_locally()
-}
-
-/// See [`Run::has_handles`](crate::journal::Run::has_handles).
-pub fn has_handles(flow: &Flow<'_>) -> bool {
-    flow.replay.borrow().event.run.has_handles
+/// Sets [`Run::edition`](crate::journal::Run::edition) for a run in TypeScript.
+pub fn mark_for_previous_release(flow: &Flow<'_>) {
+    flow.replay.borrow_mut().event.run.edition = 2027;
 }
 
 /// Like [`Flow::transact`]. `returns` is the full name of the result, or empty.
@@ -115,9 +86,7 @@ pub fn transact(
     work: impl FnOnce(&mut Tx<'_>) -> Outcome<Vec<u8>>,
 ) -> FlowResult<Vec<u8>> {
     let work = |tx: &mut Tx<'_>| work(tx).map(|result| seal_result(tx, returns, result));
-    let entry = flow.take_transaction(name, work)?;
-    flow.note_older_result(&entry, |_| Some(returns));
-    Ok(entry.data)
+    Ok(flow.take_transaction(name, work)?.data)
 }
 
 /// Takes a step that draws entropy which callers cannot guess.

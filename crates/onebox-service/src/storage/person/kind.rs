@@ -5,7 +5,7 @@
 
 use super::token::MARK;
 
-/// The kind of all persons of edition 2026.
+/// The kind of all persons that release 0.3.0 has stored.
 pub const FIRST_KIND: &str = "person";
 
 /// Returns the text that identifies a person within a tenant.

@@ -1,10 +1,12 @@
-//! The order of a run's inputs, and the rules that a run of format 4 keeps.
+//! The order of a run's inputs, and the runs that an older release has begun.
 
+use onebox_service::delivery_rows::DeliveryRow;
+use onebox_service::journal::{Entry, EntryKind, Run};
 use onebox_service::workflow::{Either, Flow, FlowResult, WakeAction, Workflow};
-use onebox_service::{Duration, Format, Spec};
+use onebox_service::{Duration, Spec};
 
 use super::undo;
-use super::world::{Build, Text, World, text};
+use super::world::{Build, TENANT, Text, World, text};
 use crate::fixture::{Changed, delete};
 
 fn signal(world: &mut World) {
@@ -19,28 +21,60 @@ workflow!(Approval = 200, |flow, _| {
 
 #[test]
 fn a_signal_does_not_overtake_a_cancellation() {
-    for format in [Format::V4, Format::V5] {
-        let mut world = World::start_in::<Approval>(format, "").unwrap();
-        world.request(|tx| assert!(tx.cancel_workflow(1))).unwrap();
-        signal(&mut world);
-        world.fire_next_timer();
-        assert_eq!((&world.state()[..], world.calls()), ("Failed ABORTED", vec![]));
-    }
+    let mut world = World::start::<Approval>("").unwrap();
+    world.request(|tx| assert!(tx.cancel_workflow(1))).unwrap();
+    signal(&mut world);
+    world.fire_next_timer();
+    assert_eq!((&world.state()[..], world.calls()), ("Failed ABORTED", vec![]));
 }
 
 #[test]
 fn a_finished_wait_and_the_time_leave_little_and_a_compensation_follows_its_step() {
-    for (format, timers, entries) in [(Format::V4, 1, 8), (Format::V5, 0, 6)] {
-        let mut world = World::start_in::<Approval>(format, "").unwrap();
-        signal(&mut world);
-        world.fire_next_timer();
-        assert_eq!((world.timers().len(), world.run().unwrap().next), (timers, entries));
-        world.operate(WakeAction::Cancel).unwrap();
-        world.reply("charge", Ok("charged"));
-        assert_eq!(Vec::from_iter(world.sent.iter().map(|it| &it.to.tenant)), ["buyer"; 2]);
-        world.reply("charged undone", Ok(""));
-        assert_eq!(world.state(), "Failed ABORTED");
-    }
+    let mut world = World::start::<Approval>("").unwrap();
+    signal(&mut world);
+    world.fire_next_timer();
+    assert_eq!((world.timers().len(), world.run().unwrap().next), (0, 6));
+    world.operate(WakeAction::Cancel).unwrap();
+    world.reply("charge", Ok("charged"));
+    assert_eq!(Vec::from_iter(world.sent.iter().map(|it| &it.to.tenant)), ["buyer"; 2]);
+    world.reply("charged undone", Ok(""));
+    assert_eq!(world.state(), "Failed ABORTED");
+}
+
+/// Returns a run of `Approval` that waits for its charge, with the row that release 0.2.0 wrote.
+fn older_approval() -> World {
+    let mut world = World::start::<Approval>("").unwrap();
+    signal(&mut world);
+    world.fire_next_timer();
+    let run = Run::get(&world.rows, TENANT, &1).unwrap().unwrap();
+    let run = Run { format: 0, compensations: 0, has_handles: false, ..run };
+    run.put(&mut world.rows, TENANT, &1).unwrap();
+    world
+}
+
+#[test]
+fn an_older_run_continues_if_its_steps_match() {
+    let mut world = older_approval();
+    world.reply("charge", Ok("charged"));
+    assert_eq!((&world.state()[..], world.calls()), ("Completed charged", vec!["charge".into()]));
+}
+
+#[test]
+fn an_older_run_is_parked_if_todays_rules_lead_to_other_steps() {
+    let mut world = older_approval();
+    // Release 0.2.0 stored each reading of the time, so its call came after a second one.
+    let [time, call] = [4, 5].map(|it| Entry::get(&world.rows, TENANT, &(1, it)).unwrap().unwrap());
+    assert_eq!([time.kind(), call.kind()], [EntryKind::Transaction, EntryKind::Call]);
+    Entry { number: 5, ..time }.put(&mut world.rows, TENANT, &(1, 5)).unwrap();
+    Entry { number: 6, ..call }.put(&mut world.rows, TENANT, &(1, 6)).unwrap();
+    let run = Run::get(&world.rows, TENANT, &1).unwrap().unwrap();
+    Run { next: 7, ..run }.put(&mut world.rows, TENANT, &1).unwrap();
+
+    world.operate(WakeAction::Continue).unwrap();
+    assert_eq!((&world.state()[..], world.calls()), ("Parked", vec!["charge".into()]));
+    let run = world.run().unwrap();
+    assert!(run.problem.contains("under the rules of an older release"), "{}", run.problem);
+    assert_eq!((run.next, run.has_handles), (7, false));
 }
 
 workflow!(LateRaces = 201, |flow, _| {
@@ -53,12 +87,11 @@ workflow!(LateRaces = 201, |flow, _| {
 
 #[test]
 fn the_earlier_input_wins_a_race_that_is_awaited_late() {
-    for (format, calls, result) in [
-        (Format::V5, ["right", "left", "busy"], "Completed right late"),
-        (Format::V5, ["left", "right", "busy"], "Completed left late"),
-        (Format::V4, ["right", "left", "busy"], "Completed left in time"),
+    for (calls, result) in [
+        (["right", "left", "busy"], "Completed right late"),
+        (["left", "right", "busy"], "Completed left late"),
     ] {
-        let mut world = World::start_in::<LateRaces>(format, "").unwrap();
+        let mut world = World::start::<LateRaces>("").unwrap();
         world.fire_next_timer();
         signal(&mut world);
         calls.into_iter().for_each(|call| world.reply(call, Ok(call)));

@@ -59,15 +59,8 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn start<W: Workflow<Request = Text>>(request: &str) -> Result<World, Failure> {
-        World::start_in::<W>(Format::NEWEST, request)
-    }
-
-    pub(super) fn start_in<W: Workflow<Request = Text>>(
-        format: Format,
-        request: &str,
-    ) -> Result<World, Failure> {
         let (mut rows, request) = (TestKeyspace::default(), text(request));
-        format::set_active(&mut rows, format).unwrap();
+        format::set_active(&mut rows, Format::NEWEST).unwrap();
         let mut world = World { rows, resume: workflow::resume::<W>, sent: Vec::new(), seed: 0 };
         world.request(move |tx| drop(workflow::start::<W>(tx, &request).unwrap()))?;
         Ok(world)
