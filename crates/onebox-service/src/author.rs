@@ -8,7 +8,6 @@
 pub mod added_index;
 pub mod compaction;
 pub(crate) mod context;
-pub(crate) mod edition;
 pub mod feature;
 pub(crate) mod fill;
 pub(crate) mod lifetime;

@@ -39,7 +39,6 @@ mod values;
 pub use author::added_index::AddedIndex;
 pub use author::compaction::{Compact, CompactionRule, Compactor};
 pub use author::context::Context;
-pub use author::edition::Edition;
 pub use author::feature::{Apply, Event, Feature, Method, Query, SqlQuery};
 pub use author::lifetime::{Convert, Lifetime, NewRows};
 pub use author::prepare::{Entropy, Preparation, Prepare, Signer};

@@ -206,8 +206,6 @@ pub trait Service: Send + Sync + 'static {
     /// Converts an encoded refusal message to canonical proto3 JSON. Returns `None` if the schema
     /// has no refusal with the full name `kind`.
     fn refusal_to_json(&self, kind: &str, detail: &[u8]) -> Option<Vec<u8>>;
-
-    crate::legacy_service_methods!();
 }
 
 /// Implements the methods of [`Service`] by calling those of the field `service`. The caller

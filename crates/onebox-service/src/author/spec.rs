@@ -40,7 +40,7 @@ pub trait Request: Message + Default {
     const HAS_SECRETS: bool = false;
     /// The numbers of the fields that identify a timer, if the method has the option `timer`.
     const TIMER_KEY: Option<&'static [u32]> = None;
-    /// The method lacks the option `timer`, which its edition demands for a timer.
+    /// The method lacks the option `timer`, which a timer needs.
     #[doc(hidden)]
     const FORBIDS_TIMERS: bool = false;
 }

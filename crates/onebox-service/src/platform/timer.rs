@@ -7,7 +7,7 @@
 //! also if the leader fails.
 //!
 //! The *identity* of a timer is its request, reduced to the fields of the declared key. Steps of large
-//! work, and timers of edition 2026, need no key, and then have their whole request as the identity.
+//! work, and timers of release 0.3.0, need no key, and then have their whole request as the identity.
 //! A tenant has at most one timer for each identity, so that a service can cancel or move a timer
 //! without storing an id.
 

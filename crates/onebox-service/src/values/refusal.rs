@@ -174,8 +174,6 @@ pub trait RefusalMessage: Message + Default {
     const KIND: &'static str;
     /// Returns the error text with the values of fields inserted.
     fn text(&self) -> String;
-
-    crate::legacy_refusal_methods!();
 }
 
 /// The result of a feature or query: the response or a refusal.

@@ -14,7 +14,6 @@ const FILE_PACKAGE: u32 = 2;
 const FILE_MESSAGE: u32 = 4;
 const FILE_SERVICE: u32 = 6;
 const SERVICE_METHOD: u32 = 2;
-const SERVICE_OPTIONS: u32 = 3;
 const METHOD_INPUT: u32 = 2;
 const METHOD_OUTPUT: u32 = 3;
 const MESSAGE_FIELD: u32 = 2;
@@ -30,10 +29,8 @@ const MAP_VALUE: u32 = 2;
 
 /// Numbers of fields in `onebox/options.proto`.
 const ONEBOX_FIELD: u32 = 52_704;
-const ONEBOX_SERVICE: u32 = 52_705;
 const ONEBOX_CALL: u32 = 52_710;
 const RETURNS: u32 = 2;
-const EDITION: u32 = 11;
 const SECRET: u32 = 2;
 const PERSONAL: u32 = 13;
 const PERSON: u32 = 14;
@@ -114,15 +111,6 @@ impl Declarations {
         }
         self.messages.insert(full_name, declared);
     }
-}
-
-/// Returns the option `edition` of the service with this full name.
-pub(crate) fn edition(descriptors: &[u8], service: &str) -> Option<u32> {
-    let (package, own) = service.rsplit_once('.')?;
-    let files = parts(descriptors, SET_FILE).filter(|file| name(file, FILE_PACKAGE) == package);
-    let service = files.flat_map(|it| parts(it, FILE_SERVICE)).find(|it| name(it, NAME) == own)?;
-    let mut options = parts(service, SERVICE_OPTIONS).flat_map(|it| parts(it, ONEBOX_SERVICE));
-    options.find_map(|it| number(it, EDITION))
 }
 
 fn read_field(message: &str, field: &[u8]) -> Field {

@@ -14,7 +14,7 @@ pub enum Absence {
     Never,
     /// All versions of `apply` write `NULL`.
     Null,
-    /// Only times can be absent, and edition 2026 writes them as 1970-01-01.
+    /// Only times can be absent, and older versions of `apply` write them as 1970-01-01.
     NullSince {
         /// The first version of `apply` that writes `NULL`, or `u32::MAX`.
         version: u32,

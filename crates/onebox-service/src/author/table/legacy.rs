@@ -1,4 +1,4 @@
-//! The *former entries* of edition 2026, which stores an absent time as 1970-01-01.
+//! The *former entries* of release 0.3.0, which stored an absent time as 1970-01-01.
 //!
 //! The earlier versions of `apply` of an upgraded project still write and find former entries. The
 //! later versions replace a former entry when they write its row. Until then, they read the row to
