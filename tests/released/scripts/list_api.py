@@ -2,11 +2,10 @@
 
 Usage: list_api.py FOLDER_WITH_RUSTDOC_JSON CRATE [ITEM]...
 
-An item is public if the crate exports it, rustdoc shows it, and its signature has only types that a
-user can name: those of the crate, of the standard library, of prost and of serde. The types in
-RETURNED cannot be named, but users call their methods. The output ends with the omitted items.
-With ITEM, only these items of the crate are public. The output lacks the checks that a pinned release
-has already.
+An item is public if the crate exports it, rustdoc shows it, it is not deprecated, and its signature
+has only types that a user can name: those of the crate, of the standard library, of prost and of
+serde. The types in RETURNED cannot be named, but users call their methods. The output ends with the
+omitted items. With ITEM, only these items of the crate are public.
 """
 
 import json
@@ -41,6 +40,8 @@ FOREIGN = {
 }
 # Users implement these traits without generated code. The frozen service implements the others.
 IMPLEMENTED = {"onebox::Load", "onebox::Scenario", "onebox::Workload"}
+# The manual tells users to implement these methods, although they have a default.
+REQUIRED = {"next_call"}
 # These traits follow from private fields, or cannot be named on a stable compiler.
 IGNORED_TRAITS = {"Freeze", "Unpin", "UnsafeUnpin", "UnwindSafe", "RefUnwindSafe", "StructuralPartialEq"}
 
@@ -53,7 +54,6 @@ definitions = {
 exported: dict[tuple[str, ...], str] = {}
 omitted: list[str] = []
 written: set[str] = set()
-pinned = "".join(file.read_text() for file in Path(__file__).resolve().parent.parent.glob("*/frozen/api/*.rs"))
 
 
 class Internal(Exception):
@@ -80,6 +80,10 @@ class Writer:
 
     def item(self, id: int) -> Json:
         return self.crate["index"][str(id)]
+
+    def current(self, ids: list[int]) -> list[Json]:
+        """Returns the items that are neither hidden nor deprecated."""
+        return [it for id in ids if (it := self.crate["index"].get(str(id))) and not it["deprecation"]]
 
     def path(self, path: Json) -> str:
         defined = tuple(self.crate["paths"][str(path["id"])]["path"])
@@ -224,7 +228,7 @@ class Writer:
 
 
 def emit(check: str) -> None:
-    if check not in written and f"\n{check}\n" not in pinned:
+    if check not in written:
         written.add(check)
         print(check)
 
@@ -261,14 +265,14 @@ def write_members(name: str, crate: Json, definition: Json, value: str = "", out
         except Internal:
             continue
         declared = [outer] * bool(outer) if value else declared + ["'own"] * ("'own" in own)
-        items = [writer.item(id) for id in block["items"] if str(id) in crate["index"]]
+        items = writer.current(block["items"])
         if block["trait"]:
             trait = block["trait"]["path"].split("::")[-1]
             if trait in IGNORED_TRAITS:
                 continue
             with unless_internal(f"impl {trait} for {own}"):
                 path = writer.path(block["trait"])
-                bound = "for<'text> " + re.sub("&(?=[sS]tr)", "&'text ", path) if re.search("&[sS]tr", path) else path
+                bound = "for<'text> " + re.sub("&(?!')", "&'text ", path) if re.search("&(?!')", path) else path
                 checks = []
                 for it in items:
                     if it["inner"].get("assoc_type", {}).get("type") == {"primitive": "str"}:
@@ -362,7 +366,7 @@ def write_trait(name: str, crate: Json, trait: Json) -> None:
     declared, names, _ = writer.generics(trait["generics"])
     name += angled(names)
     outer = [*declared, f"Own: {name}"]
-    items = [writer.item(id) for id in trait["items"]]
+    items = writer.current(trait["items"])
     for bound in trait["bounds"]:
         with unless_internal(f"a supertrait of {name}"):
             needs = f"fn needs<X: {writer.bounds([bound])}>() {{}} needs::<Own>();"
@@ -385,7 +389,7 @@ def write_trait(name: str, crate: Json, trait: Json) -> None:
     if name in IMPLEMENTED:
         def is_required(item: Json) -> bool:
             kind, inner = variant(item["inner"])
-            return not inner[{"function": "has_body", "assoc_const": "value", "assoc_type": "type"}[kind]]
+            return item["name"] in REQUIRED or not inner[{"function": "has_body", "assoc_const": "value", "assoc_type": "type"}[kind]]
         required, writer = list(filter(is_required, items)), Writer(crate, "Self")
         with unless_internal(f"an implementation of {name}"):
             emit(writer.implementation(name, required))
@@ -400,7 +404,7 @@ def main(name: str, only: list[str]) -> None:
     # The prelude repeats items of the root. The module `spec` only shares its name with a function.
     modules = [it for it in public if "module" in it[2]["inner"] and it[2]["name"] not in ("prelude", "spec") and not only]
     public += [it for path, home, item in modules for it in exports(home, item, path)]
-    public = [it for it in public if not only or it[2]["name"] in only]
+    public = [it for it in public if not it[2]["deprecation"] and (not only or it[2]["name"] in only)]
     for path, home, item in public:
         if variant(item["inner"])[0] in ("struct", "enum", "trait", "type_alias"):
             exported[tuple(home["paths"][str(item["id"])]["path"])] = path

@@ -2,7 +2,8 @@
 
 Usage: list_interfaces.py COMMIT CHECKOUT BINARIES [LIST]...
 
-The binaries supply each line. The source only suggests the names that `--help` may hide.
+The binaries supply each line. A list has only what the manual shows for edition 2027: nothing that
+`--help` hides, and nothing in UNLISTED.
 Needs the fixtures, curl, tar, and the ports 24080 to 24083 on loopback.
 """
 
@@ -23,17 +24,15 @@ RELEASED = Path(__file__).resolve().parent.parent
 FROZEN = RELEASED / sys.argv[1] / "frozen"
 CHECKOUT, BINARIES = Path(sys.argv[2]).resolve(), Path(sys.argv[3]).resolve()
 NODE, SITE, GATEWAY, PEER = 24080, 24081, 24082, 24083
-EXECUTABLES = {"library": "library-e124071", "town": "library-e124071", "payments": "released-services"}
+EXECUTABLES = {"rental": "released-services", "chain": "released-services"}
+# These commands serve only edition 2026, or the versioned migrations of TypeScript. The route is
+# part of the protocol between nodes.
+UNLISTED = re.compile(r"""onebox(-server)?\ (upgrade|build\ --upgrade-runtime|push\ --migrate|migrate\ (start|switch|back|cancel))\b
+                          |POST\ /onebox/v1/admin/relay""", re.VERBOSE)
 
 
 def write(name: str, lines: list[str]) -> None:
     (FROZEN / "lists" / name).write_text("".join(line + "\n" for line in lines))
-
-
-def pinned(pattern: str) -> list[str]:
-    """Returns the lines of the lists of the earlier releases."""
-    files = [it for it in RELEASED.glob(f"*/frozen/lists/{pattern}") if FROZEN not in it.parents]
-    return [line for file in files for line in file.read_text().splitlines()]
 
 
 def run(program: str, *words: str, **variables: str) -> tuple[int, str]:
@@ -45,29 +44,15 @@ def run(program: str, *words: str, **variables: str) -> tuple[int, str]:
 
 # Commands.
 
-def hidden_candidates() -> dict[str, list[str]]:
-    """Returns the hidden names and aliases of flags (`arg`) and of verbs (`command`)."""
-    source = "".join(file.read_text() for crate in ("onebox", "onebox-verbs", "onebox-typescript")
-                     for file in (CHECKOUT / "crates" / crate / "src").rglob("*.rs"))
-    names = {"arg": set(re.findall(r'mut_arg\("(\w+)".*hide\(', source)), "command": set()}
-    for kind, options, name in re.findall(r"#\[(arg|command)\((.*)\)\]\n +(?:pub\S* )?(\w+)", source):
-        names[kind].update(re.findall(r'alias = "(.*?)"', options))
-        if "hide = true" in options:
-            names[kind].add(re.sub(r"_|\B(?=[A-Z])", "-", name).lower())
-    return {kind: sorted(found) for kind, found in names.items()}
-
-
-def commands(program: str, verb: list[str], depth: int, candidates: dict[str, list[str]]) -> Iterator[str]:
+def commands(program: str, verb: list[str], depth: int) -> Iterator[str]:
     text, name = run(program, *verb, "-h")[1], " ".join([program, *verb])
     sections = {part.split(":\n")[0]: part for part in text.split("\n\n")}
     usage = re.search(r"Usage: .*", text)[0]
     required = re.findall(r"--[a-z-]+", usage)
     arguments = re.findall(r"^  ([<\[]\w+[>\]](?:\.\.\.)?)", sections.get("Arguments", ""), re.MULTILINE)
     yield " ".join([name, ":", *arguments, *required])
-    flags = set()
     for part in (it for section in sections.values() for it in re.split(r"\n(?=  -\w, | {6}--)", section)[1:]):
         short, flag, value = re.match(r" +(-\w)?,? ?(--[a-z-]+)( <)?", part).groups()
-        flags.add(flag)
         part = " ".join(part.split())
         values = re.search(r"\[possible values: (.*?)\]", part)
         variable = re.search(r"\[env: (\w+)", part)
@@ -76,47 +61,37 @@ def commands(program: str, verb: list[str], depth: int, candidates: dict[str, li
             yield f"{name} {flag}{kind}" + (f" ${variable[1]}" if variable else "")
             if short:
                 yield f"{name} {short}"
-    for flag in (f"--{it}" for it in candidates["arg"] if f"--{it}" not in flags):
-        # Neither command line is valid, so nothing runs.
-        error = run(program, *verb, flag, "--no-such-flag")[1]
-        if f"'{flag}'" not in error.split("\n")[0]:
-            is_switch = "unexpected value" in run(program, *verb, f"{flag}=x", "--no-such-flag")[1]
-            yield f"{name} {flag}{'' if is_switch else '=VALUE'}"
     if "COMMAND" in text and depth > 0:
-        listed = [it for it in re.findall(r"^  ([a-z][a-z-]*)(?:  |$)", text, re.MULTILINE) if it != "help"]
-        hidden = [it for it in candidates["command"] if run(program, "help", *verb, it)[0] == 0]
-        for child in dict.fromkeys(listed + hidden):
-            yield from commands(program, verb + [child], depth - 1, candidates)
+        for child in re.findall(r"^  ([a-z][a-z-]*)(?:  |$)", text, re.MULTILINE):
+            if child != "help":
+                yield from commands(program, verb + [child], depth - 1)
 
 
 def list_commands() -> None:
-    candidates = hidden_candidates()
     lines = [
         "# VERB : ARGUMENTS AND REQUIRED FLAGS",
         "# VERB --SWITCH, or VERB --FLAG=VALUES, and the variable that replaces the flag",
-        *commands("onebox", [], 9, {"arg": [], "command": []}),
-        *commands("onebox-server", [], 9, candidates),
-        *commands("library", [], 9, candidates),
-        # Below the name of a service, `town` has the commands of `library`.
-        *commands("town", [], 1, candidates),
-        *commands("town", ["billing", "migrate"], 1, candidates),
+        *commands("rental", [], 9),
+        # Below the name of a service, `chain` has the commands of `rental`.
+        *commands("chain", [], 1),
     ]
-    # The test starts a process for each verb, so the list has only the changed verbs and their parents.
-    added = set(lines) - set(pinned("commands.txt"))
-    # `onebox` passes these on to the generic server.
-    added -= {it.replace("-server", "", 1) for it in lines if it.startswith("onebox-server ")}
-
-    def is_needed(line: str) -> bool:
-        verb, is_verb, _ = line.partition(" :")
-        return bool(is_verb) and (" " not in verb or any(it.startswith(f"{verb} ") for it in added))
-    write("commands.txt", [it for it in lines if it in added or is_needed(it) or it.startswith("#")])
+    # The test starts a process for each verb, so a program lacks the lines of the previous ones.
+    for program in ["onebox-server", "onebox"]:
+        listed = {it.partition(" ")[2] for it in lines if not it.startswith("chain ")}
+        own = [it for it in commands(program, [], 9) if not UNLISTED.match(it)]
+        added = [it for it in own if it.partition(" ")[2] not in listed]
+        for line in own:
+            verb, is_verb, _ = line.partition(" :")
+            if line in added or (is_verb and any(it.startswith(f"{verb} ") for it in added)):
+                lines.append(line)
+    write("commands.txt", lines)
 
 
 def list_settings() -> None:
     lines = ["# SETTING VARIABLE and valid values in TOML, of which the first is the default"]
-    for name, default in re.findall(r"^  ([a-z_.]+) \[default: (.*)\]$", run("library", "serve", "-h")[1], re.MULTILINE):
+    for name, default in re.findall(r"^  ([a-z_.]+) \[default: (.*)\]$", run("rental", "serve", "-h")[1], re.MULTILINE):
         variable = "ONEBOX_" + name.upper().replace(".", "_")
-        error = run("library", "keyring", "show", **{variable: "?"})[1]
+        error = run("rental", "keyring", "show", **{variable: "?"})[1]
         assert "is not a setting" not in error, error
         others = re.findall(r"`([\w-]+)`", error.partition("unknown variant")[2].partition("expected")[2].split("\n")[0])
         others = ["required", "none"] if name == "gateway.authentication" else others
@@ -146,51 +121,58 @@ def grpc(path: str, **headers: str) -> dict[str, Any]:
     return request(f"POST /{path}", "\0" * 5, Content_Type="application/grpc", **headers)
 
 
-def library_exchanges() -> list[dict[str, Any]]:
-    module = base64.b64encode((RELEASED / "e124071/frozen/service/function/wall.wasm").read_bytes()).decode()
-    book, api, admin = {"isbn": "11", "pages": 1}, "/onebox/v1", "/onebox/v1/admin"
+def empty_exchanges() -> list[dict[str, Any]]:
+    """Returns requests for a new node."""
+    module = base64.b64encode((FROZEN / "service/function/visit.wasm").read_bytes()).decode()
+    tool, api, admin = {"name": "saw", "shelf": "a", "cents": 1}, "/onebox/v1", "/onebox/v1/admin"
     pull, trace = f"{api}/subscriptions/labels", "00-" + "1" * 32 + "-" + "2" * 16 + "-01"
-    spec = {"when": {"@type": "type.googleapis.com/library.v1.AuditRequest"}}
-    pages = "/ /health/live /health/ready /metrics /docs /openapi.json /console /web/ /web/index.html /web/page.js"
+    spec = {"when": {"@type": "type.googleapis.com/rental.v1.ListCountersRequest"}}
+    pages = "/ /health/live /health/ready /metrics /docs /openapi.json /console /web/ /web/index.html"
     return [
         *(request(f"GET {path}") for path in pages.split() + ["/web/client.mjs", f"{api}/login"]),
         request(f"POST {admin}/recording", {}),
         request(f"POST {api}/tenants", {"name": "acme", "partition": 0}),
-        request("POST /v1/books", book, {"request": "onebox-request-id", "position": "onebox-position"},
+        request("POST /v1/tools", tool, {"request": "onebox-request-id", "position": "onebox-position"},
                 Idempotency_Key="first", traceparent=trace),
-        request("POST /v1/books", book, Idempotency_Key="first"),
-        request("POST /v1/books", book),
-        request("POST /v1/books", {"isbm": "11"}),
-        request("PUT /v1/isbns/22", {"pages": 1}, Onebox_Tenant="acme", Onebox_Timeout="30s"),
-        request("PATCH /v1/books/1", {"title": "Emma"}),
-        request("POST /v1/books/1:lend", {"member": "ann"}),
-        request("POST /v1/loans/1:fine"),
-        request("DELETE /v1/loans/1"),
-        request("POST /v1/audits", {"every": "86400s"}),
-        request("HEAD /v1/books"),
-        request("DELETE /v1/books"),
-        request("GET /v1/books?author=Austen", Onebox_Read="linearizable"),
-        request("GET /v1/books", Onebox_Read="stale"),
-        request("GET /v1/books", Onebox_Read="at-least {position}"),
-        request("GET /v1/books", Onebox_At_Least="{position}"),
-        request("GET /v1/books", Accept="text/event-stream"),
-        request("GET /v1/books", Origin="http://localhost:3000"),
-        request("OPTIONS /v1/books", Origin="http://localhost:3000", Access_Control_Request_Method="POST"),
+        request("POST /v1/tools", tool, Idempotency_Key="first"),
+        request("POST /v1/tools", tool),
+        request("POST /v1/tools", {"nane": "saw"}),
+        request("POST /v1/tools", tool, Onebox_Tenant="acme", Onebox_Timeout="30s"),
+        request("POST /v1/counters/a:count"),
+        request("PATCH /v1/shops/1/offers/2?update_mask=price", {"price": {"currencyCode": "EUR", "units": "1"}}),
+        request("POST /v1/customers", {"email": "no address", "password": "a"}),
+        request("POST /v1/customers", {"email": "ann@rental.example", "password": "a"}, {"login": "/token"}),
+        request("POST /v1/logins", {"email": "ann@rental.example", "password": "b"}),
+        request("GET /v1/me", Authorization="Bearer {login}"),
+        request("DELETE /v1/logins", Authorization="Bearer {login}"),
+        request("GET /v1/me", Authorization="Bearer {login}"),
+        request("POST /v1/customers/2:remind", {"topic": "a", "delay": "86400s"}),
+        request(f"POST {api}/calls/rental.v1.Rental/GetCounter", {"name": "a"}),
+        request(f"GET {api}/watches?path=/v1/counters/a&path=/v1/tools", Accept="text/event-stream"),
+        request("HEAD /v1/tools"),
+        request("DELETE /v1/tools"),
+        request("GET /v1/tools?shelf=a", Onebox_Read="linearizable"),
+        request("GET /v1/tools", Onebox_Read="stale"),
+        request("GET /v1/tools", Onebox_Read="at-least {position}"),
+        request("GET /v1/tools", Onebox_At_Least="{position}"),
+        request("GET /v1/tools", Accept="text/event-stream"),
+        request("GET /v1/tools", Origin="http://localhost:3000"),
+        request("OPTIONS /v1/tools", Origin="http://localhost:3000", Access_Control_Request_Method="POST"),
         # A node rejects an invalid value, and an unknown header with its prefix.
-        *(request("GET /v1/books", **{name: "?"})
+        *(request("GET /v1/tools", **{name: "?"})
           for name in ["Onebox_Tenant", "Onebox_Timeout", "Onebox_Read", "Onebox_At_Least", "Onebox_Unknown"]),
         request(f"GET {api}/events", Accept="text/event-stream", Last_Event_ID="?"),
         request(f"GET {api}/requests/{{request}}"),
-        request(f"GET {api}/events?type=BookAdded&limit=1&wait=1", keep={"event": "/next"}),
+        request(f"GET {api}/events?type=ToolAdded&limit=1&wait=1", keep={"event": "/next"}),
         request(f"GET {api}/events?after={{event}}"),
         request(f"GET {api}/events?after=now", Accept="text/event-stream"),
-        request(f"POST {api}/calls", '{"method": "Audit", "request": {}, "tenant": "acme", "idempotencyKey": "a"}\n',
+        request(f"POST {api}/calls", '{"method": "Count", "request": {}, "tenant": "acme", "idempotencyKey": "a"}\n',
                 Content_Type="application/x-ndjson"),
         request(f"GET {api}/traces?slow_ms=0"),
         request(f"POST {api}/quotas", {"tenant": "acme", "reset": False, "quota": {
             "requestsPerSecond": 0, "bytes": 0, "keys": 0, "subscriptions": 0, "messages": 0}}),
         request(f"GET {api}/usage?after="),
-        request(f"PUT {pull}", {"types": ["BookAdded"], "start": "beginning"}),
+        request(f"PUT {pull}", {"types": ["ToolAdded"], "start": "beginning"}),
         request(f"GET {api}/subscriptions"),
         request(f"GET {pull}"),
         request(f"POST {pull}:pull", {"limit": 1, "wait": 20, "lease": 60}, {"ack": "/ack"}),
@@ -199,12 +181,12 @@ def library_exchanges() -> list[dict[str, Any]]:
         request(f"POST {pull}:seek", {"to": "beginning"}),
         request(f"DELETE {pull}"),
         request(f"GET {api}/messages"),
-        request(f"POST {api}/outboxes/billing:retry", {}),
-        request(f"POST {api}/sources/billing:retry", {}),
-        request(f"POST {api}/outboxes/billing:return", {"through": 1}),
-        request(f"POST {api}/outboxes/billing:skip", {"through": 1}),
-        request(f"POST {api}/outboxes/billing:reset", {}),
-        request(f"POST {api}/sources/billing:seek", {"to": "beginning"}),
+        request(f"POST {api}/outboxes/rental:retry", {}),
+        request(f"POST {api}/sources/rental:retry", {}),
+        request(f"POST {api}/outboxes/rental:return", {"through": 1}),
+        request(f"POST {api}/outboxes/rental:skip", {"through": 1}),
+        request(f"POST {api}/outboxes/rental:reset", {}),
+        request(f"POST {api}/sources/rental:seek", {"to": "beginning"}),
         request(f"POST {api}/messages:receive", "", Content_Type="application/protobuf"),
         request(f"POST {api}/events:read", "", Content_Type="application/protobuf"),
         request(f"GET {api}/specs"),
@@ -222,28 +204,28 @@ def library_exchanges() -> list[dict[str, Any]]:
         request(f"POST {admin}/keys", {"name": "ann", "tenants": "acme", "roles": "events", "days": "30"}),
         request(f"GET {admin}/keys", keep={"key": "/keys/0/id"}),
         request(f"POST {admin}/revoke-key", {"id": "{key}"}),
-        request("GET /v1/books", Onebox_Tenant="missing"),
-        request(f"GET {admin}/rows?table=books&search=emma"),
-        request(f"GET {admin}/rows?table=books&index=by_isbn&where.isbn=11&order=descending"),
-        request(f"GET {admin}/count?table=books"),
-        request(f"GET {admin}/events?type=BookAdded&search=11"),
+        request("GET /v1/tools", Onebox_Tenant="missing"),
+        request(f"GET {admin}/rows?table=tools&search=saw"),
+        request(f"GET {admin}/rows?table=tools&index=by_name&where.name=saw&order=descending"),
+        request(f"GET {admin}/count?table=tools"),
+        request(f"GET {admin}/events?type=ToolAdded&search=saw"),
         request(f"GET {admin}/request?request={{request}}&position={{position}}"),
         request(f"GET {admin}/traffic"),
         request(f"GET {admin}/sql"),
-        request(f"POST {admin}/sql", {"query": "select id from books", "timeout": "30s", "limit": "1",
+        request(f"POST {admin}/sql", {"query": "select id from tools", "timeout": "30s", "limit": "1",
                                       "stale": "true", "run": "first"}),
         request(f"GET {admin}/changes"),
         request(f"GET {admin}/timers", keep={"timer": "/timers/0/id"}),
         request(f"POST {admin}/timers", {"action": "cancel", "id": "{timer}"}),
         request(f"GET {admin}/move?tenant=acme"),
         request(f"POST {admin}/move", {"tenant": "acme", "action": "start", "partition": "1"}),
-        request(f"POST {admin}/functions", {"action": "store", "name": "wall.wasm", "code": module}),
+        request(f"POST {admin}/functions", {"action": "store", "name": "visit.wasm", "code": module}),
         request(f"GET {admin}/functions"),
         request(f"POST {admin}/batch", {"run": "first", "code": module, "input": "", "fuel": "1000000"}),
         request(f"GET {admin}/batch?run=first&from=0"),
         request(f"POST {admin}/faults", {"fault": "slowDisk", "seconds": "1"}),
-        grpc("library.v1.Library/Audit", grpc_timeout="30S"),
-        grpc("library.v1.Library/Audit", grpc_timeout="?"),
+        grpc("rental.v1.Rental/Count", grpc_timeout="30S"),
+        grpc("rental.v1.Rental/Count", grpc_timeout="?"),
         *map(grpc, ["onebox.v1.Calls/Stream", "onebox.v1.Events/Stream", "onebox.spec.v1.SpecService/About",
                     "onebox.spec.v1.SpecService/Run", "grpc.health.v1.Health/Check", "grpc.health.v1.Health/Watch",
                     "grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
@@ -251,19 +233,19 @@ def library_exchanges() -> list[dict[str, Any]]:
     ]
 
 
-def payments_exchanges() -> list[dict[str, Any]]:
-    """Returns requests for the fixture `waiting`."""
+def node_exchanges() -> list[dict[str, Any]]:
+    """Returns requests for the fixture `node`."""
     api, admin, acme = "/onebox/v1", "/onebox/v1/admin", {"Onebox_Tenant": "acme"}
-    consumer, webhook = f"{api}/consumers/visits", f"{api}/subscriptions/freezes"
+    consumer, webhook = f"{api}/consumers/visits", f"{api}/subscriptions/notes"
     row = {"method": "Count", "request": {"name": "a"}, "importName": "stream", "row": "1"}
     options = {"parallel": 2, "parkAfter": 3, "parkAfterSeconds": 60, "pauseIfGone": True}
     return [
-        request("POST /v1/tallies", {"account": "a"}, Prefer="wait=30"),
-        request("GET /v1/payouts/1", Prefer="wait=1", **acme),
-        request("GET /v1/notes?pageSize=1", keep={"page": "/nextPageToken"}, **acme),
-        request("GET /v1/notes?pageToken={page}", **acme),
+        request("POST /v1/rentals", {"customer": 1, "needsConfirmation": True}, Prefer="wait=1", **acme),
+        request("GET /v1/rentals/9", Prefer="wait=1", **acme),
+        request("GET /v1/counters?pageSize=1", keep={"page": "/nextPageToken"}, **acme),
+        request("GET /v1/counters?pageToken={page}", **acme),
         *(request("POST /v1/notes", {}, Idempotency_Key=key) for key in ["key", '"key"']),
-        *(request("POST /v1/disputes/none:annotate", {}, Idempotency_Key="refused") for _ in range(2)),
+        *(request("POST /v1/probes/unknown", {}, Idempotency_Key="refused") for _ in range(2)),
         # The node supports only the first encoding, for which the body is invalid.
         *(request("POST /v1/notes", {}, Content_Encoding=it) for it in ["gzip", "unknown"]),
         *(request(f"POST {api}/calls", json.dumps(row) + "\n", Content_Type="application/x-ndjson") for _ in range(2)),
@@ -273,15 +255,15 @@ def payments_exchanges() -> list[dict[str, Any]]:
         request(f"POST {admin}/note-import", {"name": "stream", "notes": "{ }", "epoch": "0", "version": "0", "marks": "1"}),
         request(f"POST {admin}/forget-import", {"name": "stream"}),
         request(f"GET {admin}/outside-calls", **acme),
-        request("POST /webhooks/disputes", {"id": "unsigned"}),
-        request(f"GET {admin}/workflows?state=parked", **acme),
-        request(f"GET {admin}/workflows?run=5", **acme),
+        request("POST /webhooks/notices", {"id": "unsigned"}),
+        request(f"GET {admin}/workflows?state=running", **acme),
+        request(f"GET {admin}/workflows?run=9", **acme),
         request(f"GET {admin}/stuck?partitions=0,1"),
-        request(f"POST {admin}/workflows", {"action": "cancel", "run": "3"}, **acme),
-        request(f"POST {admin}/workflows", {"action": "abandon", "run": "5"}, **acme),
-        request(f"GET {api}/subscriptions/notes", **acme),
+        request(f"POST {admin}/workflows", {"action": "cancel", "run": "9"}, **acme),
+        request(f"POST {admin}/workflows", {"action": "abandon", "run": "10"}, **acme),
+        request(f"GET {api}/subscriptions/tools", **acme),
         # The cluster is paused and the tenant has no such event, so nothing is sent.
-        request(f"PUT {webhook}", {"url": f"http://127.0.0.1:{NODE}/", "types": ["FreezeSet"], "orderBy": "account", **options}),
+        request(f"PUT {webhook}", {"url": f"http://127.0.0.1:{NODE}/", "types": ["NoteAdded"], "orderBy": "author", **options}),
         request(f"PATCH {webhook}", {"secret": "whsec_" + "A" * 32, "overlapSeconds": 1, **options}),
         # Only a build with the feature `kafka` would accept a valid topic.
         request(f"PUT {consumer}", {"topic": "?", "methods": {"*": "Count"}, "start": "end"}),
@@ -291,34 +273,42 @@ def payments_exchanges() -> list[dict[str, Any]]:
         # The consumer has no partition yet. The invalid body tells its 404 from that of a missing route.
         *(request(f"POST {consumer}:seek", {"partition": 0, "offset": it}) for it in [1, "?"]),
         request(f"DELETE {consumer}"),
+        request(f"GET {admin}/person-data?person=1&kind=customer", **acme),
+        request(f"GET {admin}/person?person=2&kind=customer", **acme),
+        request(f"GET {admin}/replica"),
+        request(f"GET {admin}/partitions"),
+        request(f"GET {admin}/confirmed?partition=0"),
+        request(f"POST {admin}/copy-rows", {"reader": "1" * 16, "format": "99"}),
+        request(f"POST {admin}/copy-log", {"reader": "1" * 16, "format": "99", "from": "1", "last": "2"}),
+        request(f"POST {admin}/copy-keyring", {}),
+        request(f"POST {admin}/recover-replica", {}),
+        request(f"POST {admin}/accept-lost-causes", {"partition": "0"}),
+        # Each of these requests lacks a required field, so it changes nothing.
+        request(f"GET {admin}/person-erasure"),
+        *(request(f"POST {admin}/{it}", {}) for it in [
+            "erase-tenant", "erase-person", "activate-keyring", "spare-keyring", "fence", "activate-format",
+            "add-member", "promote-member", "transfer-leadership", "remove-member", "drain-node"]),
     ]
 
 
-def club_exchanges() -> list[dict[str, Any]]:
-    """Returns requests for the fixture `converting`."""
-    api, admin, acme = "/onebox/v1", "/onebox/v1/admin", {"Onebox_Tenant": "acme"}
-    repair = {"name": "gym", "reason": "a test", "events": json.dumps({"type": "Visited", "data": {"name": "gym"}})}
-    offer = {"price": {"currencyCode": "EUR", "units": "1"}, "lastDay": {"year": 2030}, "title": "a", "extra": 1,
-             "choices": [True], "discount": {"value": "0.5"}, "result": {"userID": "a"}}
+def pushed_exchanges() -> list[dict[str, Any]]:
+    """Returns requests for the fixture `pushed`."""
+    admin, acme = "/onebox/v1/admin", {"Onebox_Tenant": "acme"}
+    repair = {"name": "a", "reason": "a test", "events": json.dumps({"type": "Counted", "data": {"name": "a"}})}
+    code = base64.b64encode((FROZEN / "bundles/dropped.onebox").read_bytes()).decode()
     rollback = {"action": "rollback", "version": "{version}", "revisions": "{revisions}", "acceptLoss": "false",
                 "unchecked": "false", "cursor": "start"}
     return [
-        request("GET /v1/counts/pool/deep", **acme),
-        request("GET /web/help/"),
-        request("PATCH /v1/clubs/1/offers/2?update_mask=title,last_day", offer),
-        request("POST /v1/members", {"email": "no address"}),
-        request("GET /v1/probes/inexact"),
-        request(f"POST {api}/calls/club.v1.Club/GetVisits", {"name": "pool"}),
-        request(f"POST {api}/calls/club.v1.Club/GetVisits", {}),
-        request(f"GET {api}/watches?path=/v1/places/pool&path=/v1/places/gym", Accept="text/event-stream"),
-        request(f"GET {admin}/person-data?person=1", **acme),
+        request("GET /web/"),
         request(f"GET {admin}/duplicates", **acme),
         request(f"GET {admin}/timers", **acme),
         request(f"POST {admin}/repairs", repair, {"plan": "/plan"}),
         request(f"POST {admin}/repairs", {**repair, "plan": "{plan}", "allowOtherValues": "true"}),
         request(f"GET {admin}/repairs"),
+        request(f"POST {admin}/versions", {"action": "store", "name": "again", "code": code}),
         request(f"GET {admin}/versions", keep={"version": "/serving", "revisions": "/revisions"}),
-        # The migration prevents this rollback.
+        request(f"GET {admin}/versions?version={{version}}"),
+        # The dropped table prevents this rollback.
         request(f"POST {admin}/versions", rollback),
     ]
 
@@ -363,12 +353,12 @@ def await_true(condition: Callable[[], bool]) -> None:
 
 @contextmanager
 def serving(folder: str, port: int, *words: str, **variables: str) -> Iterator[None]:
-    program = variables.get("PROGRAM", "library")
+    program = variables.get("PROGRAM", "rental")
     line = [BINARIES / EXECUTABLES.get(program, program), *words, "--listen", f"127.0.0.1:{port}"]
-    process = subprocess.Popen(line, cwd=folder, env={"RELEASE": sys.argv[1], **variables}, stderr=subprocess.DEVNULL)
+    process = subprocess.Popen(line, cwd=folder, env={"PROGRAM": program, **variables}, stderr=subprocess.DEVNULL)
     try:
         if "--peer-listen" in words:
-            await_true(lambda: run("library", "cluster", "init", "--at", f"127.0.0.1:{PEER}")[0] == 0)
+            await_true(lambda: run("rental", "cluster", "init", "--at", f"127.0.0.1:{PEER}")[0] == 0)
         await_true(lambda: send(port, "GET", "/health/ready").status == 200)
         yield
     finally:
@@ -377,14 +367,16 @@ def serving(folder: str, port: int, *words: str, **variables: str) -> Iterator[N
 
 
 def node(folder: str, fixture: str) -> AbstractContextManager[None]:
-    """Serves a fixture, or an empty library."""
+    """Serves a fixture, or a new node."""
     if not fixture:
-        return serving(folder, NODE, "serve", "--specs", ONEBOX_PARTITIONS="2")
+        return serving(folder, NODE, "serve", "--specs", ONEBOX_PARTITIONS="2", ONEBOX_WITHOUT_KEYRING="true")
     subprocess.check_call(["tar", "-xzf", FROZEN / f"fixtures/{fixture}.tar.gz"], cwd=folder)
-    pushed = {"PROGRAM": "onebox-server", "ONEBOX_SERVICE": str(FROZEN / "bundles/first.onebox"),
-              "ONEBOX_KEYRING": "keys", "ONEBOX_MASTER_KEY": "file:master.key"}
-    return serving(folder, NODE, "serve", ONEBOX_SETTINGS="settings.toml", ONEBOX_ARCHIVE=f"file://{folder}/archive",
-                   **(pushed if fixture == "converting" else {"PROGRAM": "payments"}))
+    variables = {
+        "node": {"ONEBOX_ARCHIVE": f"file://{folder}/archive"},
+        "pushed": {"PROGRAM": "onebox-server", "ONEBOX_SERVICE": str(FROZEN / "bundles/first.onebox")},
+    }
+    return serving(folder, NODE, "serve", ONEBOX_SETTINGS="settings.toml", ONEBOX_KEYRING="keys",
+                   ONEBOX_MASTER_KEY="file:master.key", **variables[fixture])
 
 
 def exchange_all(fixture: str, results: list[dict[str, Any]]) -> tuple[list[dict[str, Any]], Any]:
@@ -425,8 +417,8 @@ def exchange_all(fixture: str, results: list[dict[str, Any]]) -> tuple[list[dict
 
 def list_routes() -> None:
     results = []
-    for name, fixture, exchanges in [("http-converting", "converting", club_exchanges),
-                                     ("http-waiting", "waiting", payments_exchanges), ("http", "", library_exchanges)]:
+    for name, fixture, exchanges in [("http-pushed", "pushed", pushed_exchanges),
+                                     ("http-node", "node", node_exchanges), ("http", "", empty_exchanges)]:
         (first, index), (second, _) = exchange_all(fixture, exchanges()), exchange_all(fixture, exchanges())
         assert first == second, [(one, other) for one, other in zip(first, second) if one != other]
         write(f"{name}.jsonl", [json.dumps(it) for it in first])
@@ -434,7 +426,8 @@ def list_routes() -> None:
     # The scripts and the style of the console are parts of its page, and no interface.
     for route in (it for it in index["platform"] if not it.startswith(("GET /console/", "GET /docs/"))):
         pattern = re.sub(r"\\\{\w+\\\}", "[^/:]+", re.escape(route))
-        assert any(re.fullmatch(pattern, f"{it['method']} {it['path'].split('?')[0]}") for it in results), route
+        is_used = any(re.fullmatch(pattern, f"{it['method']} {it['path'].split('?')[0]}") for it in results)
+        assert is_used or UNLISTED.match(route), route
     for service in index["grpc"]:
         assert any(it["path"].startswith(f"/{service}/") for it in results), service
 
@@ -443,14 +436,15 @@ def list_metrics() -> None:
     lines = ["# PROCESS TYPE SAMPLE LABELS"]
     with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
         archive, peer = f"file://{folder}/archive", f"127.0.0.1:{PEER}"
-        stack.enter_context(serving(folder, NODE, "serve", "--peer-listen", peer, ONEBOX_ARCHIVE=archive))
-        assert send(NODE, "POST", "/v1/audits", "{}", {"Content-Type": "application/json"}).status == 200
-        assert run("library", "backup", "--to", archive, "--at", peer)[0] == 0
-        stack.enter_context(serving(folder, SITE, "serve", "--data", "site", "--follow", archive, "--primary", peer))
+        public = {"ONEBOX_WITHOUT_KEYRING": "true"}
+        stack.enter_context(serving(folder, NODE, "serve", "--peer-listen", peer, ONEBOX_ARCHIVE=archive, **public))
+        assert send(NODE, "POST", "/v1/counters/a:count", "{}", {"Content-Type": "application/json"}).status == 200
+        assert run("rental", "backup", "--to", archive, "--at", peer)[0] == 0
+        stack.enter_context(serving(folder, SITE, "serve", "--data", "site", "--follow", archive, "--primary", peer, **public))
         stack.enter_context(serving(folder, GATEWAY, "gateway", "--peers", peer))
         for process, port in [("node", NODE), ("site", SITE), ("gateway", GATEWAY)]:
             headers = {"Content-Type": "application/x-ndjson", "Onebox-Read": "stale"}
-            send(port, "POST", "/onebox/v1/calls", '{"method": "ListBooks"}\n', headers).read()
+            send(port, "POST", "/onebox/v1/calls", '{"method": "ListCounters"}\n', headers).read()
             send(port, "POST", "/onebox/v1/admin/sql", '{"query": "select 1"}', {"Content-Type": "application/json"}).read()
             found = set()
             for line in send(port, "GET", "/metrics").read().decode().splitlines():

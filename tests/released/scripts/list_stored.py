@@ -23,6 +23,7 @@ object cuts Cut
 object samples SampleBatch
 object joined StoredChunk
 object pruned PruneMark
+object successors 0
 envelope - Envelope
 """
 # The request of each kind of record, the value of each row in table 0, and the events from 2^27 on.
@@ -32,7 +33,8 @@ NUMBERED = {
         13:RowChanges 14:bytes 15:0 16:12 17:Quota 18:RemovalChange 19:RemovedRange 20:RowChanges
         21:Batch 22:Step 23:FunctionCommand 24:4 25:0 26:ForgetImport 27:AdoptedRow 28:Growth
         29:ForgetErased 30:BegunArchive 31:Recovered 32:Unconfirmed 33:SkippedIds 34:Roster
-        35:NoteImport 36:PersonErased 37:UnlistedKeys 38:Sealing 45:Repair 46:RandomKey""",
+        35:NoteImport 36:PersonErased 37:UnlistedKeys 38:Sealing 45:Repair 46:RandomKey 47:0
+        48:CopyMark 49:KeyringSummary 50:GivenUp""",
     "row": """0:8 1:64 2:bytes 3:bytes 4:0 5:Timer 6:bytes 7:bytes 8:Outbox 9:OutboxCount 10:MessageSent
         11:Receipt 12:Inbox 13:Source 14:Subscription 15:ParkedEvent 16:8 17:32 18:0 19:0 20:0 21:8
         22:4 23:8 24:8 25:0 26:ApiKey 27:8 28:0 29:8 30:12 31:0 32:Quota 33:bytes 36:0 37:1 38:ErasedName
@@ -41,14 +43,16 @@ NUMBERED = {
         61:JournalEntry 62:OpenRun 63:CallQueue 64:EndpointCalled 65:DueCall 68:OpenValue 70:Consumer
         71:ParkedRecord 72:SeriesMark 73:Growth 74:Serving 75:NewData 76:BegunArchive 77:Recovered
         78:Unconfirmed 79:SkippedIds 80:Roster 81:Epoch 82:bytes 83:NewImports 84:8 85:8 86:Sealing 87:0
-        88:8 95:Repair 96:Repair 97:32""",
+        88:8 95:Repair 96:Repair 97:32 98:SealingProgress 99:Description 100:0 101:KeyringSummary 102:bytes
+        103:8 104:Login 105:0 106:8""",
     "event": """1:TimerSet 2:TimerCancelled 3:TimerFired 4:TimerFailed 5:TimerRetried 6:ScriptInstalled
         10:MessageSent 11:DeliveryRefused 12:CanvasWritten 13:CanvasWiped 14:CanvasProtected
-        15:WorkflowAdvanced 16:WorkflowExpired 17:EndpointCalled 18:PersonErased""",
+        15:WorkflowAdvanced 16:WorkflowExpired 17:EndpointCalled 18:PersonErased 19:LoginIssued
+        20:LoginEnded""",
 }
 # The release encodes these messages by hand, or declares their fields as bytes.
 BY_HAND = {
-    "Entry": """1:time:fixed64 2:format:3|4|5 3:service_version:varint 4:seed:fixed64 5:session_idle:varint
+    "Entry": """1:time:fixed64 2:format:3|4|5|6 3:service_version:varint 4:seed:fixed64 5:session_idle:varint
         6:idempotency:varint 7:chain_before:bytes 8:rows_hash:bytes 9:methods:bytes 10:records:Record""",
     "Record": """1:tenant:varint 2:session:varint 3:sequence:varint 4:acknowledged_below:varint
         5:caller:bytes 6:kind:varint 7:method:varint 8:request_bytes:varint 9:response_bytes:varint
@@ -78,8 +82,10 @@ for file in (it for it in files if not it.name.endswith("_tests.rs")):
     if file == crates / "onebox-service/src/author/personal/envelope.rs":
         # A backup has another message with this name.
         text = re.sub(r"\bHeader\b", "Envelope", text)
+    if file == crates / "onebox-service/src/platform/login.rs":
+        text = re.sub(r"\bStored\b", "Login", text)
     derive = r"#\[derive\([^\]]*\b(?:Message|Oneof|Enumeration)\b[^\]]*\]\n(?:#[^\n]*\n)*"
-    for name, body in re.findall(derive + r"(?:pub\S* )?(?:struct|enum) (\w+) \{\n(.*?)\n\}", text, re.DOTALL):
+    for name, body in re.findall(derive + r"(?:pub\S* )?(?:struct|enum) (\w+)(?:<[^\n]*>)? \{\n(.*?)\n\}", text, re.DOTALL):
         bodies.setdefault(name, {})[file] = re.sub(r"^ *///.*\n", "", body + "\n", flags=re.MULTILINE)
 
 
@@ -102,7 +108,8 @@ def fields(name: str, near: Path | None) -> list[tuple[str, str, str, Path | Non
             result += fields(argument, file)
             continue
         if kind == "message":
-            wire = re.findall(r"\w+", type)[-1]
+            # The parameter of a message selects only the Rust type of its bytes.
+            wire = re.findall(r"\w+", re.sub(r"<(Sealed|P)>", "", type))[-1]
         elif kind == "enumeration":
             wire = "|".join(re.findall(r"= (\d+),", find(argument, file)[1]))
         elif kind in ("bytes", "string", "btree_map") or "repeated" in options:

@@ -33,6 +33,8 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         "club" => onebox::main(club::Club),
-        other => panic!("there is no PROGRAM={other:?}"),
+        other => {
+            rental_f01e182c::run(other).unwrap_or_else(|| panic!("there is no PROGRAM={other:?}"))
+        }
     }
 }

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use crate::answers::{Origin, compare, compare_answers_below, compare_logs};
 use crate::http::Client;
 use crate::machine::{Machine, Process};
-use crate::release::{A8F1F152, E124071, R226E0D70, R9932910, Release};
-use crate::{club, library, payments};
+use crate::release::{A8F1F152, E124071, F01E182C, R226E0D70, R9932910, Release};
+use crate::{club, library, payments, rental};
 
 /// Has a line `TEST: RELEASE "FIXTURE", SERVICE, LAYOUT, FUNCTION;` for each fixture. The function
 /// continues the restored data. It checks that each timer fires once, that each run continues or is
@@ -55,6 +55,13 @@ cases! {
     r226e0d70_converting: R226E0D70 "converting", Bundle("converted"), Node, club::push_and_continue;
     #[ignore = "needs node, esbuild and tsc; run tests/all"]
     r226e0d70_rebuilding: R226E0D70 "rebuilding", Bundle("rebuilt"), Node, club::push_and_continue;
+
+    f01e182c_node: F01E182C "node", Rust("rental"), Node, rental::continue_restored;
+    f01e182c_copy: F01E182C "copy", Rust("rental"), Node, rental::continue_restored;
+    f01e182c_cluster: F01E182C "cluster", Rust("rental"), WithKeyrings, rental::continue_restored_late;
+    f01e182c_pushed: F01E182C "pushed", Script("first"), Node, rental::continue_restored;
+    f01e182c_filling: F01E182C "filling", Script("first"), Filling, rental::continue_restored;
+    f01e182c_logins: F01E182C "logins", Script("first"), Node, rental::log_in_again;
 }
 
 #[derive(Clone, Copy)]
@@ -63,6 +70,8 @@ enum Service {
     Rust(&'static str),
     /// A frozen bundle of edition 2026, whose methods do not run.
     Bundle(&'static str),
+    /// A frozen bundle of edition 2027.
+    Script(&'static str),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,10 +80,14 @@ enum Layout {
     Node,
     /// The same, with a subscription whose receiver the test must play.
     NodeWithWebhook,
+    /// The folder `data`, with a fill under way.
+    Filling,
     /// A folder below `data` for each of two services.
     Town,
     /// Three nodes that have all partitions.
     Cluster,
+    /// The same, each with its own keyring.
+    WithKeyrings,
     /// Three nodes in three zones, with two replicas of each partition.
     Placed,
     /// Three nodes that `cluster convert` reads.
@@ -93,7 +106,9 @@ fn check(
     let _receiver = (layout == Layout::NodeWithWebhook).then(library::listen_for_webhook);
     let mut machine = match service {
         Service::Rust(program) => Machine::open(release, program, fixture),
-        Service::Bundle(name) => Machine::open_with_bundle(release, name, fixture),
+        Service::Bundle(name) | Service::Script(name) => {
+            Machine::open_with_bundle(release, name, fixture)
+        }
     };
     let nodes = start(&mut machine, layout);
     let origin = if layout == Layout::Archive { Origin::Restored } else { Origin::Same };
@@ -132,6 +147,12 @@ fn start(machine: &mut Machine, layout: Layout) -> Vec<Process> {
             machine.set("ONEBOX_START_PAUSED", "true");
             return machine.serve_cluster(|_, _| {}).into();
         }
+        Layout::Filling => {
+            let node = machine.serve("serve");
+            rental::await_fill(&node.client());
+            return vec![node];
+        }
+        Layout::WithKeyrings => return rental::serve_cluster(machine).into(),
         Layout::Placed => return payments::serve_placed(machine).into(),
         Layout::ClusterOfFormat1 => {
             machine.run("cluster convert --data node-2 --data node-3 --data node-4 --to data");
@@ -157,7 +178,7 @@ fn compare_with_release(
         return;
     }
     let routes = match service {
-        Service::Rust(_) => "/",
+        Service::Rust(_) | Service::Script(_) => "/",
         Service::Bundle(_) => "/onebox/",
     };
     compare_answers_below(routes, machine, client, origin);
@@ -181,10 +202,12 @@ impl Database {
                 Database { verb: "library", host: "library.localhost", folder: "data/library" },
                 Database { verb: "billing", host: "billing.localhost", folder: "data/billing" },
             ],
-            Layout::Cluster | Layout::Placed => only("node-0"),
-            Layout::Node | Layout::NodeWithWebhook | Layout::ClusterOfFormat1 | Layout::Archive => {
-                only("data")
-            }
+            Layout::Cluster | Layout::WithKeyrings | Layout::Placed => only("node-0"),
+            Layout::Node
+            | Layout::NodeWithWebhook
+            | Layout::Filling
+            | Layout::ClusterOfFormat1
+            | Layout::Archive => only("data"),
         }
     }
 

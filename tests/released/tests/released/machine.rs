@@ -72,6 +72,13 @@ impl Machine {
         machine
     }
 
+    /// Selects the frozen service in Rust, for a new node whose personal values need no protection.
+    pub(crate) fn without_keyring(release: Release) -> Machine {
+        let mut machine = Machine::new(release, "rental");
+        machine.set("ONEBOX_WITHOUT_KEYRING", "true");
+        machine
+    }
+
     /// Unpacks a fixture, and selects the settings, the keys and the archive that it has.
     pub(crate) fn open(release: Release, program: &str, fixture: &str) -> Machine {
         let mut machine = Machine::new(release, program).with_fixture(fixture);
@@ -287,5 +294,13 @@ impl Process {
     /// Sends SIGTERM, and checks that the process ends without an error.
     pub(crate) fn stop(self) {
         self.server.stop();
+    }
+
+    /// Waits until the process fails, and returns its log.
+    #[track_caller]
+    pub(crate) fn await_failure(self) -> String {
+        let (code, log) = self.server.exit();
+        assert_ne!(code, Some(0), "{log}");
+        log
     }
 }

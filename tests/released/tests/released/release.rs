@@ -43,6 +43,12 @@ pub(crate) const R226E0D70: Release = Release {
         ("placed", "node-1"),
     ],
 };
+pub(crate) const F01E182C: Release = Release {
+    commit: "f01e182c",
+    format: Format::V6,
+    copied: &[("node", 40)],
+    directories: &[("node", "data"), ("copy", "data"), ("pushed", "data"), ("cluster", "node-1")],
+};
 
 /// Turns functions that take a [`Release`] into tests `COMMIT::FUNCTION`, for one release and for
 /// each later one. A commit that begins with a digit has the prefix `r`.
@@ -57,6 +63,10 @@ macro_rules! tests_since {
     };
     (r226e0d70: $($tests:tt)*) => {
         crate::release::tests_of!(r226e0d70 R226E0D70: $($tests)*);
+        tests_since!(f01e182c: $($tests)*);
+    };
+    (f01e182c: $($tests:tt)*) => {
+        crate::release::tests_of!(f01e182c F01E182C: $($tests)*);
     };
 }
 pub(crate) use tests_since;
@@ -81,6 +91,12 @@ impl Release {
     pub(crate) fn list(self, name: &str) -> Vec<String> {
         let text = fs::read_to_string(self.frozen("lists").join(name)).expect("the list exists");
         text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
+    }
+
+    /// Fails with each part of the release that this build lacks.
+    #[track_caller]
+    pub(crate) fn assert_nothing_is_gone(self, gone: &[String]) {
+        assert!(gone.is_empty(), "this build breaks programs of {self}:\n  {}", gone.join("\n  "));
     }
 }
 

@@ -9,7 +9,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::machine::Machine;
-use crate::release::{A8F1F152, E124071, R226E0D70, Release};
+use crate::release::{A8F1F152, E124071, F01E182C, R226E0D70, Release};
 
 const ADVICE: &str = "Until `cluster format activate`, a build may write only the active format. \
     Write the new bytes only while a newer format is active (see \
@@ -418,4 +418,18 @@ fn format_5_is_closed() {
         fs::read(machine.path("data/partition-0/checkpoint.redb")).expect("the file exists");
     assert_eq!(reader.check_checkpoint(&checkpoint), Ok(()));
     assert!(StrictReader::of(A8F1F152).check_checkpoint(&checkpoint).is_err());
+}
+
+#[test]
+fn format_6_is_closed() {
+    let reader = StrictReader::of(F01E182C);
+    for (message, bytes, problem) in [
+        ("Entry", &[0x10, 7][..], "field 2 of Entry is Varint(7), not 3|4|5|6"),
+        ("Record", &[0x30, 51], "it has no record 51"),
+        ("SnapshotRow", &[0x0a, 4, 0x14, 0x14, 0x15, 107], "it has no row 107"),
+        ("Event", &[0x08, 0x95, 0x80, 0x80, 0x40], "it has no event 21"),
+    ] {
+        assert_eq!(reader.check_message(message, bytes), Err(problem.to_owned()));
+    }
+    assert_eq!(reader.object(b"oneboxar\x07\0\0\0"), Err("the version is 7".to_owned()));
 }

@@ -1,0 +1,2 @@
+# Drops the table `notes`.
+/^message Note {/,/^}/d
