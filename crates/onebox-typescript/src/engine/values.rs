@@ -264,7 +264,11 @@ impl<'m> Reading<'m> {
             value = self.session.helper(Entry::ToData, [&value])?;
         }
         let is_set = match value.kind() {
-            JsKind::Absent if matches!(field.kind, Kind::Json) && field.has_presence() => {
+            // A `Value` has the plain label only in the entry of a map.
+            JsKind::Absent
+                if matches!(field.kind, Kind::Json)
+                    && (field.has_presence() || field.label == Label::Plain) =>
+            {
                 self.session.helper(Entry::IsNull, [&value])?.kind() == JsKind::Boolean(true)
             }
             kind => kind != JsKind::Absent,
