@@ -7,6 +7,8 @@ pub const RUNTIME: &str = "runtime 2 since_version ";
 /// The advice for a project from before edition 2027.
 pub const UPGRADE: &str = "run `onebox upgrade` of release 0.4.0 (see \
                            docs/reference/old-data.md#upgrade-an-older-project)";
+/// The line of a TypeScript project whose tables have changed since its release.
+pub const CHANGED_TABLES: &str = "released without the changed tables";
 /// Precedes a fingerprint of `apply`. The specs write these lines, and the build keeps them.
 const APPLY: &str = "apply ";
 
@@ -26,7 +28,7 @@ pub fn predates_edition(lock: &str) -> bool {
 
 /// Returns true if the tables have changed since the release, whose fingerprints then no longer hold.
 pub fn has_open_layout(lock: &str) -> bool {
-    lock.lines().any(|line| line.starts_with("released without layout "))
+    lock.lines().any(|line| line.starts_with("released without layout ") || line == CHANGED_TABLES)
 }
 
 /// Returns the fingerprints, one on each line.

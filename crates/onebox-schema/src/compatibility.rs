@@ -25,7 +25,7 @@ mod planned;
 mod public;
 mod rules;
 
-pub(crate) use self::planned::Rules;
+pub(crate) use self::planned::{Rules, check_no_new_migration};
 
 /// Returns the reasons why the schema `new` cannot replace `old`. `model` has the public names.
 ///
@@ -73,13 +73,11 @@ fn check_stored(
             Some(new_table) => comparison
                 .check_message(&old_table.row, &new_table.row)
                 .and_then(|()| comparison.check_table(old_table, new_table)),
+            None if rules.can_fill(old_table) => comparison.check_planned_removal(*id, old_table),
             None if replaced_in.is_some_and(|it| it <= model.versions.0) => Ok(()),
             // A draft can correct its migration. The nodes refuse that unless it is cancelled.
             None if old.released.is_none() && old_table.filled_in > Some(model.versions.0) => {
                 Ok(())
-            }
-            None if rules.has_fills() && old_table.is_plain() => {
-                comparison.check_planned_removal(*id, old_table)
             }
             None => Err(comparison.removed_table(*id, old_table)),
         };
@@ -103,7 +101,8 @@ fn check_stored(
         for event in &model.events {
             keep(comparison.check_new_event(event, released), &mut errors);
         }
-        for (id, old_name) in &old.events {
+        // A push replaces the code of all nodes at once.
+        for (id, old_name) in old.events.iter().filter(|_| rules != Rules::Planned) {
             let Some(new_name) = new.events.get(id) else { continue };
             let mut seen = BTreeSet::new();
             keep(
@@ -190,7 +189,7 @@ impl<'c> Comparison<'c> {
             );
             return Err(event.message.option_error(option, message));
         }
-        if is_released || event.since_version > released {
+        if is_released || event.since_version > released || self.rules == Rules::Planned {
             return Ok(());
         }
         let (name, next) = (event.message.name(), released + 1);
@@ -604,7 +603,7 @@ impl<'c> Comparison<'c> {
                     "is new and would not contain the stored rows; set `since_version: {next}` in \
                      the index, and newest_version of the service to {next}"
                 ),
-                None if since > 1 && !(is_copy && self.rules == Rules::Prepared) => {
+                None if since > 1 && !(is_copy && self.rules.has_fills()) => {
                     "has a since_version, but the table is new; remove the since_version".to_owned()
                 }
                 Some(_) | None => continue,
@@ -628,6 +627,8 @@ impl<'c> Comparison<'c> {
         let first_changed = changed.flat_map(|(was, now)| was.into_iter().chain(now)).min();
         let problem = if self.old.removed_tables.contains(&id) {
             format!("has the id {id} of a removed table, whose rows can exist; choose another id")
+        } else if self.rules == Rules::Planned {
+            return Ok(());
         } else if let Some(version) = first_changed.filter(|version| *version <= released) {
             format!(
                 "changes the migration of the released version {version}; restore its options, and \

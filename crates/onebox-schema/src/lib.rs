@@ -189,7 +189,7 @@ fn next_lock(
     let Some(old) = old else {
         return Ok(LockFile { built: Lock::from_model(public), release: None });
     };
-    let rules = Rules::of(old, deployment);
+    let rules = Rules::of(deployment);
     let ids = storage::select(old, public, rules)?;
     storage::assign(model, &ids);
     storage::assign(public, &ids);
@@ -197,6 +197,8 @@ fn next_lock(
     storage::keep_past(&old.built, &mut next.built, rules);
     if rules == Rules::Prepared {
         layouts::advance(old, &mut next.built);
+    } else {
+        storage::keep_changes(old, &mut next);
     }
     Ok(next)
 }

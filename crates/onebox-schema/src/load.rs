@@ -34,7 +34,6 @@ pub struct Checked {
     /// The contents of `schema.lock` for this schema. That of a new schema lacks the fingerprints of
     /// `apply`.
     pub lock: String,
-    rules: Rules,
 }
 
 /// The way in which a schema reaches the nodes.
@@ -71,7 +70,7 @@ impl Checked {
         let models = Models { sources, copies, model, public, descriptors: renamed.descriptors };
         let old = lock.map(LockFile::parse).transpose()?;
         let checked = Checked::with_lock(models, old.as_ref(), deployment)?;
-        checked.check_follows(old.as_ref()).map(|()| checked)
+        checked.check_follows(old.as_ref(), Rules::of(deployment)).map(|()| checked)
     }
 
     /// Reads and judges the file `name` among these texts, which are its imports by name.
@@ -110,12 +109,12 @@ impl Checked {
         let locked = next_lock([&mut model, &mut public], old, deployment)?;
         model.read_absent_times(&locked.built);
         public.read_absent_times(&locked.built);
-        let (lock, rules) = (locked.text(), Rules::of(&locked, deployment));
-        Ok(Checked { sources, copies, model, public, descriptors, locked, lock, rules })
+        let lock = locked.text();
+        Ok(Checked { sources, copies, model, public, descriptors, locked, lock })
     }
 
     /// Checks a new schema against the committed lock.
-    fn check_follows(&self, old: Option<&LockFile>) -> Result<(), SchemaErrors> {
+    fn check_follows(&self, old: Option<&LockFile>, rules: Rules) -> Result<(), SchemaErrors> {
         let since = self.public.absent_times_since_version;
         if since > self.public.versions.1 {
             let message = format!(
@@ -127,7 +126,10 @@ impl Checked {
         compatibility::personal::check_rows(old.map(|it| &it.built), &self.public)?;
         let Some(old) = old else { return Ok(()) };
         let (was, now) = (old.protected(), &self.locked.built);
-        let errors = compatibility::check(was, was, now, &self.public, self.rules);
+        if rules == Rules::Planned {
+            compatibility::check_no_new_migration(&old.built, now, &self.public)?;
+        }
+        let errors = compatibility::check(was, was, now, &self.public, rules);
         if errors.is_empty() {
             return Ok(());
         }
@@ -143,9 +145,17 @@ impl Checked {
         self.locked.built.draft
     }
 
-    /// Returns true if a push works out the changes of the tables, without versions of `apply`.
-    pub fn is_planned(&self) -> bool {
-        self.rules == Rules::Planned
+    pub fn is_released(&self) -> bool {
+        self.locked.release.is_some()
+    }
+
+    /// Returns true if the schema differs from its release in a way that a node of format 6 accepts only
+    /// with a version of `apply`.
+    pub fn has_unversioned_changes(&self) -> bool {
+        let (built, public) = (&self.locked.built, &self.public);
+        self.locked.release.as_ref().is_some_and(|release| {
+            !compatibility::check(release, release, built, public, Rules::Versioned).is_empty()
+        })
     }
 
     pub fn past_of(&self, table: u32) -> TablePast {
@@ -155,26 +165,29 @@ impl Checked {
     /// Checks that this schema can replace one that has stored data, whether or not it was
     /// released.
     pub fn check_replaces(&self, running: &Checked) -> Result<(), SchemaErrors> {
-        let mut stored = Lock { released: None, ..running.locked.built.clone() };
-        // Each leader checks that the migration of such a table has not begun, or is cancelled.
-        let tables = &self.locked.built.tables;
-        stored.tables.retain(|id, table| table.filled_in.is_none() || tables.contains_key(id));
+        let stored = Lock { released: None, ..running.locked.built.clone() };
+        compatibility::check_no_new_migration(&stored, &self.locked.built, &self.public)?;
         let is_skipped = |table: &&Table| {
             table.origin != Origin::Empty
                 && self.model.filled_in(table).is_none()
-                && !stored.tables.contains_key(&table.id)
+                && stored.tables.values().all(|it| it.declared_id != table.declared_id)
         };
         if let Some(table) = self.model.tables.iter().find(is_skipped) {
             return Err(SchemaErrors::new(vec![table.row.error(format!(
-                "table `{}` would stay empty; raise oldest_version only after `migrate finish`",
+                "table `{}` would stay empty; replace its `rebuilt_in_version` or `converted_from` \
+                 by `from_events` or `from_rows`",
                 table.name
             ))]));
         }
         compatibility::personal::check_kept_persons(&running.model, &self.model)?;
-        let rules = if running.is_planned() { self.rules } else { Rules::Versioned };
         for old in running.locked.release.iter().chain([&stored]) {
-            let errors =
-                compatibility::check(old, &stored, &self.locked.built, &self.public, rules);
+            let errors = compatibility::check(
+                old,
+                &stored,
+                &self.locked.built,
+                &self.public,
+                Rules::Planned,
+            );
             if !errors.is_empty() {
                 return Err(SchemaErrors::new(errors));
             }

@@ -89,6 +89,9 @@ pub(crate) struct Lock {
     pub(crate) tables: BTreeMap<u32, LockedTable>,
     /// The ids of tables that the schema no longer has.
     pub(crate) removed_tables: BTreeSet<u32>,
+    /// True if a pushed schema has changed its tables since the release, whose fingerprints of `apply`
+    /// then do not hold.
+    pub(crate) has_changed_tables: bool,
     /// The [`layouts`] of the Rust builds after the first one, which is 0. The last one is current.
     pub(crate) layouts: Vec<u64>,
     pub(crate) messages: BTreeMap<String, LockedMessage>,

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use onebox_service::execute::{self, Context, RecordedEvents};
 use onebox_service::migration::progress::{PartitionProgress, Stage, TenantProgress};
 use onebox_service::migration::step::{self, Action, PastEvent, Quantum, Replay, Work};
-use onebox_service::migration::{Kind, Migration, Origin};
+use onebox_service::migration::{Kind, Migration, Origin, serving_versions};
 use onebox_service::spec::Given;
 use onebox_service::{
     Budget, Caller, EventId, Failure, Fault, Format, Keyspace, MethodId, Service, Spec, TableInfo,
@@ -29,7 +29,7 @@ pub(crate) fn check(
     budget: Budget,
 ) -> Result<(), String> {
     let schema = service.schema();
-    let Some(migration) = Migration::after(schema, *service.versions().start()) else {
+    let Some(migration) = Migration::after(schema, *serving_versions(service).start()) else {
         return Ok(());
     };
     let new = |version| {

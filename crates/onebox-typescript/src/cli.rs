@@ -1,7 +1,7 @@
 //! The command line of the generic server: the verbs of a Rust service, and those for its versions.
 
+mod as_pushed;
 mod indexes;
-mod migration;
 mod plan;
 mod push;
 mod rollback;
@@ -18,7 +18,8 @@ use onebox_schema::model::functions;
 use onebox_service::Service;
 use onebox_service::function::services::share_of;
 
-use self::migration::{AsPushed, active_version};
+use self::as_pushed::AsPushed;
+use self::push::active_version;
 use crate::project::{self, Project, bundle_function, check_types};
 use crate::pushed::PushedService;
 use crate::version::Version;
@@ -123,7 +124,7 @@ const RESTART_ADVICE: &str = "A node with data runs its stored version. To start
     ONEBOX_SERVICE to any bundle of this service, or to a checkout that builds.";
 
 fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
-    // The project may be ahead of the cluster, or may have dropped the migration already.
+    // The project may be ahead of the cluster.
     if name == "migrate"
         && let Some(active) = Cluster::named_in(matches).and_then(|it| active_version(&it))
     {

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs};
 
-use onebox_input::schema_lock::{fingerprints, with_fingerprints};
+use onebox_input::schema_lock::{fingerprints, has_open_layout, with_fingerprints};
 use onebox_schema::SchemaError;
 use onebox_schema::load::check_lock_files;
 
@@ -96,7 +96,8 @@ fn build(folder: &Path, warnings: &mut Vec<SchemaError>) -> Result<Bundle, Strin
     let loaded = LoadedSchema::of(&schema, Some(checked))?;
     if !is_ci {
         let committed = onebox_input::text::read(folder.join(LOCK)).unwrap_or_default();
-        write(&folder.join(LOCK), &with_fingerprints(&lock, &fingerprints(&committed)))?;
+        let committed = if has_open_layout(&lock) { "" } else { &committed };
+        write(&folder.join(LOCK), &with_fingerprints(&lock, &fingerprints(committed)))?;
     }
     write(&folder.join("generated/schema.ts"), &types)?;
     write(&folder.join("generated/globals.d.ts"), include_str!("project/globals.d.ts"))?;

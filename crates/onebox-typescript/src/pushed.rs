@@ -14,6 +14,7 @@ use onebox::generic_server::{folder_of_index, media_type};
 use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
 use onebox_service::migration::fill::{Fill, RowConverter};
+use onebox_service::migration::unfinished;
 use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
 use onebox_service::pushed::{Published, Pushed, Script, ServiceChange};
@@ -102,8 +103,11 @@ impl PushedService {
         }
     }
 
-    fn version_of(&self, rows: &impl PlatformRows) -> Arc<Version> {
-        rows.read_platform(|space| self.version_for(space, rows.tenant()))
+    fn version_of(&self, rows: &impl PlatformRows) -> Outcome<Arc<Version>> {
+        rows.read_platform(|space| {
+            let version = self.version_for(space, rows.tenant())?;
+            Ok(unfinished::check_runs(version.schema(), space, rows.tenant())?.map(|()| version))
+        })
     }
 
     fn version_for(&self, space: &dyn Keyspace, tenant: TenantId) -> Result<Arc<Version>, Fault> {
@@ -120,7 +124,7 @@ impl PushedService {
         rows: &impl PlatformRows,
         read_only: bool,
     ) -> Outcome<(Arc<Version>, MethodId)> {
-        let (version, name) = (self.version_of(rows), self.schema().info(id).name);
+        let (version, name) = (self.version_of(rows)?, self.schema().info(id).name);
         match version.schema().method(name).filter(|own| {
             version.schema().info(*own).read_only == read_only
                 || version.preparation(*own).is_some()
@@ -259,6 +263,10 @@ impl Pushed for PushedService {
         Ok(Fill { module: base.0.to_vec(), ..fill })
     }
 
+    fn needs_format_7(&self, space: &dyn Keyspace, id: ModuleId) -> Result<bool, Fault> {
+        Ok(fill::needs_format_7(self.serving(space)?.loaded, self.stored(space, id)?.loaded))
+    }
+
     fn converter(&self, space: &dyn Keyspace, id: ModuleId) -> Result<RowConverter, Fault> {
         let (running, rules) =
             (self.serving(space)?.loaded, Rules(Arc::clone(&self.stored(space, id)?.program)));
@@ -294,7 +302,7 @@ impl Pushed for PushedService {
     }
 
     fn run_once(&self, function: Script<'_>, tx: &mut Tx<'_>) -> Outcome<()> {
-        let version = self.version_of(tx);
+        let version = self.version_of(tx)?;
         version.check_is_runnable()?;
         one_off::run(&version.program, function, tx)
     }
@@ -360,7 +368,7 @@ impl Service for PushedService {
     }
 
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) -> Result<(), String> {
-        self.version_of(rows).apply(event, bytes, rows)
+        self.version_of(rows).map_err(|refusal| refusal.message)?.apply(event, bytes, rows)
     }
 
     fn table_script(

@@ -42,8 +42,9 @@ pub(crate) struct LoadedSchema {
     pub(crate) info: Schema,
     pub(crate) ancestry: Ancestry,
     pub(crate) versions: RangeInclusive<u32>,
-    /// See [`Checked::is_planned`].
-    pub(crate) is_planned: bool,
+    pub(crate) is_released: bool,
+    /// See [`Checked::has_unversioned_changes`].
+    pub(crate) has_unversioned_changes: bool,
     pub(crate) has_json_numbers: bool,
     pub(crate) rules: Option<ContractRules>,
     pub(crate) personal: Option<&'static PersonalFields>,
@@ -94,7 +95,8 @@ impl LoadedSchema {
     }
 
     fn new(checked: Checked, ancestry: Ancestry) -> LoadedSchema {
-        let (draft, is_planned) = (checked.draft(), checked.is_planned());
+        let (draft, is_released) = (checked.draft(), checked.is_released());
+        let has_unversioned_changes = checked.has_unversioned_changes();
         let pasts = Vec::from_iter(checked.model.tables.iter().map(|it| checked.past_of(it.id)));
         let Checked { mut model, public, descriptors, .. } = checked;
         let mut shapes = Shapes::default();
@@ -137,7 +139,8 @@ impl LoadedSchema {
             info,
             ancestry,
             versions: model.versions.0..=model.versions.1,
-            is_planned,
+            is_released,
+            has_unversioned_changes,
             has_json_numbers: model.json_numbers,
             followed: followed.collect(),
             methods: model.methods.iter().map(|it| Method::new(&model, it, &mut shapes)).collect(),

@@ -114,9 +114,8 @@ impl Service for Version {
     }
 
     fn unfilled_tables(&self, space: &dyn Keyspace) -> Result<Option<Vec<u32>>, Fault> {
-        let serving = Serving::read(space)?.map(|serving| serving.module().0);
-        let Some(id) = serving.filter(|_| self.loaded.is_planned) else {
-            return Ok(self.loaded.is_planned.then(Vec::new));
+        let Some(id) = Serving::read(space)?.map(|serving| serving.module().0) else {
+            return Ok(Some(Vec::new()));
         };
         let unusable = |why| {
             Fault::new(FaultKind::Version, "load", format!("version {id} of the service"), why)

@@ -19,8 +19,6 @@ use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
 pub use super::operate::migrate::fill::{FillEnd, FillError, Fills};
 pub use super::operate::migrate::plan::TablePlan;
-use super::operate::migrate::pushed;
-pub use super::operate::migrate::pushed::MigrationGoal;
 pub use super::operate::migrate::survey::Survey;
 use super::operate::{indexes, repair};
 use super::target::{Target, client_at, for_clients};
@@ -53,15 +51,6 @@ impl Cluster {
     /// Waits for the added unique indexes, and describes their duplicates, if there are any.
     pub fn list_duplicates(&self) -> Result<Option<String>, String> {
         indexes::list_duplicates(self.connect()?.0)
-    }
-
-    pub fn migrate(
-        &self,
-        service: Arc<dyn Service>,
-        goal: MigrationGoal,
-    ) -> Result<Option<String>, String> {
-        let context = context(service, None);
-        pushed::reach(&context, &self.node.as_url(context.settings()?)?, goal)
     }
 
     pub fn fills(&self, service: Arc<dyn Service>) -> Result<Fills, FillError> {

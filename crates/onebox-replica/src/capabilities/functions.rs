@@ -2,7 +2,7 @@
 //! `onebox-service` has their rows.
 
 use onebox_service::function::parts::{self, LARGE_BUNDLE};
-use onebox_service::function::registry::{self, FunctionCommand, Registry, Verb};
+use onebox_service::function::registry::{self, FunctionCommand, Module, Registry, Verb};
 use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::{Code, Fault, Format, TenantId, format, version};
 
@@ -50,7 +50,7 @@ impl Command for FunctionCommand {
         registry.admit(&self, &*writer.service, &writer.state)?.map_err(CommandError::Refused)?;
         let is_activation = self.verb() == Verb::Activate;
         let filled = fills::admit(&mut leader.entry(), [&registry, &after], is_activation)?;
-        let newest = super::migrations::pushes::admit(&mut leader.entry(), &registry, &after)?;
+        let newest = newest_version(&leader.entry(), [&registry, &after])?;
         if is_activation && registry.serving_module().is_some() {
             admit_personal_fields(leader, &self)?;
         }
@@ -71,6 +71,24 @@ impl Command for FunctionCommand {
         let is_alone = leader.stable_members().is_some_and(|(_, members)| members.is_single());
         required_keyring::activate_if_needed(&mut leader.entry(), is_alone)?;
         Ok(Response::done(&Registry::read(&leader.entry().writer.state)?))
+    }
+}
+
+/// Returns the newest version of `apply` in the module that begins to serve, if one does.
+fn newest_version(
+    entry: &EntryContext<'_>,
+    registries: [&Registry; 2],
+) -> Result<Option<u32>, CommandError> {
+    let [old, new] = registries.map(|it| it.serving_module().map(Module::id));
+    let (Some(pushed), Some(id)) = (entry.writer.service.pushed(), new.filter(|_| old != new))
+    else {
+        return Ok(None);
+    };
+    match pushed.service_of(&registry::code(&entry.writer.state, id)?) {
+        Ok(next) => Ok(Some(*next.versions().end())),
+        Err(why) => {
+            refuse(Code::FailedPrecondition, format!("cannot activate version {id}: {why}"))
+        }
     }
 }
 

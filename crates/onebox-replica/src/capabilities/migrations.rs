@@ -15,11 +15,11 @@ pub(crate) mod deployments;
 pub(crate) mod dropped_tables;
 pub(crate) mod fills;
 pub(crate) mod monitor;
-pub(crate) mod pushes;
 pub(crate) mod quiet;
 mod recent_events;
 pub(crate) mod schedule;
 pub(crate) mod steps;
+mod unfinished;
 pub(crate) mod unique_values;
 
 use onebox_service::migration::fill::SwitchOrder;

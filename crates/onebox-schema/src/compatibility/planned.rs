@@ -3,7 +3,8 @@
 use super::Comparison;
 use crate::declaration::Declaration;
 use crate::load::Deployment;
-use crate::lock::{LockFile, LockedTable};
+use crate::lock::{Lock, LockedTable};
+use crate::model::Model;
 use crate::{SchemaError, options};
 
 /// The way in which the tables of a schema change.
@@ -19,11 +20,10 @@ pub(crate) enum Rules {
 }
 
 impl Rules {
-    pub(crate) fn of(lock: &LockFile, deployment: Deployment) -> Rules {
+    pub(crate) fn of(deployment: Deployment) -> Rules {
         match deployment {
             Deployment::Build => Rules::Prepared,
-            Deployment::Push if lock.release.is_none() => Rules::Planned,
-            Deployment::Push => Rules::Versioned,
+            Deployment::Push => Rules::Planned,
         }
     }
 
@@ -31,6 +31,40 @@ impl Rules {
     pub(crate) fn has_fills(self) -> bool {
         self != Rules::Versioned
     }
+
+    /// Returns true if a fill can copy, replace or drop this table.
+    pub(crate) fn can_fill(self, table: &LockedTable) -> bool {
+        match self {
+            Rules::Versioned => false,
+            Rules::Planned => !table.is_canvas,
+            Rules::Prepared => table.is_plain(),
+        }
+    }
+}
+
+/// Rejects the options of a migration that the lock `old` lacks. A pushed schema can only keep those
+/// of an earlier release. `model` has the public names.
+pub(crate) fn check_no_new_migration(
+    old: &Lock,
+    new: &Lock,
+    model: &Model,
+) -> Result<(), SchemaError> {
+    for table in model.tables.iter().filter(|_| !old.tables.is_empty() || !old.methods.is_empty()) {
+        let was = old.tables.values().find(|it| it.declared_id == table.declared_id);
+        let gains = |version: fn(&LockedTable) -> Option<u32>| {
+            ![None, was.and_then(version)].contains(&version(&new.tables[&table.id]))
+        };
+        if gains(|it| it.filled_in) || gains(|it| it.replaced_in) {
+            let message = format!(
+                "table `{}` begins a migration, but a TypeScript service changes its tables with one \
+                 push; remove `replaced_in_version`, `rebuilt_in_version` and `converted_from`, and \
+                 give the new table `from_rows` or `from_events` (see docs/build/tables.md)",
+                table.name
+            );
+            return Err(table.row.option_error(options::TABLE, message));
+        }
+    }
+    Ok(())
 }
 
 /// Returns true if the new type has all values of the old one, in the same encoding.
@@ -78,7 +112,7 @@ impl Comparison<'_> {
         if self.rules == Rules::Planned || is_first_build {
             return Ok(());
         }
-        let reason = "only a push of an unreleased TypeScript project carries it out";
+        let reason = "only a push of a TypeScript project carries it out";
         let is_same = |it: &&LockedTable| it.declared_id == new.declared_id;
         let old = self.old.tables.get(&id).or_else(|| self.old.tables.values().find(is_same));
         let row = self.message(&new.row);

@@ -14,6 +14,8 @@ use crate::{SchemaError, keep, options};
 
 /// Returns the changes that break the outside. The stored data of `old` must be compatible.
 pub(super) fn check(old: &Lock, new: &Lock, model: &Model, rules: Rules) -> Vec<SchemaError> {
+    // Clients would receive a wider integer as a string.
+    let rules = if rules == Rules::Planned { Rules::Versioned } else { rules };
     let shapes = Comparison { rules, ..Comparison::new(old, new, model, "released messages") };
     let mut check = Check { shapes, seen: BTreeSet::new(), errors: Vec::new() };
     check.service();
@@ -102,7 +104,7 @@ impl<'c> Check<'c> {
     fn events_and_tables(&mut self) {
         let Comparison { old, new, .. } = self.shapes;
         for (id, name) in &old.events {
-            self.kind(name, &new.events[id], READ);
+            self.message(name, &new.events[id], READ);
         }
         for name in old.types_in(old.events.values()) {
             let (Some(was), Some(now)) = (old.messages.get(name), new.messages.get(name)) else {

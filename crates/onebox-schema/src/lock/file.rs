@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use onebox_input::schema_lock::{EDITION, RUNTIME};
+use onebox_input::schema_lock::{CHANGED_TABLES, EDITION, RUNTIME};
 
 use super::Lock;
 use super::text::error;
@@ -55,6 +55,10 @@ impl LockFile {
             is_shared
         });
         let (built, release) = (Lock::from_lines(own)?, Lock::from_lines(shared.chain(with))?);
+        let built = Lock {
+            has_changed_tables: lines.iter().any(|(_, line)| *line == CHANGED_TABLES),
+            ..built
+        };
         Ok(LockFile { release: built.released.map(|_| release), built })
     }
 
@@ -88,6 +92,7 @@ impl LockFile {
         let built = self.built.declarations();
         text.extend(built.iter().map(|declaration| format!("{declaration}\n")));
         let Some(release) = &self.release else { return text };
+        text.extend(self.built.has_changed_tables.then(|| format!("{CHANGED_TABLES}\n")));
         let released = BTreeSet::from_iter(release.declarations());
         let first_lines: BTreeSet<&str> = released.iter().map(|it| first_line(it)).collect();
         for line in built.iter().map(|it| first_line(it)).filter(|it| !first_lines.contains(it)) {

@@ -38,9 +38,8 @@ pub(crate) fn select(
     rules: Rules,
 ) -> Result<BTreeMap<u32, u32>, SchemaError> {
     let (was, now) = (&old.built, Lock::from_model(model));
-    let is_planned = rules.has_fills();
     let is_stored = |(id, table): &(&u32, &LockedTable)| {
-        !(is_planned && table.is_plain() && was.removed_tables.contains(id))
+        !(rules.can_fill(table) && was.removed_tables.contains(id))
     };
     let known = || was.tables.iter().chain(old.protected().tables.iter().filter(is_stored));
     let mut used = BTreeSet::from_iter(known().map(|(id, _)| *id));
@@ -52,11 +51,9 @@ pub(crate) fn select(
     for table in &model.tables {
         let new = (&now, &now.tables[&table.id]);
         let id = match known().find(|(_, old)| old.declared_id == table.id) {
-            Some((_, old)) if is_planned && needs_other_id((was, old), new) => next_id(),
+            Some((_, old)) if needs_other_id((was, old), new, rules) => next_id(),
             // A cluster that still has the removed table copies its rows.
-            None if is_planned && new.1.is_plain() && was.removed_tables.contains(&table.id) => {
-                next_id()
-            }
+            None if rules.can_fill(new.1) && was.removed_tables.contains(&table.id) => next_id(),
             Some((id, _)) => *id,
             None if known().any(|(id, _)| *id == table.id) => {
                 let message = format!(
@@ -80,12 +77,16 @@ pub(crate) fn assign(model: &mut Model, ids: &BTreeMap<u32, u32>) {
 }
 
 /// Returns true if the stored rows and entries cannot serve the new table.
-fn needs_other_id((was, old): (&Lock, &LockedTable), (now, new): (&Lock, &LockedTable)) -> bool {
+fn needs_other_id(
+    (was, old): (&Lock, &LockedTable),
+    (now, new): (&Lock, &LockedTable),
+    rules: Rules,
+) -> bool {
     let (mut old_keys, new_keys) = (old.keys(was), new.keys(now));
     // A node checks the indexes of an open version at its start.
     while old_keys.pop_if(|(_, since, _)| was.released.is_some_and(|it| *since > it)).is_some() {}
-    old.is_plain()
-        && new.is_plain()
+    rules.can_fill(old)
+        && rules.can_fill(new)
         && (!new_keys.starts_with(&old_keys) || new.gained_source(Some(old)).is_some())
 }
 
@@ -111,6 +112,18 @@ pub(crate) fn keep_past(was: &Lock, now: &mut Lock, rules: Rules) {
             }
         }
     }
+}
+
+/// Notes the changes of tables since the last build of a pushed schema. That build may serve, whether
+/// or not it is released.
+pub(crate) fn keep_changes(old: &LockFile, next: &mut LockFile) {
+    let (was, now) = (&old.built, &mut next.built);
+    let known = was.tables.keys().chain(&was.removed_tables);
+    now.removed_tables.extend(known.filter(|id| !now.tables.contains_key(id)));
+    let mut rows = was.types_in(was.tables.values().map(|table| &table.row)).into_iter();
+    let has_other_tables =
+        was.tables != now.tables || rows.any(|it| was.messages.get(it) != now.messages.get(it));
+    now.has_changed_tables = next.release.is_some() && (was.has_changed_tables || has_other_tables);
 }
 
 /// The uniqueness, the `since_version`, and the number and the label of each field.

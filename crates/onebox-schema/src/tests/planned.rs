@@ -1,5 +1,7 @@
 //! The changes of tables without versions, and the ids and layouts that the lock assigns.
 
+use onebox_input::schema_lock::has_open_layout;
+
 use super::{compile_text, release};
 use crate::SchemaErrors;
 use crate::load::Checked;
@@ -93,7 +95,9 @@ fn first_values_are_refused_where_they_would_have_no_effect() {
     );
     let mut released = pushed(&with(""), None).unwrap();
     released.lock = release(&first.lock);
-    check_error(pushed(&filled, Some(&released)), "only a push");
+    let lock = pushed(&filled, Some(&released)).unwrap().lock;
+    assert!(has_open_layout(&lock) && !has_open_layout(&release(&lock)));
+    assert_eq!(pushed(&with(""), Some(&released)).unwrap().lock, released.lock);
     let replayed = item(r#"id: 1 key: ["a"] from_events: true"#, "");
     check_error(compile_text(&replayed, Some(&first.lock)), "only a push");
     check_error(pushed(&filled.replace("\"7\"", "\"-7\""), None), "no value of the type uint32");

@@ -55,6 +55,10 @@ pub trait Pushed: Send + Sync {
     /// Like [`Pushed::fill`], for a rollback of the active module to its base.
     fn fill_back(&self, space: &dyn Keyspace, base: ModuleId) -> Result<Fill, Failure>;
 
+    /// Returns true if the nodes of format 6 cannot load a stored module, or cannot derive the fill
+    /// between the active module and that one.
+    fn needs_format_7(&self, space: &dyn Keyspace, id: ModuleId) -> Result<bool, Fault>;
+
     /// Returns the functions with which a stored module converts the rows of the active one.
     fn converter(&self, space: &dyn Keyspace, id: ModuleId) -> Result<RowConverter, Fault>;
 

@@ -1,4 +1,4 @@
-//! The code of migrations and compaction rules, for a service whose rows have no Rust types.
+//! The code of replays and compaction rules, for a service whose rows have no Rust types.
 //!
 //! A schema outlives the bundles that share it, so its tables cannot refer to this code.
 
@@ -14,13 +14,7 @@ pub trait TableScript {
     /// Returns the encoded primary key of a row, and then the encoded fields of each index.
     fn keys(&self, table: u32, row: &[u8]) -> Vec<Vec<u8>>;
 
-    /// Like [`Convert::convert`](crate::Convert::convert), for a row of a replaced table.
-    fn convert(&self, table: u32, row: &[u8]) -> ConvertedRows;
-
-    /// Like [`Convert::restore`](crate::Convert::restore).
-    fn restore(&self, table: u32, new: &ConvertedRows) -> Vec<u8>;
-
-    /// Applies an event with the standby version of a rebuild.
+    /// Applies an event to the tables that do not serve yet.
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>);
 
     /// Like [`Compact::compact`](crate::Compact::compact). Returns false if the script lacks the rule.

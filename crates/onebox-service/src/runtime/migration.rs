@@ -4,7 +4,8 @@
 //! replaced tables. The version is activated only when all tenants use the new tables. Until then
 //! each tenant has its own version, and can return to the old tables.
 //!
-//! A [`fill`] prepares the tables of a push with the same rows and steps, and needs no version.
+//! Only a Rust service migrates in this way. A [`fill`] prepares the tables of a push with the same
+//! rows and steps, and needs no version.
 //!
 //! This file finds the migration of a schema. [`progress`] has the rows, [`step`] the
 //! background work, and `shape.rs` selects the tables of a request.
@@ -16,15 +17,16 @@ pub mod layout;
 mod obstacle;
 pub mod outline;
 pub mod progress;
-pub mod pushes;
 mod rebuild;
 pub(crate) mod shape;
 pub mod step;
+pub mod unfinished;
 pub mod uniqueness;
 
 use std::ops::RangeInclusive;
 
 pub use self::obstacle::Obstacle;
+use self::progress::TenantProgress;
 pub use self::rebuild::SCRATCH_TABLES;
 pub use crate::author::lifetime::{Conversion, Convert, Lifetime, NewRows, Origin, Source};
 use crate::storage::version;
@@ -93,6 +95,12 @@ impl Migration {
         self.schema.tables.iter().filter(is_old)
     }
 
+    /// Returns the progress of a tenant. The row of another migration or of a fill does not count.
+    fn progress_of(self, space: &dyn Keyspace, tenant: TenantId) -> Result<TenantProgress, Fault> {
+        let row = TenantProgress::read(space, tenant)?;
+        Ok(row.filter(|row| row.version == self.version).unwrap_or_default())
+    }
+
     /// Returns true if both versions use a table of the service.
     fn is_shared(self, id: u32) -> bool {
         // A canvas needs no copy, because `apply` cannot use it.
@@ -102,13 +110,10 @@ impl Migration {
 }
 
 /// Returns the versions of `apply` with which the features of a build can run. A push activates its
-/// newest version, unless a migration leads to that version.
+/// newest version.
 pub fn serving_versions(service: &dyn Service) -> RangeInclusive<u32> {
     let (oldest, newest) = service.versions().into_inner();
-    if !service.logs_rows() {
-        return oldest..=newest;
-    }
-    pushes::last_version_before_migration(service, oldest.max(newest - 1))..=newest
+    if service.logs_rows() { newest..=newest } else { oldest..=newest }
 }
 
 /// Calls `read` with the encoded rows that a query of a tenant sees, and with the version of `apply`

@@ -11,7 +11,6 @@ use onebox::generic_server::{Admin, Cluster, FillEnd, FillError, Fills, is_confi
 use onebox_service::function::ModuleId;
 use onebox_service::migration::fill::Fill;
 
-use super::migration::{MigrationFlags, active_version};
 use super::plan::Plan;
 use super::versions::{self, Waivers};
 use super::{check, indexes, rollback, tenant_name};
@@ -49,8 +48,9 @@ pub(super) struct Flags {
     /// Changes tables without a question at a terminal
     #[arg(long)]
     yes: bool,
-    #[command(flatten)]
-    migration: MigrationFlags,
+    /// Pushes to the node of `onebox dev`
+    #[arg(long, hide = true)]
+    dev: bool,
     #[command(flatten)]
     cluster: Cluster,
 }
@@ -135,16 +135,14 @@ pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
         ) => true,
     };
     let is_changed = |before: &Vec<u8>| std::fs::read(&path).is_ok_and(|now| now != *before);
-    if let Some(before) =
-        before.filter(|it| has_no_effect && !flags.migration.dev && is_changed(it))
-    {
+    if let Some(before) = before.filter(|it| has_no_effect && !flags.dev && is_changed(it)) {
         super::write(&path, &before)?;
     }
     result
 }
 
 fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), PushError> {
-    let Flags { cluster, migration, .. } = flags;
+    let cluster = &flags.cluster;
     let next = &project.version;
     if !flags.unchecked {
         let summary = check(project)?;
@@ -164,21 +162,20 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
         return flags.accept(plan).and_then(|()| check_code(project, (Some(&active), flags)));
     }
     let active = active_version(cluster);
-    let planned = active.as_ref().filter(|it| it.loaded.is_planned && it.id != next.id);
+    let planned = active.as_ref().filter(|it| it.id != next.id);
     let plan =
         planned.map(|active| Plan::between(cluster, active, next)).transpose()?.unwrap_or_default();
     if !plan.tables.is_empty() {
         eprintln!("{}", plan.tables.to_text("push"));
-    } else if plan.limits_rollback && !migration.dev {
+    } else if plan.limits_rollback && !flags.dev {
         eprintln!("the push {}", plan.tables.rollback);
     }
-    if migration.dev && cancel(cluster, None)? {
+    if flags.dev && cancel(cluster, None)? {
         cluster.fills(Arc::clone(next) as _)?.await_deletions(true)?;
     }
     if active.as_ref().is_some_and(|it| it.id == next.id) {
         rollback::abandon(cluster, next)?;
     }
-    migration.before_push(cluster, next);
     let fill = planned.map(|it| it.id).zip(plan.fill.clone());
     flags.accept(plan)?;
     if let Some((base, fill)) = fill {
@@ -195,7 +192,12 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
     if indexes::adds_unique(active.as_deref(), next) {
         indexes::warn_of_duplicates(cluster);
     }
-    Ok(migration.after_push(cluster, Arc::clone(next))?)
+    Ok(())
+}
+
+/// Returns the version that serves in a cluster, if it can be pulled.
+pub(super) fn active_version(cluster: &Cluster) -> Option<Arc<Version>> {
+    Version::load(&versions::pull(&cluster.connect().ok()?).ok()?).ok()
 }
 
 /// Refuses the first half of an edit, because a replay and a drop happen only once.
@@ -238,7 +240,7 @@ fn check_code(
                 return Err(PushError::Failed(doubt));
             }
             // `onebox dev` checks the types only after its push.
-            Fate::Dropped(_) if flags.migration.dev => drop(check(project)?),
+            Fate::Dropped(_) if flags.dev => drop(check(project)?),
             Fate::Kept(_) | Fate::Replayed(..) | Fate::New(_) | Fate::Dropped(_) => {}
         }
     }
@@ -246,7 +248,7 @@ fn check_code(
 }
 
 fn confirm(flags: &Flags) -> Result<(), PushError> {
-    let asks = !flags.yes && !flags.migration.dev && std::io::stdin().is_terminal();
+    let asks = !flags.yes && !flags.dev && std::io::stdin().is_terminal();
     if asks && !is_confirmed("change these tables") { Err(PushError::Declined) } else { Ok(()) }
 }
 
@@ -259,11 +261,7 @@ fn fill_and_activate(
     let (mut fills, id) = (flags.cluster.fills(Arc::clone(next) as _)?, next.id.to_string());
     let activate = |list| versions::activate(admin, (&id, &list), &[], flags.waivers());
     let fill = Fill { module: next.id.0.to_vec(), ..fill };
-    let why = match fills.run(
-        base,
-        &fill,
-        flags.waivers().order(flags.trust_replay || flags.migration.dev),
-    ) {
+    let why = match fills.run(base, &fill, flags.waivers().order(flags.trust_replay || flags.dev)) {
         Ok(FillEnd::Over) => {
             return versions::await_switch(admin, &id, &format!("version {id} is active"));
         }

@@ -34,7 +34,7 @@ functions! {
     /// A function of the runtime.
     Entry:
     Start Finish Run Apply KeysOf HiddenKeysOf ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf
-    PreparedStep Convert Restore ConvertRow SetField Compact ToHandle FromHandle
+    PreparedStep ConvertRow SetField Compact ToHandle FromHandle
     Retention Begin Advance Work CleanUp Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

@@ -65,15 +65,6 @@ impl Session {
         Ok(row)
     }
 
-    /// Encodes a row that either direction of a conversion has returned.
-    pub(super) fn converted_row<'m>(
-        &'m self,
-        table: &Table,
-        object: &Js<'m>,
-    ) -> Result<Vec<u8>, Stopped> {
-        Ok(self.whole_row(table, object)?.bytes)
-    }
-
     /// Returns the stored row with the changes of an `update`, and fills its keys. The other fields
     /// keep their bytes.
     pub(super) fn updated_row<'m>(

@@ -1,6 +1,6 @@
-//! Runs the conversions, the standby `apply` and the compaction rules of a script.
+//! Runs the conversions, the `apply` of a replay and the compaction rules of a script.
 //!
-//! Invariant: each call has an engine of its own. A request that reads an old row therefore gets the
+//! Invariant: each call has an engine of its own. A request that writes an old row therefore gives the
 //! same new rows as a background step, whichever variables the request has changed.
 
 use std::rc::Rc;
@@ -8,9 +8,7 @@ use std::sync::Arc;
 
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
 use onebox_service::migration::fill::FilledTable;
-use onebox_service::{
-    Code, Compactor, ConvertedRows, EventId, Refusal, Rows, TableScript, untyped,
-};
+use onebox_service::{Code, Compactor, EventId, Refusal, Rows, TableScript, untyped};
 use serde_json::json;
 
 use super::host::{Arguments, Scope};
@@ -20,16 +18,16 @@ use super::session::Session;
 use crate::limits::{GROUP_KEY_BYTES_MAX, REQUEST};
 use crate::message::shape::{Integer, Kind};
 use crate::schema::LoadedSchema;
-use crate::schema::table::Table;
 
 pub(crate) struct Rules(pub(crate) Arc<Program>);
 
 /// Returns the items of `Description.rules` in `runtime/host.d.ts`.
 pub(super) fn described(schema: &LoadedSchema) -> Vec<serde_json::Value> {
+    // A project can still register the functions of a finished conversion, which never run.
     let conversions = schema
         .tables
         .iter()
-        .filter(|it| !it.successors.is_empty() || it.from_rows.is_some())
+        .filter(|it| it.info.lifetime.conversion.is_some() || it.from_rows.is_some())
         .map(|table| json!([table.row_name, table.layout.row.name, "convert"]));
     let events = schema.events.iter().filter(|it| it.is_compacted);
     conversions.chain(events.map(|it| json!([it.name, it.shape.name, "compact"]))).collect()
@@ -73,38 +71,6 @@ impl TableScript for Rules {
         untyped::Table::keys(self.0.schema.table(table), row)
     }
 
-    fn convert(&self, table: u32, row: &[u8]) -> ConvertedRows {
-        let schema = self.0.schema;
-        let old = schema.table(table);
-        self.run(|session| {
-            session.shows_handles.set(session.converts_with_handles(old));
-            let row = session.decode(&old.layout.row, row)?;
-            let rows = session.run_conversion(Entry::Convert, table, &row)?;
-            let mut new = ConvertedRows::new();
-            for (position, id) in (0..).zip(&old.successors) {
-                let row = rows.item(position)?;
-                if row.kind() != JsKind::Absent {
-                    new.insert(*id, session.converted_row(schema.table(*id), &row)?);
-                }
-            }
-            Ok(new)
-        })
-    }
-
-    fn restore(&self, table: u32, new: &ConvertedRows) -> Vec<u8> {
-        let schema = self.0.schema;
-        let old = schema.table(table);
-        self.run(|session| {
-            session.shows_handles.set(session.converts_with_handles(old));
-            let machine = session.machine();
-            let rows = machine.array(old.successors.iter().map(|id| match new.get(id) {
-                Some(row) => session.decode(&schema.table(*id).layout.row, row),
-                None => Ok(machine.undefined()),
-            }))?;
-            session.converted_row(old, &session.run_conversion(Entry::Restore, table, &rows)?)
-        })
-    }
-
     fn apply(&self, event: EventId, bytes: &[u8], rows: &mut Rows<'_>) {
         let position = self.position(event);
         self.run(|session| session.apply(position, bytes, rows));
@@ -127,22 +93,6 @@ impl TableScript for Rules {
 }
 
 impl Session {
-    fn converts_with_handles(&self, source: &Table) -> bool {
-        self.applies_with_handles(|| source.info.lifetime.replaced_in.unwrap_or(u32::MAX))
-    }
-
-    fn run_conversion<'m>(
-        self: &'m Rc<Self>,
-        direction: Entry,
-        table: u32,
-        input: &Js<'m>,
-    ) -> Result<Js<'m>, Stopped> {
-        let (machine, old) = (self.machine(), self.schema.table(table));
-        let names = old.successors.iter().map(|id| machine.string(&self.schema.table(*id).name));
-        let arguments = [&machine.string(&old.row_name)?, &machine.array(names)?, input];
-        self.enter(direction, arguments, &mut Scope::Conversion)
-    }
-
     pub(super) fn use_group<'m>(
         &'m self,
         stream: &mut Compactor<'_>,

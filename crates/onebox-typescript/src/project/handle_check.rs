@@ -49,7 +49,7 @@ const REMEDY: &str = "`apply` and the body of a workflow run again after an eras
 const TYPE_REMEDY: &str = "Here a personal value is a handle, which fits only a field with the \
     mark `(onebox.field).personal`. Mark that field, or compute the value in the feature, and \
     record it in the event. A key cannot be personal: use the id of the person as the key, and an \
-    index on the value. If the table is released, push that migration first, and the marks after \
+    index on the value. If the table is deployed, push that change first, and the marks after \
     it. See docs/build/personal-data.md";
 
 /// Adds the remedy to the errors of tsc if they concern a handle.

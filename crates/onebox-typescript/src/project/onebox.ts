@@ -85,7 +85,6 @@ type Inherited<Field> = (typeof Object.prototype)[Field & keyof typeof Object.pr
 /** A row that the code writes. It names every field, and an absent one as `undefined`. */
 export type WholeRow<Row> = Copied<Renamed<Row>> & AllFields<Row>;
 type AllFields<Row> = { [Field in keyof Row]: Partly<Row[Field]> };
-type WholeRows<Rows> = { [Table in keyof Rows]: WholeRow<NonNullable<Rows[Table]>> | undefined };
 type Changes<Row, Given> = object & {
   [Field in keyof Given]: Field extends keyof Row ? Partly<Row[Field]> : never;
 };
@@ -158,12 +157,10 @@ export interface Tables extends $Reads {
 export type Rows = $Writes &
   ($HasHandles extends true ? Omit<Tables, keyof $Reads> & $SealedReads : Tables);
 
-/** Both directions must depend only on their argument, and keep the key and the indexed fields. */
+/** The functions of a finished migration, which never run. Delete them with the replaced table. */
 export interface Conversion<Row, NewRows> {
-  /** Returns at most one row for each new table, by the name of the table. */
-  convert(row: Sealed<Row>): WholeRows<NewRows>;
-  /** Returns the old row, for `migrate back`. There is at least one new row. */
-  restore(rows: Sealed<NewRows>): WholeRow<Row>;
+  convert(row: Sealed<Row>): unknown;
+  restore(rows: Sealed<NewRows>): unknown;
 }
 
 /** The compacted stream of one tenant, while a rule runs. */
@@ -490,7 +487,7 @@ interface Api {
     row: FromRows<T>,
     run: (old: Old) => NoInfer<WholeRow<T> | WholeRow<T>[]>,
   ): void;
-  /** Converts the rows of a table to those of the tables that are `converted_from` it. */
+  /** Has no effect, because the migration is finished. */
   convert<T, N>(row: Converted<T, N>, conversion: NoInfer<Conversion<T, N>>): void;
   /** The rule of an event with the option `compact`. An event that it adds to no group is dropped. */
   compact<T>(type: Event<T>, rule: (stream: Compactor, event: NoInfer<Sealed<T>>) => void): void;

@@ -1,7 +1,6 @@
 //! Compares the schema of a push with the running one.
 
 use onebox_input::error_tags::OTHER_SCHEMA;
-use onebox_service::migration::{Migration, Origin};
 use onebox_service::pushed::{EventField, NewData, ServiceChange};
 use onebox_service::{Event, PersonErased};
 
@@ -48,10 +47,14 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
         format!("the schema cannot replace the running one: {why} {OTHER_SCHEMA}")
     })?;
     if let Some(fill) = fill {
-        let lost = way_back::fill(was, now).err();
-        let dependent_data = String::from_iter(
-            lost.map(|table| format!("the loss of the former rows of table {table}")),
-        );
+        let dependent_data = match (way_back::fill(was, now), fill::ended_migration(was, now)) {
+            (Err(table), _) => format!("the loss of the former rows of table {table}"),
+            (Ok(_), Some(version)) => format!("the end of the migration to version {version}"),
+            (Ok(_), None) if now.versions.end() > was.versions.end() => {
+                format!("the tables that version {} of apply fills", change.version)
+            }
+            (Ok(_), None) => String::new(),
+        };
         return Ok(ServiceChange {
             needs_fill: true,
             dependent_data,
@@ -77,10 +80,8 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
         has_new_mark |= old.is_some_and(|old| has_field(old, new, gains_mark, &mut Vec::new()));
         old.is_none_or(|old| has_field(old, new, is_extended, &mut Vec::new()))
     };
-    // `migrate cancel` removes all data of a migration, so its state decides on a rollback.
-    let migration = Migration::after(&now.info, *was.versions.end());
-    let activated = migration.map_or(*now.versions.end(), |it| it.version - 1);
-    let mut new = NewData { version: activated > *was.versions.end(), ..NewData::default() };
+    let mut new =
+        NewData { version: now.versions.end() > was.versions.end(), ..NewData::default() };
     for (info, event) in now.info.events.iter().zip(&now.events) {
         let old = was.info.events.iter().position(|it| it.id == info.id);
         new.events.extend(
@@ -89,9 +90,6 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
     }
     for table in &now.tables {
         let old = was.tables.iter().find(|it| it.info.id == table.info.id);
-        if old.is_none() && !matches!(table.info.lifetime.origin, Origin::Empty) {
-            continue;
-        }
         let is_changed = is_new(old.map(|it| &*it.layout.row), &table.layout.row)
             || old.is_some_and(|old| way_back::lacks_field(old, table));
         new.tables.extend(is_changed.then_some(table.info.id));

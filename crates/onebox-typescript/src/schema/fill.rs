@@ -3,9 +3,8 @@
 use std::fmt;
 
 use onebox_schema::load::TablePast;
-use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::migration::fill::{Fill, FilledTable};
-use onebox_service::migration::pushes::has_migrated_tables;
+use onebox_service::migration::{Migration, SCRATCH_TABLES};
 
 use super::LoadedSchema;
 use super::change::has_new_mark;
@@ -34,7 +33,7 @@ pub(crate) enum Fate<'s> {
 /// A combination of changes that one push cannot carry out.
 #[derive(Debug)]
 pub(crate) enum Unsupported {
-    Version,
+    VersionedIndex { table: &'static str },
     NewMark,
     LateBackfill { table: &'static str, field: String },
     LostLock { table: &'static str },
@@ -48,8 +47,10 @@ pub(crate) enum Unsupported {
 impl fmt::Display for Unsupported {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unsupported::Version => f.write_str(
-                "it changes tables, and also a version of apply or a migration; push these first",
+            Unsupported::VersionedIndex { table } => write!(
+                f,
+                "it fills tables, and also adds an index with a `since_version` to table {table}; \
+                 remove the `since_version`, or push that index first"
             ),
             Unsupported::NewMark => {
                 f.write_str("it changes tables, and marks a field `personal`; push the mark first")
@@ -96,11 +97,8 @@ impl fmt::Display for Unsupported {
     }
 }
 
-/// Returns the fate of each table. Returns none unless both schemas leave their changes to the push.
+/// Returns the fate of each table.
 pub(crate) fn fates<'s>(was: &'s LoadedSchema, now: &'s LoadedSchema) -> Vec<Fate<'s>> {
-    if !(was.is_planned && now.is_planned) {
-        return Vec::new();
-    }
     let mut old = Vec::from_iter(&was.tables);
     let mut take = |is_match: &dyn Fn(&Table) -> bool| {
         old.iter().position(|it| is_match(it)).map(|at| old.remove(at))
@@ -120,12 +118,15 @@ pub(crate) fn fates<'s>(was: &'s LoadedSchema, now: &'s LoadedSchema) -> Vec<Fat
             same.map_or(Fate::New(new), |old| Fate::Kept([old, new]))
         }
     }));
-    // A migration between versions deletes the rows of its own tables.
-    let is_plain = |it: &&Table| {
-        it.info.lifetime.replaced_in.is_none() && it.info.lifetime.filled_in().is_none()
-    };
-    fates.extend(old.into_iter().filter(is_plain).map(Fate::Dropped));
+    fates.extend(old.into_iter().map(Fate::Dropped));
     fates
+}
+
+/// Returns the version of a migration that only the running schema declares. The schemas do not show
+/// whether the cluster has finished it.
+pub(crate) fn ended_migration(was: &LoadedSchema, now: &LoadedSchema) -> Option<u32> {
+    let [old, new] = [was, now].map(|it| Migration::after(&it.info, 0).map(|it| it.version));
+    old.filter(|_| old != new)
 }
 
 /// Finds the running table by its own name, or else by the name that the same push gives it.
@@ -200,18 +201,41 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
             fill.guarded.extend(new.has_values_without_events().then_some(new.info.id));
         }
     }
-    if fill == Fill::default() {
+    // Only a fill deletes the progress of an unfinished migration.
+    if fill == Fill::default() && ended_migration(was, now).is_none() {
         Ok(None)
-    } else if was.versions.end() != now.versions.end()
-        || has_migrated_tables(&was.info)
-        || has_migrated_tables(&now.info)
-    {
-        Err(Unsupported::Version)
+    } else if let Some(table) = fates.iter().find_map(|it| gains_versioned_index(was, *it)) {
+        Err(Unsupported::VersionedIndex { table })
     } else if has_new_mark(was, now) {
         Err(Unsupported::NewMark)
     } else {
         Ok(Some(fill))
     }
+}
+
+/// Returns the name of a table with a new index that the activation of a version would have to fill.
+fn gains_versioned_index(was: &LoadedSchema, fate: Fate<'_>) -> Option<&'static str> {
+    let versioned = |table: &Table| table.index_versions.iter().filter(|it| **it > 1).count();
+    let new = match fate {
+        Fate::Kept([old, new]) if versioned(new) > versioned(old) => return Some(new.info.name),
+        Fate::Kept([_, new])
+        | Fate::Replayed(_, new)
+        | Fate::Converted { new, .. }
+        | Fate::New(new) => new,
+        Fate::Dropped(_) => return None,
+    };
+    new.index_versions.iter().any(|it| it > was.versions.end()).then_some(new.info.name)
+}
+
+/// Returns true if a node of format 6 would not load `now`, or would derive no fill for it.
+pub(crate) fn needs_format_7(was: &LoadedSchema, now: &LoadedSchema) -> bool {
+    let has_versions = |schema: &LoadedSchema| {
+        let mut lifetimes = schema.info.tables.iter().map(|table| table.lifetime);
+        schema.is_released || lifetimes.any(|it| it.filled_in().or(it.replaced_in).is_some())
+    };
+    let is_versioned =
+        has_versions(was) || has_versions(now) || was.versions.end() != now.versions.end();
+    now.has_unversioned_changes || (is_versioned && matches!(between(was, now), Ok(Some(_))))
 }
 
 /// Checks that each option that gives a table its first values acts exactly once.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::LoadedSchema;
 use super::change::is_widened;
-use super::fill::{Fate, fates};
+use super::fill::{Fate, ended_migration, fates};
 use super::table::Table;
 use crate::message::shape::{Field, Kind, Shape};
 
@@ -120,6 +120,12 @@ pub(crate) fn lost(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
             Fate::Replayed(None, _) | Fate::Converted { old: None, .. } | Fate::New(_) => {}
         }
     }
+    lost.extend(ended_migration(was, now).map(|version| {
+        format!(
+            "if the migration to version {version} of apply has begun and is unfinished, the service \
+             refuses requests from the start of the fill until a push succeeds"
+        )
+    }));
     for (message, old, new) in fields(seen_by_clients(was, now)) {
         if is_widened(old, new) && !now.has_json_numbers {
             lost.push(format!(

@@ -26,8 +26,6 @@ pub(crate) struct Table {
     pub(crate) index_versions: Vec<u32>,
     /// The full name of the row in a script.
     pub(crate) row_name: String,
-    /// The ids of the tables that are converted from this one.
-    pub(crate) successors: Vec<u32>,
     /// The times of the primary key, with their field numbers.
     pub(crate) key_times: Vec<(u32, AbsentKey)>,
     /// The id in the schema, which stays when the rows get another one.
@@ -94,7 +92,6 @@ pub(super) fn load(
         accessors: accessors(table),
         index_versions: table.indexes.iter().map(|it| it.since_version).collect(),
         row_name: table.row.full_name().to_owned(),
-        successors: model.converted_from(table).map(|it| it.id).collect(),
         key_times: key_times(table, info, since_version),
         declared_id: table.declared_id,
         backfills: table.backfills.clone(),

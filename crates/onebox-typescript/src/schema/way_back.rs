@@ -4,11 +4,10 @@
 //! follow from events or from other rows. A replayed table is replayed again, with the previous code.
 
 use onebox_service::migration::fill::{Fill, FilledTable};
-use onebox_service::migration::pushes::has_migrated_tables;
 
 use super::LoadedSchema;
 use super::change::{has_field, has_new_mark, is_extended};
-use super::fill::{Fate, add_replay, copy, fates};
+use super::fill::{Fate, add_replay, copy, ended_migration, fates};
 use super::table::Table;
 use crate::message::shape::{Field, Kind, Label, Shape};
 
@@ -23,11 +22,8 @@ pub(super) enum Fit {
 
 /// Returns true if a rollback can leave added fields behind, and change the tables back.
 pub(super) fn is_possible(was: &LoadedSchema, now: &LoadedSchema) -> bool {
-    was.is_planned
-        && now.is_planned
-        && was.versions.end() == now.versions.end()
-        && !has_migrated_tables(&was.info)
-        && !has_migrated_tables(&now.info)
+    was.versions.end() == now.versions.end()
+        && ended_migration(was, now).is_none()
         && !has_new_mark(was, now)
 }
 

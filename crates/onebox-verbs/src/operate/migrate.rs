@@ -4,7 +4,6 @@
 mod deployment;
 pub(crate) mod fill;
 pub(crate) mod plan;
-pub(crate) mod pushed;
 mod report;
 pub(crate) mod survey;
 
@@ -15,7 +14,7 @@ use clap::value_parser;
 use onebox_service::Schema;
 use onebox_service::migration::progress::{Phase, Stage, TenantProgress};
 use onebox_service::migration::step::next_work;
-use onebox_service::migration::{Kind, Migration};
+use onebox_service::migration::{Kind, Migration, unfinished};
 use onebox_tools::migration::{ListedTenant, Listing, MigrationClient, MigrationCommand, Verb};
 
 use self::fill::Fills;
@@ -113,6 +112,27 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     let active = listings.iter().map(|listing| listing.active_version).min().unwrap_or_default();
     let migration = Migration::after(schema, active);
+    let is_pushed = context.service.logs_rows();
+    match action {
+        _ if !is_pushed => {}
+        Action::Status(_) | Action::Prepare(_) => {}
+        Action::Finish { .. } if migration.is_none() => {}
+        // The leaders accept this only for the old rows of an earlier migration.
+        Action::Finish { wipe_after } => {
+            let wipe_after = wipe_after.as_micros() as u64;
+            client.send_to_all(&MigrationCommand { wipe_after, ..Verb::Finish.into() })?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        Action::Cancel { .. } if migration.is_none() => {
+            return Err(
+                "no migration is running; `onebox rollback` cancels a fill, or undoes a push"
+                    .to_owned(),
+            );
+        }
+        Action::Start { .. } | Action::Switch { .. } | Action::Back(_) | Action::Cancel { .. } => {
+            return Err(format!("this command is for Rust; {}", unfinished::ADVICE));
+        }
+    }
     let names = match action {
         Action::Switch { tenants, .. } | Action::Back(tenants) => tenants.names.clone(),
         _ => Vec::new(),
@@ -137,11 +157,11 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             if migration.is_none()
                 && operator.listings.iter().all(|it| it.partition.stage() == Stage::Idle) =>
         {
-            return Err(match context.service.logs_rows() {
-                true => "no migration is running; `onebox rollback` cancels a fill, or undoes a push",
-                false => "no migration or deployment is running; `migrate prepare --back` undoes one that has ended",
-            }
-            .to_owned());
+            return Err(
+                "no migration or deployment is running; `migrate prepare --back` undoes one \
+                        that has ended"
+                    .to_owned(),
+            );
         }
         _ if migration.is_none() => {
             return Err(format!(
@@ -156,7 +176,13 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     let form = if let Action::Status(form) = action { *form } else { Form { json: false } };
     let listings = operator.client.list()?;
-    form.print(&report::to_json(schema, &listings), || report::status(schema, &listings))?;
+    form.print(&report::to_json(schema, &listings), || {
+        let status = report::status(schema, &listings);
+        match is_pushed && migration.is_some() {
+            true => format!("{status}the migration cannot continue; {}\n", unfinished::ADVICE),
+            false => status,
+        }
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -8,7 +8,7 @@ use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
 use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, TenantProgress};
 use onebox_service::migration::step::{Action, Replay};
-use onebox_service::migration::{Kind, Migration};
+use onebox_service::migration::{Kind, Migration, unfinished};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Format, Keyspace, Refusal, TenantId, added_index, version};
 use prost::Message;
@@ -78,9 +78,8 @@ impl Command for MigrationCommand {
 /// Checks that the leader and all other members support a version.
 fn check_support(leader: &mut impl LeaderContext, version: u32) -> Result<(), String> {
     let service = &leader.entry().writer.service;
-    // The members take a pushed version from the log.
     if service.pushed().is_some() {
-        return Ok(());
+        return Err(unfinished::ADVICE.to_owned());
     }
     if version > *service.versions().end() {
         return Err(format!("the leader's build lacks version {version}; upgrade it"));
@@ -174,10 +173,8 @@ fn execute(
     }
     let writer = leader.entry().writer;
     let pending = Migration::pending(writer.active_schema()?, &writer.state)?;
-    if writer.service.pushed().is_some()
-        && command.version > pending.map_or(version::active(&writer.state)?, |it| it.version)
-    {
-        return refused("the active version lacks the migration; run `onebox push` first");
+    if writer.service.pushed().is_some() && needs_versions(command.verb(), row.stage(), pending) {
+        return refused(unfinished::ADVICE);
     }
     let support = pending.map_or(Ok(()), |migration| check_support(leader, migration.version));
     let entry = &mut leader.entry();
@@ -249,6 +246,15 @@ fn execute(
     };
     take_migration_step(entry, TenantId::PLATFORM, Action::Partition(new))?;
     Ok(Replayed::default())
+}
+
+/// Returns true if a command would begin or continue a migration. Otherwise it only wipes rows, or
+/// has arrived after the end of its fill.
+fn needs_versions(verb: Verb, stage: Stage, pending: Option<Migration>) -> bool {
+    match verb {
+        Verb::Start | Verb::Switch | Verb::Back | Verb::Cancel => true,
+        Verb::List | Verb::Finish | Verb::Replay => pending.is_some() && stage != Stage::Finished,
+    }
 }
 
 /// Refuses the switch of a rebuild while modules are active. A module names its tables only when it

@@ -13,9 +13,8 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Failure, Fault, Format, Keyspace, Refusal, TenantId, version};
 
 use super::commands::{check_is_stable, is_present};
-use super::pushes::has_events;
-use super::steps::{last_event, take_migration_step};
-use super::{MigrationCommand, Verb, deployments, dropped_tables};
+use super::steps::{has_events, last_event, take_migration_step};
+use super::{MigrationCommand, Verb, deployments, dropped_tables, unfinished};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::is_removed;
 use crate::limits::{MIGRATION_PROBLEM_BYTES_MAX, MIGRATION_ROWS_PER_SECOND_DEFAULT};
@@ -65,6 +64,7 @@ pub(super) fn execute(
             }
             Some(mut fill) if verb == Verb::Start => {
                 fill.guarded.retain(|_| !command.trusts_replay);
+                let row = admit_module(entry, &row, (module, !fill.is_rollback), Some(&fill))?;
                 begin(entry, &row, with_order(fill), command.rows_per_second)?
             }
             Some(_) => {
@@ -105,7 +105,7 @@ pub(crate) fn admit(
         let is_meant = next == Some(module) && fill.is_rollback != is_activation;
         if is_meant && (row.wants_new || mutant("push before its fill")) {
             let stage = Stage::Finished as i32;
-            return Ok(Some(PartitionProgress { stage, wants_new: false, ..row }));
+            return Ok(Some(PartitionProgress { stage, wants_new: false, abandoned: None, ..row }));
         }
         let is_kept = next.is_none() && after.modules.iter().any(|it| it.id() == module);
         return if is_kept { Ok(None) } else { refused(busy(fill)) };
@@ -139,7 +139,34 @@ pub(crate) fn admit(
              command of this release"
         ));
     }
+    // The first module of a new partition begins with its newest version of `apply`.
+    if old.is_some() || has_events(entry)? {
+        admit_module(entry, &row, (next, is_activation), None)?;
+    }
     Ok(None)
+}
+
+/// Checks that a module can serve after a push or a rollback, and after its fill. Returns the row
+/// without the migration that the fill abandons.
+fn admit_module(
+    entry: &mut EntryContext<'_>,
+    row: &PartitionProgress,
+    (module, is_push): (ModuleId, bool),
+    fill: Option<&Fill>,
+) -> Result<PartitionProgress, CommandError> {
+    let (state, Some(pushed)) = (&entry.writer.state, entry.writer.service.pushed()) else {
+        return Ok(row.clone());
+    };
+    let schema = pushed.service_of(&registry::code(state, module)?).or_else(refused)?.schema();
+    if is_push && pushed.needs_format_7(state, module)? {
+        let feature = "this change of a released or versioned schema";
+        entry.writer.active_format()?.require(Format::V7, feature).or_else(refused)?;
+    }
+    Ok(match unfinished::admit(entry, row, schema, fill)? {
+        None => row.clone(),
+        Some(_) if row.abandoned.is_some() => row.clone(),
+        abandoned @ Some(_) => PartitionProgress { abandoned, ..row.ended() },
+    })
 }
 
 /// Logs the result of [`admit`], after the switch away from the registry `before`.

@@ -113,6 +113,8 @@ impl Schedule {
     ) -> Result<Option<Current>, Fault> {
         let stage = partition.stage();
         let pending = Migration::pending(entry.writer.active_schema()?, &entry.writer.state)?;
+        // Only a fill ends the migration of a pushed service.
+        let pending = pending.filter(|_| !entry.writer.service.logs_rows());
         let kind = pending.map(|migration| migration.kind);
         let is_rebuilding = stage == Stage::Running && kind == Some(Kind::Rebuild);
         let replays = partition.running_fill().is_some_and(|fill| fill.replays);

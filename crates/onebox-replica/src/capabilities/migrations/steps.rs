@@ -179,6 +179,16 @@ pub(crate) fn last_event(entry: &mut EntryContext<'_>, tenant: TenantId) -> Resu
         .map_or(0, |row| row.last_event))
 }
 
+/// Returns true if any tenant has an event.
+pub(crate) fn has_events(entry: &mut EntryContext<'_>) -> Result<bool, Fault> {
+    for tenant in directory::ids(&entry.writer.state)?.after(TenantId::PLATFORM) {
+        if last_event(entry, tenant)? > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Runs a request with both versions of a rebuild. The watchdog covers both runs.
 pub(crate) fn compare_versions(
     entry: &mut EntryContext<'_>,

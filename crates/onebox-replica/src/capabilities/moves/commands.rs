@@ -179,6 +179,7 @@ fn move_context(
     let layout = has_layout.then(|| ModuleId::of(&migration.layout.to_be_bytes()));
     // A leader of the previous release would migrate a tenant while it arrives.
     let is_stable = fill.is_none()
+        && migration.abandoned.is_none()
         && migration.fill.is_none_or(|fill| fill.leftovers.is_empty())
         && (stage == Stage::Idle
             || onebox_service::format::active(&entry.writer.state)? >= Format::V4);

@@ -7,7 +7,7 @@
 use onebox_service::person::Sealing;
 use onebox_service::{Code, Fault, Format, Keyspace, Service, TenantId};
 
-use crate::capabilities::migrations::pushes::has_events;
+use crate::capabilities::migrations::steps::has_events;
 use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refuse};
 
 /// Returns true if a service must have a keyring outside of development.

@@ -74,7 +74,9 @@ impl<'s> MigrationCode<'s> {
         }
         let pushed = service.pushed().expect("no other build opens the data of a fill");
         let next = pushed.stored_service(space, fill.module())?;
-        let (version, schema) = (version::active(space)?, next.schema());
+        // The activation of the module also activates its newest version.
+        let (version, schema) =
+            (version::active(space)?.max(*next.versions().end()), next.schema());
         let converter = match fill.tables.iter().any(|table| table.is_converted) {
             true => Some((
                 pushed.converter(space, fill.module())?,
@@ -140,10 +142,7 @@ impl<'s> MigrationCode<'s> {
 
     pub(super) fn convert(&self, table: u32, row: &[u8]) -> NewRows {
         let mut new = NewRows::default();
-        match &self.script {
-            Some(script) => new.0 = script.convert(table, row),
-            None => (self.compiled(table).convert)(row, &mut new),
-        }
+        (self.compiled(table).convert)(row, &mut new);
         if let Some(guard) = self.guard() {
             guard.accept(self.table(table).row, row);
             new.0.iter().for_each(|(id, row)| guard.check_row("convert", self.table(*id).row, row));
@@ -165,10 +164,7 @@ impl<'s> MigrationCode<'s> {
     }
 
     pub(super) fn restore(&self, table: u32, new: &NewRows) -> Vec<u8> {
-        let old = match &self.script {
-            Some(script) => script.restore(table, &new.0),
-            None => (self.compiled(table).restore)(new),
-        };
+        let old = (self.compiled(table).restore)(new);
         if let Some(guard) = self.guard() {
             new.0.iter().for_each(|(id, row)| guard.accept(self.table(*id).row, row));
             guard.check_row("restore", self.table(table).row, &old);
@@ -193,6 +189,6 @@ impl<'s> MigrationCode<'s> {
 
     fn compiled(&self, table: u32) -> CompiledConversion {
         let conversion = self.table(table).lifetime.conversion.and_then(|it| it.0);
-        conversion.expect("the source of a converted table has a conversion")
+        conversion.expect("only the Rust build has the conversion of the table")
     }
 }

@@ -8,6 +8,7 @@ use prost::{Enumeration, Message};
 use super::Obstacle;
 use super::fill::{Deployment, DroppedTable, Fill};
 use super::layout::AbandonedField;
+use super::unfinished::AbandonedMigration;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{PARTITION_MIGRATION, TENANT_MIGRATION};
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
@@ -69,6 +70,10 @@ pub struct PartitionProgress {
     /// No operator has chosen the rate, so it yields only to writes. Needs format 6.
     #[prost(bool, tag = "13")]
     pub is_rate_flexible: bool,
+    /// Present from the first fill that replaces an unfinished migration, until such a fill succeeds.
+    /// Needs format 7.
+    #[prost(message, optional, boxed, tag = "14")]
+    pub abandoned: Option<Box<AbandonedMigration>>,
 }
 
 /// The phases of a tenant.
@@ -173,6 +178,7 @@ impl PartitionProgress {
             layout: self.layout,
             layout_since: self.layout_since,
             abandoned_fields: self.abandoned_fields.clone(),
+            abandoned: self.abandoned.clone(),
             ..PartitionProgress::default()
         }
     }
@@ -227,7 +233,29 @@ impl PartitionProgress {
         let is_younger = self.running_fill().is_some_and(|fill| tenant.0 > fill.last_tenant);
         let (phase, version) = (Phase::Ready as i32, self.version);
         let ready = || TenantProgress { phase, version, ..TenantProgress::default() };
-        Ok(TenantProgress::read(space, tenant)?.or_else(|| is_younger.then(ready)))
+        Ok(self.stored_row(space, tenant)?.or_else(|| is_younger.then(ready)))
+    }
+
+    /// Like [`TenantProgress::read`]. The row of an abandoned migration is in the phase `Discarding`.
+    pub(super) fn stored_row(
+        &self,
+        space: &dyn Keyspace,
+        tenant: TenantId,
+    ) -> Result<Option<TenantProgress>, Fault> {
+        Ok(TenantProgress::read(space, tenant)?.map(|row| match self.is_abandoned(&row) {
+            true => TenantProgress {
+                phase: Phase::Discarding as i32,
+                version: row.version,
+                deleted_until: row.deleted_until,
+                ..TenantProgress::default()
+            },
+            false => row,
+        }))
+    }
+
+    /// Returns true if a row belongs to the abandoned migration, and not to the fill.
+    pub(super) fn is_abandoned(&self, row: &TenantProgress) -> bool {
+        self.abandoned.as_ref().is_some_and(|it| it.version == row.version)
     }
 
     /// Returns true if a tenant should use the new tables.

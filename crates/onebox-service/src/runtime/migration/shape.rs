@@ -46,9 +46,12 @@ impl<'s> Shape<'s> {
         tenant: TenantId,
     ) -> Result<Option<Shape<'s>>, Fault> {
         let Some(migration) = Migration::pending(schema, space)? else { return Ok(None) };
+        let progress = migration.progress_of(space, tenant)?;
+        // No script converts the rows, so SQL and the platform use the stored ones.
+        if service.logs_rows() && migration.needs_conversion(&progress) {
+            return Ok(None);
+        }
         let code = MigrationCode::of(service, migration, space, tenant)?;
-        let row = TenantProgress::read(space, tenant)?;
-        let progress = row.filter(|row| row.version == migration.version).unwrap_or_default();
         let version =
             if progress.uses_new_tables() { migration.version } else { version::active(space)? };
         Ok(Some(Shape { code, tenant, progress, version, is_standby: false }))

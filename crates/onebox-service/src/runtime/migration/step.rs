@@ -317,7 +317,7 @@ impl<'s> TenantStep<'s> {
     ) -> Result<TenantStep<'s>, Fault> {
         let migration = Migration::pending(active_schema(service, space)?, space)?;
         let partition = PartitionProgress::read(space)?;
-        let progress = TenantProgress::read(space, tenant)?.unwrap_or_default();
+        let progress = partition.stored_row(space, tenant)?.unwrap_or_default();
         Ok(TenantStep {
             service,
             space,
@@ -331,7 +331,9 @@ impl<'s> TenantStep<'s> {
     }
 
     fn end(mut self) -> Result<(), Fault> {
-        self.progress.version = self.partition.version;
+        if !self.partition.is_abandoned(&self.progress) {
+            self.progress.version = self.partition.version;
+        }
         match self.has_ended {
             true => TenantProgress::delete(self.space, self.tenant),
             false => self.progress.write(self.space, self.tenant),
@@ -499,6 +501,8 @@ impl<'s> TenantStep<'s> {
 
     fn discard(&mut self, quantum: Quantum) -> Result<usize, Fault> {
         let rows = match &self.partition.fill {
+            // The old and the new tables stay until the switch.
+            _ if self.partition.is_abandoned(&self.progress) => self.delete(Vec::new(), quantum)?,
             Some(it) => {
                 fill::discard_next((it, self.tenant), self.space, &mut self.progress, quantum)?
             }

@@ -29,25 +29,16 @@ impl Simulation {
         self.give_command(leader, PendingCaller::MigrationProgress, command);
     }
 
-    /// Runs the migration that a push has brought. After the faults, only ends a begun one.
+    /// Follows the fill of a push, and wipes the tables that it has dropped.
     pub(crate) fn operate_pushed_migration(&mut self, partition: usize) {
         if self.service.pushed().is_some()
             && let Some(leader) = self.leader(partition)
             && let Some(running) = self.machines[leader.machine].running(partition)
             && let Ok(progress) = PartitionProgress::read(running.replica.view())
-            && (progress.stage() != Stage::Idle
-                || progress.dropped.iter().any(|it| it.wipe_at > 0)
-                || (self.phase == Phase::Faults && self.migration().is_some()))
+            && (progress.stage() != Stage::Idle || progress.dropped.iter().any(|it| it.wipe_at > 0))
         {
             self.operate_migration(leader);
         }
-    }
-
-    /// Returns the migration of the service, or of one of its pushed versions.
-    fn migration(&self) -> Option<Migration> {
-        let Some(loader) = self.service.pushed() else { return migration_of(&*self.service) };
-        let mut modules = self.tenants.all[0].workload.modules().into_iter();
-        modules.find_map(|code| migration_of(&*loader.service_of(code).ok()?))
     }
 
     pub(crate) fn migration_reported(&mut self, leader: ReplicaId, reply: &Reply) {
@@ -83,7 +74,7 @@ impl Simulation {
             && listing.partition.fill.is_none()
         {
             return self.violated(INVARIANT, problem.describe(self.service.schema()));
-        } else if let Some(migration) = self.migration() {
+        } else if let Some(migration) = migration_of(&*self.service) {
             if listing.partition.stage() == Stage::Running && migration.kind == Kind::Rebuild {
                 commands = self.replay_commands(leader.partition);
             }

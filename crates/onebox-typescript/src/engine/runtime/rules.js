@@ -16,26 +16,6 @@ for (const role in rules) {
   };
 }
 
-/** @param {string} direction @param {string} type @param {Foreign} input @returns {Foreign} */
-function runConversion(direction, type, input) {
-  const conversion = rules.convert.get(type);
-  if (!conversion?.[direction]) throw new Error(`${type} has no ${direction}()`);
-  const result = conversion[direction](input);
-  // Any other result would drop the row.
-  if (Object.prototype.toString.call(result) === "[object Object]") return result;
-  throw new Error(`${direction}() of ${type} must return an object`);
-}
-
-root.Convert = (type, /** @type {string[]} */ tables, row) => {
-  const rows = runConversion("convert", type, row);
-  const other = Object.keys(rows).find((name) => !tables.includes(name));
-  if (other) throw new Error(`${type} is converted to ${tables.join(", ")}, but not to ${other}`);
-  return tables.map((name) => rows[name]);
-};
-
-root.Restore = (type, /** @type {string[]} */ tables, rows) =>
-  runConversion("restore", type, Object.fromEntries(tables.map((name, at) => [name, rows[at]])));
-
 root.SetField = (object, name, value) =>
   Object.defineProperty(object, name, { value, enumerable: true, writable: true });
 

@@ -55,7 +55,7 @@ function refusing(code, first, second) {
 
 /** @param {string} type */
 function undeclaredRule(type) {
-  throw new Error(`${type} needs \`compact: true\`, \`from_rows\`, or a table \`converted_from\` it; otherwise delete its function`);
+  throw new Error(`${type} needs \`compact: true\` or \`from_rows\`; otherwise delete its function`);
 }
 
 function unimplemented() {

@@ -197,7 +197,7 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
     out + &obstacles(schema, listings)
 }
 
-pub(super) fn headline(migration: Migration) -> String {
+fn headline(migration: Migration) -> String {
     let names = |tables: &mut dyn Iterator<Item = &'static TableInfo>| {
         tables.map(|table| table.name).collect::<Vec<_>>().join(", ")
     };
