@@ -1,42 +1,40 @@
-//! Migrations of tables with personal fields and with an added unique index, on an encrypted node.
+//! Fills of tables with personal fields and with an added unique index, on an encrypted node.
 
-use std::fs;
 use std::process::Command;
 
 use serde_json::json;
 use test_harness::{Server, await_condition, transcript};
 
-use super::migrations::empty_project;
-use super::{Project, bundle, check_error, run};
+use super::migrations::project_without_sources;
+use super::{Project, check_error, run};
 use crate::setup::client::Request;
 use crate::turn;
 
 /// The options of the tables, which all have the same fields.
 const FIRST: &str = "id: 1 name: 't1' key: 'id'";
-const MAILS: &str = "id: 2 name: 't2' key: 'id'";
-const NAMES: &str = "id: 3 name: 't3' key: 'id'";
-const BY_NOTE: &str = "id: 4 name: 't4' key: ['note', 'id']";
+const MAILS: &str = "id: 2 name: 't2' key: 'id' from_rows: 't1'";
+const NAMES: &str = "id: 3 name: 't3' key: 'id' from_rows: 't1'";
+const BY_NOTE: &str = "id: 4 name: 't4' key: ['note', 'id'] from_events: true";
 const UNIQUE_SEAT: &str = "index: { fields: 'seat' unique: true since_version: 2 }";
 
 /// Each script defines `write` and `find`.
 const PLAIN: &str = "const write = (db, it) => db.t1.put(it), find = (db, it) => db.t1.byMail(it);";
 const SPLIT: &str = "
-    const parts = (it) => ({ t2: { ...it, name: '' }, t3: { ...it, seat: 0 } });
-    const whole = ({ t2, t3 }) => t2 && { ...t2, name: t3.name };
-    const write = (db, it) =>
-      db.version() < 2 ? db.t1.put(it) : [db.t2.put(parts(it).t2), db.t3.put(parts(it).t3)];
-    const find = (db, it) => whole({ t2: db.t2.byMail(it), t3: db.t3.byMail(it) });
-    onebox.convert('a.v1.Row1', { convert: (it) => parts(it), restore: (it) => whole(it) });";
-const REBUILT: &str = "
-    const write = (db, it) => (db.version() < 3 ? db.t1.put(it) : db.t4.put(it));
-    const find = (db, it) => (db.version() < 3 ? db.t1 : db.t4).byMail(it);";
+    const write = (db, it) => [db.t2.put(it), db.t3.put({ ...it, seat: 0 })];
+    const find = (db, it) => db.t3.get(db.t2.byMail(it)?.id ?? 0);
+    convert('a.v1.Row2', (old) => old);
+    convert('a.v1.Row3', (old) => ({ ...old, seat: 0 }));";
+const REPLAYED: &str =
+    "const write = (db, it) => db.t4.put(it), find = (db, it) => db.t4.byMail(it);";
 
-fn version([oldest, newest]: [u32; 2], tables: &[[&str; 2]], script: &str) -> Vec<u8> {
-    let fields = "uint32 id = 1 [(onebox.field).person = true]; uint32 seat = 2; string note = 3;
+/// Writes the schema and the code of a version.
+fn write(project: &Project, newest_version: u32, tables: &[&str], script: &str) {
+    let fields = "uint32 id = 1 [(onebox.field).person_kind = 'member']; uint32 seat = 2;
+        string note = 3;
         string mail = 4 [(onebox.field).personal = true];
         string name = 5 [(onebox.field).personal = true];";
-    let tables = String::from_iter(tables.iter().map(|[table, more]| {
-        let options = format!("{table} index: {{ fields: 'mail' unique: true }} {more}");
+    let tables = String::from_iter(tables.iter().map(|table| {
+        let options = format!("index: {{ fields: 'mail' unique: true }} {table}");
         format!(
             "message Row{} {{ option (onebox.table) = {{ {options} }}; {fields} }}",
             &table[4..5]
@@ -46,19 +44,26 @@ fn version([oldest, newest]: [u32; 2], tables: &[[&str; 2]], script: &str) -> Ve
         "syntax = 'proto3'; package a.v1;
         import 'google/api/annotations.proto'; import 'onebox/options.proto';
         service A {{
-          option (onebox.service) = {{ oldest_version: {oldest} newest_version: {newest} }};
+          option (onebox.service) = {{ edition: 2027 newest_version: {newest_version} }};
           rpc Save(Member) returns (Done) {{ option (google.api.http) = {{ post: '/save' body: '*' }}; }}
-          rpc Find(Search) returns (Found) {{ option (google.api.http) = {{ post: '/find' body: '*' }}; }}
+          rpc Find(Search) returns (Found) {{
+            option (google.api.http) = {{ get: '/find/{{mail}}' }};
+            option (onebox.method) = {{ read_only: true }};
+          }}
         }}
         message Member {{ {fields} }} message Done {{}}
-        message Search {{ {fields} }} message Found {{ {fields} }}
+        message Search {{ string mail = 1; }} message Found {{ {fields} }}
         message Saved {{ option (onebox.event) = {{ id: 1 }}; {fields} }} {tables}"
     );
-    let features = "
-        onebox.feature('a.v1.Member', (tx, it) => (tx.record('a.v1.Saved', it), {}));
-        onebox.feature('a.v1.Search', (tx, { mail }) => find(tx, mail) ?? {});
-        onebox.apply('a.v1.Saved', (db, it) => void write(db, it));";
-    bundle(&proto, &format!("{script}{features}"))
+    project.write("a.proto", &proto);
+    let code = format!(
+        "import {{ apply, convert, feature, query }} from '#onebox';
+        {script}
+        feature('a.v1.Member', (tx, it) => (tx.record('a.v1.Saved', it), {{}}));
+        query('a.v1.Search', (reader, {{ mail }}) => find(reader, mail) ?? {{}});
+        apply('a.v1.Saved', (db, it) => void write(db, it));"
+    );
+    project.write("src/a.ts", &code);
 }
 
 struct Node {
@@ -68,7 +73,6 @@ struct Node {
 
 fn command(project: &Project, words: &str) -> Command {
     let mut command = project.command(&[
-        ("ONEBOX_SERVICE", "a.onebox"),
         ("ONEBOX_KEYRING", "keys"),
         ("ONEBOX_MASTER_KEY", "file:master"),
         ("ONEBOX_ARCHIVE", &archive(project)),
@@ -84,9 +88,9 @@ fn archive(project: &Project) -> String {
 impl Node {
     /// Saves the members 1 to 3, and erases the first one.
     fn start(name: &str) -> Node {
-        let project = empty_project(name);
+        let project = project_without_sources(name);
         project.write("master", "b2xkIG9sZCBvbGQgb2xkIG9sZCBvbGQgb2xkIG9sZCA=");
-        fs::write(project.path("a.onebox"), version([1, 1], &[[FIRST, ""]], PLAIN)).unwrap();
+        write(&project, 1, &[FIRST], PLAIN);
         run(&mut command(&project, "keyring create")).unwrap();
         let server =
             Server::run(command(&project, "serve --listen 127.0.0.1:0 --data data")).until_ready();
@@ -103,9 +107,9 @@ impl Node {
         if code == Some(0) { Ok(text) } else { Err(text) }
     }
 
-    fn push(&self, code: &[u8], flags: &str) -> Result<String, String> {
-        fs::write(self.project.path("a.onebox"), code).unwrap();
-        self.run(&format!("push --unchecked {flags}"))
+    fn push(&self, version: u32, tables: &[&str], script: &str) -> Result<String, String> {
+        write(&self.project, version, tables, script);
+        self.run("push --unchecked --accept-loss")
     }
 
     fn save(&self, id: u32, seat: u32) {
@@ -118,7 +122,7 @@ impl Node {
     #[track_caller]
     fn check_members(&self, expected: &[u32]) {
         for id in 1..=4 {
-            let find = Request::post("/find", &json!({ "mail": format!("Mail-{id}") }));
+            let find = Request::get(format!("/find/Mail-{id}"));
             let found = self.server.connect().succeed(&find);
             match expected.contains(&id) {
                 true => assert_eq!(found["name"], format!("Name-{id}")),
@@ -137,106 +141,70 @@ impl Node {
 }
 
 #[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_split_only_copies_personal_values() {
     let _turn = turn();
     let node = Node::start("split-persons");
-    let converted = "converted_from: 't1'";
-    let tables = [[FIRST, "replaced_in_version: 2"], [MAILS, converted], [NAMES, converted]];
-    let split = |script: &str| version([1, 2], &tables, script);
-    let cut = SPLIT.replace("=> parts(it)", "=> parts({ ...it, name: it.name.slice(0, 9) })");
-    check_error(node.push(&split(&cut), "--migrate"), "convert has written a value");
-    node.await_metric("migration_tenants_failed", 1);
-    node.run("migrate cancel").unwrap();
-
-    let leak = SPLIT.replace("=> whole(it)", "=> ({ ...whole(it), note: it.t3.name })");
-    node.push(&split(&leak), "").unwrap();
+    for change in ["name: 'invented'", "note: old.name"] {
+        let script = SPLIT.replace("...old, seat: 0", &format!("...old, {change}"));
+        let error = node.push(1, &[MAILS, NAMES], &script).unwrap_err();
+        assert!(error.contains("the conversion to table t3 fails"), "{error}");
+        assert!(!error.contains("Name-"), "{error}");
+        node.check_members(&[2, 3]);
+    }
+    node.push(1, &[MAILS, NAMES], SPLIT).unwrap();
     node.check_members(&[2, 3]);
-    node.push(&split(&leak), "--migrate").unwrap();
-    node.await_metric("migration_progress", 3);
-    node.await_metric("migration_tenants_switched", 1);
     node.save(4, 4);
-    node.save(2, 5);
     node.run("person erase 2 --yes").unwrap();
-    node.check_members(&[3, 4]);
-    check_error(node.run("migrate back"), "restore has copied a personal value");
-    node.push(&split(SPLIT), "").unwrap();
-    node.run("migrate back --tenant default").unwrap();
     node.check_members(&[3, 4]);
 }
 
 #[test]
-fn a_rebuild_stops_at_the_equal_unique_values_of_two_persons() {
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_replay_stops_at_the_equal_unique_values_of_two_persons() {
     let _turn = turn();
     let node = Node::start("equal-persons");
     let rename = |id: u32, name: &str| {
         let member = json!({ "id": id, "mail": format!("Mail-{id}"), "name": name });
         node.server.connect().succeed(&Request::post("/save", &member));
     };
-    let unique_name = "rebuilt_in_version: 2 index: { fields: 'name' unique: true }";
-    let tables = [[FIRST, "replaced_in_version: 2"], [BY_NOTE, unique_name]];
-    let rebuilt = version([1, 2], &tables, &REBUILT.replace("< 3", "< 2"));
+    let table = format!("{BY_NOTE} index: {{ fields: 'name' unique: true }}");
     rename(4, "Name-2");
-    let error = node.push(&rebuilt, "--migrate").unwrap_err();
-    assert!(error.contains(r#"("", 2) and ("", 4) of table t4"#), "{error}");
+    let error = node.push(1, &[&table], REPLAYED).unwrap_err();
+    assert!(error.contains(r#"("", 4) of table t4 has the same values"#), "{error}");
     assert!(!error.contains("Name-2"), "{error}");
-    check_error(node.run("indexes check"), "table t4, index by_name");
 
-    // Neither the duplicate of the past nor the value of an erased person stops the rebuild.
+    // Neither the duplicate of the past nor the value of an erased person stops the replay.
     rename(4, "Name-1");
-    node.run("migrate cancel").unwrap();
-    node.run("migrate start").unwrap();
+    node.push(1, &[&table], REPLAYED).unwrap();
     assert_eq!(node.run("indexes check").unwrap(), "no duplicates\n");
-
-    // The old version accepts a duplicate after the search.
-    let problem = r#"("", 3) and ("", 4) of table t4"#;
-    rename(4, "Name-3");
-    await_condition("the tenant has the problem", || {
-        node.run("migrate status").unwrap_or_else(|text| text).contains(problem)
-    });
-
-    // A switch searches again, because the leader has not watched the tables since the last one.
-    rename(4, "Name-4");
-    node.run("migrate cancel").unwrap();
-    node.push(&rebuilt, "--migrate").unwrap();
-    node.run("migrate back").unwrap();
-    rename(4, "Name-3");
-    check_error(node.run("migrate switch --force"), problem);
 }
 
 #[test]
-fn a_rebuild_keeps_erasures_and_lookups_and_hides_no_duplicates() {
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn copies_and_replays_keep_erasures_and_lookups_and_hide_no_duplicates() {
     let _turn = turn();
-    let node = Node::start("rebuilt-persons");
+    let node = Node::start("replayed-persons");
     node.save(3, 2);
-    let pushed = node.push(&version([1, 2], &[[FIRST, UNIQUE_SEAT]], PLAIN), "").unwrap();
+    let indexed = format!("{FIRST} {UNIQUE_SEAT}");
+    let pushed = node.push(2, &[&indexed], PLAIN).unwrap();
     assert!(pushed.contains("Mail-3") && pushed.contains("is not unique"), "{pushed}");
-
-    let replaced = format!("{UNIQUE_SEAT} replaced_in_version: 3");
-    let tables = [[FIRST, &replaced[..]], [BY_NOTE, "rebuilt_in_version: 3"]];
-    let lower = REBUILT.replace("t4.put(it)", "t4.put({ ...it, mail: it.mail.toLowerCase() })");
-    check_error(node.push(&version([2, 3], &tables, &lower), "--migrate"), "that is no copy");
-    node.run("migrate cancel").unwrap();
-    node.push(&version([2, 3], &tables, REBUILT), "--migrate").unwrap();
-    node.check_members(&[2, 3]);
-
-    // The census finds the tenant clean, before the standby version adds a duplicate.
     node.await_metric("index_duplicates", 1);
+
+    // The copy has the added index with its duplicate.
+    node.push(2, &[&indexed.replace("key: 'id'", "key: ['note', 'id']")], PLAIN).unwrap();
+    node.check_members(&[2, 3]);
+    check_error(node.run("indexes check"), "table t1, index by_seat");
     node.save(3, 3);
-    node.await_metric("index_duplicates", 0);
+    assert_eq!(node.run("indexes check").unwrap(), "no duplicates\n");
+
+    let invented = REPLAYED.replace("t4.put(it)", "t4.put({ ...it, mail: 'invented' })");
+    check_error(node.push(2, &[BY_NOTE], &invented), "the new apply fails on Saved");
+    node.push(2, &[BY_NOTE], REPLAYED).unwrap();
+    node.check_members(&[2, 3]);
     node.save(4, 3);
     node.run("person erase 2 --yes").unwrap();
     node.check_members(&[3, 4]);
-    node.run("migrate back").unwrap();
-    node.check_members(&[3, 4]);
-    node.await_metric("index_duplicates", 1);
-
-    // The comparison may have noticed that only the new version accepts the duplicate.
-    node.run("migrate switch --force").unwrap();
-    node.run("migrate finish --wipe-after 1s").unwrap();
-    node.push(&version([3, 3], &[[BY_NOTE, ""]], &PLAIN.replace("t1", "t4")), "").unwrap();
-    node.check_members(&[3, 4]);
     node.run(&format!("backup --to {}", archive(&node.project))).unwrap();
     run(&mut command(&node.project, "archive verify")).unwrap();
-    let replayed = run(&mut command(&node.project, "replay"));
-    check_error(replayed, "version 1 of apply here, which this build has removed. Pass `--since`");
 }

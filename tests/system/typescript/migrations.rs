@@ -1,19 +1,21 @@
-//! Migrations and compaction rules of a pushed service. The random operator runs them on clusters.
+//! Released projects, versions of `apply`, and the migrations of release 0.4.0: each of them changes
+//! its tables with one push. `migrations/write-fixtures` describes the data of that release.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
-use std::{fs, thread};
+use std::fs;
+use std::process::Command;
 
-use onebox::generic_server::check_project;
-use onebox_typescript::Version;
-use serde_json::json;
+use serde_json::{Value, json};
 use test_harness::{Server, TestFolder, await_condition};
 
-use super::tallies::{FIRST, NONE, OTHER_KEY, RULE, SPLIT, Source};
 use super::{Project, check_error, run};
-use crate::cluster::membership::SetOnDrop;
 use crate::setup::client::Request;
 use crate::turn;
+
+const PROTO: &str = "counts.proto";
+const CODE: &str = "src/counts.ts";
+const LOCK: &str = "schema.lock";
+const CONVERTED: &str = r#"converted_from: "totals""#;
+const ONE_PUSH: &str = "`from_rows` or `from_events`";
 
 pub(super) fn empty_project(name: &str) -> Project {
     let project = Project(TestFolder::new(&format!("typescript-{name}")));
@@ -21,201 +23,322 @@ pub(super) fn empty_project(name: &str) -> Project {
     project
 }
 
-fn run_with(project: &Project, source: &Source, words: &str) -> Result<String, String> {
-    fs::write(project.path("next.onebox"), source.bundle()).unwrap();
-    run(project.command(&[("ONEBOX_SERVICE", "next.onebox")]).args(words.split(' ')))
+/// Returns a project that has only its settings for the tools.
+pub(super) fn project_without_sources(test: &str) -> Project {
+    let project = Project::of("services/starter", test);
+    fs::remove_dir_all(project.path("src")).unwrap();
+    fs::create_dir(project.path("src")).unwrap();
+    for file in ["starter.proto", LOCK] {
+        fs::remove_file(project.path(file)).unwrap();
+    }
+    project
 }
 
-struct Node {
+/// A node of the service `counts`, with its project.
+struct Site {
     server: Server,
     project: Project,
-    archive: String,
 }
 
-impl Node {
-    fn start(name: &str, first: &Source) -> Node {
-        let project = empty_project(name);
-        fs::write(project.path("first.onebox"), first.bundle()).unwrap();
-        let archive = project.0.url("archive");
-        let settings = [("ONEBOX_SERVICE", "first.onebox"), ("ONEBOX_ARCHIVE", &archive)];
-        Node { server: project.serve(&["--data", "data"], &settings), project, archive }
+impl Site {
+    /// Starts a released project without data.
+    fn released(test: &str) -> Site {
+        let project = project_without_sources(test);
+        project.write(PROTO, include_str!("migrations/counts.proto"));
+        project.write(CODE, include_str!("migrations/src/counts.ts"));
+        project.run("build").unwrap();
+        project.edit(LOCK, "edition 2027", "released 1\nedition 2027");
+        project.run("check").unwrap();
+        Site::start(project)
+    }
+
+    /// Opens a fixture of release 0.4.0, whose project must build without any change.
+    fn of_fixture(fixture: &str) -> Site {
+        let project = project_without_sources(fixture);
+        let file =
+            concat!(env!("CARGO_MANIFEST_DIR"), "/typescript/migrations/release-0.4.0.tar.gz");
+        let mut tar = Command::new("tar");
+        run(tar
+            .args(["-xzf", file, "--strip-components=1", fixture])
+            .current_dir(project.path("")))
+        .unwrap();
+        run(project.command(&[]).arg("check").env("CI", "true")).unwrap();
+        Site::start(project)
+    }
+
+    fn start(project: Project) -> Site {
+        Site { server: project.serve(&["--data", "data"], &[]), project }
     }
 
     fn run(&self, words: &str) -> Result<String, String> {
         self.project.run_at(&self.server, words)
     }
 
-    fn push(&self, source: &Source, flags: &str) -> Result<String, String> {
-        let words = format!("push --unchecked --at http://{} {flags}", self.server.address());
-        run_with(&self.project, source, words.trim_end())
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.project.path(file)).unwrap()
     }
 
-    /// Runs a verb of `archive` with a script that cannot apply any event.
-    fn archive(&self, verb: &str) -> Result<String, String> {
-        self.run(&format!("backup --to {}", self.archive))?;
-        let broken = Source::plain(1, FIRST).with("db.totals.put", "broken");
-        run_with(&self.project, &broken, &format!("archive {verb} --from {}", self.archive))
+    /// Returns the count of a number after one more request, or the refusal.
+    fn add(&self, tenant: &str, n: u32) -> Result<String, String> {
+        let request = Request::post("/add", &json!({ "n": n })).with("Onebox-Tenant", tenant);
+        let response = self.server.connect().request(&request);
+        match response.status {
+            200 => {
+                Ok(serde_json::from_slice::<Value>(&response.body).unwrap()["count"].to_string())
+            }
+            _ => Err(response.to_string()),
+        }
     }
 
-    fn await_status(&self, text: &str) {
-        await_condition(text, || self.run("migrate status").unwrap().contains(text));
+    #[track_caller]
+    fn check_rows(&self, tenant: &str, query: &str, expected: &Value) {
+        let request = Request::post("/onebox/v1/admin/sql", &json!({ "query": query }));
+        let response = self.server.connect().succeed(&request.with("Onebox-Tenant", tenant));
+        assert_eq!(&response["rows"], expected, "{query} in {tenant}");
     }
-}
 
-/// Sends the requests with these numbers, and checks each response.
-fn add(server: &Server, requests: impl Iterator<Item = u32>) {
-    let mut connection = server.connect();
-    for number in requests {
-        let response = connection.succeed(&Request::post("/add", &json!({ "n": number % 100 })));
-        assert_eq!(response["count"], number / 100 + 1);
+    /// Exports all rows, and returns the second column of a table for both tenants.
+    fn exported(&self, table: &str, column: &str) -> Vec<u32> {
+        let file = format!("{table}.db");
+        self.run(&format!("export --out {file}")).unwrap();
+        let database = rusqlite::Connection::open(self.project.path(&file)).unwrap();
+        let query = format!("SELECT {column} FROM {table} ORDER BY tenant, n");
+        let mut query = database.prepare(&query).unwrap();
+        query.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
     }
-}
 
-#[cfg_attr(feature = "long", test)]
-#[cfg_attr(not(feature = "long"), allow(dead_code))]
-fn tables_are_split_rebuilt_and_dropped_under_load() {
-    let _turn = turn();
-    let node = Node::start("migrations", &Source::plain(1, FIRST));
-    let (server, is_done) = (&node.server, AtomicBool::new(false));
-    add(server, 0..300);
-    thread::scope(|scope| {
-        let paced = (300..).inspect(|_| thread::sleep(Duration::from_millis(5)));
-        scope.spawn(|| add(server, paced.take_while(|_| !is_done.load(Relaxed))));
-        let _done = SetOnDrop(&is_done);
-        let cleaned = Source::plain(2, SPLIT);
-        node.push(&Source::split(), "").unwrap();
-        check_error(node.push(&cleaned, ""), "raise oldest_version only after");
-        let later = Source::split().with("newest_version: 2", "newest_version: 3");
-        check_error(node.push(&later, ""), "keep newest_version at 2");
-        assert!(
-            node.push(&Source::split(), "--migrate").unwrap().contains("converts t1 to t2, t3")
-        );
-        check_error(node.run("rollback"), "running migration");
-        node.run("migrate cancel").unwrap();
-        node.run("rollback").unwrap();
-
-        node.push(&Source::split(), "--migrate").unwrap();
-        node.run("migrate finish --wipe-after 1s").unwrap();
-        check_error(node.run("rollback"), "begin using table t1");
-        node.push(&cleaned, "").unwrap();
-        node.await_status("no migration is pending");
-
-        node.push(&Source::rebuilt(3, SPLIT, OTHER_KEY), "--migrate").unwrap();
-        node.run("migrate back").unwrap();
-        node.run("migrate switch").unwrap();
-        // `onebox dev` finishes the previous migration by itself.
-        node.push(&Source::rebuilt(4, OTHER_KEY, NONE), "--dev").unwrap();
-        node.await_status("version 4 drops t4");
-        check_error(node.run("sql select*from(t4)"), "is replaced in version 4");
-        node.run("migrate back").unwrap();
-        node.run("sql select*from(t4)").unwrap();
-    });
-    node.archive("verify").unwrap();
-}
-
-#[cfg_attr(feature = "long", test)]
-#[cfg_attr(not(feature = "long"), allow(dead_code))]
-fn a_failure_of_the_new_code_stops_only_the_migration() {
-    let _turn = turn();
-    let first = Source::plain(1, NONE);
-    let node = Node::start("failed-migrations", &first);
-    add(&node.server, 0..100);
-    let added = Source::rebuilt(2, NONE, OTHER_KEY);
-    let before_write = |code| added.with("db.t4.put", &format!("{code}; db.t4.put"));
-    check_error(node.push(&before_write("while (n === 70)"), "--migrate"), "fails on Added");
-    node.run("migrate cancel").unwrap();
-    node.push(&first, "").unwrap();
-
-    // The rows of 64 old events exceed a step, and those of one new event exceed a request.
-    let large = "for (let i = 0; i < (count > 1 ? 999 : n < 12 ? 1 : 0); i++) \
-                 db.t4.put({ padding: 'x'.repeat(1e5) })";
-    node.push(&before_write(large), "").unwrap();
-    node.run("migrate start").unwrap();
-    add(&node.server, 100..110);
-    node.await_status("has failed: the standby version");
-    node.push(&added, "--dev").unwrap();
-    node.await_status("new tables: default");
-    add(&node.server, 110..210);
-}
-
-#[test]
-fn a_new_cluster_needs_no_migration_and_compacts_with_the_pushed_rules() {
-    let _turn = turn();
-    let node = Node::start("compaction-rules", &Source::split().with(RULE, ""));
-    node.await_status("version 2 is active; no migration is pending");
-    add(&node.server, 0..300);
-    let kept = node.archive("compact").unwrap();
-    assert!(kept.contains("300 of 300 events"), "{kept}");
-    node.push(&Source::split().with("times: times +", "times: 2 +"), "").unwrap();
-    check_error(node.archive("compact"), "the first differing row is in table t2");
-    node.push(&Source::split(), "").unwrap();
-    let summed = node.archive("compact").unwrap();
-    assert!(summed.contains("100 of 300 events"), "{summed}");
-    add(&node.server, 300..350);
-    node.push(&Source::rebuilt(3, SPLIT, OTHER_KEY), "").unwrap();
-    node.run(&format!("migrate start --compacted {}", node.archive)).unwrap();
-    node.run("migrate switch").unwrap();
-    add(&node.server, 350..450);
-}
-
-#[test]
-fn the_specs_find_wrong_conversions_rebuilds_and_rules() {
-    let check = |source: &Source| {
-        let version = Version::load(&source.bundle())?;
-        check_project(&(version as _), None).map(|count| count.to_string())
-    };
-    let (split, rebuilt) = (Source::split(), Source::rebuilt(2, FIRST, OTHER_KEY));
-    for source in [&split, &rebuilt, &split.with(RULE, "")] {
-        assert_eq!(check(source).unwrap(), "1");
+    /// Leaves only the table `scores` of a migration, and replaces the option of its source.
+    fn remove_migration(&self, old_source: &str, new_source: &str) {
+        let totals = r#"option (onebox.table) = { id: 1 name: "totals" replaced_in_version: 2 key: ["n"] };"#;
+        self.project.edit(PROTO, totals, "");
+        self.project.edit(PROTO, old_source, new_source);
+        self.project.write(CODE, include_str!("migrations/src/scores.ts"));
     }
-    for (source, expected) in [
-        (split.with("2 * t2.count", "t2.count"), "check `restore`"),
-        (split.with("({ t2: {", "({ t9: {"), "but not to t9"),
-        (split.with("=> ({ t2: {", "=> void ({ t2: {"), "must return an object"),
-        (split.with("({ t2: { n,", "({ t2: { n: 7,"), "changes the key"),
-        (split.with("({ t2: { n,", "({ t2: { n: Date.now(),"), "cannot read the time"),
-        (rebuilt.with("read(tx, n)", "tx.t4.get('key', n).count"), "exists from version 2"),
-        (split.with("times: times +", "times: 2 +"), "the first differing row"),
-        (split.with("group(0, n)", "group(256, n)"), "from 0 to 255"),
-        (split.with("group(0, n)", "group(0, 'x'.repeat(5000))"), "exceeds 4096 bytes"),
-        (split.with("group(0, n)", "group(0, undefined)"), "the key of a group"),
-    ] {
-        check_error(check(&source), expected);
-    }
-    let (project, unmarked) = (empty_project("unmarked-rule"), split.with("compact: true", ""));
-    check_error(run_with(&project, &unmarked, "check"), "needs `compact: true`");
-}
 
-#[cfg_attr(feature = "long", test)]
-#[cfg_attr(not(feature = "long"), allow(dead_code))]
-fn the_simulator_runs_the_migration_of_a_project() {
-    let _turn = turn();
-    let project = empty_project("simulated-migrations");
-    for source in [Source::split(), Source::rebuilt(2, FIRST, OTHER_KEY)] {
-        let report =
-            run_with(&project, &source, "simulate --seed 1 --seeds 2 --duration 5s --jobs 1");
-        assert!(report.as_ref().unwrap().contains("migration: tenant Switched"), "{report:?}");
+    fn convert_totals(&self) {
+        let function = "convert(Score, ({ n, count }) => ({ n, points: 10 * count })); apply(";
+        self.project.edit(CODE, "apply(", function);
+        self.project.edit(CODE, "{ apply,", "{ apply, convert,");
+        self.project.edit(CODE, "Added }", "Added, Score }");
+    }
+
+    /// Checks the data of a fixture after its push, and then in a node that is restored from the log.
+    fn check_counts_and_restore(self, query: &str, expected: &Value) {
+        self.check_rows("other", query, expected);
+        assert_eq!(["default", "other"].map(|it| self.add(it, 1).unwrap()), ["3", "3"]);
+        let restored = self.restored();
+        assert_eq!(restored.add("other", 1).unwrap(), "4");
+        restored.check_rows("default", "SELECT sum FROM sums", &json!([[7]]));
+    }
+
+    /// Applies the whole log to an empty node.
+    fn restored(self) -> Site {
+        let Site { server, project } = self;
+        let archive = project.0.url("archive");
+        project.run_at(&server, &format!("backup --to {archive}")).unwrap();
+        server.stop();
+        project.run(&format!("archive verify --from {archive}")).unwrap();
+        fs::remove_dir_all(project.path("data")).unwrap();
+        project.run(&format!("restore --from {archive} --data data --events-only")).unwrap();
+        fs::remove_dir_all(project.0.join("archive")).unwrap();
+        Site::start(project)
     }
 }
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_conversion_has_types() {
-    let project = Project::of("services/starter", "typed-conversion");
-    let proto = super::pushes::PROTO;
-    project.edit(proto, "edition: 2027", "edition: 2027 newest_version: 2");
-    let tables = r#"
-        message Tag { option (onebox.table) = { id: 7 name: "tags" key: ["id"] replaced_in_version: 2 }; uint64 id = 1; }
-        message NewTag { option (onebox.table) = { id: 8 name: "new_tags" key: ["id"] converted_from: "tags" }; uint64 id = 1; }
-        service Starter {"#;
-    project.edit(proto, "service Starter {", tables);
-    project.write(
-        "src/tags.ts",
-        r##"import { convert } from "#onebox";
-        import { Tag } from "#schema";
-        convert(Tag, { convert: ({ id }) => ({ newTags: { id } }), restore: (it) => it.newTags! });"##,
+fn a_released_project_changes_its_tables_with_one_push_and_protects_its_clients() {
+    let (_turn, site) = (turn(), Site::released("released-changes"));
+    let project = &site.project;
+    site.add("default", 1).unwrap();
+    project.edit(CODE, "sum ?? 0) + n", "sum ?? 0) - n + 9");
+    check_error(site.run("push"), "the meaning of old events has changed");
+    project.edit(CODE, "- n + 9", "+ n");
+
+    // The event gets a field without a version, and the table another key and a first value.
+    project.edit(PROTO, "{ id: 1 };", "{ id: 1 }; string note = 2;");
+    project.edit(PROTO, r#""totals" key: ["n"] };"#, r#""totals" key: ["year", "n"] };"#);
+    project.edit(
+        PROTO,
+        "count = 2;",
+        r#"count = 2; uint32 year = 3 [(onebox.field).backfill = "27"];"#,
     );
-    project.run("check").unwrap();
-    project.edit("src/tags.ts", "it.newTags", "it.tags");
-    check_error(project.run("check"), "Property 'tags' does not exist");
+    (0..2).for_each(|_| project.edit(CODE, "totals.get(n)", "totals.get(27, n)"));
+    project.edit(CODE, "put({ n,", "put({ year: 27, n,");
+    site.run("push").unwrap();
+    assert_eq!(site.add("default", 1).unwrap(), "2");
+
+    // The release has never had the copy that this push replaces.
+    project.edit(PROTO, r#"["year", "n"]"#, r#"["n", "year"]"#);
+    (0..2).for_each(|_| project.edit(CODE, "get(27, n)", "get(n, 27)"));
+    site.run("push").unwrap();
+    assert_eq!(site.add("default", 1).unwrap(), "3");
+    site.run("rollback").unwrap();
+    assert_eq!(site.add("default", 1).unwrap(), "4");
+
+    let proto = site.read(PROTO);
+    for (old, new, expected) in [
+        ("uint32 count = 1;", "uint64 count = 1;", "released messages would be misread"),
+        ("note = 2;\n  uint32 n", "note = 2; uint64 n", "released messages would be misread"),
+        ("uint32 count = 2;", "uint32 times = 2;", "was released as `count`"),
+        ("\"/add\"", "\"/count\"", "requests of clients would fail"),
+    ] {
+        project.edit(PROTO, old, new);
+        check_error(project.run("build"), expected);
+        project.write(PROTO, &proto);
+    }
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_replay_has_the_version_of_apply_that_its_push_activates() {
+    let (_turn, site) = (turn(), Site::released("replayed-version"));
+    let project = &site.project;
+    site.add("default", 1).unwrap();
+    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
+    project.edit(CODE, ".count };", ".count + 100 * tx.version() };");
+    project.edit(CODE, "count ?? 0) + 1", "count ?? 0) + 5 * rows.version()");
+    project.edit(PROTO, r#"name: "totals""#, r#"name: "totals" from_events: true"#);
+    let index = r#"index: { fields: ["sum"] since_version: 2 }"#;
+    project.edit(PROTO, r#"name: "sums""#, &format!(r#"name: "sums" {index}"#));
+    check_error(
+        site.run("push --unchecked"),
+        "remove the `since_version`, or push that index first",
+    );
+    project.edit(PROTO, index, "");
+    site.run("push --unchecked").unwrap();
+    assert_eq!(site.add("default", 1).unwrap(), "220");
+    check_error(site.run("rollback"), "the tables that version 2 of apply fills");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn no_migration_begins() {
+    let (_turn, site) = (turn(), Site::released("new-migration"));
+    for verb in ["start", "switch", "back"] {
+        check_error(site.run(&format!("migrate {verb}")), ONE_PUSH);
+    }
+    site.project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
+    site.project.edit(PROTO, r#"name: "totals""#, r#"name: "totals" replaced_in_version: 2"#);
+    check_error(site.project.run("build"), ONE_PUSH);
+    // Without the lock, only the running version shows that the migration is new.
+    fs::remove_file(site.project.path(LOCK)).unwrap();
+    check_error(site.run("push --unchecked --accept-loss"), ONE_PUSH);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_push_ends_an_unfinished_rebuild_with_the_old_rows() {
+    let (_turn, site) = (turn(), Site::of_fixture("rebuilding"));
+    assert_eq!(site.exported("totals", "count"), [2; 4]);
+    assert_eq!(site.exported("scores", "points"), [20; 4]);
+    let site = site.restored();
+    assert_eq!(["default", "other"].map(|it| site.add(it, 2).unwrap()), ["3", "3"]);
+    assert!(site.run("migrate status").unwrap().contains(ONE_PUSH));
+    for command in
+        ["migrate switch", "migrate cancel", "migrate finish --wipe-after 1s", "rollback"]
+    {
+        check_error(site.run(command), ONE_PUSH);
+    }
+    site.project.edit(CODE, "a number is counted", "it counts");
+    check_error(site.run("push --unchecked"), "which this cluster has not finished");
+
+    site.remove_migration("rebuilt_in_version: 2", "");
+    check_error(site.run("push --unchecked"), "the rows of table totals are deleted");
+    check_error(site.run("push --unchecked --accept-loss"), "needs format 7");
+    site.run("cluster format activate").unwrap();
+    check_error(
+        site.run("push --unchecked --accept-loss"),
+        "left table scores without some writes",
+    );
+    assert_eq!(site.add("other", 3).unwrap(), "1");
+
+    // A failed fill has deleted the progress, so no tenant may return to its old table.
+    site.project.edit(PROTO, r#"name: "scores""#, r#"name: "scores" from_rows: "totals""#);
+    site.convert_totals();
+    site.project.edit(CODE, "10 * count", "-count");
+    check_error(site.run("push --unchecked --accept-loss"), "the conversion to table scores fails");
+    check_error(site.add("other", 1), "requests wait for the push that ends it");
+    check_error(site.run("rollback"), "has begun");
+    site.project.edit(CODE, "-count", "10 * count");
+    site.run("push --accept-loss").unwrap();
+    site.check_rows("other", "SELECT n, points FROM scores", &json!([[1, 20], [2, 30], [3, 10]]));
+    assert_eq!(["default", "other"].map(|it| site.add(it, 1).unwrap()), ["3", "3"]);
+
+    // The scratch tables of the rebuild would double the sums of a replay.
+    site.project.edit(PROTO, r#"name: "sums""#, r#"name: "sums" from_events: true"#);
+    site.run("push --trust-replay").unwrap();
+    site.restored().check_rows("other", "SELECT sum FROM sums", &json!([[12]]));
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_push_ends_an_unfinished_conversion_with_the_events() {
+    let (_turn, site) = (turn(), Site::of_fixture("converting"));
+    let site = site.restored();
+    site.check_rows("default", "SELECT n, count FROM totals", &json!([[1, 2], [2, 2]]));
+    site.check_rows("other", "SELECT n, points FROM scores", &json!([[1, 20], [2, 20]]));
+    assert_eq!(site.exported("totals", "count"), [2, 2, 1, 1]);
+    check_error(site.add("default", 1), ONE_PUSH);
+    assert_eq!(site.add("other", 3).unwrap(), "1");
+
+    site.run("cluster format activate").unwrap();
+    site.remove_migration(CONVERTED, r#"from_rows: "totals""#);
+    let code = site.read(CODE);
+    site.convert_totals();
+    check_error(
+        site.run("push --unchecked --accept-loss"),
+        "left table totals without some writes",
+    );
+    site.project.write(CODE, &code);
+    site.project.edit(PROTO, r#"from_rows: "totals""#, "from_events: true");
+    site.run("push --accept-loss").unwrap();
+    await_condition("the fill has ended", || {
+        site.run("migrate status").unwrap().contains("version 2 is active; no migration is pending")
+    });
+    site.check_counts_and_restore(
+        "SELECT n, points FROM scores",
+        &json!([[1, 20], [2, 20], [3, 10]]),
+    );
+}
+
+const BONUS: &str = r#"points = 2; uint32 bonus = 3 [(onebox.field).backfill = "7"];"#;
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_finished_migration_needs_no_edit_and_its_replaced_table_never_returns() {
+    let (_turn, site) = (turn(), Site::of_fixture("finished-2027"));
+    assert_eq!(site.add("other", 3).unwrap(), "1");
+    site.project.edit(PROTO, "points = 2;", BONUS);
+    site.project.edit(CODE, "put({ n, points", "put({ n, bonus: 7, points");
+    check_error(site.run("push"), "needs format 7");
+    site.run("cluster format activate").unwrap();
+    site.run("push").unwrap();
+
+    site.remove_migration(CONVERTED, r#"from_rows: "totals""#);
+    site.convert_totals();
+    check_error(
+        site.run("push --unchecked --accept-loss"),
+        "left table totals without some writes",
+    );
+    site.project.edit(PROTO, r#"from_rows: "totals""#, "");
+    site.project.write(CODE, include_str!("migrations/src/scores.ts"));
+    site.project.edit(CODE, "put({ n, points", "put({ n, bonus: 7, points");
+    site.run("push --accept-loss").unwrap();
+    let expected = json!([[20, 7], [20, 7], [10, 7]]);
+    site.check_counts_and_restore("SELECT points, bonus FROM scores", &expected);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_first_push_over_edition_2026_changes_tables_and_names_its_losses() {
+    let (_turn, site) = (turn(), Site::of_fixture("finished-2026"));
+    assert!(site.read(LOCK).contains("edition 2027 since_version 3"));
+    site.run("cluster format activate").unwrap();
+    site.remove_migration(CONVERTED, "");
+    site.project.edit(PROTO, "points = 2;", BONUS);
+    site.project.edit(CODE, "put({ n, points", "put({ n, bonus: 7, points");
+    check_error(site.run("push"), "the rows of table totals are deleted");
+    site.run("push --accept-loss").unwrap();
+    site.check_counts_and_restore("SELECT points, bonus FROM scores", &json!([[20, 7], [20, 7]]));
 }

@@ -2,6 +2,7 @@
 
 mod absent;
 mod cancellations;
+mod compaction_rules;
 mod contracts;
 mod dues;
 mod encoding;
@@ -38,7 +39,6 @@ mod shop;
 mod simulation;
 mod staging;
 mod table_changes;
-mod tallies;
 mod timers;
 mod upgraded_projects;
 mod version_changes;

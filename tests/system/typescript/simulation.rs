@@ -11,7 +11,6 @@ use onebox_simulator::{Options, Report, Verdict};
 use onebox_typescript::{PushedService, Version};
 use test_harness::number_from;
 
-use super::tallies::{FIRST, NONE, OTHER_KEY, SPLIT, Source};
 use super::{Project, bundle, check_error};
 use crate::turn;
 
@@ -114,27 +113,6 @@ pub(super) fn failure_of(report: Report, seed: u64) -> Option<String> {
         Verdict::Passed => None,
         verdict => Some(format!("seed {seed}: {verdict:?}")),
     }
-}
-
-#[test]
-fn no_push_or_rollback_disturbs_a_migration() {
-    let _turn = turn();
-    let rebuilt = |new| (Source::rebuilt(2, FIRST, new), new);
-    let families =
-        [(Source::split(), SPLIT), rebuilt(OTHER_KEY), rebuilt(NONE)].map(|(both, new)| {
-            let sources = [Source::plain(1, FIRST), both, Source::plain(2, new)];
-            &*Vec::from_iter(sources.iter().map(Source::bundle)).leak()
-        });
-    let simulate = |seed| simulate_pushes(families[seed as usize % 3], seed);
-    let mut has_switched = false;
-    for seed in 0..number_from("ONEBOX_TEST_PUSH_SEEDS", 5) {
-        let report = simulate(seed);
-        has_switched |= report.migration.contains_key("tenant Switched");
-        assert_eq!(failure_of(report, seed), None);
-    }
-    assert!(has_switched);
-    enable_mutant("push ignores the migration");
-    assert!((0..50).any(|seed| failure_of(simulate(seed), seed).is_some()));
 }
 
 #[test]

@@ -79,23 +79,10 @@ fn an_open_watch_gets_no_result_of_a_version_that_excludes_its_caller() {
         Stream::open(server.address(), "/notes", &format!("Authorization: {buyer}\r\n"));
     assert_eq!(watch.next().1["text"], "a");
     let operate = |words| project.run_at(server, &format!("{words} --token {admin}")).unwrap();
-    let rebuild = "service Shop { option (onebox.service) = { newest_version: 2 };";
-    let table = r#"message Copy {
-        option (onebox.table) = { id: 2 name: "copies" key: ["id"] rebuilt_in_version: 2 };
-        uint32 id = 1;
-    }
-    message Page {"#;
-    project.edit(PROTO, "service Shop {", rebuild);
-    project.edit(PROTO, "message Page {", table);
-    operate("push --unchecked");
-    operate("migrate start");
-
     project.edit(PROTO, "read_only: true", "read_only: true allow: [\"staff\"]");
     project.edit(SOURCE, "text: reader.pages.get(1)?.content", "text: 'for staff'");
     operate("push --unchecked");
     assert_eq!(watch.next().1["code"], "PERMISSION_DENIED");
-    // The refused runs of the watch are no difference between the versions of the rebuild.
-    operate("migrate switch");
 }
 
 #[test]
@@ -112,11 +99,7 @@ fn a_restore_omits_a_push_that_a_partition_lacks_and_a_replay_accepts_its_code()
     project.run_at(&server, &format!("backup --to {archive}")).unwrap();
     shell("cp -r archive earlier; cp -r archive reverse");
 
-    project.edit(
-        PROTO,
-        "service Shop {",
-        "service Shop { option (onebox.service) = { newest_version: 2 };",
-    );
+    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
     project.edit(
         PROTO,
         "message Noted {",
@@ -174,11 +157,7 @@ fn a_mirror_follows_a_push_and_keeps_its_columns_after_a_start_with_an_old_bundl
     };
     let mirror = start();
     note("a", "content", "a");
-    project.edit(
-        PROTO,
-        "service Shop {",
-        "service Shop { option (onebox.service) = { newest_version: 2 };",
-    );
+    project.edit(PROTO, "edition: 2027", "edition: 2027 newest_version: 2");
     project.edit(PROTO, "string content = 2;", "string content = 2; string color = 3;");
     project.edit(SOURCE, "pages.put({", "pages.put({ color: rows.version() > 1 ? 'red' : '',");
     shop.run("push --unchecked").unwrap();
@@ -349,12 +328,5 @@ fn code_that_copies_a_message_must_follow_a_rename_on_either_side() {
     project.edit(SOURCE, record, "");
     let correction = ", summary: event.words, words: undefined";
     project.edit("src/notes.ts", "...event", &format!("...event{correction}"));
-    project.run("check").unwrap();
-
-    std::fs::remove_file(project.path("schema.lock")).unwrap();
-    project.edit(PROTO, "edition: 2027", "edition: 2026");
-    project.edit("src/notes.ts", correction, "");
-    check_error(project.run("check"), "src/notes.ts:2: put keeps the stored value of the renamed");
-    project.edit("src/notes.ts", "...event", "...event, summary: event.words");
     project.run("check").unwrap();
 }

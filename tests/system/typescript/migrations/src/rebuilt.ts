@@ -1,0 +1,22 @@
+import { apply, feature, specs } from '#onebox';
+import { Add, Added } from '#schema';
+
+feature(Add, (tx, { n }) => {
+  tx.record(Added, { n });
+  if (tx.version() < 2) return { count: tx.totals.get(n)!.count };
+  return { count: tx.scores.get(n)!.points / 10 };
+});
+
+apply(Added, (rows, { n }) => {
+  rows.sums.put({ id: 0, sum: (rows.sums.get(0)?.sum ?? 0) + n });
+  if (rows.version() < 2) rows.totals.put({ n, count: (rows.totals.get(n)?.count ?? 0) + 1 });
+  else rows.scores.put({ n, points: (rows.scores.get(n)?.points ?? 0) + 10 });
+});
+
+specs(Add, (spec) => [
+  spec('a number is counted')
+    .given(Added, { n: 1 })
+    .when({ n: 1 })
+    .returns({ count: 2 })
+    .records(Added, { n: 1 }),
+]);
