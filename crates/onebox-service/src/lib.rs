@@ -48,7 +48,7 @@ pub use author::service::{
 };
 pub use author::spec::{EncodedEvent, Request, Spec, spec};
 pub use author::table::{Key, Page, PageTokens, Row, Scan, Table};
-pub use author::table_script::{ConvertedRows, TableScript};
+pub use author::table_script::TableScript;
 pub use author::tx::{Read, Reader, Rows, Tx};
 pub use author::{added_index, compaction, feature, prepare, pushed, service, spec, table, tx};
 pub use interfaces::{attempt, request_rules, usage, webhook};

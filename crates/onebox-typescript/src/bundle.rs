@@ -64,7 +64,7 @@ impl SchemaSource {
 
     /// Reads the schema of a stored bundle, which a stricter rule must never keep from loading.
     pub(crate) fn read(&self) -> Result<Checked, SchemaErrors> {
-        Checked::of_texts(self.files.clone(), &self.main, self.lock.as_deref())
+        Checked::of_stored(self.files.clone(), &self.main, self.lock.as_deref())
     }
 }
 

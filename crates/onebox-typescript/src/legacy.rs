@@ -28,7 +28,7 @@ pub(crate) struct Ancestry {
 impl Ancestry {
     pub(crate) fn of(model: &Model, lock: Option<&str>) -> Ancestry {
         Ancestry {
-            edition_since: model.edition_since_version,
+            edition_since: model.absent_times_since_version,
             runtime_since: lock.and_then(|lock| number(lock, RUNTIME)).unwrap_or(1),
         }
     }

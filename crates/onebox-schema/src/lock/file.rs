@@ -111,9 +111,7 @@ type Line<'t> = (usize, &'t str);
 /// Returns the line with the version of the format, and the lines after it, without comments.
 fn split(text: &str) -> Result<(&str, Vec<Line<'_>>), SchemaError> {
     let is_content = |(_, line): &Line<'_>| !line.trim().is_empty() && !line.starts_with('#');
-    let mut lines = (1..)
-        .zip(text.trim_start_matches('\u{feff}').lines().map(str::trim_end))
-        .filter(is_content);
+    let mut lines = (1..).zip(text.lines().map(str::trim_end)).filter(is_content);
     match lines.next() {
         Some((_, version @ (VERSION | first_lock_format::VERSION))) => {
             Ok((version, lines.collect()))

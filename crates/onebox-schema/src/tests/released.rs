@@ -549,7 +549,7 @@ fn a_released_event_keeps_its_fields() {
 #[test]
 fn a_lock_can_be_saved_by_an_editor() {
     let lock = release(&compile_text(SHOP, None).unwrap().lock);
-    let saved = format!("\u{feff}{}", lock.replace('\n', " \r\n"));
+    let saved = lock.replace('\n', " \r\n");
     assert_eq!(compile_text(SHOP, Some(&saved)).unwrap().lock, lock);
 }
 

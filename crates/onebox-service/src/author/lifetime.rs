@@ -143,7 +143,7 @@ pub(crate) struct CompiledConversion {
 }
 
 impl Conversion {
-    /// The conversion of a table whose code is a [`TableScript`](crate::TableScript).
+    /// A conversion in a stored bundle of an older release. Its code never runs.
     pub const IN_SCRIPT: Conversion = Conversion(None);
 
     /// Returns the conversion of the table with rows of type `R`.

@@ -2,12 +2,7 @@
 //!
 //! A schema outlives the bundles that share it, so its tables cannot refer to this code.
 
-use std::collections::BTreeMap;
-
 use crate::{Compactor, EventId, Rows};
-
-/// The encoded rows that the new tables of a conversion have for one key, by the ids of the tables.
-pub type ConvertedRows = BTreeMap<u32, Vec<u8>>;
 
 /// Each function has the limits of a request, and fails as Rust code does: by unwinding.
 pub trait TableScript {

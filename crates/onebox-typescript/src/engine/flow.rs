@@ -45,7 +45,6 @@ impl Session {
         drive(&Definition {
             request: self.schema.info.methods[position].request,
             retention: retention.unwrap_or_else(|stopped| self.unwind(stopped)),
-            has_handles: true,
             function: &|flow, start| Rc::clone(self).begin(flow, position, start),
             clean_up: &|flow| Rc::clone(self).clean_up(flow),
         })
@@ -58,7 +57,7 @@ impl Session {
         start: JournalEntry,
     ) -> Execution<'f> {
         self.flow.borrow_mut().lookups = Some(untyped::lookups(flow));
-        untyped::pin_edition(flow, 2027);
+        untyped::mark_for_previous_release(flow);
         self.shows_handles.set(self.schema.has_handles());
         Box::pin(async move {
             let request = self.decode(&self.schema.methods[position].request, &start.data);

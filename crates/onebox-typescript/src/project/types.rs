@@ -45,7 +45,7 @@ pub(super) fn text(model: &Model) -> Result<String, String> {
                 .map_or_else(String::new, |it| format!(" & onebox.Prepared<{}>", names.field(&it)));
             let is_selectable = method.is_sql() && std::ptr::eq(owner, model);
             let timers =
-                if is_selectable { " & onebox.Sql".to_owned() } else { timer_type(owner, method) };
+                if is_selectable { " & onebox.Sql".to_owned() } else { timer_type(method) };
             let _ = writeln!(
                 text,
                 "\n{}export const {} = {:?} as onebox.Method<{}, {}>{prepared}{timers};",
@@ -95,8 +95,8 @@ fn personal_types(model: &Model, names: &Names) -> String {
 }
 
 /// Returns the part of a method's type with which `schedule` and `cancel` demand the whole key.
-fn timer_type(owner: &Model, method: &Method) -> String {
-    if owner.forbids_timers(method) {
+fn timer_type(method: &Method) -> String {
+    if method.timer_key().is_none() {
         return " & onebox.NoTimer".to_owned();
     }
     let request = method.descriptor.input();

@@ -19,7 +19,6 @@ pub(crate) struct Declared {
     selected: Vec<String>,
     owner: Option<String>,
     hidden: Vec<String>,
-    has_absent_values: bool,
     item: ShapeRef,
     /// `None` if the response is the item.
     item_field: Option<String>,
@@ -39,7 +38,6 @@ impl Declared {
             index: declared.index as u32,
             direction: declared.is_list.then_some(direction),
             selected: declared.selected.iter().map(|field| field.name.clone()).collect(),
-            has_absent_values: declared.has_absent_values,
             owner: Some(declared.options.owner).filter(|name| !name.is_empty()),
             hidden: declared.options.hidden,
             item: shapes.of(&declared.item),
@@ -66,10 +64,7 @@ impl Declared {
         for name in &self.selected {
             let value = if Some(name) == self.owner.as_ref() { &caller } else { argument(name) };
             let field = &shape.fields[shape.position(name)];
-            match self.has_absent_values {
-                true => value.pack_or_null(field, &mut key),
-                false => value.pack(&field.kind, &mut key),
-            }
+            value.pack_or_null(field, &mut key);
         }
         let item = |mut row: Message| {
             for name in &self.hidden {

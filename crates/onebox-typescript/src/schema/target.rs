@@ -54,7 +54,7 @@ pub(super) fn load(model: &Model, public: &Model, shapes: &mut Shapes) -> BTreeM
                 response: shapes.of(&method.output()),
                 method: is_own.then_some(MethodId(position)),
                 timer_key: owner.methods[usize::from(position)].timer_key(),
-                forbids_timers: owner.forbids_timers(&owner.methods[usize::from(position)]),
+                forbids_timers: owner.methods[usize::from(position)].timer_key().is_none(),
                 service: is_sendable.then(|| short_name(&owner.service)),
                 reply: reply.map(|reply| (shapes.of(&reply.received), reply.numbers)),
                 endpoint: None,

@@ -13,7 +13,7 @@ use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refus
 /// Returns true if a service must have a keyring outside of development.
 #[must_use]
 pub fn needs_keyring(service: &dyn Service) -> bool {
-    service.personal_fields().is_some()
+    service.personal_fields().is_some() && service.check_is_runnable().is_ok()
 }
 
 /// Returns the beginning of the error for such a service without a keyring.
