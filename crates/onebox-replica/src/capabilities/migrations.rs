@@ -19,7 +19,7 @@ pub(crate) mod quiet;
 mod recent_events;
 pub(crate) mod schedule;
 pub(crate) mod steps;
-mod unfinished;
+pub(crate) mod unfinished;
 pub(crate) mod unique_values;
 
 use onebox_service::migration::fill::SwitchOrder;

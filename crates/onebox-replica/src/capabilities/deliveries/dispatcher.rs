@@ -42,6 +42,7 @@ pub use self::producer::Produce;
 use self::retry::{Backoff, RETRY_FIRST};
 pub use self::retry::{Failure, FailureKind};
 use self::slots::Slots;
+use crate::capabilities::migrations::unfinished::can_run_requests;
 use crate::capabilities::moves::Residence;
 use crate::capabilities::recovery;
 use crate::capabilities::timelines;
@@ -195,7 +196,7 @@ pub struct Dispatcher {
     service: &'static str,
     followed: &'static [(&'static str, &'static str)],
     personal: Option<&'static PersonalFields>,
-    /// False while the active module is too old for this release.
+    /// False while the active module waits for a push.
     can_run_code: bool,
     /// The newest tenant that follows the other services.
     last_tenant: TenantId,
@@ -324,7 +325,7 @@ impl Dispatcher {
         let Some(pushed) = service.pushed() else { return Ok(()) };
         let active = pushed.active(state)?;
         self.personal = active.personal_fields();
-        self.can_run_code = active.check_is_runnable().is_ok();
+        self.can_run_code = can_run_requests(service, state)?;
         let followed = active.followed_events();
         if std::mem::replace(&mut self.followed, followed) != followed {
             self.last_tenant = self.no_tenant;

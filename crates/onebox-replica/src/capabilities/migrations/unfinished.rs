@@ -5,17 +5,38 @@
 
 use std::collections::BTreeSet;
 
-use onebox_service::migration::Migration;
 use onebox_service::migration::fill::Fill;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::migration::unfinished::{ADVICE, AbandonedMigration};
-use onebox_service::{Fault, Schema, TableInfo, TenantId, version};
+use onebox_service::migration::{Kind, Migration};
+use onebox_service::pushed::{active_schema, can_run_active};
+use onebox_service::{Fault, Keyspace, Schema, Service, TableInfo, TenantId, version};
 
 use super::fills::refused;
 use super::steps::last_event;
 use crate::capabilities::seam::{CommandError, EntryContext};
 use crate::is_removed;
 use crate::tenants::directory;
+
+/// Returns false if timers and deliveries must wait for a push, because the active module would refuse
+/// their requests.
+pub(crate) fn can_run_requests(service: &dyn Service, space: &dyn Keyspace) -> Result<bool, Fault> {
+    if service.pushed().is_none() {
+        return Ok(true);
+    }
+    if let Some(migration) = Migration::pending(active_schema(service, space)?, space)? {
+        let row = PartitionProgress::read(space)?;
+        if row.abandoned.is_some() || (migration.kind == Kind::Conversion && !has_switched(&row)) {
+            return Ok(false);
+        }
+    }
+    can_run_active(service, space)
+}
+
+/// Returns true if the operator has chosen the new tables for all tenants.
+fn has_switched(row: &PartitionProgress) -> bool {
+    row.wants_new && row.fill.is_none() && row.stage() == Stage::Running
+}
 
 /// Checks that the schema `next` can follow the active one, after this fill. Returns the migration
 /// that the fill abandons.

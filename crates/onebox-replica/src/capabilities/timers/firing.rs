@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, VecDeque};
 use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
-use onebox_service::pushed::can_run_active;
 use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
 use onebox_service::{
     ANONYMOUS, Code, Event, EventId, Fault, FaultKind, MethodId, Refusal, TenantId, Time,
 };
 use prost::Message;
 
+use crate::capabilities::migrations::unfinished::can_run_requests;
 use crate::capabilities::seam::{EntryContext, LeaderContext};
 use crate::capabilities::timelines;
 use crate::limits::{TIMERS_DUE_MAX, TIMERS_FOUND_PER_TURN_MAX};
@@ -181,7 +181,7 @@ fn can_fire(leader: &mut impl LeaderContext) -> Result<bool, Fault> {
         && !memory.erasures.is_state_partial()
         && memory.timelines.paused_after.is_none()
         && !timelines::is_paused(&writer.state)?
-        && can_run_active(&*writer.service, &writer.state)?)
+        && can_run_requests(&*writer.service, &writer.state)?)
 }
 
 /// Returns the first timer that is due at this time.
