@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_input::text::TextReader;
 use onebox_node::admin::capabilities::workflows::Journal;
-use onebox_service::{Service, workflow};
+use onebox_service::{Service, journal_check};
 use prost::Message;
 
 /// Checks that this build can continue each run in a file of `workflows save`.
@@ -30,7 +30,7 @@ pub fn check_workflows(service: impl Service, file: impl AsRef<Path>) {
 
 /// Returns a line about a run that this build cannot continue.
 pub fn mismatch(service: &dyn Service, journal: &Journal) -> Option<String> {
-    let why = workflow::check(service, &journal.run, &journal.entries).err()?;
+    let why = journal_check::check(service, &journal.run, &journal.entries).err()?;
     Some(format!("{}: {why}\n", title(journal)))
 }
 

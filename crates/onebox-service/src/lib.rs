@@ -11,34 +11,64 @@
 //! events, ids and time), [`refusal`] (typed errors), [`spec`](mod@spec) (examples that are also
 //! tests).
 //!
-//! The folders are layers. A folder imports only the folders before it:
+//! Each folder imports only the folders before it, which `cargo xtask tidy` checks. The core:
 //!
 //! 1. `values`: identifiers, times, callers, budgets, refusals and faults.
-//! 2. `simulation_hooks`: [`buggify`] and [`mutant`].
-//! 3. `storage`: the [`keyspace`], the platform's [`row_numbers`], the active format and version.
-//! 4. `interfaces`: types between other crates, for example the [`attempt`] of a client.
-//! 5. `author`: features, transactions, tables, specs, and the trait [`Service`].
-//! 6. `platform`: timers, messages, subscriptions, scripts and canvases.
-//! 7. `runtime`: migrations, functions, workflows, and [`execute`], which runs one request.
-//! 8. `stand_ins`: services that imitate an older build or a pushed module.
+//! 2. `legacy`: the errors that older releases have stored.
+//! 3. `simulation_hooks`: [`buggify`] and [`mutant`].
+//! 4. `storage`: the [`keyspace`], the platform's [`row_numbers`], the active format and version,
+//!    and the stored form of the values of a [`person`], which each read and write passes.
+//! 5. `interfaces`: types between other crates, for example the [`attempt`] of a client.
+//! 6. `author`: features, transactions, tables, specs, and the trait [`Service`].
 //!
-//! The folders are private. Other crates use the modules and items that this file exports.
+//! A capability has events, the rows that their `apply` writes, and the methods of `Tx` and `Spec`
+//! that record or expect these events:
+//!
+//! 7. `timer`: timers, calendars, and large work in steps.
+//! 8. `delivery`: messages, outside calls, subscriptions and Kafka.
+//! 9. `canvas`: the raw memory of functions.
+//! 10. `script`: the rules that tenants write.
+//! 11. `untyped`: the transaction for a schema that is loaded at run time.
+//! 12. `workflow`: runs and their journals.
+//! 13. `personal`: the erasure of a person, and the personal values in all of the above.
+//! 14. `login`: the logins of a service's users.
+//! 15. `migration`: changes of tables.
+//! 16. `function`: pushed WebAssembly and pushed services.
+//!
+//! The last folders join the capabilities:
+//!
+//! 17. `execute`: runs one request, and lists the events of the platform.
+//! 18. `repair`: records events without a feature.
+//! 19. `stand_ins`: services that imitate an older build or a pushed module.
 
 mod author;
+pub mod canvas;
+pub mod delivery;
+pub mod execute;
+pub mod function;
 mod interfaces;
 mod legacy;
-mod platform;
+pub mod login;
+pub mod migration;
+pub mod personal;
 #[cfg(test)]
 mod property_checks;
-mod runtime;
+#[doc(hidden)]
+pub mod repair;
+pub mod script;
 mod simulation_hooks;
 mod stand_ins;
 mod storage;
+pub mod timer;
+#[doc(hidden)]
+pub mod untyped;
 mod values;
+pub mod workflow;
 
 pub use author::added_index::AddedIndex;
 pub use author::compaction::{Compact, CompactionRule, Compactor};
 pub use author::context::Context;
+pub use author::expected_keys;
 pub use author::feature::{Apply, Event, Feature, Method, Query, SqlQuery};
 pub use author::lifetime::{Convert, Lifetime, NewRows};
 pub use author::prepare::{Entropy, Preparation, Prepare, Signer};
@@ -51,32 +81,24 @@ pub use author::table::{Key, Page, PageTokens, Row, Scan, Table};
 pub use author::table_script::TableScript;
 pub use author::tx::{Read, Reader, Rows, Tx};
 pub use author::{added_index, compaction, feature, prepare, pushed, service, spec, table, tx};
+pub use canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
+pub use delivery::message::{ReplyRequest, Sendable, To};
+pub use delivery::{delivery_rows, kafka, message, ordering, outside_call};
+pub use execute::{journal_check, prefetch};
 pub use interfaces::{attempt, request_rules, usage, webhook};
 pub use legacy::released_texts;
-pub use platform::calendar::{self, Calendar, Weekday};
-pub use platform::canvas::{Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Protection};
-pub use platform::login::{self, Login, LoginEnded, LoginIssued};
-pub use platform::message::{ReplyRequest, Sendable, To};
-pub use platform::person_erasure::PersonErased;
-pub use platform::script::{Hook, ScriptInstalled};
-pub use platform::timer::Missed;
-pub use platform::{
-    canvas, delivery, delivery_rows, journal, kafka, message, ordering, outside_call, script, timer,
-};
-#[doc(hidden)]
-pub use runtime::repair;
-#[doc(hidden)]
-pub use runtime::untyped;
-pub use runtime::{
-    dialogue, execute, expected_keys, function, migration, personal, prefetch, workflow,
-};
+pub use login::{Login, LoginEnded, LoginIssued};
+pub use personal::person_erasure::PersonErased;
+pub use script::{Hook, ScriptInstalled};
 pub use simulation_hooks::{buggify, mutant};
 pub use stand_ins::{older_build, with_function};
 pub use storage::format::Format;
 pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
 pub use storage::person::PersonKeys;
-pub use storage::token_map;
+pub use storage::person::token_map;
 pub use storage::{format, keyspace, person, restore_time, row_numbers, row_treatment, version};
+pub use timer::Missed;
+pub use timer::calendar::{self, Calendar, Weekday};
 pub use values::backoff::Backoff;
 pub use values::budget::{Budget, MethodLimits, Resource, RowCounts};
 pub use values::caller::{ANONYMOUS, Address, Caller};
@@ -90,5 +112,6 @@ pub use values::structure::{Struct, StructValue};
 pub use values::text::Text;
 pub use values::timestamp::{Duration, Timestamp};
 pub use values::{budget, caller, fault, identifiers, refusal, timestamp};
+pub use workflow::{dialogue, journal};
 #[doc(hidden)]
 pub use {storage::key_fields, values::delimited, values::prost_with_text, values::wire};

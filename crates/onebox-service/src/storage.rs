@@ -6,9 +6,9 @@
 pub mod format;
 pub mod key_fields;
 pub mod keyspace;
+pub(crate) mod overlay;
 pub mod person;
 pub mod restore_time;
 pub mod row_numbers;
 pub mod row_treatment;
-pub mod token_map;
 pub mod version;

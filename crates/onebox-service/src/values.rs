@@ -7,6 +7,7 @@ pub(crate) mod backoff;
 pub mod budget;
 pub mod caller;
 pub mod delimited;
+pub(crate) mod encoding;
 pub(crate) mod failure;
 pub mod fault;
 pub mod identifiers;

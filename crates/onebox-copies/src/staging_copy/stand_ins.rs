@@ -58,7 +58,7 @@ impl StandIns {
         let marks = schemas.iter().filter_map(|schema| PersonalFields::of(schema)).collect();
         let data = schemas[0];
         let project = schemas[schemas.len() - 1];
-        let later = PersonalFields::of(project).filter(|it| it.adds_marks_to(data));
+        let later = PersonalFields::of(project).filter(|it| it.adds_marks_to(data.descriptors));
         let unmarked_tables = unmarked_tables::find(data, later.map_or(data, |_| project));
         Ok(StandIns {
             schemas,

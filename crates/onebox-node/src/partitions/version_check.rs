@@ -17,7 +17,7 @@ use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
 use onebox_service::function::services::is_in_trial;
 use onebox_service::journal::EntryKind;
-use onebox_service::{Code, Format, Outcome, Refusal, Service, workflow};
+use onebox_service::{Code, Format, Outcome, Refusal, Service, journal_check};
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -307,8 +307,8 @@ impl Comparison {
         {
             format!("its stored result of {} lacks a new field; {FOR_NEW_FIELDS}", call.name)
         } else if !may_park_runs
-            && let Err(mismatch) = workflow::check(&*self.new, run, entries)
-            && workflow::check(&*self.old, run, entries).is_ok()
+            && let Err(mismatch) = journal_check::check(&*self.new, run, entries)
+            && journal_check::check(&*self.old, run, entries).is_ok()
         {
             format!("{mismatch}; to park such runs instead, add --unchecked")
         } else {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::author::personal::sealer::Sealer;
+use crate::storage::person::sealer::Sealer;
 use crate::values::budget::UNLIMITED;
 use crate::{ANONYMOUS, Budget, Caller, EventId, RowCounts, TenantId, Time};
 

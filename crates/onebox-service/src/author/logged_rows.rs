@@ -7,9 +7,9 @@ use std::panic::resume_unwind;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
 use super::row_patch;
-use crate::runtime::personal::may_be_sealed;
 use crate::storage::keyspace::{EachRow, PLATFORM_TABLE, split};
-use crate::storage::token_map::TokenSource;
+use crate::storage::person::envelope::may_be_sealed;
+use crate::storage::person::token_map::TokenSource;
 use crate::values::failure::Abort;
 use crate::{Bytes, Code, Fault, Keyspace, KeyspaceMut, PersonKeys, Refusal};
 

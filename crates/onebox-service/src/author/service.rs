@@ -12,12 +12,12 @@ use prost::DecodeError;
 use crate::author::added_index::AddedIndex;
 use crate::author::compaction::CompactionRule;
 use crate::author::lifetime::Lifetime;
-use crate::author::personal::fields::PersonalFields;
 use crate::author::prepare::{LoadedStep, Preparation};
 use crate::author::pushed::Pushed;
 use crate::interfaces::function_runtime::Runtime;
 use crate::interfaces::request_rules::RequestRules;
 use crate::interfaces::webhook::WebhookInfo;
+use crate::storage::person::fields::PersonalFields;
 use crate::storage::version::FIRST_VERSION;
 use crate::values::budget::MethodLimits;
 use crate::values::failure::Failure;
@@ -507,7 +507,7 @@ pub struct TableInfo {
     pub added_indexes: &'static [AddedIndex],
     /// The migrations that fill and replace the table.
     pub lifetime: Lifetime,
-    /// True if the rows are the pages of a [canvas](crate::platform::canvas).
+    /// True if the rows are the pages of a [canvas](crate::canvas).
     pub is_canvas: bool,
 }
 
@@ -568,8 +568,8 @@ pub struct FunctionInfo {
     pub runtime: Option<fn() -> &'static dyn Runtime>,
 }
 
-/// The type of [`record`](crate::runtime::function::record).
+/// The type of [`record`](crate::function::record).
 pub type Recorder = fn(&mut Tx<'_>, &[u8]) -> Result<(), String>;
 
-/// The type of [`decode_refusal`](crate::runtime::function::decode_refusal).
+/// The type of [`decode_refusal`](crate::function::decode_refusal).
 pub type RefusalDecoder = fn(&[u8]) -> Result<Refusal, DecodeError>;

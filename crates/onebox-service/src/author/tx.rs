@@ -2,11 +2,11 @@
 //! `apply`.
 //!
 //! Read methods return plain values, not results. If a row cannot be read, or if the request
-//! exceeds its budget, the method unwinds to [`execute`](crate::runtime::execute), which ends the
+//! exceeds its budget, the method unwinds to [`execute`](crate::execute), which ends the
 //! request. The code of a service therefore never continues with missing data.
 //!
-//! The methods of [`Tx`] for [timers](crate::platform::timer), [messages](crate::platform::message)
-//! and [canvases](crate::platform::canvas) are in the files of these capabilities.
+//! The methods of [`Tx`] for [timers](crate::timer), [messages](crate::delivery::message)
+//! and [canvases](crate::canvas) are in the files of these capabilities.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -14,10 +14,10 @@ use std::panic::resume_unwind;
 
 use crate::author::added_index::AddedIndex;
 use crate::author::context::{Context, RecordedEvents};
-use crate::author::personal::comparisons::Replayed;
-use crate::author::personal::rows::{PersonalAccess, RowUser};
+use crate::author::personal_access::{PersonalAccess, RowUser};
 use crate::author::table::{self, Key, OlderEntries, Row};
 use crate::storage::keyspace::{self, Bytes, Direction, EachRow, PLATFORM_TABLE};
+use crate::storage::person::comparisons::Replayed;
 use crate::storage::row_numbers::ID_COUNTER;
 use crate::storage::version::{self, FIRST_VERSION};
 use crate::values::budget::{Meter, MethodLimits, Resource};

@@ -72,7 +72,7 @@ pub enum Command {
     Delivery {
         /// The name of the tenant.
         tenant: String,
-        /// An encoded [`DeliveryCommand`](crate::platform::delivery::DeliveryCommand).
+        /// An encoded [`DeliveryCommand`](crate::delivery::DeliveryCommand).
         body: Vec<u8>,
     },
     /// Opens a session. The session id of this attempt is 0.

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::runtime::function::{self, Program};
+use crate::function::{self, Program};
 use crate::{MethodId, Outcome, Reader, Service, Tx};
 
 /// A service in which a program implements its exported methods, without rows of a registry.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use foundationdb_tuple::{Element, PackResult, TupleDepth, TuplePack, TupleUnpack};
 
 use super::key_fields::{KeyFields, first_zero};
-use super::token_map::TokenSource;
+use super::person::token_map::TokenSource;
 use crate::{Fault, PersonKeys, TenantId};
 
 /// An immutable, shared byte string.

@@ -6,11 +6,34 @@
 //!
 //! Invariant: an erasure changes no token. A row hides the values from its commit on, and the
 //! destruction of the key then makes them unreadable in all old copies.
+//!
+//! Events and rows of the schema have a token in each personal field, so that `apply` can copy it.
+//! Every other stored message is an `envelope`, which opens without a schema.
+//!
+//! Reading order: `fields` finds the values with the help of `descriptors`, `sealer` seals them for
+//! one request, and `handles` guards the bodies of workflows. `owners` lists the values that a
+//! request has met, and `escapes` finds them in the text of an error. `comparisons` guards `==` in
+//! Rust. `doubts` finds the work that must wait after an erasure. `older` and `respelling` concern
+//! the values from before a mark or a keyring, and `legacy` those whose message names no owner.
 
+pub(crate) mod comparisons;
+pub(crate) mod descriptors;
+pub(crate) mod doubts;
+pub(crate) mod envelope;
+mod escapes;
+pub(crate) mod fields;
+pub(crate) mod handles;
 mod keys;
 mod kind;
+mod legacy;
+pub(crate) mod older;
+pub(crate) mod owners;
+pub(crate) mod respelling;
+pub(crate) mod sealer;
 mod spelling;
+mod successors;
 mod token;
+pub mod token_map;
 mod tree;
 
 use prost::Message;

@@ -60,3 +60,6 @@ impl fmt::Display for TenantId {
         write!(f, "tenant {}", self.0)
     }
 }
+
+/// The smallest id of an event of the platform. Schemas use smaller ids.
+pub const PLATFORM_EVENT_ID_MIN: u32 = 1 << 27;

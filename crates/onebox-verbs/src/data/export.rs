@@ -106,7 +106,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             }
         };
         // A former moment can precede a mark, whose erased values must not show.
-        let service = (service, *schema, marks.filter(|it| it.adds_marks_to(service.schema())));
+        let service =
+            (service, *schema, marks.filter(|it| it.adds_marks_to(service.schema().descriptors)));
         #[cfg(feature = "parquet")]
         if is_parquet {
             let tenant = (!arguments.all_tenants).then_some(&tenant[..]);

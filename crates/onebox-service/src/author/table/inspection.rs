@@ -8,10 +8,10 @@ use std::ops::ControlFlow;
 use super::spellings::Speller;
 use super::{Cursor, Index};
 use crate::author::context::unlimited;
-use crate::author::personal::fields::PersonalFields;
-use crate::author::personal::rows::PersonalAccess;
+use crate::author::personal_access::PersonalAccess;
 use crate::author::tx::Access;
 use crate::storage::keyspace::{self, Bytes, Direction, EachRow};
+use crate::storage::person::fields::PersonalFields;
 use crate::values::failure::guarded;
 use crate::{
     ANONYMOUS, AddedIndex, Failure, Keyspace, Read, Reader, Schema, TableInfo, TenantId, Time,

@@ -6,10 +6,10 @@ use std::ops::ControlFlow;
 
 use super::spellings::{content_of, personal_from, with_content};
 use crate::Keyspace;
-use crate::author::personal::rows::PersonalAccess;
+use crate::author::personal_access::PersonalAccess;
 use crate::storage::key_fields::elements;
 use crate::storage::keyspace;
-use crate::storage::token_map::token_of;
+use crate::storage::person::token_map::token_of;
 use crate::values::failure::or_abort;
 
 /// The entries of an index, as one reader may find them.

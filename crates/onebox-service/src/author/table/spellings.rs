@@ -14,7 +14,7 @@ use super::Index;
 use crate::person::{Opened, Persons};
 use crate::storage::key_fields::elements;
 use crate::storage::keyspace::{self, Direction, EachRow};
-use crate::storage::token_map::token_of;
+use crate::storage::person::token_map::token_of;
 use crate::values::failure::{Abort, or_abort};
 use crate::{Code, Keyspace, Read, Reason, Refusal};
 

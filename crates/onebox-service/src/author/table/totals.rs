@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use super::{Cursor, Row, Scan, missing_row};
 use crate::Read;
-use crate::author::personal::encoding::{Value, fields};
 use crate::author::tx::ScanPage;
+use crate::values::encoding::{Value, fields};
 
 /// The encoding of a number in a row.
 #[doc(hidden)]

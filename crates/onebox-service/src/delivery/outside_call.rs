@@ -1,0 +1,388 @@
+//! Outside calls: HTTP requests that a feature sends to another company's API.
+//!
+//! [`Tx::call_endpoint`] records the event [`EndpointCalled`]. Its `apply` adds the call to the
+//! queue of its endpoint. The event has the path, the body and the idempotency key, so all attempts
+//! are equal, also those of another leader or another build.
+
+use std::panic::resume_unwind;
+
+use prost::Message;
+
+use crate::delivery::delivery_rows::{self, DeliveryRow};
+use crate::delivery::message::{MessageSent, Receipt, ReplyTemplate};
+use crate::storage::{format, row_numbers};
+use crate::timer::AnyRequest;
+use crate::values::failure::{Abort, or_abort};
+use crate::{
+    Apply, Code, Fault, Format, KeyspaceMut, Outcome, Payload, Read, Refusal, ReplyRequest, Rows,
+    Sealed, TenantId, Time, Tx,
+};
+
+/// Bytes of an outside call: its request as protobuf and as text, and its reply request.
+pub const OUTSIDE_CALL_BYTES_MAX: usize = 256 * 1024;
+/// Calls of one tenant that wait for one endpoint.
+pub const WAITING_OUTSIDE_CALLS_MAX: u64 = 10_000_000;
+
+/// A message with the option `(onebox.call)`. Generated code implements this trait.
+pub trait EndpointRequest: Message + Default {
+    /// The full name of the request.
+    const FULL_NAME: &'static str;
+    /// The name of the endpoint in the settings.
+    const ENDPOINT: &'static str;
+    /// The response.
+    type Response: Message + Default + 'static;
+
+    /// Converts the request to HTTP.
+    ///
+    /// # Errors
+    /// A path or a body cannot have the value of a field.
+    #[doc(hidden)]
+    fn http_call(&self) -> Result<HttpCall, String>;
+}
+
+/// An HTTP request without the parts that come from the settings, and the rules for its response.
+#[derive(Clone, PartialEq, Message)]
+pub struct HttpCall {
+    /// For example `POST`.
+    #[prost(string, tag = "1")]
+    pub verb: String,
+    /// The path after the base URL, with the query.
+    #[prost(string, tag = "2")]
+    pub path: String,
+    /// Empty without a body.
+    #[prost(string, tag = "3")]
+    pub content_type: String,
+    /// JSON or a form.
+    #[prost(string, tag = "4")]
+    pub body: String,
+    /// The full name of the response.
+    #[prost(string, tag = "5")]
+    pub returns: String,
+    /// The statuses which prove that no attempt has had an effect.
+    #[prost(uint32, repeated, tag = "6")]
+    pub refusals: Vec<u32>,
+    /// The time for all attempts.
+    #[prost(uint32, tag = "7")]
+    pub deadline_seconds: u32,
+    /// The full name of the message for errors, or empty. This and the next fields need format 5.
+    #[prost(string, tag = "8")]
+    pub error: String,
+    /// Lines like `Name: value`.
+    #[prost(string, repeated, tag = "9")]
+    pub headers: Vec<String>,
+    /// The header in which the provider states whether to retry, or empty.
+    #[prost(string, tag = "10")]
+    pub retry_header: String,
+    /// Conditions like `errors.code=BUSY` for a body that reports an attempt as not executed.
+    #[prost(string, repeated, tag = "11")]
+    pub retry_if: Vec<String>,
+    /// No attempt follows one that may have taken effect.
+    #[prost(bool, tag = "12")]
+    pub at_most_once: bool,
+}
+
+impl HttpCall {
+    /// Returns the format that the call needs, and its name for an error.
+    fn format(&self) -> (Format, &'static str) {
+        let options = [
+            (!self.error.is_empty(), "a call with `error`"),
+            (!self.headers.is_empty(), "a call with `headers`"),
+            (!self.retry_header.is_empty(), "a call with `retry_header`"),
+            (!self.retry_if.is_empty(), "a call with `retry_if`"),
+            (self.at_most_once, "a call with `at_most_once`"),
+        ];
+        let used = options.into_iter().find(|(is_used, _)| *is_used);
+        used.map_or((Format::V4, "an outside call"), |(_, name)| (Format::V5, name))
+    }
+}
+
+/// The event that makes an outside call. With [`Sealed`], it is the row of the call, which never
+/// changes.
+#[derive(Clone, PartialEq, Message)]
+pub struct EndpointCalled<P: Payload = Vec<u8>> {
+    /// The name of the endpoint.
+    #[prost(string, tag = "1")]
+    pub endpoint: String,
+    /// The request, for specs, the simulator and readers of events.
+    #[prost(message, required, tag = "2")]
+    pub request: AnyRequest<P>,
+    /// The request that receives the result.
+    #[prost(message, required, tag = "3")]
+    pub reply: ReplyTemplate<P>,
+    /// The request as the endpoint receives it.
+    #[prost(message, required, tag = "4")]
+    pub http: HttpCall,
+    /// The idempotency key. It is random, because a restored cluster uses ids and numbers again.
+    #[prost(string, tag = "5")]
+    pub key: String,
+    /// The log time from which no attempt begins. Only the row has it.
+    #[prost(uint64, tag = "6")]
+    pub deadline: u64,
+}
+
+/// The row that counts the calls of a tenant to an endpoint.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallQueue {
+    /// The name of the endpoint.
+    #[prost(string, tag = "1")]
+    pub endpoint: String,
+    /// The number of the last call.
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
+    /// The calls without a result.
+    #[prost(uint64, tag = "3")]
+    pub waiting: u64,
+    /// The calls that have ended with an unknown outcome.
+    #[prost(uint64, tag = "4")]
+    pub unknown: u64,
+}
+
+/// The row that schedules the next attempt of a call. Each waiting call has one.
+#[derive(Clone, PartialEq, Message)]
+pub struct DueCall {
+    /// The name of the endpoint.
+    #[prost(string, tag = "1")]
+    pub endpoint: String,
+    /// The number of the call.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// The log time of the attempt. Never before `stored_at`.
+    #[prost(uint64, tag = "3")]
+    pub due: u64,
+    /// The failed attempts that a leader has stored. A former leader may have made more.
+    #[prost(uint32, tag = "4")]
+    pub failures: u32,
+    /// The reason of the last failure.
+    #[prost(string, tag = "5")]
+    pub error: String,
+    /// The log time of the entry that wrote this row.
+    #[prost(uint64, tag = "6")]
+    pub stored_at: u64,
+    /// A dispatcher has received the only permission for this attempt.
+    #[prost(bool, tag = "7")]
+    pub is_claimed: bool,
+}
+
+/// The command that stores the results of attempts.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallResults {
+    /// The results, in any order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: Vec<CallResult>,
+}
+
+/// The result of one attempt.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallResult {
+    /// The number of the call.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// The [`DueCall::due`] of the attempt.
+    #[prost(uint64, tag = "2")]
+    pub due: u64,
+    /// The idempotency key of the call.
+    #[prost(string, tag = "3")]
+    pub key: String,
+    /// The result of the call. `None` if the call needs another attempt.
+    #[prost(message, optional, tag = "4")]
+    pub receipt: Option<Receipt>,
+    /// The reason for another attempt.
+    #[prost(string, tag = "5")]
+    pub error: String,
+    /// Microseconds until that attempt.
+    #[prost(uint64, tag = "6")]
+    pub delay: u64,
+    /// The attempt has not begun. The dispatcher requests the only permission for it.
+    #[prost(bool, tag = "7")]
+    pub is_claim: bool,
+}
+
+impl DeliveryRow for CallQueue {
+    const INDEX: u32 = row_numbers::CALL_QUEUE;
+}
+
+impl DeliveryRow for EndpointCalled<Sealed> {
+    const INDEX: u32 = row_numbers::OUTSIDE_CALL;
+}
+
+impl DeliveryRow for DueCall {
+    const INDEX: u32 = row_numbers::DUE_CALL;
+}
+
+/// Returns the name of the refusal for a status in [`HttpCall::refusals`].
+#[must_use]
+pub fn refusal_of_status(status: u16) -> String {
+    format!("http.{status}")
+}
+
+/// Returns true for the refusals with which an erasure ends a call.
+pub(crate) fn may_be_withdrawn(refusal: &str) -> bool {
+    [Code::FailedPrecondition, Code::Unknown].iter().any(|code| code.name() == refusal)
+}
+
+impl DueCall {
+    /// Returns the fields of the row's key.
+    #[must_use]
+    pub fn key(&self) -> (&str, u64, u64) {
+        (&self.endpoint, self.due, self.number)
+    }
+}
+
+impl EndpointCalled {
+    /// Creates the event, without its key.
+    ///
+    /// # Errors
+    /// A path or a body cannot have the value of a field.
+    pub fn new<R: EndpointRequest>(request: &R, reply: ReplyTemplate) -> Outcome<EndpointCalled> {
+        let any = AnyRequest::new(R::FULL_NAME, request.encode_to_vec());
+        EndpointCalled::encoded(R::ENDPOINT, any, request.http_call(), reply)
+    }
+
+    /// Like [`EndpointCalled::new`], for a request without a Rust type.
+    #[doc(hidden)]
+    pub fn encoded(
+        endpoint: &str,
+        request: AnyRequest,
+        http: Result<HttpCall, String>,
+        reply: ReplyTemplate,
+    ) -> Outcome<EndpointCalled> {
+        let call =
+            EndpointCalled { endpoint: endpoint.to_owned(), request, reply, ..Default::default() };
+        let http = http.map_err(|it| cannot_call(&call, Code::InvalidArgument, &it))?;
+        Ok(EndpointCalled { http, ..call })
+    }
+
+    /// Returns the message with the result, from `service` to itself.
+    #[must_use]
+    pub fn into_reply(self, service: &str, receipt: &Receipt) -> MessageSent {
+        let message = MessageSent { reply: Some(self.reply), ..MessageSent::default() };
+        message.into_reply(service, receipt).expect("the message has a reply")
+    }
+}
+
+impl<P: Payload> EndpointCalled<P> {
+    /// Returns the time in the key: that of the request, or of the start of the run.
+    #[must_use]
+    pub fn key_time(&self) -> Option<Time> {
+        let digits = |from: usize, to| u64::from_str_radix(self.key.get(from..to)?, 16).ok();
+        Some(Time(((digits(0, 8)? << 16) | digits(9, 13)?) * 1_000 + digits(15, 18)?))
+    }
+
+    /// Converts the request and the reply.
+    #[must_use]
+    pub fn map<Q: Payload>(self, convert: impl Fn(P) -> Q) -> EndpointCalled<Q> {
+        let EndpointCalled { endpoint, request, reply, http, key, deadline } = self;
+        let (request, reply) = (request.map(&convert), reply.map(convert));
+        EndpointCalled { endpoint, request, reply, http, key, deadline }
+    }
+}
+
+impl EndpointCalled<Sealed> {
+    fn enqueue(self, space: &mut dyn KeyspaceMut, tenant: TenantId, now: u64) -> Result<(), Fault> {
+        let endpoint = self.endpoint.clone();
+        let old = CallQueue::get(space, tenant, &endpoint)?.unwrap_or_default();
+        let (number, waiting) = (old.last + 1, old.waiting + 1);
+        let queue = CallQueue { endpoint: endpoint.clone(), last: number, waiting, ..old };
+        queue.put(space, tenant, &endpoint)?;
+        // Each call repeats this write, because the dispatcher finds new calls by it.
+        delivery_rows::activate::<CallQueue>(space, tenant, &endpoint)?;
+        let deadline = now.saturating_add(u64::from(self.http.deadline_seconds) * 1_000_000);
+        EndpointCalled { deadline, ..self }.put(space, tenant, &(&endpoint, number))?;
+        let due = DueCall { endpoint, number, due: now, stored_at: now, ..DueCall::default() };
+        due.put(space, tenant, &due.key())
+    }
+}
+
+impl Apply for EndpointCalled {
+    fn apply(self, rows: &mut Rows<'_>) {
+        let (tenant, now) = (rows.tenant(), rows.now());
+        rows.write_directly(4, |space| self.map(Sealed::from_stored).enqueue(space, tenant, now.0));
+    }
+}
+
+impl Tx<'_> {
+    /// Calls an outside endpoint after this request is committed. The endpoint can receive the call
+    /// several times, always with the same idempotency key. Afterwards this tenant executes `reply`
+    /// exactly once, with the result in the field `response` or `refusal`.
+    ///
+    /// After the refusals `DEADLINE_EXCEEDED` and `UNKNOWN`, the call may have taken effect.
+    pub fn call_endpoint<R: EndpointRequest, Q: ReplyRequest<Received = R::Response>>(
+        &mut self,
+        request: &R,
+        reply: &Q,
+    ) {
+        let key = (self.now(), self.random());
+        let reply = ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS);
+        let call = typed_call(self, request, reply);
+        record_call(self, call, key);
+    }
+}
+
+/// Returns the request from which a call is built: with the values of its handles. The call of an
+/// erased person then ends without an attempt, and no empty value in its path refuses the feature.
+pub(crate) fn prepared_request(tx: &Tx<'_>, name: &str, request: Vec<u8>) -> Vec<u8> {
+    let prepared = tx.with_sealer(|sealer, space| {
+        let clear = sealer.open_handles(space, name, &request)?;
+        Ok(sealer.prepare_call(space, name, &clear)?)
+    });
+    prepared.unwrap_or(request)
+}
+
+/// Creates the event of a call from its prepared request.
+pub(crate) fn typed_call<R: EndpointRequest>(
+    tx: &Tx<'_>,
+    request: &R,
+    reply: ReplyTemplate,
+) -> Outcome<EndpointCalled> {
+    if tx.access().personal.is_none() {
+        return EndpointCalled::new(request, reply);
+    }
+    let clear = prepared_request(tx, R::FULL_NAME, request.encode_to_vec());
+    EndpointCalled::new(&R::decode(&clear[..]).expect("a value has the type of its field"), reply)
+}
+
+/// Records a call, or ends the request with a refusal. The time and the number form its key.
+pub(crate) fn record_call(
+    tx: &mut Tx<'_>,
+    call: Outcome<EndpointCalled>,
+    (time, random): (Time, u64),
+) {
+    let call = checked_call(tx, call);
+    let call = call.unwrap_or_else(|refusal| resume_unwind(Box::new(Abort::Refused(refusal))));
+    let key = uuid(time, random);
+    tx.record(EndpointCalled { key, ..call });
+}
+
+fn checked_call(tx: &Tx<'_>, call: Outcome<EndpointCalled>) -> Outcome<EndpointCalled> {
+    let call = call?;
+    let (needed, name) = call.http.format();
+    let has_format = or_abort(format::active(tx.keyspace())).require(needed, name);
+    has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
+    let queue = or_abort(CallQueue::get(tx.keyspace(), tx.tenant(), &call.endpoint));
+    let reason = match (call.encoded_len(), queue.map_or(0, |queue| queue.waiting)) {
+        (bytes, _) if bytes > OUTSIDE_CALL_BYTES_MAX => {
+            format!("it has {bytes} bytes, and the limit is {OUTSIDE_CALL_BYTES_MAX}")
+        }
+        (_, waiting @ WAITING_OUTSIDE_CALLS_MAX..) => {
+            format!("{waiting} calls wait already; see the command `outside-calls`")
+        }
+        _ => return Ok(call),
+    };
+    Err(cannot_call(&call, Code::ResourceExhausted, &reason))
+}
+
+fn cannot_call(call: &EndpointCalled, code: Code, reason: &str) -> Refusal {
+    Refusal::platform(
+        code,
+        format!("cannot send {} to {}: {reason}", call.request.name(), call.endpoint),
+    )
+}
+
+/// Returns a UUID of version 7 (RFC 9562). The seed of a request has only 64 bits, so the time
+/// separates the keys, too.
+fn uuid(Time(micros): Time, random: u64) -> String {
+    let (millis, rest) = (micros / 1_000, micros % 1_000);
+    let (high, low) = ((millis >> 16) as u32, millis as u16);
+    let (variant, last) = (0x8000 | (random >> 50), random & 0xffff_ffff_ffff);
+    format!("{high:08x}-{low:04x}-7{rest:03x}-{variant:04x}-{last:012x}")
+}
