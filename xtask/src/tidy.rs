@@ -1,6 +1,7 @@
 //! Text rules that neither the compiler, clippy, cargo-deny nor cargo-machete can check, and the
 //! checksums of the files that releases have left behind.
 
+mod layers;
 mod string_errors;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,6 +79,11 @@ fn check_folder(root: &Path, folder: &str, findings: &mut Vec<String>) -> io::Re
                 && has_disabled_tests(&manifest, &text)
             {
                 findings.push(format!("{path}: its tests never run; enable them in Cargo.toml"));
+            }
+            if let Some(file) = path.strip_prefix(layers::SOURCES) {
+                let list = fs::read_to_string(root.join(layers::SOURCES).join("lib.rs"))?;
+                let found = layers::Layers::of(&list).check(file, &text).into_iter();
+                findings.extend(found.map(|problem| format!("{path}: {problem}")));
             }
             if path == "DEPENDENCIES.md" {
                 let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
