@@ -26,11 +26,6 @@ func runBatch(o options) (err error) {
 		return err
 	}
 	deadline := time.Now().Add(o.budget)
-	if o.planFile == "" {
-		if err := o.probe(); err != nil {
-			return err
-		}
-	}
 	wants := func(number int) bool {
 		isInTime := number == 0 || o.budget == 0 || time.Now().Before(deadline)
 		return isInTime && (o.plans == 0 || number < o.plans)

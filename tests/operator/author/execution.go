@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -40,8 +39,6 @@ type execution struct {
 	circumstances      forms.Circumstances
 	mirror             *cluster.Machine
 	hasSecondPartition bool
-	// hasKinds is false for the binaries of older releases, which lack the setting without_keyring.
-	hasKinds bool
 }
 
 func (o options) newExecution(name string) (*execution, error) {
@@ -81,36 +78,12 @@ func (o options) execute(p forms.Plan) (*execution, error) {
 		return nil, err
 	}
 	defer e.close()
-	e.hasKinds = slices.Contains(p.Forms, "person-kind")
 	forms.Execute(p, e, e.Report)
 	if finding := e.finding(); finding != nil {
 		e.narrate("\nFAILED %s: %s", finding.Check, finding.Text)
 	}
 	return e, cmp.Or(os.WriteFile(e.Path("plan"), []byte(p.String()), 0o644),
 		os.WriteFile(e.Path("history.txt"), []byte(e.history.String()), 0o644))
-}
-
-// probe omits the forms that the binaries lack, or of which their check warns.
-func (o *options) probe() error {
-	e, err := o.newExecution("probe")
-	if err != nil {
-		return err
-	}
-	defer e.close()
-	for probe := range forms.Probes(&o.mix) {
-		folder, err := e.writeProject(probe.Files)
-		if err != nil {
-			return err
-		}
-		result := e.RunAt(inProject(folder), "check")
-		if line := probe.Objection.FindString(result.Text); line != "" {
-			fmt.Printf("without %s: %.80s\n", probe.Form, line)
-			o.mix.Without = append(o.mix.Without, probe.Form)
-		} else if result.Err != nil {
-			return fmt.Errorf("cannot probe the form %s: %w", probe.Form, result.Err)
-		}
-	}
-	return nil
 }
 
 // finding returns the failure that has ended the plan, or nil.

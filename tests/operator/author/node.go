@@ -44,10 +44,8 @@ func (e *execution) Crash() error {
 		fmt.Sprintf("ONEBOX_CLOCK_AHEAD_SECONDS=%d", e.clockAhead/time.Second),
 		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL + ",bank=" + e.bank.URL,
 		"ONEBOX_HEARTBEAT_MS=50",
-	}
-	if e.hasKinds {
 		// The plan decides whether and when the node gets a keyring.
-		e.node.Settings = append(e.node.Settings, "ONEBOX_WITHOUT_KEYRING=true")
+		"ONEBOX_WITHOUT_KEYRING=true",
 	}
 	if err := e.Start(e.node); err != nil {
 		return err

@@ -21,7 +21,7 @@ func inProject(folder string) cluster.Place {
 
 func (e *execution) active() string { return e.deployed[len(e.deployed)-1] }
 
-// writeProject returns a new folder with the files, and with the locks of the active version.
+// writeProject returns a new folder with the files, and with the lock of the active version.
 func (e *execution) writeProject(files forms.Files) (string, error) {
 	e.versions++
 	folder := e.Path(fmt.Sprint("v", e.versions))
@@ -30,12 +30,8 @@ func (e *execution) writeProject(files forms.Files) (string, error) {
 		err = cmp.Or(err, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644))
 	}
 	if len(e.deployed) > 0 {
-		locks, _ := filepath.Glob(filepath.Join(e.active(), "*.lock"))
-		for _, lock := range locks {
-			text, readErr := os.ReadFile(lock)
-			copied := filepath.Join(folder, filepath.Base(lock))
-			err = cmp.Or(err, readErr, os.WriteFile(copied, text, 0o644))
-		}
+		lock, readErr := os.ReadFile(filepath.Join(e.active(), "schema.lock"))
+		err = cmp.Or(err, readErr, os.WriteFile(filepath.Join(folder, "schema.lock"), lock, 0o644))
 	}
 	return folder, err
 }
@@ -70,24 +66,7 @@ func (e *execution) Push(edit string, files forms.Files) (refusal string, err er
 	if err != nil {
 		return "", err
 	}
-	return e.pushFolder(edit, folder)
-}
-
-func (e *execution) Upgrade(files forms.Files) (refusal string, err error) {
-	folder, err := e.writeProject(files)
-	if err != nil {
-		return "", err
-	}
-	result := e.RunAt(inProject(folder), "upgrade", "--accept-absent-times")
-	e.narrate("\nupgrade %s\n%s", filepath.Base(folder), indent(result.Text))
-	if result.Err != nil {
-		return "", result.Err
-	}
-	return e.pushFolder("upgrade", folder)
-}
-
-func (e *execution) pushFolder(edit, folder string) (refusal string, err error) {
-	diff := exec.Command("diff", "-rN", "-U1", "-x", "generated", "-x", "*.lock",
+	diff := exec.Command("diff", "-rN", "-U1", "-x", "generated", "-x", "schema.lock",
 		filepath.Base(e.active()), filepath.Base(folder))
 	diff.Dir = e.Folder
 	changes, _ := diff.Output()
@@ -101,25 +80,6 @@ func (e *execution) pushFolder(edit, folder string) (refusal string, err error) 
 		return refusal, err
 	}
 	return "", e.release(folder)
-}
-
-func (e *execution) Migrate(files forms.Files) error {
-	folder, err := e.writeProject(files)
-	if err != nil {
-		return err
-	}
-	place := inProject(folder)
-	if err := e.CopyKeyring(e.node, place.Machine); err != nil {
-		return err
-	}
-	for _, verb := range []string{"push --migrate", "migrate finish --wipe-after 1s"} {
-		result := e.RunAt(place, verb)
-		e.narrate("\n%s in %s\n%s", verb, filepath.Base(folder), indent(result.Text))
-		if result.Err != nil {
-			return result.Err
-		}
-	}
-	return e.release(folder)
 }
 
 func (e *execution) Rollback() (refusal string, err error) {

@@ -16,13 +16,14 @@ import (
 type program struct {
 	// Version is the newest version of apply.
 	Version        int
-	Is2027         bool
 	RetiredMethods []string
 	Tables         []*table
 	Jobs           []*job
 	Actions        []action
 	Labels         []*label
 	Persons        personCode
+	// AssignsOuterVariable is a mistake, because the replay of a run skips the assignment.
+	AssignsOuterVariable bool
 }
 
 // data is the model of everything that outlives a push.
@@ -70,7 +71,7 @@ func newAuthor(p Plan) *author {
 		now: Origin, rows: map[string]map[string]row{}, notes: map[string]map[string]int{},
 		effects: map[string]int{}, deletions: map[int]int{}, posts: map[int][]string{},
 	}}
-	a.program = &program{Version: 1, Is2027: a.has(editions) && !a.has("edition-2026")}
+	a.program = &program{Version: 1}
 	for _, f := range a.forms() {
 		if f.draw != nil {
 			a.random = randomFor(p.Seed, "draw "+f.name)

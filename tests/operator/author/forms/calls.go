@@ -2,11 +2,7 @@
 
 package forms
 
-import (
-	"fmt"
-
-	"onebox/operator/report"
-)
+import "fmt"
 
 func init() {
 	register("", form{name: "calls", audit: auditEffects,
@@ -14,7 +10,7 @@ func init() {
 	register("calls",
 		form{name: "outside-call", write: writePay, request: pay},
 		form{name: "message", write: writeForward, request: forward},
-		form{name: "caught-refusal", write: writeAttempt, request: attempt, objection: namesLine},
+		form{name: "caught-refusal", write: writeAttempt, request: attempt},
 	)
 }
 
@@ -123,21 +119,12 @@ func writeAttempt(_ *author, _ *program, s *source) {
 });`)
 }
 
-// attempt expects that a refusal undoes its events, except in edition 2026.
+// attempt expects that a refusal after an event refuses the request, also if the code catches it.
 func attempt(a *author) {
 	regrets := a.oneIn(2)
-	x := Exchange{Method: "Attempt", Request: Object{"regrets": regrets}}
-	switch {
-	case !regrets || a.hasOldRules():
-		x.want = Object{"text": either(regrets, "regretted", "done")}
+	a.call(Exchange{Method: "Attempt", Request: Object{"regrets": regrets},
+		want: Object{"text": "done"}, refusal: when(regrets, "regretted")})
+	if !regrets {
 		a.note("calls", "attempted")
-	case a.program.Is2027:
-		x.refusal = "regretted"
-	default:
-		x.judge = func(status int, body Object) error {
-			return report.Expect(body["text"] == "regretted" || body["code"] == "ABORTED",
-				"Attempt has lost its refusal: %d %s", status, toJSON(body))
-		}
 	}
-	a.call(x)
 }

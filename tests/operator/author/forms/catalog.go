@@ -18,8 +18,6 @@ type form struct {
 	percent int
 	// excludes has forms beside which a drawn plan lacks this one.
 	excludes []string
-	// needsEditions omits the form for binaries without editions.
-	needsEditions bool
 
 	// draw adds to the first version of the program.
 	draw func(*author)
@@ -49,8 +47,6 @@ type form struct {
 	refusal string
 	// hazard recognizes further edits that onebox may refuse. A plan without the form skips them.
 	hazard func(a *author, next *program) bool
-	// objection matches the output of a check that lacks the form or warns of it. See Probes.
-	objection string
 }
 
 var catalog []form

@@ -122,9 +122,6 @@ func evaluation(name, method string, expressions []expression) form {
 	}
 	return form{name: name, write: write, request: func(a *author) {
 		e := pick(a, expressions)
-		if name == "date-to-string" && a.hasOldRules() {
-			e = formats(e.code, httpLayout)
-		}
 		d := a.drawDate()
 		n := a.random.IntN(60) - 20
 		a.call(Exchange{Method: method, Request: Object{"code": e.code, "at": d, "n": n},

@@ -12,14 +12,12 @@ import (
 func init() {
 	// With several kinds of persons, a login would have to name one.
 	register("", form{name: "logins", write: writeLogins, request: logIn, weight: 2,
-		audit: auditLogins, elapse: func(*author) {}, excludes: []string{persons},
-		needsEditions: true, objection: `login_token`})
+		audit: auditLogins, elapse: func(*author) {}, excludes: []string{persons}})
 	register("logins",
 		form{name: "log-out", request: logOut},
 		form{name: "end-logins", request: endLogins},
 	)
-	register("", form{name: "dialect", write: writeDialect, request: callDialect,
-		needsEditions: true, objection: `http`})
+	register("", form{name: "dialect", write: writeDialect, request: callDialect})
 }
 
 type login struct {

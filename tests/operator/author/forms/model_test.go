@@ -26,7 +26,6 @@ func (r *recorder) Settle(condition func() error) error { return condition() }
 func (r *recorder) Await(func() error) error      { return nil }
 func (r *recorder) Erase(_, _ string) error       { return nil }
 func (r *recorder) ActivateKeyring() error        { return nil }
-func (r *recorder) Migrate(Files) error           { return nil }
 func (r *recorder) Arrange(Circumstances)         {}
 func (r *recorder) Crash() error                  { return nil }
 func (r *recorder) Backup() error                 { return nil }
@@ -54,8 +53,6 @@ func (r *recorder) CompareMirror() error {
 	r.lines = append(r.lines, "mirror")
 	return nil
 }
-
-func (r *recorder) Upgrade(files Files) (string, error) { return r.Push(upgrade, files) }
 
 func (r *recorder) Call(x Exchange) (Object, error) {
 	r.lines = append(r.lines, x.String(), toJSON(x.want), x.refusal)
@@ -90,7 +87,7 @@ func TestSeedsRepeat(t *testing.T) {
 func TestSeedsReachEachStep(t *testing.T) {
 	for _, f := range catalog {
 		for seed := uint64(0); f.isStep(); seed++ {
-			mix := Mix{Edits: 2, Only: []string{f.name, editions}}
+			mix := Mix{Edits: 2, Only: []string{f.name}}
 			counts := new(recorder).execute(Draw(seed, mix)).Counts()
 			count := counts["step "+f.name] + counts["accepted "+f.name]
 			if count+counts["refused "+f.name+" (risky)"]+counts["refused "+f.name+" (wrong)"] > 0 {
@@ -147,9 +144,9 @@ func TestAbsentValueIsInNoRangeAndEqualsNothing(t *testing.T) {
 }
 
 func TestTimerKeepsItsIdentityWhenItsRequestGrows(t *testing.T) {
-	stored := timer{job: &job{Fields: map[int]naming{1: named("a")}},
+	stored := timer{job: &job{Fields: map[int]naming{1: named("a")}, Key: []int{1}},
 		values: map[int]string{1: "ann"}}
-	grown := &job{Fields: map[int]naming{1: named("a"), 2: named("b")}}
+	grown := &job{Fields: map[int]naming{1: named("a"), 2: named("b")}, Key: []int{1, 2}}
 	expect(t, stored.isMeant(grown, map[int]string{1: "ann", 2: "gold"}), "true")
 	expect(t, stored.isMeant(grown, map[int]string{1: "bob"}), "false")
 	a := author{data: data{timers: []*timer{&stored}}}

@@ -66,7 +66,7 @@ func (a *author) push(f *form) {
 	}
 	a.check = "edits"
 	a.platform.Arrange(Circumstances{f.losesData && a.has(unreleased), a.drawDisturbance()})
-	refusal, err := a.deploy(f.name, next)
+	refusal, err := a.platform.Push(f.name, a.files(next))
 	a.require(err)
 	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(refusal),
 		"the edit %s needs a refusal that matches %s, and has got %q", f.name, f.refusal, refusal))
@@ -78,13 +78,6 @@ func (a *author) push(f *form) {
 		a.require(report.Expect(isRisky, "the compatible edit %s is refused: %s", name, refusal))
 	}
 	a.audit()
-}
-
-func (a *author) deploy(edit string, next *program) (refusal string, err error) {
-	if edit == upgrade {
-		return a.platform.Upgrade(a.files(a.program))
-	}
-	return a.platform.Push(edit, a.files(next))
 }
 
 func rollback(a *author) {

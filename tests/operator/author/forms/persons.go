@@ -17,7 +17,6 @@ const (
 	persons    = "persons"
 	personKind = "person-kind"
 	addMarks   = "add-marks"
-	oldHabits  = "old-habits"
 
 	// lacksOwner and namesCode match the refusals of wrong edits.
 	lacksOwner = "does not name its person"
@@ -27,12 +26,10 @@ const (
 func init() {
 	register("", form{name: persons, draw: drawPersons, write: writePersons, audit: auditPersons})
 	register(persons,
-		// Without this form, a project of edition 2027 has no marks.
-		form{name: personKind, isBasic: true, objection: "person_kind", needsEditions: true},
+		// Without this form, a project has no marks.
+		form{name: personKind, isBasic: true},
 		// The first version of a plan with this form has no marks.
 		form{name: addMarks, edit: markFields, percent: 40},
-		// Edition 2026 accepts these forms, and edition 2027 refuses them. They prevent an upgrade.
-		form{name: oldHabits, percent: 40},
 	)
 	register(personKind,
 		form{name: "two-kinds"},
@@ -41,7 +38,7 @@ func init() {
 		}),
 		form{name: "change-kind", refusal: "person_kind", edit: func(_ *author, next *program) bool {
 			next.Persons.CustomerKind = "client"
-			return next.Is2027 && next.Persons.HasMarks
+			return next.Persons.HasMarks
 		}},
 	)
 }
@@ -53,16 +50,10 @@ type personCode struct {
 	// Contact is the field of a customer that calls carry: the unique email, or the shared name.
 	Contact                 string
 	OmitsOwner, OpensHandle bool
-	Migration               migration
-	// Each change of these makes a push copy or replay the customers.
-	SwapsIndexes bool
-	ReplayID     int
+	customerTable
 
-	// Edition 2027 refuses these habits if the fields have marks.
-	ComparesInApply, SortsInBody, TestsHandle bool
-	HasOwnerlessCall, HasPersonalDecline      bool
-	// HasSender adds a personal field with a value of nobody to the call.
-	HasSender bool
+	// onebox refuses these mistakes if the fields have marks.
+	ComparesInApply, SortsInBody, TestsHandle, HasPersonalDecline bool
 	// Ownerless names a message whose owner lacks its mark.
 	Ownerless string
 }
@@ -105,32 +96,19 @@ func (a *author) invariant() string {
 
 func drawPersons(a *author) {
 	a.holders = map[string][]*person{}
-	c := &a.program.Persons
-	isOld := !a.program.Is2027
-	hasKinds := !isOld && a.has("two-kinds")
-	*c = personCode{
-		CustomerKind:       either(hasKinds, "customer", "person"),
-		GuestKind:          either(hasKinds, "guest", "person"),
-		Contact:            either(a.oneIn(2), "email", "name"),
-		OmitsOwner:         !isOld && a.has("omit-owner"),
-		OpensHandle:        !isOld && a.has("open-handle"),
-		ComparesInApply:    isOld && a.has("compare-in-apply"),
-		SortsInBody:        isOld && a.has("sort-in-body"),
-		HasOwnerlessCall:   isOld && a.has("ownerless-call"),
-		HasSender:          isOld && a.has("constant-sender"),
-		HasPersonalDecline: isOld && a.has("personal-decline"),
+	hasKinds := a.has("two-kinds")
+	a.program.Persons = personCode{
+		HasMarks:     a.has(personKind) && !a.has(addMarks),
+		CustomerKind: either(hasKinds, "customer", "person"),
+		GuestKind:    either(hasKinds, "guest", "person"),
+		Contact:      either(a.oneIn(2), "email", "name"),
+		OmitsOwner:   a.has("omit-owner"),
+		OpensHandle:  a.has("open-handle"),
 	}
-	c.HasMarks = !a.has(addMarks) && (isOld || a.has(personKind))
-}
-
-func (a *author) canMarkIn2027(p *program) bool {
-	c := p.Persons
-	return a.has(personKind) && !c.ComparesInApply && !c.SortsInBody && !c.HasOwnerlessCall &&
-		!c.HasPersonalDecline
 }
 
 func markFields(a *author, next *program) bool {
-	if next.Persons.HasMarks || next.Is2027 && !a.canMarkIn2027(next) {
+	if next.Persons.HasMarks || !a.has(personKind) {
 		return false
 	}
 	next.Persons.HasMarks = true
@@ -140,20 +118,16 @@ func markFields(a *author, next *program) bool {
 	return true
 }
 
-// personMistake returns an edit that edition 2027 must refuse. The edit adds any missing marks.
+// personMistake returns an edit that onebox must refuse. The edit adds any missing marks.
 func personMistake(name, refusal string, edit func(*author, *personCode)) form {
 	return form{name: name, refusal: refusal, edit: func(a *author, next *program) bool {
-		applies := next.Is2027 && a.canMarkIn2027(next)
 		next.Persons.HasMarks = true
 		edit(a, &next.Persons)
-		return applies
+		return a.has(personKind)
 	}}
 }
 
 func (c personCode) hasTwoKinds() bool { return c.GuestKind != "person" }
-
-// hasHandles reports whether replayed code receives handles instead of values.
-func (p *program) hasHandles() bool { return p.Is2027 && p.Persons.HasMarks }
 
 // personal returns the declaration of a field, with the mark if the program has marks.
 func (p *program) personal(field string) string {
@@ -166,7 +140,7 @@ func (p *program) owner(message, name string) string {
 }
 
 func (p *program) ownerOfKind(kind, message, name string) string {
-	mark := either(p.Is2027, fmt.Sprintf("person_kind = %q", kind), "person = true")
+	mark := fmt.Sprintf("person_kind = %q", kind)
 	isMarked := p.Persons.HasMarks && (message == "" || message != p.Persons.Ownerless)
 	return "string " + name + " = 1" + when(isMarked, " [(onebox.field)."+mark+"]")
 }

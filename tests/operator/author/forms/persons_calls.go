@@ -12,7 +12,7 @@ import (
 	"onebox/operator/report"
 )
 
-// partiesMax bounds the persons of a request whose calls name no owner, as edition 2026 does.
+// partiesMax bounds the persons of a collection. At least as many customers are alive.
 const partiesMax = 4
 
 func init() {
@@ -29,8 +29,6 @@ func init() {
 		}),
 	)
 	register("collect", form{name: "declined-debit"})
-	register(oldHabits, form{name: "ownerless-call"}, form{name: "personal-decline"})
-	register("ownerless-call", form{name: "constant-sender", percent: 40})
 }
 
 // debit is one call to the bank, and the entry that records its result.
@@ -47,47 +45,36 @@ type debit struct {
 	isOrphaned bool
 	// mayBeSent is set if the bank may have received the contact while the person lived.
 	mayBeSent bool
-	// maySendEmpty is the rule of edition 2026 for an erased person.
-	maySendEmpty bool
 }
 
 func writeDebit(_ *author, p *program, s *source) {
-	lines := []string{fmt.Sprintf(`option (onebox.call) = {
+	option := fmt.Sprintf(`option (onebox.call) = {
     endpoint: "bank" post: "/debits" returns: "DebitReceipt" error: "Decline"%s
-  }`, when(p.omitsOwner(), ` omit: ["customer"]`))}
-	if !p.Persons.HasOwnerlessCall {
-		lines = append(lines, p.owner("CreateDebit", "customer"))
-	}
-	lines = append(lines, "string reference = 2", p.personal("string contact = 3"))
-	if p.Persons.HasSender {
-		lines = append(lines, p.personal("string sender = 4"))
-	}
-	s.message("CreateDebit", lines...)
+  }`, when(p.omitsOwner(), ` omit: ["customer"]`))
+	s.message("CreateDebit", option, p.owner("CreateDebit", "customer"), "string reference = 2",
+		p.personal("string contact = 3"))
 	s.message("Decline",
 		either(p.Persons.HasPersonalDecline, p.personal("string holder = 2"), "string code = 1"))
 	s.message("DebitReceipt", "string code = 1", p.personal("string holder = 2"))
 }
 
-func (p *program) omitsOwner() bool { return p.hasHandles() && p.Persons.OmitsOwner }
+func (p *program) omitsOwner() bool { return p.Persons.HasMarks && p.Persons.OmitsOwner }
 
 // debitCode is the request of a call, from the variables id, reference and contact.
-func (c personCode) debitCode() string {
-	return "{ " + when(!c.HasOwnerlessCall, "customer: id, ") + "reference, contact" +
-		when(c.HasSender, `, sender: "The Shop"`) + " }"
-}
+const debitCode = "{ customer: id, reference, contact }"
 
 // planDebit reads the contact of the person, as the service does at this moment.
 func (a *author) planDebit(p *person, reference string) *debit {
 	contact := p.shown(either(a.program.Persons.Contact == "email", p.email, p.name))
 	d := &debit{Debit: Debit{Reference: reference, Contact: contact}, person: p, subject: reference,
-		memo: contact, isOrphaned: p.isErased, maySendEmpty: !a.program.Is2027}
+		memo: contact, isOrphaned: p.isErased}
 	a.debits = append(a.debits, d)
 	return d
 }
 
 // expose notes that the active program may send the call from now on.
 func (a *author) expose(d *debit) {
-	d.Customer = when(!a.program.Persons.HasOwnerlessCall && !a.program.omitsOwner(), d.person.id)
+	d.Customer = when(!a.program.omitsOwner(), d.person.id)
 	d.mayBeSent = d.mayBeSent || d.person.isLiving()
 }
 
@@ -140,7 +127,7 @@ feature(Collected, (tx, { id, reference, response, refusal }) => {
   tx.record(CustomerSaved, { ...customer, payments: customer.payments + 1 });
   tx.record(Entered, { id, subject: reference, result: response?.code ?? refusal, memo });
   return {};
-});`, p.Persons.Contact, p.Persons.debitCode())
+});`, p.Persons.Contact, debitCode)
 }
 
 func collect(a *author) {
@@ -191,9 +178,6 @@ func (a *author) judgeDebits(tables personTables, executed map[Debit]int) error 
 		if d.mayBeSent && !isDenied && (request == nil || *request != d.Debit) {
 			optional[d.Debit]++
 		}
-		if d.isOrphaned && d.maySendEmpty && got == nil {
-			optional[d.emptied()]++
-		}
 	}
 	all := maps.Clone(required)
 	maps.Copy(all, executed)
@@ -208,8 +192,6 @@ func (a *author) judgeDebits(tables personTables, executed map[Debit]int) error 
 	return report.Expect(faults == nil, "%s", strings.Join(faults, "\n"))
 }
 
-func (d *debit) emptied() Debit { return Debit{Reference: d.Reference, Customer: d.Customer} }
-
 // judge returns the request that the bank must have executed for this entry, if any.
 func (d *debit) judge(got *entry) (*Debit, error) {
 	if got == nil {
@@ -218,12 +200,10 @@ func (d *debit) judge(got *entry) (*Debit, error) {
 	}
 	want := entry{d.person.id, d.subject, d.Code(), d.person.shown(d.memo), 1}
 	request := &d.Debit
-	switch emptied := d.emptied(); {
+	switch {
 	case !d.isBegun:
 		return nil, fmt.Errorf("the entry %+v exists before its call", *got)
 	case !d.isOrphaned || got.Result == want.Result && d.mayBeSent:
-	case got.Result == emptied.Code() && d.maySendEmpty:
-		want.Result, request = got.Result, &emptied
 	case got.Result == "UNKNOWN" && d.mayBeSent:
 		want.Result, request = got.Result, nil
 	default:

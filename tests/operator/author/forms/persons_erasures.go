@@ -187,12 +187,8 @@ func restore(a *author) {
 
 // searchOutputs looks for the values that only erased persons have ever had.
 func (a *author) searchOutputs() {
-	// No erasure can find a value from before the marks in a message that names no person.
-	hasUnnamedValues := a.program.Persons.HasOwnerlessCall || a.program.Persons.HasPersonalDecline
 	secrets := slices.DeleteFunc(slices.Sorted(maps.Keys(a.holders)), func(value string) bool {
-		return value == "" || slices.ContainsFunc(a.holders[value], func(p *person) bool {
-			return p.isLiving() || p.isOlderThanMarks && hasUnnamedValues
-		})
+		return value == "" || slices.ContainsFunc(a.holders[value], (*person).isLiving)
 	})
 	if len(secrets) == 0 {
 		return

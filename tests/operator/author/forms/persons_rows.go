@@ -30,7 +30,6 @@ func init() {
 		form{name: "register-guest", request: registerGuest, isBasic: true},
 		form{name: "copy-in-apply", write: writeCopy, request: copyInApply, percent: 50},
 	)
-	register(oldHabits, form{name: "compare-in-apply"})
 	register("addresses", personMistake("compare-handles", namesCode, func(_ *author, c *personCode) {
 		c.ComparesInApply = true
 	}))
@@ -98,10 +97,8 @@ func (a *author) save(p *person, email string) {
 	name := a.drawValue()
 	a.give(p, email, name)
 	x := Exchange{Method: "SaveCustomer", Key: fmt.Sprint("save", a.random.Uint64()),
-		Request: Object{"id": p.id, "email": email, "name": name,
-			// Release 0.3.0 treats an unchecked duplicate as a bug.
-			"looksUp": a.oneIn(2) || !a.has(editions)},
-		want: Object{"id": p.id, "email": email, "name": name}}
+		Request: Object{"id": p.id, "email": email, "name": name, "looksUp": a.oneIn(2)},
+		want:    Object{"id": p.id, "email": email, "name": name}}
 	if other := a.customerWith(email); other != nil && other != p {
 		x.refusal = "ALREADY_EXISTS"
 	} else if p.isErased {

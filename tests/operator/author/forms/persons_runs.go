@@ -36,7 +36,6 @@ func init() {
 			c.TestsHandle = true
 		}),
 	)
-	register(oldHabits, form{name: "sort-in-body"})
 }
 
 type billing struct {
@@ -49,7 +48,7 @@ type billing struct {
 	// lostClaim is the call that a signal had caused before a restore.
 	lostClaim *debit
 
-	catches, hasOldRules, isRestored bool
+	catches, isRestored bool
 	// A closed run has ended, or the author has abandoned it.
 	isPaused, isClosed bool
 	view               RunView
@@ -70,7 +69,7 @@ func writeBilling(_ *author, p *program, s *source) {
 	enter := `flow.record(Entered, { id, subject, result: code, memo: holder });`
 	if c.OpensHandle {
 		enter = `flow.transact("enter", (tx) => {
-        const memo = ` + either(p.hasHandles(), `tx.openPersonal(holder) ?? ""`, "holder") + `;
+        const memo = ` + either(c.HasMarks, `tx.openPersonal(holder) ?? ""`, "holder") + `;
         tx.record(Entered, { id, subject, result: code, memo });
       });`
 	}
@@ -100,7 +99,7 @@ feature(Claim, (tx, { id, run }) => {
   return { text: String(tx.signalWorkflow(run, Claimed, { id, contact })) };
 });
 apply(Claimed, () => {});`, c.Contact, when(!c.SortsInBody, sort), when(c.SortsInBody, sort),
-		when(c.TestsHandle, "\n    if (!contact) return;"), c.debitCode(), enter)
+		when(c.TestsHandle, "\n    if (!contact) return;"), debitCode, enter)
 }
 
 func (b *billing) members() []*person {
@@ -123,8 +122,7 @@ func (b *billing) mayPark() bool {
 	slices.Sort(ids)
 	// No key depends on a personal value, so only their order separates two calls for one person.
 	repeatsPerson := len(slices.Compact(ids)) < len(b.debits)
-	return b.mayFail() || b.isRestored && repeatsPerson ||
-		b.hasOldRules && (b.isRestored || b.hasErasedMember())
+	return b.mayFail() || b.isRestored && repeatsPerson
 }
 
 // mayOmit reports whether the state of the run explains a missing entry. b can be nil.
@@ -133,13 +131,13 @@ func (b *billing) mayOmit(d *debit) bool {
 }
 
 func (a *author) startBilling(pauses bool) {
-	parties := a.drawParties(either(a.program.Persons.HasOwnerlessCall, partiesMax-1, 6))
+	parties := a.drawParties(6)
 	if pauses && a.oneIn(4) {
 		// The signal names the only person of the run.
 		parties = nil
 	}
 	b := &billing{reference: fmt.Sprint("billing", len(a.billings)+1), begunAt: a.now,
-		catches: !a.sometimes("uncaught-failure"), hasOldRules: !a.program.Is2027}
+		catches: !a.sometimes("uncaught-failure")}
 	for _, p := range parties {
 		b.debits = append(b.debits, a.planBilled(b, p))
 	}
@@ -158,7 +156,6 @@ func (a *author) startBilling(pauses bool) {
 func (a *author) planBilled(b *billing, p *person) *debit {
 	d := a.planDebit(p, b.reference)
 	d.billing = b
-	d.maySendEmpty = b.hasOldRules
 	return d
 }
 
@@ -222,10 +219,6 @@ func (a *author) proceed(b *billing, next []*debit, trigger func()) {
 	last := slices.IndexFunc(next, func(d *debit) bool {
 		return d.person.isLiving() && d.Contact == delayed.Contact
 	})
-	if b.hasOldRules && b.hasErasedMember() {
-		// The body of the workflow may have found another order.
-		last = len(next) - 1
-	}
 	a.begin(next[:last+1]...)
 	a.platform.DelayDebits(Delay{Contact: delayed.Contact, Throttles: a.oneIn(3)})
 	trigger()

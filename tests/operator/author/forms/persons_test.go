@@ -4,7 +4,7 @@ import "testing"
 
 // billed returns a run that has called the bank for ann, and then for bob.
 func billed() (a *author, ann, bob *debit) {
-	a = newAuthor(Plan{Forms: []string{editions, persons, personKind}})
+	a = newAuthor(Plan{Forms: []string{persons, personKind}})
 	a.program.Persons.Contact = "email"
 	b := &billing{reference: "r", catches: true, view: RunView{State: "completed"}}
 	for _, id := range []string{"ann", "bob"} {
@@ -62,11 +62,10 @@ func TestRunIsParkedOnlyForReason(t *testing.T) {
 		func() {},
 		func() { bob.person.isErased, bob.isOrphaned, b.isRestored = true, true, true },
 		func() { b.catches = false },
-		func() { b.catches, b.hasOldRules = true, true },
 		func() { bob.person.isErased, bob.isOrphaned, b.isRestored = false, false, false },
 	} {
 		change()
 		accepted = append(accepted, b.judge() == nil)
 	}
-	expect(t, accepted, "[false,false,true,true,false]")
+	expect(t, accepted, "[false,false,true,false]")
 }

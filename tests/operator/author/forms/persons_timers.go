@@ -10,7 +10,6 @@ import (
 
 func init() {
 	register(persons, form{name: "reminders", write: writeReminders, request: setReminder, weight: 2,
-		needsEditions: true,
 		elapse: func(a *author) {
 			for _, r := range a.reminders {
 				r.hasFired = r.due.Before(a.now)

@@ -82,25 +82,13 @@ func Draw(seed uint64, mix Mix) Plan {
 			p.Steps = append(p.Steps, step)
 		}
 	}
-	upgradeRound := randomFor(seed, upgrade).IntN(max(1, mix.Edits-1))
 	marksRound := randomFor(seed, addMarks).IntN(max(1, mix.Edits/2))
-	if slices.Contains(p.Forms, oldHabits) {
-		// Edition 2027 would refuse the marks.
-		marksRound = 0
-	} else if marksRound == upgradeRound {
-		marksRound++
-	}
 	for round := range max(1, mix.Edits) {
 		var edit []string
 		related := requests
 		if len(edits) > 0 && mix.Edits > 0 {
 			edit = []string{plan.Pick(random, edits...)}
 			related = within(requests, partOf(edit[0]))
-		}
-		if edit != nil && round == upgradeRound && slices.Contains(p.Forms, upgrade) {
-			// An upgrade concerns the data of all parts.
-			edit, related = []string{upgrade}, requests
-			add(30, requests...)
 		}
 		if edit != nil && round == marksRound && slices.Contains(p.Forms, addMarks) {
 			// No erasure can precede this edit.
@@ -134,8 +122,7 @@ func within(names []string, parts ...string) []string {
 func (p Plan) pruned() Plan {
 	isCut := func(name string) bool {
 		return slices.ContainsFunc(lineage(name), func(needed string) bool {
-			return !slices.Contains(p.Forms, needed) ||
-				find(needed).needsEditions && !slices.Contains(p.Forms, editions)
+			return !slices.Contains(p.Forms, needed)
 		})
 	}
 	return Plan{p.Seed, slices.DeleteFunc(slices.Clone(p.Forms), isCut),
@@ -180,10 +167,6 @@ func (f form) isStep() bool { return f.request != nil || f.edit != nil }
 func Shrink(p Plan, check report.Check, fails func(Plan) bool) Plan {
 	results := map[string]bool{p.String(): true}
 	try := func(names []string, steps []plan.Step) bool {
-		// Without this form, the model would take the rules of edition 2026 for faults.
-		if slices.Contains(names, editions) != slices.Contains(p.Forms, editions) {
-			return false
-		}
 		smaller := Plan{p.Seed, names, steps}.pruned()
 		text := smaller.String()
 		if _, isKnown := results[text]; !isKnown {
@@ -197,7 +180,7 @@ func Shrink(p Plan, check report.Check, fails func(Plan) bool) Plan {
 	tryWithout := func(omits func(name string) bool) {
 		try(slices.DeleteFunc(slices.Clone(p.Forms), omits), p.Steps)
 	}
-	try(within(p.Forms, string(check), operation, editions), p.Steps)
+	try(within(p.Forms, string(check), operation), p.Steps)
 	tryWithout(func(name string) bool { return find(name).edit != nil })
 	for previous := ""; previous != p.String(); {
 		previous = p.String()

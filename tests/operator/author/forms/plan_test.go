@@ -46,18 +46,7 @@ func TestShrinkKeepsOnlyTheCause(t *testing.T) {
 		return slices.Contains(p.Forms, "interval") &&
 			slices.ContainsFunc(p.Steps, func(s plan.Step) bool { return s.Name == "schedule" })
 	})
-	if len(p.Steps) != 1 || list(p.Forms) != "editions, timers, schedule, interval" {
+	if len(p.Steps) != 1 || list(p.Forms) != "timers, schedule, interval" {
 		t.Error(p)
-	}
-}
-
-func TestProbesContainTheirForms(t *testing.T) {
-	texts := map[string]string{}
-	for probe := range Probes(&Mix{Without: []string{"calls"}}) {
-		texts[probe.Form] = toJSON(probe.Files)
-	}
-	if !strings.Contains(texts[editions], "edition: 2027") ||
-		!strings.Contains(texts["race"], "Promise.race") || texts["caught-refusal"] != "" {
-		t.Error(texts)
 	}
 }

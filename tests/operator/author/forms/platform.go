@@ -24,17 +24,13 @@ type Files map[string]string
 type Platform interface {
 	// Deploy starts the first version at the time Origin. It selects whether each version is released.
 	Deploy(files Files, releases bool) error
-	// Push, Upgrade and Rollback return an empty refusal if they take effect.
+	// Push and Rollback return an empty refusal if they take effect.
 	Push(edit string, files Files) (refusal string, err error)
-	// Upgrade runs `onebox upgrade` on the files, and pushes its result.
-	Upgrade(Files) (refusal string, err error)
 	Rollback() (refusal string, err error)
 	// Arrange applies to the next push or rollback.
 	Arrange(Circumstances)
 	// CompareMirror waits until a mirror has the stored tables.
 	CompareMirror() error
-	// Migrate pushes a version with a migration, and finishes the migration.
-	Migrate(Files) error
 	Restart(now time.Time) error
 	// Call returns the response, and the result of Judge.
 	Call(Exchange) (Object, error)

@@ -19,13 +19,11 @@ func init() {
 		// The feature records its request, and apply puts its event, without naming the fields.
 		form{name: "record-request"},
 		form{name: "put-event"},
-		// In edition 2026, put omits the fields that the event lacks.
-		form{name: "partial-put", needsEditions: true},
 	)
 	register("index",
 		form{name: "compound-index"},
 		form{name: "absent-in-index"},
-		form{name: "optional-in-index", needsEditions: true},
+		form{name: "optional-in-index"},
 		form{name: "unique"},
 	)
 	// The feature leaves the search for a duplicate to the index.
@@ -56,7 +54,6 @@ type index struct {
 	// Fields has positions in the fields of the table.
 	Fields                []int
 	IsUnique, IsUnchecked bool
-	IsOf2027              bool
 	// ListsByAll makes the declared list select by the last field, too.
 	ListsByAll bool
 	Since      int
@@ -66,10 +63,10 @@ type table struct {
 	Number, Since int
 	Fields        []*field
 	// Indexes begins with the primary key, which has the number 0.
-	Indexes                             []*index
-	RecordsRequest, PutsEvent, PutsPart bool
-	// NamesFields gives the declared reads the options fields and hidden.
-	NamesFields bool
+	Indexes                   []*index
+	RecordsRequest, PutsEvent bool
+	// PutsPart is a mistake: put omits the fields that the event lacks.
+	PutsPart bool
 	// CountID is the id of a table that counts the deletions from the events, or 0.
 	CountID int
 	// Conversion is the function of from_rows. The copy of a program for an edit lacks it.
@@ -162,7 +159,6 @@ func (a *author) sorted(t *table, x *index) (rows []row) {
 	}
 	fields := append(t.fieldsOf(x), t.key()...)
 	slices.SortFunc(rows, func(left, right row) int {
-		left, right = t.ordered(x, left), t.ordered(x, right)
 		for _, f := range fields {
 			if order := f.kind().compare(left.value(f), right.value(f)); order != 0 {
 				return order
@@ -176,8 +172,7 @@ func (a *author) sorted(t *table, x *index) (rows []row) {
 // collides reports whether a row with another key has the same values in an index.
 func (a *author) collides(t *table, x *index, r row) bool {
 	return slices.ContainsFunc(a.sorted(t, x), func(other row) bool {
-		return t.keyOf(other) != t.keyOf(r) &&
-			a.indexed(t, x, r).matches(a.indexed(t, x, other), t.fieldsOf(x))
+		return t.keyOf(other) != t.keyOf(r) && r.matches(other, t.fieldsOf(x))
 	})
 }
 
@@ -196,31 +191,17 @@ func (a *author) drawTable(number int) *table {
 		typeName := a.drawType(func(kind fieldType) bool { return kind.isIndexable || position > 2 })
 		t.Fields = append(t.Fields, newField(position+1, typeName, inRequest, inEvent, inRow))
 	}
-	if a.has(editions) {
-		a.drawEditionForms(t)
+	optional := pick(a, []string{"optional-text", "optional-number"})
+	if a.sometimes("optional-in-index") && a.has(optional) {
+		t.Fields = append(t.Fields, newField(len(t.Fields)+1, optional, inRequest, inEvent, inRow))
 	}
+	t.Fields[2].Listing = a.drawListing()
 	for number := range 2 {
 		if x := a.drawIndex(t, number+1); x != nil && (a.has("index") || a.has("remove-index")) {
 			t.Indexes = append(t.Indexes, x)
 		}
 	}
 	return t
-}
-
-func (a *author) drawEditionForms(t *table) {
-	add := func(typeName string, messages ...int) {
-		t.Fields = append(t.Fields, newField(len(t.Fields)+1, typeName, messages...))
-	}
-	optional := pick(a, []string{"optional-text", "optional-number"})
-	if a.sometimes("optional-in-index") && a.has(optional) {
-		add(optional, inRequest, inEvent, inRow)
-	}
-	if typeName := a.drawType(); a.has("partial-put") && !a.program.Is2027 {
-		t.PutsPart = true
-		add(typeName, inRow)
-	}
-	t.NamesFields = a.oneIn(2) || a.program.Is2027
-	t.Fields[2].Listing = a.drawListing(t)
 }
 
 // drawIndex can return nil. Each index begins with another field, so its functions have own names.
@@ -233,7 +214,6 @@ func (a *author) drawIndex(t *table, number int) *index {
 	})
 	second := pick(a, t.Fields, fits, func(f *field) bool { return f != first })
 	x := &index{Number: number, Fields: []int{slices.Index(t.Fields, first)},
-		IsOf2027: a.program.Is2027,
 		IsUnique: a.sometimes("unique"), IsUnchecked: a.sometimes("unchecked-unique")}
 	if a.sometimes("compound-index") && second != nil {
 		x.Fields = append(x.Fields, slices.Index(t.Fields, second))
@@ -241,9 +221,8 @@ func (a *author) drawIndex(t *table, number int) *index {
 	if first == nil {
 		return nil
 	}
-	// Before editions, the manual gives an absent value no place in the order of a list.
 	last := t.fieldsOf(x)[len(x.Fields)-1]
-	x.ListsByAll = last.canBeAbsent() && (!a.has(editions) || a.oneIn(2))
+	x.ListsByAll = last.canBeAbsent() && a.oneIn(2)
 	return x
 }
 

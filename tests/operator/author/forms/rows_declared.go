@@ -12,7 +12,7 @@ import (
 func init() {
 	register("rows",
 		form{name: "declared-read", write: perIndex(writeDeclared), request: readDeclared, weight: 2})
-	register("declared-read", form{name: "hidden-field", needsEditions: true})
+	register("declared-read", form{name: "hidden-field"})
 }
 
 // listing selects the option of a declared read that names a field.
@@ -24,8 +24,8 @@ const (
 	undecided
 )
 
-func (a *author) drawListing(t *table) listing {
-	return either(a.sometimes("hidden-field") && t.NamesFields, hidden, published)
+func (a *author) drawListing() listing {
+	return either(a.sometimes("hidden-field"), hidden, published)
 }
 
 func (t *table) listed(wanted listing) []*field {
@@ -54,10 +54,8 @@ func (x *index) isDescending() bool { return x.Number%2 == 0 }
 func writeDeclared(t *table, x *index, s *source) {
 	columns := strings.Join(each(t.fieldsOf(x), (*field).column), "_")
 	target := fmt.Sprintf("table: %q", t.accessor()) + when(x.Number > 0, ` index: "by_`+columns+`"`)
-	if t.NamesFields {
-		names := func(wanted listing) string { return quoted(each(t.listed(wanted), (*field).column)) }
-		target += fmt.Sprintf(" fields: [%s] hidden: [%s]", names(published), names(hidden))
-	}
+	names := func(wanted listing) string { return quoted(each(t.listed(wanted), (*field).column)) }
+	target += fmt.Sprintf(" fields: [%s] hidden: [%s]", names(published), names(hidden))
 	m := rpc{name: t.reader("Read", x), returns: t.name(), options: "get: { " + target + " }",
 		request: declareFields(t.declaredFields(x), inRow)}
 	if !x.IsUnique {

@@ -29,7 +29,7 @@ func addField(messages ...int) func(*author, *program) bool {
 	return func(a *author, next *program) bool {
 		t := pick(a, next.Tables)
 		f := newField(a.newNumber(), a.drawType(), messages...)
-		f.Listing = a.drawListing(t)
+		f.Listing = a.drawListing()
 		if f.Names[inEvent].exists() && !a.has(unreleased) {
 			f.Since = a.raiseVersion(next)
 		}

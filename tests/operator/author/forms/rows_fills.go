@@ -1,4 +1,4 @@
-// Edits of an unreleased project, whose push fills the tables without a version of apply.
+// Edits whose push fills tables. Only plans without a release draw them.
 
 package forms
 
@@ -11,8 +11,7 @@ import (
 const unreleased = "unreleased"
 
 func init() {
-	register("put", form{name: unreleased, needsEditions: true,
-		excludes: []string{"edition-2026", "migrate-customers"}})
+	register("put", form{name: unreleased})
 	register(unreleased,
 		form{name: "fill-index", edit: planned(fillIndex), weight: 2},
 		form{name: "remove-index", edit: planned(removeIndex)},
@@ -70,10 +69,8 @@ func (p *program) replayedIDs() []int {
 
 func planned(edit func(*author, *table) bool) func(*author, *program) bool {
 	return func(a *author, next *program) bool {
-		if c := &next.Persons; a.has(persons) && a.oneIn(3) {
-			c.ReplayID = a.newNumber()
-		} else if a.has(persons) && a.oneIn(2) {
-			c.SwapsIndexes = !c.SwapsIndexes
+		if a.has(persons) {
+			next.Persons.change(a)
 		}
 		return edit(a, pick(a, next.Tables))
 	}
@@ -121,7 +118,7 @@ func backfill(a *author, t *table) bool {
 		return slices.Contains(types, kind.form)
 	}), inRow)
 	value := pick(a, f.kind().values, func(value any) bool { return value != "a\x00" })
-	f.Listing = a.drawListing(t)
+	f.Listing = a.drawListing()
 	f.Names[inRow].Backfill = fmt.Sprintf(` backfill: "%v"`, value)
 	t.Fields = append(t.Fields, f)
 	for _, r := range a.rows[t.name()] {
@@ -137,7 +134,7 @@ func convertRows(a *author, t *table) bool {
 	}
 	source := pick(a, t.Fields, existsIn(inRow))
 	f := newField(a.newNumber(), source.Type, inRow)
-	f.Listing = a.drawListing(t)
+	f.Listing = a.drawListing()
 	t.Fields = append(t.Fields, f)
 	t.ID = either(t.ID == 0, t.Number, a.newNumber())
 	t.Conversion = fmt.Sprintf("(old) => ({ ...old, %s: old.%s })", f.column(), source.column())
@@ -169,7 +166,7 @@ func widenField(a *author, t *table) bool {
 		func(f *field) bool { return !slices.Contains(t.key(), f) })
 	if f == nil {
 		f = newField(a.newNumber(), "int32", inRequest, inEvent, inRow)
-		f.Listing = a.drawListing(t)
+		f.Listing = a.drawListing()
 		t.Fields = append(t.Fields, f)
 	} else {
 		f.Type = widened

@@ -46,10 +46,10 @@ func (a *author) pickIndex() (*table, *index) {
 	return t, pick(a, t.Indexes)
 }
 
-// drawSample returns the arguments of a read. In edition 2027, they can be absent.
+// drawSample returns the arguments of a read. They can be absent.
 func (a *author) drawSample(t *table, x *index) row {
 	sample := a.drawRow(t)
-	if a.program.Is2027 && a.oneIn(6) {
+	if a.oneIn(6) {
 		if f := pick(a, t.fieldsOf(x)); a.mayOmit(t, f) {
 			delete(sample, f.Number)
 		}
@@ -60,7 +60,7 @@ func (a *author) drawSample(t *table, x *index) row {
 // selected returns the rows that match a sample in the first fields of an index.
 func (a *author) selected(t *table, x *index, sample row, count int) []row {
 	return slices.DeleteFunc(a.sorted(t, x), func(r row) bool {
-		return !a.indexed(t, x, r).matches(sample, t.fieldsOf(x)[:count])
+		return !r.matches(sample, t.fieldsOf(x)[:count])
 	})
 }
 
@@ -123,7 +123,7 @@ func scanRange(a *author) {
 		request[bound] = pick(a, fields[last].kind().values)
 	}
 	rows := slices.DeleteFunc(a.selected(t, x, sample, last), func(r row) bool {
-		return !a.indexed(t, x, r).isInRange(fields[last], request)
+		return !r.isInRange(fields[last], request)
 	})
 	if a.sometimes("reverse") {
 		request["reverse"] = true

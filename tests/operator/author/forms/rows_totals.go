@@ -12,10 +12,8 @@ import (
 
 func init() {
 	register("rows",
-		form{name: "scan-totals", write: perIndex(writeTotals), request: readTotals,
-			needsEditions: true, objection: `'count' does not exist`},
-		form{name: "sql", write: perIndex(writeSelect), request: readSelect, weight: 3,
-			needsEditions: true, objection: `sql`},
+		form{name: "scan-totals", write: perIndex(writeTotals), request: readTotals},
+		form{name: "sql", write: perIndex(writeSelect), request: readSelect, weight: 3},
 	)
 }
 
@@ -47,7 +45,7 @@ func readTotals(a *author) {
 	first := t.fieldsOf(x)[0]
 	request := Object{"from": pick(a, first.kind().values)}
 	rows := slices.DeleteFunc(a.sorted(t, x), func(r row) bool {
-		return !a.indexed(t, x, r).isInRange(first, request)
+		return !r.isInRange(first, request)
 	})
 	text := fmt.Sprint(len(rows))
 	for _, f := range t.summed() {

@@ -9,8 +9,7 @@ import (
 )
 
 func init() {
-	register("put", form{name: "update", write: perTable(writeUpdate), request: update, weight: 4,
-		needsEditions: true})
+	register("put", form{name: "update", write: perTable(writeUpdate), request: update, weight: 4})
 }
 
 // firstFields returns the fields of the table's first version. The request and the event of an

@@ -139,7 +139,6 @@ func (a *author) writeRow(t *table, r row, x Exchange) {
 		if a.rows[t.name()] == nil {
 			a.rows[t.name()] = map[string]row{}
 		}
-		r[hasOldEntries] = a.hasOldRules()
 		a.rows[t.name()][t.keyOf(r)] = r
 	}
 	x.want = Object{"rows": t.objects(a.selected(t, t.Indexes[0], r, len(t.key())))}

@@ -40,7 +40,7 @@ import "google/protobuf/timestamp.proto";
 import "onebox/options.proto";
 
 service Shop {
-  option (onebox.service) = { %snewest_version: %d retired_methods: [%s] };
+  option (onebox.service) = { %sedition: 2027 newest_version: %d retired_methods: [%s] };
 %s}
 %s`
 
@@ -115,18 +115,13 @@ func (a *author) files(p *program) Files {
 		})
 		return fmt.Sprintf("import { %s } from %q;\n", list(used), module)
 	}
-	files := Files{
+	return Files{
 		"package.json":  packageFile,
 		"tsconfig.json": compilerFile,
 		"shop.proto": fmt.Sprintf(schemaFile,
-			s.options+when(p.Is2027, "edition: 2027 ")+p.Persons.Migration.oldestVersion(), p.Version,
-			quoted(p.RetiredMethods), s.methods, s.messages),
+			s.options, p.Version, quoted(p.RetiredMethods), s.methods, s.messages),
 		"src/shop.ts": imports("#onebox", api) + imports("#schema", s.names) + s.code,
 	}
-	if !p.Is2027 {
-		files["runtime.lock"] = "runtime 2 since_version 1\n"
-	}
-	return files
 }
 
 func since(version int) string { return when(version > 1, fmt.Sprint(" since_version: ", version)) }

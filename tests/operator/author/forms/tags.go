@@ -8,8 +8,7 @@ import (
 )
 
 func init() {
-	register("", form{name: "list-index", write: writePosts, request: tagPost, audit: auditTags,
-		needsEditions: true, objection: `tags`})
+	register("", form{name: "list-index", write: writePosts, request: tagPost, audit: auditTags})
 }
 
 var tags = []string{"", "a", "a\x00", "ab"}

@@ -20,16 +20,15 @@ func init() {
 		form{name: "interval"},
 		form{name: "calendar"},
 		form{name: "catch-up"},
-		form{name: "timer-key", needsEditions: true},
+		form{name: "planned-time"},
 	)
-	register("timer-key", form{name: "planned-time"})
 }
 
 // job is a method that timers execute. All fields of its request are texts.
 type job struct {
 	Number int
 	Fields map[int]naming
-	// Key has the numbers of the identifying fields. Without a declared key, it is nil.
+	// Key has the numbers of the identifying fields. nil is a mistake: it declares no key.
 	Key []int
 	// Revision is a constant of the code.
 	Revision                    int
@@ -54,8 +53,6 @@ func (j *job) numbers() []int {
 	})
 }
 
-func (j *job) identity() []int { return either(j.Key == nil, j.numbers(), j.Key) }
-
 // jobOf returns the version of a timer's method in this program, or nil.
 func (p *program) jobOf(t *timer) *job {
 	for _, j := range p.Jobs {
@@ -69,8 +66,8 @@ func (p *program) jobOf(t *timer) *job {
 // isMeant reports whether a request names the timer. An edit does not make it another timer, so
 // only the fields count that identified it when it was set, and still do.
 func (t *timer) isMeant(j *job, values map[int]string) bool {
-	return j.Number == t.job.Number && !slices.ContainsFunc(j.identity(), func(number int) bool {
-		return slices.Contains(t.job.identity(), number) && values[number] != t.values[number]
+	return j.Number == t.job.Number && !slices.ContainsFunc(j.Key, func(number int) bool {
+		return slices.Contains(t.job.Key, number) && values[number] != t.values[number]
 	})
 }
 
@@ -86,8 +83,7 @@ func (a *author) drawJob(number int) *job {
 	for i := range 1 + a.random.IntN(2) {
 		j.Fields[i+1] = named(fieldName(i + 1))
 	}
-	key := pick(a, [][]int{{}, {1}, {len(j.Fields)}, j.numbers()})
-	j.Key = either(a.sometimes("timer-key") || a.program.Is2027, key, nil)
+	j.Key = pick(a, [][]int{{}, {1}, {len(j.Fields)}, j.numbers()})
 	return j
 }
 

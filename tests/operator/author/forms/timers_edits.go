@@ -9,22 +9,19 @@ func init() {
 		form{name: "add-timer-field", edit: editJob(addJobField), weight: 2},
 		form{name: "retire-timer-field", edit: editJob(retireJobField)},
 		form{name: "rename-timer-field", edit: editJob(renameJobField)},
+		form{name: "change-timer-key", edit: editJob(changeKey), isRisky: true},
 		form{name: "change-timer-code", edit: editJob(changeJobCode)},
 		form{name: "add-timer-method", edit: addJob},
 		form{name: "retire-timer-method", edit: retireJob},
 		// A stored timer loses its method, or the method gets other identifying fields.
 		form{name: "orphaned-timer", hazard: orphansTimer, isBasic: true},
 	)
-	register("timer-key",
-		form{name: "declare-timer-key", edit: editJob(declareKey), weight: 2},
-		form{name: "change-timer-key", edit: editJob(changeKey), isRisky: true},
-	)
 }
 
 func orphansTimer(a *author, next *program) bool {
 	return slices.ContainsFunc(a.timers, func(t *timer) bool {
 		j := next.jobOf(t)
-		return j == nil || !slices.Equal(j.identity(), t.job.identity())
+		return j == nil || !slices.Equal(j.Key, t.job.Key)
 	})
 }
 
@@ -58,19 +55,9 @@ func changeJobCode(a *author, j *job) bool {
 	return true
 }
 
-// declareKey keeps the identity of the stored timers while the request grows.
-func declareKey(a *author, j *job) bool {
-	if j.Key != nil {
-		return false
-	}
-	j.Key = j.numbers()
-	return addJobField(a, j)
-}
-
 func changeKey(a *author, j *job) bool {
 	old := toJSON(j.Key)
-	j.Key = either(a.oneIn(3) && !a.program.Is2027, nil,
-		slices.DeleteFunc(j.numbers(), func(int) bool { return a.oneIn(2) }))
+	j.Key = slices.DeleteFunc(j.numbers(), func(int) bool { return a.oneIn(2) })
 	return toJSON(j.Key) != old
 }
 

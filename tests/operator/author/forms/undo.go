@@ -4,7 +4,7 @@ package forms
 
 const undoesField = "bool undoes = 14"
 
-func init() { register(editions, form{name: "run-or-undo", percent: 50}) }
+func init() { register("", form{name: "run-or-undo", percent: 50}) }
 
 // undoable returns a statement of a feature. condition is the code that reads the field undoes.
 func (s *source) undoable(condition, statement string) string {

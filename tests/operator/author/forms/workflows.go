@@ -18,7 +18,7 @@ func init() {
 		form{name: "start-run", request: startRun, weight: 2, isBasic: true},
 		form{name: "send-signal", request: sendSignal, weight: 4, isBasic: true},
 		form{name: "cancel-run", request: cancelRun},
-		form{name: "finally", objection: namesLine},
+		form{name: "finally"},
 		form{name: "add-guarded-step", edit: addAction(action{IsGuarded: true}), weight: 2},
 		form{name: "add-step", edit: addAction(action{}), isRisky: true},
 		form{name: "remove-step", edit: removeAction, isRisky: true},
@@ -48,10 +48,6 @@ type run struct {
 	compensations []func()
 	undone        int
 	refusal       string
-
-	// A run of edition 2026 keeps its rules after an upgrade. Each of its lost waits takes a signal.
-	hasOldRules bool
-	lostWaits   int
 
 	isDone, isAudited bool
 }
@@ -90,6 +86,7 @@ func writeWorkflow(a *author, p *program, s *source) {
 	s.event("Approved", 11, 1, "string text = 1")
 	s.event("Rejected", 12, 1, "string text = 1")
 	body := strings.Join(each(p.Actions, action.code), "\n")
+	body += when(p.AssignsOuterVariable, "\nflow.transact(\"assign\", () => {\n  last = \"\";\n});")
 	if a.has("finally") {
 		body = "try {\n" + indented(body) + "\n} finally {\n  note(\"finally\", \"\");\n}"
 	}
@@ -155,7 +152,7 @@ func (a *author) resume(r *run) {
 func (a *author) end(r *run, refusal string) {
 	r.isDone = true
 	r.refusal = refusal
-	if a.has("finally") && !(r.hasOldRules && refusal == "ABORTED") {
+	if a.has("finally") {
 		a.note("workflows", "%s finally", r.name)
 	}
 	if refusal != "" {
@@ -184,8 +181,7 @@ func auditRuns(a *author) {
 }
 
 func startRun(a *author) {
-	r := &run{name: fmt.Sprint("order", len(a.runs)+1), last: "the start",
-		hasOldRules: a.hasOldRules()}
+	r := &run{name: fmt.Sprint("order", len(a.runs)+1), last: "the start"}
 	r.id = a.call(Exchange{Method: "Order", Request: Object{"name": r.name}})["run"]
 	a.runs = append(a.runs, r)
 	a.enter(r, 0)
@@ -211,10 +207,6 @@ func sendSignal(a *author) {
 	sent := signal{either(a.oneIn(4), "Rejected", "Approved"),
 		fmt.Sprint("signal", a.random.IntN(1000))}
 	a.steer(sent, func(r *run) {
-		if sent.event == "Approved" && r.lostWaits > 0 {
-			r.lostWaits--
-			return
-		}
 		r.signals = append(r.signals, sent)
 		a.resume(r)
 	})

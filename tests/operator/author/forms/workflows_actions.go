@@ -12,8 +12,8 @@ import (
 )
 
 type actionKind struct {
-	name, objection string
-	needs           func(*source)
+	name  string
+	needs func(*source)
 	// code assigns its result to the variable last. $N is its number, and $WAIT its duration.
 	code string
 	// perform returns the result, or "" if the run waits or has ended.
@@ -39,16 +39,10 @@ var actionKinds = []actionKind{{
 }`,
 	perform: approvalOrTimeout,
 }, {
-	name: "race", objection: namesLine,
+	name: "race",
 	code: `const winner$N = await Promise.race([flow.signal(Approved), flow.sleep($WAIT)]);
 last = winner$N ? winner$N.text : "late";`,
-	perform: func(a *author, r *run) string {
-		result := approvalOrTimeout(a, r)
-		if result == "late" && r.hasOldRules {
-			r.lostWaits++
-		}
-		return result
-	},
+	perform: approvalOrTimeout,
 }, {
 	name: "first",
 	code: `const first$N = await flow.first({
@@ -122,17 +116,11 @@ last = (await Promise.all(calls$N)).map(({ id }) => id).join();`,
   text: toDate(tx.now()).toISOString().slice(0, 13),
 })).text;`,
 	perform: hour,
-}, {
-	name: "outer-variable", objection: namesLine,
-	code: `flow.transact("assign $N", () => {
-  last = "assigned";
-});`,
-	perform: func(*author, *run) string { return "assigned" },
 }}
 
 func init() {
 	for _, kind := range actionKinds {
-		register("workflows", form{name: kind.name, objection: kind.objection,
+		register("workflows", form{name: kind.name,
 			isBasic: kind.name == "sleep" || kind.name == "signal"})
 	}
 }
