@@ -49,6 +49,10 @@ func (c *Cluster) settings() string {
 	if t.Lasting {
 		text = smallLimits + text
 	}
+	if t.IsTypeScript() && !t.Encryption {
+		// The service has personal fields, and the plan decides whether the cluster gets a keyring.
+		text = "without_keyring = true\n" + text
+	}
 	if t.HasPayments() {
 		return fmt.Sprintf("endpoints = \"provider=%s\"\n", c.ProviderURL) + text + webhookSettings
 	}

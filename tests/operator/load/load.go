@@ -35,8 +35,6 @@ type Load struct {
 	Receiver *outside.Receiver
 	// Tokens has the API key of each user.
 	Tokens map[string]string
-	// IsFinallyOptional is set if the verb check warns that a cancel skips a finally block.
-	IsFinallyOptional bool
 	// LacksOldEvents is set after a command has given up events.
 	LacksOldEvents bool
 

@@ -115,8 +115,6 @@ func (l *Load) auditRuns(runs []model.Run, state model.State) {
 		l.report.Check(report.CancelHolds, run.ObeysCancel(state, effects))
 		l.report.Check(report.RunEffects, run.HasRightEffects(state, effects))
 		l.report.Check(report.ErrorsHaveText, run.NamesErrors())
-		if run.Refusal != "ABORTED" || !l.IsFinallyOptional {
-			l.report.Check(report.FinallyRuns, run.IsClosed(state))
-		}
+		l.report.Check(report.FinallyRuns, run.IsClosed(state))
 	}
 }

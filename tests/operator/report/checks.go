@@ -46,7 +46,7 @@ var (
 	FieldsKeepMeaning = declare("fields-keep-meaning")
 	// All processes and tenants run the version that the last command has selected.
 	OneVersion = declare("one-version")
-	// Migrated tables have the rows of all events, also after the way back.
+	// Filled tables have the rows of all events, also after the way back.
 	TablesFollowEvents = declare("tables-follow-events")
 	// Each method keeps its code after a change of the version.
 	MethodsKeepCode = declare("methods-keep-code")

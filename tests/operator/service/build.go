@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"text/template"
@@ -19,25 +20,23 @@ import (
 //go:embed source
 var source embed.FS
 
+const earlierTable = `message Earlier%[1]d {
+  option (onebox.table) = { id: %[1]d name: "earlier%[1]d" key: ["id"] };
+  string id = 1;
+}
+`
+
 // Builder builds each version once. It needs esbuild and tsc in PATH.
 type Builder struct {
 	server, folder string
 	// mutex protects the bundles and the folder of the project.
 	mutex   sync.Mutex
 	bundles map[Version]string
-	// Check returns the output of the verb check for the plainest version.
-	Check func() (string, error)
 }
 
 // NewBuilder returns a builder that runs the generic server, and writes below the folder.
 func NewBuilder(server, folder string) *Builder {
-	b := &Builder{server: server, folder: folder, bundles: map[Version]string{}}
-	b.Check = sync.OnceValues(func() (string, error) {
-		b.mutex.Lock()
-		defer b.mutex.Unlock()
-		return b.run(Version{Access: "owner"}, "check")
-	})
-	return b
+	return &Builder{server: server, folder: folder, bundles: map[Version]string{}}
 }
 
 // Bundle returns the path of a version's bundle.
@@ -46,7 +45,7 @@ func (b *Builder) Bundle(version Version) (string, error) {
 	defer b.mutex.Unlock()
 	if b.bundles[version] == "" {
 		path := filepath.Join(b.folder, fmt.Sprintf("%d.onebox", len(b.bundles)))
-		if _, err := b.run(version, "build", "--out", path); err != nil {
+		if err := b.build(version, path); err != nil {
 			return "", err
 		}
 		b.bundles[version] = path
@@ -54,19 +53,34 @@ func (b *Builder) Bundle(version Version) (string, error) {
 	return b.bundles[version], nil
 }
 
-func (b *Builder) run(version Version, arguments ...string) (string, error) {
+// build begins without schema.lock, as an unmerged branch does. A cluster replaces a table only if
+// the lock has its removal, so a first build declares a table with each earlier id.
+func (b *Builder) build(version Version, path string) error {
 	project := filepath.Join(b.folder, "project")
 	if err := cmp.Or(os.RemoveAll(project), WriteProject(project, version)); err != nil {
-		return "", err
+		return err
 	}
-	command := exec.Command(b.server, arguments...)
-	command.Dir = project
-	command.Env = []string{"PATH=" + os.Getenv("PATH")}
-	output, err := command.CombinedOutput()
+	schemaPath := filepath.Join(project, "shop.proto")
+	schema, err := os.ReadFile(schemaPath)
 	if err != nil {
-		return "", fmt.Errorf("cannot %s %+v: %w: %s", arguments[0], version, err, output)
+		return err
 	}
-	return string(output), nil
+	earlier := slices.Clone(schema)
+	for _, id := range version.Entries.EarlierIDs() {
+		earlier = fmt.Appendf(earlier, earlierTable, id)
+	}
+	for _, text := range slices.CompactFunc([][]byte{earlier, schema}, bytes.Equal) {
+		if err := os.WriteFile(schemaPath, text, 0o644); err != nil {
+			return err
+		}
+		command := exec.Command(b.server, "build", "--out", path)
+		command.Dir = project
+		command.Env = []string{"PATH=" + os.Getenv("PATH")}
+		if output, err := command.CombinedOutput(); err != nil {
+			return fmt.Errorf("cannot build %+v: %w: %s", version, err, output)
+		}
+	}
+	return nil
 }
 
 // WriteProject expands the templates in source/ into a folder.
@@ -76,8 +90,7 @@ func WriteProject(folder string, version Version) error {
 	}
 	for _, file := range template.Must(template.ParseFS(source, "source/*")).Templates() {
 		name := strings.TrimSuffix(file.Name(), ".tmpl")
-		// A name with an underscore is a part of another template.
-		if name[0] == '_' || version.LacksFile && name == "work.ts" {
+		if version.LacksFile && name == "work.ts" {
 			continue
 		}
 		if filepath.Ext(name) == ".ts" {

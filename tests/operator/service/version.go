@@ -26,10 +26,12 @@ type Version struct {
 	LacksFile bool
 	// Defect is the way in which the code breaks on fragile names: "throw", "recurse" or "loop".
 	Defect string
-	// Tables changes with migrations and added indexes.
-	Tables Tables
-	// Edition changes only the bundle.
-	Edition int
+	// Entries changes with the pushes that fill tables.
+	Entries Layout
+	// HasUniqueCodes adds a unique index to the badges, in version 3 of apply.
+	HasUniqueCodes bool
+	// Revision changes only the bundle.
+	Revision int
 }
 
 // First returns the version with which a cluster begins.
@@ -53,7 +55,7 @@ var Changes = map[string]Change{
 	"workflow": func(v *Version, _ *rand.Rand) { v.HasReview = !v.HasReview },
 	"names":    func(v *Version, _ *rand.Rand) { v.IsRenamed = !v.IsRenamed },
 	"files":    func(v *Version, _ *rand.Rand) { v.LacksFile = !v.LacksFile },
-	"code":     func(v *Version, _ *rand.Rand) { v.Edition++ },
+	"code":     func(v *Version, _ *rand.Rand) { v.Revision++ },
 }
 
 // TransferEvent returns the name of the event of a transfer.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"onebox/operator/cluster"
@@ -64,7 +65,14 @@ func prune(w *world) {
 // may still refuse, because of a subscription's stored position or of another timeline.
 func compact(w *world) {
 	w.must("backup", "--to", w.Desk.Archive())
-	w.must("archive compact", "--timeline", w.Timeline)
+	w.await(func() error {
+		result := w.Run("archive compact", "--timeline", w.Timeline)
+		// `migrate status` shows the wipe of a dropped table only for the first partition.
+		if result.Err != nil && strings.Contains(result.Text, "--wipe-after") {
+			w.must("backup", "--to", w.Desk.Archive())
+		}
+		return result.Err
+	})
 	if w.flip() {
 		w.audit()
 		for _, tenant := range load.Tenants {

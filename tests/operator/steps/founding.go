@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 
 	"onebox/operator/cluster"
 	"onebox/operator/load"
@@ -21,13 +20,10 @@ const foundingVerbs = "serve, gateway, mirror, cluster init, keyring create, key
 
 func newWorld(t plan.Topology, options Options) (w *world, err error) {
 	w = &world{builder: options.Builder, random: plan.Random(t.Seed + 1<<62)}
-	var bundle, warnings string
+	var bundle string
 	if t.IsTypeScript() {
 		w.version = service.First(w.random)
 		if bundle, err = w.builder.Bundle(w.version); err != nil {
-			return nil, err
-		}
-		if warnings, err = w.builder.Check(); err != nil {
 			return nil, err
 		}
 	}
@@ -41,7 +37,6 @@ func newWorld(t plan.Topology, options Options) (w *world, err error) {
 		return nil, err
 	}
 	w.load = load.New(w.Cluster, provider, outside.NewReceiver())
-	w.load.IsFinallyOptional = strings.Contains(warnings, "finally")
 	return w, nil
 }
 

@@ -96,8 +96,8 @@ func (w *world) endMailing(run string, members []person, erased person) {
 		isRight := slices.Equal(mails, []string{p.name})
 		found := p
 		if p == erased {
-			// Edition 2026 sends a later call of an erased person with empty values.
-			isRight = len(mails) == 0 || p == members[0] && isRight || slices.Equal(mails, []string{""})
+			// Only the first mail can have left before the erasure.
+			isRight = len(mails) == 0 || p == members[0] && isRight
 			found = person{}
 		}
 		w.Report.Check(report.PersonsErased, report.Expect(isRight, "%v has the mails %q", p, mails))

@@ -79,7 +79,6 @@ func (w *world) resume() {
 	if w.Topology.IsTypeScript() {
 		w.finishPush()
 		w.adoptVersion()
-		w.completeMigration()
 	}
 	w.audit()
 }

@@ -1,4 +1,5 @@
-// Migrations and an added unique index. Each step leaves a version without a migration.
+// Pushes that fill or drop tables, and an added unique index. Each step wipes its dropped tables,
+// because they prevent moves and compactions.
 
 package steps
 
@@ -6,7 +7,9 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
 
 	"onebox/operator/cluster"
 	"onebox/operator/load"
@@ -16,8 +19,7 @@ import (
 )
 
 var tableSteps = []kind{
-	{name: "add-table", run: addTable, weight: 2, needs: isTypeScript,
-		verbs: "migrate start, migrate switch, migrate back, migrate cancel, migrate finish"},
+	{name: "add-table", run: addTable, weight: 2, needs: isTypeScript, verbs: "migrate finish"},
 	{name: "change-key", run: changeKey, weight: 2, needs: isTypeScript},
 	{name: "split-table", run: splitTable, weight: 2, needs: isTypeScript},
 	{name: "correct-apply", run: correctApply, weight: 2, needs: isTypeScript},
@@ -26,68 +28,90 @@ var tableSteps = []kind{
 }
 
 // addTable replaces the entries, if they exist.
-func addTable(w *world) {
-	w.migrate(service.Layout{Since: w.version.Tables.NextVersion(), Surplus: 1})
+func addTable(w *world) { w.replayEntries(service.Layout{Surplus: 1}) }
+
+// replayEntries converts the transfers instead if a command has given up their events.
+func (w *world) replayEntries(layout service.Layout) {
+	layout.Source = ""
+	if w.load.LacksOldEvents {
+		layout.Source = "transfers"
+	}
+	w.changeEntries(layout)
 }
 
-// nextLayout creates a single table of entries if necessary. It returns an equal successor.
-func (w *world) nextLayout() service.Layout {
-	if len(w.version.Tables.New.Names()) != 1 {
+// singleLayout creates a single table of entries if necessary. It returns a conversion of them.
+func (w *world) singleLayout() service.Layout {
+	if len(w.version.Entries.Names()) != 1 {
 		addTable(w)
 	}
-	layout := w.version.Tables.New
-	layout.Since = w.version.Tables.NextVersion()
+	layout := w.version.Entries
+	layout.Source = "entries"
 	return layout
 }
 
 func changeKey(w *world) {
-	layout := w.nextLayout()
+	layout := w.singleLayout()
 	layout.ByPayee = !layout.ByPayee
-	w.migrate(layout)
+	w.changeEntries(layout)
 }
 
 func splitTable(w *world) {
-	layout := w.nextLayout()
+	layout := w.singleLayout()
 	layout.IsSplit = true
-	w.migrate(layout)
+	w.changeEntries(layout)
 }
 
 func correctApply(w *world) {
-	layout := w.nextLayout()
+	layout := w.singleLayout()
 	layout.Surplus = 0
-	w.migrate(layout)
+	w.replayEntries(layout)
 }
 
 func dropTable(w *world) {
-	if w.version.Tables.New.Since == 0 {
+	if len(w.version.Entries.Names()) == 0 {
 		addTable(w)
 	}
-	w.migrate(service.Layout{})
+	w.changeEntries(service.Layout{IsDropped: true})
 }
 
-// migrate tries a layout on one tenant, often takes a way back, and then completes the migration.
-func (w *world) migrate(layout service.Layout) {
-	w.completeMigration()
-	next := w.version
-	next.Tables.New, next.Tables.Newest = layout, next.Tables.NextVersion()
-	w.insistOn(next)
-	w.disturb()
-	w.startMigration()
-	tenant := w.tenant()
-	w.must("migrate switch", "--tenant", tenant)
-	w.linger()
-	w.expectEntries(layout, tenant)
-	if verb := plan.Pick(w.random, "", "migrate back", "migrate cancel"); verb != "" {
-		w.must(verb)
-		w.expectEntries(next.Tables.Old, load.Tenants...)
-		w.disturb()
+// changeEntries pushes a layout. It often takes the way back, if there is one, and pushes again.
+func (w *world) changeEntries(layout service.Layout) {
+	w.layouts++
+	layout.Number = w.layouts
+	w.pushEntries(layout)
+	if w.flip() {
+		rollback(w)
+		w.expectEntries(w.version.Entries)
+		w.pushEntries(layout)
 	}
-	w.completeMigration()
 }
 
-// disturb moves a tenant, restores a backup, or begins a fault. No tenant may have switched.
-func (w *world) disturb() {
+func (w *world) pushEntries(layout service.Layout) {
+	old, next := w.version.Entries, w.version
+	next.Entries = layout
+	w.disturbPush(w.checkout(next))
+	w.insistOn(next, "--accept-loss")
+	w.expectVersion(next, load.Tenants...)
+	w.await(w.wipeDroppedTables)
+	for _, name := range old.Names() {
+		if !slices.Contains(layout.Names(), name) {
+			w.expect(w.answers(sqlRequest(lab, "select * from "+name), http.StatusBadRequest))
+		}
+	}
+	w.expectEntries(layout)
+}
+
+// disturbPush moves a tenant, restores a backup, or begins a fault during a push, which may fail.
+func (w *world) disturbPush(place cluster.Place) {
 	w.heal()
+	var push sync.WaitGroup
+	defer push.Wait()
+	push.Go(func() {
+		if w.RunAt(place, "push", "--accept-loss").Err == nil {
+			w.wipeDroppedTables()
+		}
+	})
+	w.linger()
 	switch fault := plan.Pick(w.random, faultSteps...); w.random.IntN(4) {
 	case 0:
 		moveTenant(w)
@@ -100,44 +124,13 @@ func (w *world) disturb() {
 	}
 }
 
-func (w *world) startMigration() {
-	if !w.load.LacksOldEvents || w.version.Tables.Converts() {
-		w.must("migrate start")
-		return
-	}
-	w.await(func() error {
-		result := w.Run("migrate start", "--compacted", w.Desk.Archive())
-		// A survivor with all old events begins a timeline that needs no compacted stream.
-		if result.Err != nil && strings.Contains(result.Text, "has no compacted stream") {
-			result = w.Run("migrate start")
-		}
-		return result.Err
-	})
-}
-
-// completeMigration also serves after a rollback or a recovery has brought a migration back.
-func (w *world) completeMigration() {
-	next := w.version
-	if next.Tables.Old == next.Tables.New {
-		return
-	}
-	if w.Run("migrate finish", "--wipe-after", "1s").Err != nil {
-		w.startMigration()
-		w.mustAt(w.checkout(next), "push", "--migrate")
-		w.must("migrate finish", "--wipe-after", "1s")
-	}
-	w.await(func() error {
-		status := w.Run("migrate status", "--json")
-		return cmp.Or(status.Err,
-			report.Expect(!strings.Contains(status.Out, `"finished"`), "the old rows stay"))
-	})
-	for _, name := range next.Tables.Old.Names() {
-		w.expect(w.answers(sqlRequest(lab, "select * from "+name), http.StatusBadRequest))
-	}
-	next.Tables.Old, next.Tables.Oldest = next.Tables.New, next.Tables.Newest
-	w.insistOn(next)
-	w.expectVersion(next, load.Tenants...)
-	w.expectEntries(next.Tables.New, load.Tenants...)
+// wipeDroppedTables returns an error while the cluster has their rows.
+func (w *world) wipeDroppedTables() error {
+	finished := w.Run("migrate finish", "--wipe-after", "1s")
+	status := w.Run("migrate status")
+	hasRows := strings.Contains(status.Out, "export --dropped") ||
+		strings.Contains(status.Out, "being deleted")
+	return cmp.Or(finished.Err, status.Err, report.Expect(!hasRows, "the old rows stay"))
 }
 
 func sqlRequest(tenant, query string) cluster.Request {
@@ -146,7 +139,7 @@ func sqlRequest(tenant, query string) cluster.Request {
 }
 
 // expectEntries compares the entries with the transfers, which the audit compares with the model.
-func (w *world) expectEntries(layout service.Layout, tenants ...string) {
+func (w *world) expectEntries(layout service.Layout) {
 	names := layout.Names()
 	for i, name := range names {
 		amount := "0"
@@ -156,7 +149,7 @@ func (w *world) expectEntries(layout service.Layout, tenants ...string) {
 		query := fmt.Sprintf(`select id from (select id, amount as value from %s
 			union all select id, %s from transfers) group by id, value having count(*) != 2 limit 5`,
 			name, amount)
-		for _, tenant := range tenants {
+		for _, tenant := range load.Tenants {
 			var wrong struct{ Rows [][]string }
 			w.await(func() error { return w.Send(sqlRequest(tenant, query)).Decode(&wrong) })
 			w.Report.Check(report.TablesFollowEvents, report.Expect(len(wrong.Rows) == 0,
@@ -167,17 +160,15 @@ func (w *world) expectEntries(layout service.Layout, tenants ...string) {
 
 // addUniqueIndex adds the index over two equal codes, unless it exists, and then corrects one.
 func addUniqueIndex(w *world) {
-	w.completeMigration()
 	tenant, code := w.tenant(), w.load.Name("code")
 	badge := func(holder, value string) cluster.Request {
 		body := cluster.Object{"holder": code + holder, "code": value}
 		return cluster.Request{Tenant: tenant, Path: "/v1/badges", Body: body}
 	}
 	w.call(badge("a", code))
-	if next := w.version; next.Tables.UniqueSince == 0 {
+	if next := w.version; !next.HasUniqueCodes {
 		w.call(badge("b", code))
-		next.Tables.Newest = next.Tables.NextVersion()
-		next.Tables.UniqueSince = next.Tables.Newest
+		next.HasUniqueCodes = true
 		w.insistOn(next)
 		w.expect(func() error {
 			found := w.RunAt(w.checkout(next), "indexes check", "--json")

@@ -112,11 +112,11 @@ func trial(w *world) {
 	w.expectVersion(w.version, load.Tenants...)
 }
 
-// insistOn pushes a version that differs only in its code. It lets open runs end if necessary.
-func (w *world) insistOn(next service.Version) {
-	if place := w.checkout(next); !w.attempt(place, "push") {
+// insistOn pushes a version that the cluster must accept. It lets open runs end if necessary.
+func (w *world) insistOn(next service.Version, flags ...any) {
+	if place := w.checkout(next); !w.attempt(place, "push", flags...) {
 		w.audit()
-		w.mustAt(place, "push")
+		w.mustAt(place, "push", flags...)
 	}
 	w.version = next
 }

@@ -27,6 +27,8 @@ type world struct {
 	random *rand.Rand
 	// version is the active version of the TypeScript service.
 	version service.Version
+	// layouts counts the layouts of entries, also those that a rollback or a disaster has undone.
+	layouts int
 	// fault delivers the result of the fault in progress, if there is one.
 	fault chan error
 	// replaced has the machines that were retired last.
