@@ -15,8 +15,8 @@ const OUTDATED: &str = "the code has edition 2026, which this release does not r
     upgrade` of release 0.4.0 in its project, and then `onebox push` (see \
     docs/reference/old-data.md#code-of-an-older-release)";
 
-/// The versions of `apply` that a project had before its upgrade. They run only to fill a table from
-/// old events, and in specs.
+/// The versions of `apply` that a project had before its upgrade. They run in specs, in `replay` and
+/// in a compaction. A fill applies all events with the newest version.
 #[derive(Clone, Copy)]
 pub(crate) struct Ancestry {
     /// The first version in edition 2027. `u32::MAX` if the project is not upgraded.
@@ -69,19 +69,6 @@ impl Ancestry {
                      upgrade, then run `onebox upgrade` of release 0.4.0"
                 )
             })
-        })
-    }
-
-    /// Returns the reason why only the author can approve a replay of the oldest events.
-    pub(crate) fn doubt_of_replay(self) -> Option<String> {
-        (self.runtime_since > 1).then(|| {
-            format!(
-                "the replay could compute other rows for the events before version {} of apply, \
-                 which ran in JavaScript runtime 1: it lacked globals such as URL, kept only \
-                 milliseconds in time() and seconds(), and sorted equal items differently; if \
-                 apply depends on none of this, add --trust-replay",
-                self.runtime_since
-            )
         })
     }
 }

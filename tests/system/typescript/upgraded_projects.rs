@@ -7,20 +7,12 @@ use super::shop::SOURCE;
 use super::{bundle, check_error, run};
 use crate::turn;
 
-const COPIES: &str = r#"message Copy {
-  option (onebox.table) = { id: 2 name: "copies" key: ["id"] from_events: true };
-  uint32 id = 1;
-  string text = 2;
-}
-message Note {"#;
-
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_replay_stops_where_an_older_version_of_apply_had_another_result() {
+fn an_older_version_of_apply_stops_where_it_had_another_result() {
     let _turn = turn();
     let project = project("older-apply");
     let server = project.serve(&[], &[]);
-    evaluate(&server, "store({})");
 
     let upgraded = "edition 2027 since_version 2\nruntime 2 since_version 2";
     project.edit("schema.lock", "edition 2027 since_version 1", upgraded);
@@ -28,19 +20,12 @@ fn a_replay_stops_where_an_older_version_of_apply_had_another_result() {
     check_error(project.run_at(&server, "push --unchecked"), "would get edition 2026");
     project.run_at(&server, "push --unchecked --accept-loss").unwrap();
 
-    project.edit("starter.proto", "message Note {", COPIES);
-    let put = "rows.copies.put({ id: 1, text: new Date(0).toString() }); rows.notes.put(";
-    project.edit(SOURCE, "rows.notes.put(", put);
-    check_error(project.run_at(&server, "push --unchecked"), "ran in JavaScript runtime 1");
-    let push = || project.run_at(&server, "push --unchecked --trust-replay");
-    check_error(push(), "toString() of Date had another result");
+    project.edit(SOURCE, "JSON.stringify(json ?? small)", "new Date(0).toString()");
+    check_error(project.run("check"), "toString() of Date had another result");
 
-    let by_version = "[rows.version() < 2 ? 'toUTCString' : 'toString']()";
-    project.edit(SOURCE, ".toString()", by_version);
-    push().unwrap();
-    let copies =
-        run(project.command(&[]).args(["sql", "select text from copies", "--at", &server.url()]));
-    assert!(copies.as_ref().unwrap().contains("Thu, 01 Jan 1970"), "{copies:?}");
+    project.edit(SOURCE, ".toString()", "[rows.version() < 2 ? 'toUTCString' : 'toString']()");
+    project.run_at(&server, "push").unwrap();
+    assert!(evaluate(&server, "store({})").starts_with("Thu Jan 01 1970"));
 }
 
 #[test]

@@ -232,13 +232,6 @@ fn check_code(
                     )));
                 }
             }
-            Fate::Replayed(..)
-                if !flags.trust_replay
-                    && !flags.migration.dev
-                    && let Some(doubt) = next.loaded.ancestry.doubt_of_replay() =>
-            {
-                return Err(PushError::Failed(doubt));
-            }
             // `onebox dev` checks the types only after its push.
             Fate::Dropped(_) if flags.dev => drop(check(project)?),
             Fate::Kept(_) | Fate::Replayed(..) | Fate::New(_) | Fate::Dropped(_) => {}

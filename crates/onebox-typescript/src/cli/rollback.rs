@@ -68,12 +68,6 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
         )));
     }
     let (module, fill) = (base.id, way_back::fill(base.loaded, undone.loaded).unwrap_or_default());
-    if fill.replays
-        && !flags.trust_replay
-        && let Some(doubt) = base.loaded.ancestry.doubt_of_replay()
-    {
-        return Err(PushError::Failed(doubt));
-    }
     let fill = Fill { module: module.0.to_vec(), is_rollback: true, ..fill };
     // The undone push may follow again at once, and needs the ids of its tables.
     let (serving, mut leftovers) = (undone.id, flags.cluster.fills(undone)?);

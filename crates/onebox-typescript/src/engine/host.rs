@@ -210,7 +210,7 @@ impl Session {
             return Ok(self.machine().undefined());
         }
         self.fail(format!(
-            "{} of Date had another result when this event was recorded; compute that result for \
+            "{} of Date had another result in this version of apply; compute that result for \
              the versions before {}, for example with toUTCString() in place of toString()",
             self.text(function)?,
             self.schema.ancestry.edition_since
