@@ -28,7 +28,7 @@ pub(super) fn describe(Stop { cause, stack }: &Stop, limits: Limits, source_map:
 }
 
 /// Returns the file and the line of the calls in a stack trace, the innermost first.
-fn places(stack: &str, map: Option<&SourceMap<'_>>) -> Vec<(String, u32)> {
+pub(super) fn places(stack: &str, map: Option<&SourceMap<'_>>) -> Vec<(String, u32)> {
     let (script, table) =
         (SCRIPT_FILE.to_string_lossy(), map.map(SourceMap::generate_lookup_table));
     let place = |frame: &str| {

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use onebox_schema::load::TablePast;
+use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::migration::fill::{Fill, FilledTable};
-use onebox_service::migration::{Migration, SCRATCH_TABLES};
 
 use super::LoadedSchema;
 use super::change::has_new_mark;
@@ -125,7 +125,10 @@ pub(crate) fn fates<'s>(was: &'s LoadedSchema, now: &'s LoadedSchema) -> Vec<Fat
 /// Returns the version of a migration that only the running schema declares. The schemas do not show
 /// whether the cluster has finished it.
 pub(crate) fn ended_migration(was: &LoadedSchema, now: &LoadedSchema) -> Option<u32> {
-    let [old, new] = [was, now].map(|it| Migration::after(&it.info, 0).map(|it| it.version));
+    let [old, new] = [was, now].map(|schema| {
+        let lifetimes = schema.info.tables.iter().map(|table| &table.lifetime);
+        lifetimes.filter_map(|it| it.filled_in().or(it.replaced_in)).min()
+    });
     old.filter(|_| old != new)
 }
 
