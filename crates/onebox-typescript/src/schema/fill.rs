@@ -127,7 +127,7 @@ pub(crate) fn fates<'s>(was: &'s LoadedSchema, now: &'s LoadedSchema) -> Vec<Fat
 pub(crate) fn ended_migration(was: &LoadedSchema, now: &LoadedSchema) -> Option<u32> {
     let [old, new] = [was, now].map(|schema| {
         let lifetimes = schema.info.tables.iter().map(|table| &table.lifetime);
-        lifetimes.filter_map(|it| it.filled_in().or(it.replaced_in)).min()
+        lifetimes.filter_map(|it| it.filled_in().or(it.replaced_in)).max()
     });
     old.filter(|_| old != new)
 }
