@@ -24,6 +24,8 @@ def import_file(node, export, options):
     """Returns the finished command, and the stored items by id."""
     tenant, columns = node.new_tenant(), export.table.columns
     options = [*options, "--time-zone", "UTC", "--rejected", node.folder / f"{tenant}.rejected"]
+    # An import that stops at a doubt stores no values to compare with its warnings.
+    options += ["--if-unsure", "continue"]
     if not export.has_header:
         options += ["--columns", ",".join(columns)]
     if "cents" in columns and not export.has_cents:
