@@ -91,6 +91,9 @@ fn build(folder: &Path, warnings: &mut Vec<SchemaError>) -> Result<Bundle, Strin
              variable, and commit the file"
         ));
     }
+    // These writes create the folder of `locked`, which a fresh checkout lacks.
+    write(&folder.join("generated/globals.d.ts"), include_str!("project/globals.d.ts"))?;
+    write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
     check_lock_files(&folder.join(LOCK), &lock, &folder.join("generated/locked"))
         .map_err(|error| error.to_string())?;
     let loaded = LoadedSchema::of(&schema, Some(checked))?;
@@ -100,8 +103,6 @@ fn build(folder: &Path, warnings: &mut Vec<SchemaError>) -> Result<Bundle, Strin
         write(&folder.join(LOCK), &with_fingerprints(&lock, &fingerprints(committed)))?;
     }
     write(&folder.join("generated/schema.ts"), &types)?;
-    write(&folder.join("generated/globals.d.ts"), include_str!("project/globals.d.ts"))?;
-    write(&folder.join("generated/onebox.ts"), include_str!("project/onebox.ts"))?;
     write(&folder.join("generated/outside.ts"), include_str!("project/outside.ts"))?;
     let sources = files_in(&folder.join("src"))?;
     // esbuild would replace the bytes of another encoding without an error.
