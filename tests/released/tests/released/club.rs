@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-pub(crate) use self::typescript::push_and_continue;
+pub(crate) use self::typescript::{push_and_continue, push_restored};
 use crate::activation::{Format, activate, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
 use crate::http::Client;
@@ -42,12 +42,14 @@ fn open_and_continue(
     compare_outputs(machine, &node.client());
     compare_logs(machine, "data");
     node.stop();
-    continue_work(machine, format, more);
+    let mails = continue_work(machine, format, more);
+    assert_mails_were_sent_once(machine, &mails);
 }
 
-pub(crate) fn continue_restored(machine: &mut Machine) {
+pub(crate) fn activate_and_continue(machine: &mut Machine) {
     activate(machine);
-    continue_work(machine, Format::Activated, |_, _| {});
+    let mails = continue_work(machine, Format::Activated, |_, _| {});
+    assert_mails_were_sent_once(machine, &mails);
 }
 
 /// Continues a staging copy, which has lost the personal values.
@@ -59,8 +61,12 @@ pub(crate) fn continue_restored_staging(machine: &mut Machine) {
     fire_timers(machine, Format::Activated, "");
 }
 
-/// Completes the waiting work of `./data`, whose log time is in 2021.
-fn continue_work(machine: &mut Machine, format: Format, more: impl FnOnce(&Machine, &Client)) {
+/// Completes the waiting work of `./data`, whose log time is in 2021. Returns the sent mails.
+fn continue_work(
+    machine: &mut Machine,
+    format: Format,
+    more: impl FnOnce(&Machine, &Client),
+) -> Vec<Request> {
     let provider = Provider::start();
     machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
     let node = machine.serve("serve");
@@ -79,7 +85,7 @@ fn continue_work(machine: &mut Machine, format: Format, more: impl FnOnce(&Machi
     }
     node.stop();
     fire_timers(machine, format, ANN);
-    assert_mails_were_sent_once(machine, &provider);
+    provider.requests()
 }
 
 /// Applies the archived entries again, and replays their requests.
@@ -174,8 +180,7 @@ fn next_bill(client: &Client, period: &str) -> String {
 }
 
 /// Checks that only the waiting mail to Ann is sent in each tenant, with the key of the release.
-fn assert_mails_were_sent_once(machine: &Machine, provider: &Provider) {
-    let mails = provider.requests();
+fn assert_mails_were_sent_once(machine: &Machine, mails: &[Request]) {
     assert_eq!(mails.len(), TENANTS.len());
     let released = machine.read("call-keys.txt");
     let mut keys = BTreeSet::from_iter(released.lines());

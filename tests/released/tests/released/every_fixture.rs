@@ -48,13 +48,13 @@ cases! {
 
     r226e0d70_waiting: R226E0D70 "waiting", Rust("payments"), Node, payments::continue_restored;
     r226e0d70_placed: R226E0D70 "placed", Rust("payments"), Placed, payments::continue_restored_late;
-    r226e0d70_sealed: R226E0D70 "sealed", Rust("club"), Node, club::continue_restored;
-    r226e0d70_encrypted: R226E0D70 "encrypted", Rust("club"), Node, club::continue_restored;
+    r226e0d70_sealed: R226E0D70 "sealed", Rust("club"), Node, club::activate_and_continue;
+    r226e0d70_encrypted: R226E0D70 "encrypted", Rust("club"), Node, club::activate_and_continue;
     r226e0d70_staging: R226E0D70 "staging", Rust("club"), Node, club::continue_restored_staging;
     #[ignore = "needs node, esbuild and tsc; run tests/all"]
-    r226e0d70_converting: R226E0D70 "converting", Bundle("converted"), Node, club::push_and_continue;
+    r226e0d70_converting: R226E0D70 "converting", Bundle("converted"), Node, club::push_restored;
     #[ignore = "needs node, esbuild and tsc; run tests/all"]
-    r226e0d70_rebuilding: R226E0D70 "rebuilding", Bundle("rebuilt"), Node, club::push_and_continue;
+    r226e0d70_rebuilding: R226E0D70 "rebuilding", Bundle("rebuilt"), Node, club::push_restored;
 
     f01e182c_node: F01E182C "node", Rust("rental"), Node, rental::continue_restored;
     f01e182c_copy: F01E182C "copy", Rust("rental"), Node, rental::continue_restored;

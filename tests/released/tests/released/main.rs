@@ -24,3 +24,4 @@ mod rental;
 mod routes;
 mod stored_bytes;
 mod strict_reader;
+mod whole_log;

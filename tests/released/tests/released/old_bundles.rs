@@ -8,10 +8,9 @@ use serde_json::{Value, json};
 use crate::answers::{Origin, compare_answers_below, compare_digests, compare_logs};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually, output_of};
-use crate::payments::{restore, run_at};
+use crate::payments::{self, run_at};
 use crate::provider::Provider;
 use crate::release::{A8F1F152, R226E0D70};
-use crate::{club, payments};
 
 const WAY_OUT: &str = "run `onebox upgrade` of release 0.4.0";
 const TENANTS: [&str; 2] = ["acme", "moved"];
@@ -132,49 +131,4 @@ fn work_that_has_waited_for_years_continues_after_the_push() {
     payments::push(&mut machine, &node.client());
     payments::finish_too_late(&[node]);
     assert!(provider.requests().is_empty(), "a call was sent after its deadline");
-}
-
-#[test]
-#[ignore = "needs node, esbuild and tsc; run tests/all"]
-fn a_service_of_0_2_0_is_pushed_and_restored_from_its_whole_log() {
-    let mut machine = pushed();
-    payments::push_and_continue(&mut machine);
-    restore_whole_log(&machine, &["counters", "payments", "notes"], "POST /v1/counters/a:count");
-}
-
-#[test]
-#[ignore = "needs node, esbuild and tsc; run tests/all"]
-fn a_service_of_0_3_0_is_pushed_and_restored_from_its_whole_log() {
-    let mut machine = converting();
-    club::push_and_continue(&mut machine);
-    restore_whole_log(&machine, &["members", "accounts", "venues"], "POST /v1/places/a:visit");
-}
-
-/// Restores the archive without its checkpoints, compares some tables, and sends a write.
-fn restore_whole_log(machine: &Machine, tables: &[&str], write: &str) {
-    let read_rows = |node: &Process| {
-        TENANTS.map(|tenant| {
-            let client = node.client().of(tenant);
-            let get = |table| client.call(&format!("GET /onebox/v1/admin/rows?table={table}"), "");
-            Vec::from_iter(tables.iter().map(|table| get(table)["rows"].take()))
-        })
-    };
-    let node = machine.serve("serve");
-    // A repeating timer must not change a row after the comparison.
-    machine.run("pause");
-    let before = read_rows(&node);
-    eventually(|| {
-        let page = node.client().send("GET /metrics", "")?.body;
-        let lags =
-            Vec::from_iter(page.lines().filter(|it| it.starts_with("onebox_archive_lag_entries")));
-        let is_archived = !lags.is_empty() && lags.iter().all(|line| line.ends_with(" 0"));
-        if is_archived { Ok(()) } else { Err(format!("the archive lacks entries: {lags:?}")) }
-    });
-    node.stop();
-    machine.run("archive verify");
-
-    restore(machine, "ARCHIVE --events-only");
-    let node = machine.serve("serve");
-    assert_eq!(read_rows(&node), before);
-    node.client().of("acme").call(write, "{}");
 }
