@@ -207,7 +207,7 @@ impl PersonalFields {
         let rows = schema.tables.iter().map(|table| (table.id, table.row)).collect();
         let mut indexes = schema.tables.iter().flat_map(|table| table.indexes);
         let has_index = indexes.any(|index| index.personal != 0);
-        PersonalFields::read(schema.descriptors, events, rows, has_index)
+        PersonalFields::read((schema.descriptors, schema.service), events, rows, has_index)
     }
 }
 

@@ -14,6 +14,7 @@ const FILE_PACKAGE: u32 = 2;
 const FILE_MESSAGE: u32 = 4;
 const FILE_SERVICE: u32 = 6;
 const SERVICE_METHOD: u32 = 2;
+const SERVICE_OPTIONS: u32 = 3;
 const METHOD_INPUT: u32 = 2;
 const METHOD_OUTPUT: u32 = 3;
 const MESSAGE_FIELD: u32 = 2;
@@ -29,8 +30,10 @@ const MAP_VALUE: u32 = 2;
 
 /// Numbers of fields in `onebox/options.proto`.
 const ONEBOX_FIELD: u32 = 52_704;
+const ONEBOX_SERVICE: u32 = 52_705;
 const ONEBOX_CALL: u32 = 52_710;
 const RETURNS: u32 = 2;
+const EDITION: u32 = 11;
 const SECRET: u32 = 2;
 const PERSONAL: u32 = 13;
 const PERSON: u32 = 14;
@@ -90,6 +93,16 @@ impl Declarations {
         all
     }
 
+    /// A stored schema from before edition 2027 has sealed each value for the plain id of its person,
+    /// also where an imported message declares a kind. An erasure must name that same person.
+    pub(super) fn with_sealed_kinds(mut self, descriptors: &[u8], service: &str) -> Declarations {
+        if !names_edition(descriptors, service) {
+            let fields = self.messages.values_mut().flat_map(BTreeMap::values_mut);
+            fields.for_each(|field| field.person_kind.clear());
+        }
+        self
+    }
+
     fn add_message(&mut self, scope: &str, message: &[u8]) {
         let full_name = format!("{scope}.{}", name(message, NAME));
         parts(message, MESSAGE_NESTED).for_each(|nested| self.add_message(&full_name, nested));
@@ -111,6 +124,14 @@ impl Declarations {
         }
         self.messages.insert(full_name, declared);
     }
+}
+
+fn names_edition(descriptors: &[u8], service: &str) -> bool {
+    let (package, own) = service.rsplit_once('.').unwrap_or_default();
+    let files = parts(descriptors, SET_FILE).filter(|file| name(file, FILE_PACKAGE) == package);
+    let services = files.flat_map(|it| parts(it, FILE_SERVICE)).filter(|it| name(it, NAME) == own);
+    let options = services.flat_map(|it| parts(it, SERVICE_OPTIONS));
+    options.flat_map(|it| parts(it, ONEBOX_SERVICE)).any(|it| number(it, EDITION) >= Some(2027))
 }
 
 fn read_field(message: &str, field: &[u8]) -> Field {
@@ -150,4 +171,38 @@ fn number(message: &[u8], wanted: u32) -> Option<u32> {
         (number, Value::Number(value)) if number == wanted => Some(value as u32),
         _ => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::encoding::{bytes, uint32};
+
+    use super::*;
+
+    fn nested(number: u32, parts: &[&[u8]]) -> Vec<u8> {
+        let mut out = Vec::new();
+        bytes::encode(number, &parts.concat(), &mut out);
+        out
+    }
+
+    #[test]
+    fn a_stored_schema_from_before_the_kinds_has_plain_ids_in_imported_messages() {
+        for (edition, expected) in [(0, ""), (2026, ""), (2027, "customer")] {
+            let mut option = Vec::new();
+            uint32::encode(EDITION, &edition, &mut option);
+            let options = nested(SERVICE_OPTIONS, &[&nested(ONEBOX_SERVICE, &[&option])]);
+            let service = nested(FILE_SERVICE, &[&nested(NAME, &[b"Shop"]), &options]);
+            let kind = nested(ONEBOX_FIELD, &[&nested(PERSON_KIND, &[b"customer"])]);
+            let id = nested(MESSAGE_FIELD, &[&nested(FIELD_OPTIONS, &[&kind])]);
+            let message = nested(FILE_MESSAGE, &[&nested(NAME, &[b"Address"]), &id]);
+            let descriptors = [
+                nested(SET_FILE, &[&nested(FILE_PACKAGE, &[b"crm"]), &message]),
+                nested(SET_FILE, &[&nested(FILE_PACKAGE, &[b"shop"]), &service]),
+            ]
+            .concat();
+            let declared =
+                Declarations::read(&descriptors).with_sealed_kinds(&descriptors, "shop.Shop");
+            assert_eq!(declared.messages["crm.Address"][&0].person_kind, expected);
+        }
+    }
 }

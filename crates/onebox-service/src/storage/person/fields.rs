@@ -75,12 +75,12 @@ type FillEmpty<'e, E> = dyn FnMut(&str, &Field) -> Result<Option<Vec<u8>>, E> + 
 impl PersonalFields {
     /// `events` and `rows` have the full name of the message for each id.
     pub(crate) fn read(
-        descriptors: &[u8],
+        (descriptors, service): (&[u8], &str),
         events: BTreeMap<u32, String>,
         rows: BTreeMap<u32, &'static str>,
         has_index: bool,
     ) -> Option<PersonalFields> {
-        let declared = Declarations::read(descriptors);
+        let declared = Declarations::read(descriptors).with_sealed_kinds(descriptors, service);
         let mut personal = BTreeSet::<String>::new();
         loop {
             let is_personal =
