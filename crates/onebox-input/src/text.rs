@@ -155,6 +155,11 @@ pub fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
 }
 
+/// Like [`without_mark`], for text that a shell has taken from a file, as with `cat`.
+pub fn text_without_mark(text: &str) -> &str {
+    text.strip_prefix('\u{feff}').unwrap_or(text)
+}
+
 /// Returns an addition to a syntax error, if the text has a character that only looks like a space
 /// or a quote. Web pages and word processors insert these.
 pub fn look_alike(text: &str) -> String {

@@ -67,7 +67,7 @@ pub fn list(text: &str) -> impl Iterator<Item = &str> {
 /// # Errors
 /// A header cannot contain the token. The error does not repeat the token.
 pub fn token(text: &str) -> Result<Option<String>, String> {
-    let text = text.trim();
+    let text = crate::text::text_without_mark(text).trim();
     let token = match text.split_once(' ') {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim_start(),
         Some(_) | None => text,
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_token_is_trimmed_and_never_repeated() {
-        for text in ["ob_1\r", " ob_1\r\n", "Bearer ob_1"] {
+        for text in ["ob_1\r", " ob_1\r\n", "Bearer ob_1", "\u{feff}ob_1"] {
             assert_eq!(token(text), Ok(Some("ob_1".to_owned())), "{text:?}");
         }
         assert_eq!(token(" \n"), Ok(None));

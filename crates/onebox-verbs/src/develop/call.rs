@@ -146,7 +146,7 @@ pub(super) fn find_method(schema: &Schema, method: &str) -> Result<MethodId, Str
 
 /// Returns the method and the request of a line, or `None` for an empty line or a comment.
 fn split_line(line: &str) -> Option<(&str, &str)> {
-    let line = line.trim();
+    let line = onebox_input::text::text_without_mark(line).trim();
     let is_call = !line.is_empty() && !line.starts_with('#');
     is_call.then(|| line.split_once(char::is_whitespace).unwrap_or((line, "{}")))
 }

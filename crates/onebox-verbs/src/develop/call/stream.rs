@@ -193,6 +193,13 @@ fn print_responses(text: &str) -> Result<bool, String> {
 #[cfg(test)]
 mod tests {
     #[test]
+    fn the_mark_of_a_joined_file_is_no_part_of_a_call() {
+        let [plain, marked] =
+            ["Add {}\n", "\u{feff}Add {}\n"].map(|it| super::call_of(it, "k", None));
+        assert_eq!(marked, plain);
+    }
+
+    #[test]
     fn a_comment_hides_no_lines_that_end_with_cr() {
         assert!(
             super::call_of("# import\rAdd {}\r", "k", None).unwrap_err().contains("end with CR")
