@@ -145,7 +145,7 @@ fn an_import_moves_and_is_restored_with_its_tenant_and_ends_with_an_erasure() {
     user.check(import, 1, "1 more rows");
     user.check(&longer, 0, "1 imported, 2 imported earlier");
     user.check("tenant erase acme --yes --rows-only", 0, "");
-    user.check(import, 1, "stopped at line 2");
+    user.check(import, 1, "was erased");
     user.check("imports --tenant acme", 1, "erased");
     user.check("restore --from backup --data restored", 0, "");
     let restored = Server::start(&folder.join("restored"), &[]);
@@ -220,6 +220,20 @@ fn a_changed_secret_is_not_skipped_silently() {
     assert!(warns("call --file a", &line("second-password")));
     assert!(warns("call --stream", &line("second-password")));
     assert!(warns("import CreateUser a", "name,password\na,second-password\n"));
+}
+
+#[test]
+fn an_import_without_stored_options_continues_only_if_the_file_has_all_its_rows() {
+    let folder = TestFolder::new("import-without-notes");
+    let server = Server::start(&folder.join("data"), &[]);
+    let user = User::at(&server, &folder);
+    user.write("calls", "AddProducts {\"skus\": [\"A\"]}\n");
+    user.check("call --file calls --name products", 0, "");
+    let import = "import AddProducts a.csv --name products --if-seen continue";
+    user.write("a.csv", "sku\nB\n");
+    user.check(import, 1, "could take effect twice");
+    user.write("a.csv", "sku\nA\nB\n");
+    user.check(import, 0, "1 imported, 1 imported earlier");
 }
 
 #[test]

@@ -102,7 +102,7 @@ impl Run<'_, '_> {
             })?,
         };
         // Without notes, only the marks can show that the options are the same.
-        if !state.keeps_notes && file.is_some() && evidence.missing() > 0 {
+        if notes.readings.is_empty() && file.is_some() && evidence.missing() > 0 {
             return Err(UnknownReading::of(state).into());
         }
         if let Some(doubt) = evidence.doubt(&reading, file, notes.file) {

@@ -68,14 +68,13 @@ impl Notes {
         })
     }
 
-    /// Refuses an import whose marks lack a reading that this build can repeat.
+    /// Refuses an import whose marks have a reading that this build cannot repeat.
     pub(super) fn check_comparable(
         &self,
         state: &ImportState,
         method: &str,
     ) -> Result<(), UnknownReading> {
-        let is_unknown = (state.keeps_notes && self.readings.is_empty())
-            || self.readings_of(method).iter().any(|reading| reading.as_format_4);
+        let is_unknown = self.readings_of(method).iter().any(|reading| reading.as_format_4);
         if is_unknown && state.marks > 0 { Err(UnknownReading::of(state)) } else { Ok(()) }
     }
 
@@ -125,10 +124,9 @@ impl fmt::Display for UnknownReading {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             out,
-            "the import {:?} has {} rows whose options the cluster has not stored, because release \
-             0.2.0 or `call --name` has sent them, so rows of this file could take effect twice; \
-             finish that import with `import` of release 0.4.0, or give the rows that it lacks \
-             another --name",
+            "the import {:?} has {} rows from `call --name` or from an older release, whose options \
+             the cluster has not stored, so rows of this file could take effect twice; give new \
+             rows another --name, or finish that import with `import` of release 0.4.0",
             self.import,
             grouped(self.marks)
         )
@@ -182,8 +180,8 @@ mod tests {
                 ImportState { notes: notes.into(), marks, keeps_notes: true, ..Default::default() };
             Notes::of(&state).unwrap().check_comparable(&state, method)
         };
-        assert!(check("", 1, "Put").is_err() && check(notes, 1, "Put").is_err());
-        assert!(check("", 0, "Put").is_ok() && check(notes, 1, "Remove").is_ok());
+        assert!(check(notes, 1, "Put").is_err());
+        assert!(check(notes, 0, "Put").is_ok() && check(notes, 1, "Remove").is_ok());
     }
 
     #[test]
