@@ -207,8 +207,8 @@ impl<'r> Recorded<'r> {
 impl<'r> Success<'r> {
     fn has_events(&self, got: &RecordedEvents) -> bool {
         let [recorded, got] = [Vec::from_iter(self.events()), Vec::from_iter(got.iter())];
-        recorded == got
-            || recorded.into_iter().map(without_edition).eq(got.into_iter().map(without_edition))
+        recorded.len() == got.len()
+            && recorded.into_iter().zip(got).all(|(old, new)| old == new || is_same_step(old, new))
     }
 
     fn events(&self) -> impl Iterator<Item = (EventId, &'r [u8])> {
@@ -249,12 +249,25 @@ impl Refused<'_> {
     }
 }
 
-/// A run that an earlier release has recorded lacks two fields, which is no change of behavior.
-fn without_edition((id, bytes): (EventId, &[u8])) -> (EventId, Cow<'_, [u8]>) {
-    let advanced = (id == WorkflowAdvanced::ID).then(|| WorkflowAdvanced::decode(bytes).ok());
-    let Some(mut event) = advanced.flatten() else { return (id, bytes.into()) };
-    (event.run.edition, event.run.has_handles) = (0, false);
-    (id, event.encode_to_vec().into())
+/// Returns true if two events advance a run in the same way. The run of an earlier release can differ
+/// in the fields that only describe its rules, which is no change of behavior.
+fn is_same_step(recorded: (EventId, &[u8]), got: (EventId, &[u8])) -> bool {
+    let decode = |(id, bytes): (EventId, &[u8])| {
+        (id == WorkflowAdvanced::ID).then(|| WorkflowAdvanced::decode(bytes).ok()).flatten()
+    };
+    let (Some(mut old), Some(new)) = (decode(recorded), decode(got)) else { return false };
+    old.run.edition = new.run.edition;
+    if !old.run.has_handles {
+        // A handle is longer than its value. The entries are compared, so their size adds nothing.
+        old.run.bytes = new.run.bytes;
+        old.run.has_handles = new.run.has_handles;
+    }
+    // Release 0.2.0 has stored neither field.
+    if old.run.format == 0 {
+        old.run.format = new.run.format;
+        old.run.compensations = new.run.compensations;
+    }
+    old.encode_to_vec() == new.encode_to_vec()
 }
 
 /// Returns a result without the event that fires a timer, because no feature records that event.
