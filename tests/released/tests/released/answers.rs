@@ -22,7 +22,7 @@ pub(crate) enum Origin {
     Alone,
 }
 
-/// Repeats the requests in `answers.jsonl`. Log time must not have advanced.
+/// Repeats the requests in `answers.jsonl`. The log time of a single node must not have advanced.
 pub(crate) fn compare_answers(machine: &Machine, client: &Client, origin: Origin) {
     compare_answers_below("/", machine, client, origin);
 }
@@ -34,6 +34,8 @@ pub(crate) fn compare_answers_below(
     client: &Client,
     origin: Origin,
 ) {
+    // The log time of a cluster leaps to the present, where the idempotency keys have expired.
+    let has_leapt = machine.path("node-0").exists() && origin != Origin::Alone;
     for line in machine.read("answers.jsonl").lines() {
         let recorded: Value = serde_json::from_str(line).expect("each line is JSON");
         let [host, tenant, method, path, body, key] =
@@ -42,7 +44,9 @@ pub(crate) fn compare_answers_below(
         let mut client = client.of(tenant).with("Host", host);
         // A node compiles no module before it has found a leader.
         let is_query = method == "GET" && path.starts_with("/v1/") && !path.ends_with("/fee");
+        let counts_keys = !recorded["response"]["tenants"][0]["keys"].is_null();
         match origin {
+            _ if has_leapt && (counts_keys || !key.is_empty()) => continue,
             _ if !path.starts_with(prefix) => continue,
             Origin::Restored if path == "/v1/members" => continue,
             Origin::Alone if is_query => client = client.with("Onebox-Read", "stale"),

@@ -139,8 +139,6 @@ fn check(
 }
 
 fn start(machine: &mut Machine, layout: Layout) -> Vec<Process> {
-    // The log time of a cluster leaps to the present, where the stored responses would expire.
-    machine.set("ONEBOX_IDEMPOTENCY_RETENTION_SECONDS", "3000000000");
     match layout {
         Layout::Node | Layout::NodeWithWebhook | Layout::Town => {}
         Layout::Cluster => {

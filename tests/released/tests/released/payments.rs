@@ -16,7 +16,7 @@ use crate::http::Client;
 use crate::machine::{Machine, Process};
 use crate::metrics;
 use crate::provider::Provider;
-use crate::release::{A8F1F152, Release};
+use crate::release::Release;
 use crate::strict_reader::StrictReader;
 
 /// The tenants with waiting work. The second one has moved to an added partition.
@@ -57,7 +57,7 @@ fn open_and_continue(machine: &mut Machine, origin: Origin, format: Format) {
     node.stop();
 
     let node = continue_work(machine);
-    let reader = StrictReader::of(machine.release);
+    let reader = StrictReader::with_new_runs(machine.release);
     if format == Format::Kept {
         select_format(machine, "data", format);
         reader.check_node(machine, "", "data");
@@ -73,8 +73,9 @@ pub(crate) fn continue_restored(machine: &mut Machine) {
     continue_work(machine).stop();
 }
 
-/// Continues the backup of a cluster, whose log time has leapt to the present.
+/// Continues the backup of a cluster, whose log time may have leapt to the present.
 pub(crate) fn continue_restored_late(machine: &mut Machine) {
+    machine.set("ONEBOX_CLOCK_LEAP_DAYS_MAX", "100000");
     let node = machine.serve("serve");
     select_format(machine, "data", Format::Activated);
     machine.run("resume");
@@ -126,26 +127,13 @@ fn repeat_imports(machine: &Machine, client: &Client) {
     let rows = machine.read("rows.csv") + "imported\n";
     fs::write(machine.path("rows.csv"), rows).expect("the folder is writable");
     for tenant in TENANTS {
-        let at = client.address;
-        let run = |line| machine.try_run(&format!("{line} --tenant {tenant} --at http://{at}"));
-        let import = run("import Count rows.csv");
-        // 0.2.0 has stored no options of an import, so its rows could take effect twice.
-        let imported = if machine.release.commit == A8F1F152.commit {
-            let refusal = import.expect_err("the import is refused");
-            assert!(
-                refusal.contains("finish that import with `import` of release 0.4.0"),
-                "{refusal}"
-            );
-            2
-        } else {
-            let summary = import.expect("the import continues");
-            assert!(summary.contains("1 imported, 3 imported earlier"), "{summary}");
-            assert_has_metric(client, "counter onebox_import_rows_total outcome=repeated");
-            3
-        };
-        run("call --name lines --file lines.txt").expect("the file is known");
-        await_counters(&client.of(tenant), &[("imported", imported), ("other", 1), ("lines", 2)]);
+        let run = |line| run_at(machine, client, &format!("{line} --tenant {tenant}"));
+        let summary = run("import Count rows.csv --if-seen continue");
+        assert!(summary.contains("1 imported, 3 imported earlier"), "{summary}");
+        run("call --name lines --file lines.txt");
+        await_counters(&client.of(tenant), &[("imported", 3), ("other", 1), ("lines", 2)]);
     }
+    assert_has_metric(client, "counter onebox_import_rows_total outcome=repeated");
 }
 
 fn repeat_webhook(machine: &Machine, client: &Client) {

@@ -36,8 +36,6 @@ fn unpack(fixture: &str) -> Machine {
 
 /// Starts the fixture `cluster`. Later commands use the keyring of its last node.
 pub(crate) fn serve_cluster(machine: &mut Machine) -> [Process; 3] {
-    // The log time of a cluster leaps to the present, where the stored responses would expire.
-    machine.set("ONEBOX_IDEMPOTENCY_RETENTION_SECONDS", "3000000000");
     machine.serve_cluster(|machine, node| {
         machine.set("ONEBOX_KEYRING", &format!("node-{node}-keys"));
         machine.set("ONEBOX_MASTER_KEY", &format!("file:node-{node}-keys/master.key"));

@@ -38,6 +38,15 @@ impl StrictReader {
         StrictReader { release, contents: release.list("stored.txt").iter().map(parse).collect() }
     }
 
+    /// Like [`StrictReader::of`], for data in which this build has started or woken runs. A run has
+    /// the same fields in each format. 0.4.0 reads them, and no cluster returns to an older release.
+    pub(crate) fn with_new_runs(release: Release) -> StrictReader {
+        let mut reader = StrictReader::of(release);
+        let newer = StrictReader::of(F01E182C).contents.into_iter();
+        reader.contents.extend(newer.filter(|((message, _), _)| message == "Run"));
+        reader
+    }
+
     /// Returns true if the release reads this version of a file. Each kind of file has its own
     /// version in format 3, and later the number of the format.
     fn reads_version(&self, version: u32, in_format_3: u32) -> bool {

@@ -43,12 +43,12 @@ fn a_killed_node_continues_grows_and_prunes_in_its_format(release: Release) {
     run("backup --to ARCHIVE");
     select_format(&machine, "data", Format::Kept);
     node.stop();
-    StrictReader::of(release).check_folder(&machine.path("data"));
+    StrictReader::with_new_runs(release).check_folder(&machine.path("data"));
     let marks = || object_names(&machine.path("archive")).concat().matches("/pruned/").count();
     let marks_before = marks();
     machine.run("archive prune --yes");
     assert!(marks() > marks_before, "nothing was pruned");
-    StrictReader::of(release).check_archive(&machine.path("archive"));
+    StrictReader::with_new_runs(release).check_archive(&machine.path("archive"));
     machine.run("archive verify");
 }
 
@@ -116,7 +116,7 @@ fn continue_placed(release: Release, format: Format) {
     // The voters confirm each other's clocks, so all deadlines of 2021 have passed.
     eventually(|| machine.try_run(&format!("resume --at {at}")));
     super::finish_too_late(&nodes);
-    let reader = StrictReader::of(release);
+    let reader = StrictReader::with_new_runs(release);
     if format == Format::Kept {
         reader.check_node(&machine, "", at);
     }
