@@ -263,7 +263,8 @@ impl MessageRecord for PersonErased {
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         if mutant("erasure hides another person") {
-            let other = PersonErased::new(self.person.parse().map_or(0, |id: u64| id + 1));
+            let (kind, id) = person::kind_and_id(&self.person);
+            let other = PersonErased::of_kind(kind, id.parse().map_or(0, |id: u64| id + 1));
             other.write_rows(&mut entry.writer.state, place.tenant, place.time)?;
         }
         self.write_rows(&mut entry.writer.state, place.tenant, place.time)
