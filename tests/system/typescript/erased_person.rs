@@ -161,9 +161,10 @@ fn check_export(club: &Club, server: &Server) {
 fn check_traces(node: &Server) {
     call(node, join("dee", "Deirdre"));
     assert_contains(send(node, join("eve", BOB)), BOB);
-    let traces = get(node, "/onebox/v1/traces");
+    let traces = node.connect().succeed(&Request::get("/onebox/v1/traces"));
     let details = |trace: &Value| {
-        get(node, &format!("/onebox/v1/admin/request?trace={}", text(&trace["id"]))).to_string()
+        let path = format!("/onebox/v1/admin/request?trace={}", text(&trace["id"]));
+        node.connect().succeed(&Request::get(path)).to_string()
     };
     let shown = String::from_iter(traces["traces"].as_array().unwrap().iter().map(details));
     assert!(

@@ -107,7 +107,7 @@ fn rules_apply_to_new_requests_and_to_nothing_else() {
     assert_contains(project.run("check").unwrap(), "3 specs passed");
     project.edit(PROTO, "edition: 2027", "edition: 2027 validate: false");
     let server = &project.serve(&[], &[]);
-    assert_contains(server.log(), "library.proto:49: (buf.validate.field) is not enforced: add");
+    assert_contains(server.log(), "library.proto:49: (buf.validate.field) is not enforced: remove");
     assert_contains(server.log(), "library.proto:65: the rule cel_expression of buf.validate");
     let send = |request: &Request| server.connect().succeed(request);
     let lend = |who: &str, body| Request::post(format!("/v1/readers/{who}:lend"), &body);

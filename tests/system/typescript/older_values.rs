@@ -3,14 +3,17 @@
 
 mod unsealed_rows;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 
+use onebox_schema::load::Checked;
+use onebox_typescript::{Bundle, SchemaSource};
 use serde_json::{Value, json};
 use test_harness::{Server, await_condition, transcript};
 
 use super::migrations::empty_project;
-use super::{Project, bundle, check_error, run};
+use super::{Project, check_error, run};
 use crate::setup::client::Request;
 use crate::turn;
 use crate::world::assert_contains;
@@ -33,8 +36,9 @@ const SCRIPT: &str = "
       if (it.id == 2) db.notes.put({ number: 1, text: it.mail, id: IS_MARKED ? it.id : 0 });
       db.mails.put({ id: it.id, mail: it.mail });
     });
-    onebox.apply('a.v1.Dropped', (db, { id, mail, aliases: [alias] }) => {
-      const row = mail ? db.members.byMail(mail) : db.members.get(id);
+    onebox.apply('a.v1.Dropped', (db, { id, aliases: [alias] }) => {
+      if (id == 150) db.notes.delete(1);
+      const row = db.members.get(id);
       if (row) db.members.put({ ...row, aliases: row.aliases.filter((it) => it !== alias) });
     });";
 
@@ -49,6 +53,13 @@ const MARKED: Source = Source { is_marked: true, is_rebuilt: false };
 
 impl Source {
     fn bundle(self) -> Vec<u8> {
+        let script = format!("const IS_MARKED = {}; {SCRIPT}", self.is_marked);
+        Bundle { schema: self.schema(), script, runtimes: [(1, 2)].into(), ..Bundle::default() }
+            .to_code()
+            .unwrap()
+    }
+
+    fn schema(self) -> SchemaSource {
         let Source { is_marked, is_rebuilt } = self;
         let [person, personal] = match is_marked {
             true => ["[(onebox.field).person_kind = 'member']", "[(onebox.field).personal = true]"],
@@ -86,7 +97,12 @@ impl Source {
             message Note {{ option (onebox.table) = {{ id: 2 name: 'notes' key: 'number' }};
               uint32 number = 1; string text = 2 {personal}; uint32 id = 3 {person}; }}"
         );
-        bundle(&proto, &format!("const IS_MARKED = {is_marked}; {SCRIPT}"))
+        let main = "a.proto".to_owned();
+        let files = BTreeMap::from([(main.clone(), proto)]);
+        // Only a lock that continues the deployed one requests the replay.
+        let deployed = if is_rebuilt { MARKED.schema().lock } else { None };
+        let lock = Checked::of_texts(files.clone(), &main, deployed.as_deref()).unwrap().lock;
+        SchemaSource { main, files, lock: Some(lock) }
     }
 }
 
@@ -170,7 +186,7 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     site.run("keyring setup").unwrap();
     let server = site.serve();
     site.run("keyring activate").unwrap();
-    post(&server, "/drop", json!({ "mail": "mail-of-3!", "id": 3, "aliases": ["second-of-3!"] }));
+    post(&server, "/drop", json!({ "id": 3, "aliases": ["second-of-3!"] }));
     post(&server, "/save", member(152));
     check_preview(&site);
     await_condition("no row is left with a public key", || {
@@ -204,9 +220,14 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     assert!(!site.run("person export 1 --at data").unwrap().contains("-of-1!"));
     post(&server, "/save", json!({ "id": 153, "mail": "mail-of-1!" }));
 
+    // The marked code cannot write the row without a person again, so that row must go.
+    post(&server, "/drop", json!({ "id": 150 }));
+
     // A replay, a compaction and a rebuild apply the old events again, among them the two removals.
     site.run("backup --to ARCHIVE").unwrap();
-    site.run("replay").unwrap();
+    let replayed = site.run("replay").unwrap_err();
+    assert_contains(&replayed, "the row (1) of table notes differs");
+    assert_contains(&replayed, "differences: 1;");
     site.run("archive compact").unwrap();
     site.run("archive verify").unwrap();
     site.push(Source { is_rebuilt: true, ..MARKED }, "--yes ").unwrap();

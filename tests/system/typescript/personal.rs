@@ -16,6 +16,7 @@ use test_harness::{Server, await_condition, command_of};
 use self::mailer::Mailer;
 use super::{Project, SERVER, check_error, run};
 use crate::setup::client::{Request, text};
+use crate::world::assert_contains;
 
 const FOLDER: &str = "tests/system/typescript/personal";
 const RUST: &str = concat!(env!("OUT_DIR"), "/members");
@@ -153,6 +154,9 @@ fn check_all_paths(test: &str, binary: &'static str) {
     });
     assert_eq!(club.finish(&ended)["response"]["text"], format!("Hello {NAME}"));
 
+    let summary = club.replay("default");
+    assert!(!summary.contains("erased"), "{summary}");
+
     club.act("erase");
     let erased = club.send(&Request::get("/members/1"));
     assert!(is_empty(&erased["name"]) && erased["city"] == CITY, "{erased}");
@@ -172,7 +176,7 @@ fn check_all_paths(test: &str, binary: &'static str) {
     let elsewhere = Request::get("/members/1/notes/greeting").with("Onebox-Tenant", "other");
     assert_eq!(club.send(&elsewhere)["text"], NAME);
 
-    assert!(!club.replay("default").contains("erased"));
+    assert_contains(club.replay("default"), "differences: 0;");
     assert!(club.has_stored(CITY) && !club.has_stored(NAME) && !club.has_stored("Qux-"));
     assert!(!club.server.log().contains(NAME), "{}", club.server.log());
 }
@@ -253,7 +257,7 @@ fn a_push_marks_a_field_for_ever() {
     }
     assert_eq!(mailer.texts("always"), ["Oldham"; 2]);
     club.replay("other");
-    check_error(club.run("rollback --at NODE"), "SignedUp");
+    check_error(club.run("rollback --at NODE"), "stored data depends on it");
     let mut push = club.project.command(&[("ONEBOX_SERVICE", "old.onebox")]);
     push.args(["push", "--unchecked", "--at", &club.server.url()]);
     check_error(run(&mut push), "no longer marked personal");
@@ -279,7 +283,7 @@ fn a_run_keeps_the_name_that_an_erased_person_shared() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_run_without_a_person_fetches_no_personal_value() {
+fn a_run_without_a_person_stores_no_fetched_value() {
     let project = Project::of(FOLDER, "personal-fetch");
     let read = "const { name } = flow.transact";
     let fetch = "await flow.sleep(1_000_000n); await flow.call(SendMail, { kind: condition });";
@@ -287,10 +291,10 @@ fn a_run_without_a_person_fetches_no_personal_value() {
     let mailer = Mailer::start();
     let club = Club::start(project, SERVER, &mailer.endpoints);
     club.post("/welcomes", json!({ "condition": "fetch" }));
-    await_condition("the run is parked", || {
-        club.inspect("workflows show 1").contains("cannot seal")
-    });
-    assert!(mailer.texts("fetch").is_empty());
+    let journal = || club.inspect("workflows show 1");
+    await_condition("the run has its result", || journal().contains("Noted"));
+    assert_eq!(mailer.keys().len(), 1);
+    assert!(!journal().contains("Re: ") && !club.has_stored("Re: "), "{}", journal());
 }
 
 #[test]
@@ -306,7 +310,7 @@ fn specs_find_missing_marks_and_changed_tokens() {
     check("members.proto", "{ personal: true required", "{ required", "SignUpRequest.name has");
     let apply = |new, error| check("src/members.ts", "put(member)", new, error);
     apply("put({ ...member, name: 'ann' })", "Member.name that is no copy");
-    apply("put({ ...member, city: member.name })", "into members.v1.Member.city");
+    apply("put({ ...member, city: member.name })", "Member.city is the handle of a personal value");
 }
 
 #[test]

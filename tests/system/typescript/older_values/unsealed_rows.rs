@@ -108,19 +108,17 @@ impl Club {
 fn requests_have_the_same_results_before_and_after_the_sealing() {
     for is_sealed in [false, true] {
         let mut club = Club::new();
-        PersonErased::new(4).write_rows(&mut club.rows, TENANT, Time(1)).unwrap();
+        PersonErased::of_kind("member", 4).write_rows(&mut club.rows, TENANT, Time(1)).unwrap();
         if is_sealed {
             club.seal();
         }
         assert_eq!(club.stores("-of-3!") || club.stores("-of-4!"), !is_sealed);
 
-        // `apply` compares a value of the event with that of a row, and looks a row up by it.
-        club.call("Drop", json!({ "id": 1, "aliases": ["first-of-1!"] })).unwrap();
-        let by_mail = |id| json!({ "id": id, "mail": "mail-of-3!", "aliases": ["first-of-3!"] });
-        club.call("Drop", by_mail(2)).unwrap();
-        assert_eq!(club.find(json!({ "id": 3 })), member(3), "the event has another person");
-        club.call("Drop", by_mail(3)).unwrap();
+        // `apply` compares a value of the event with that of a row.
+        club.call("Drop", json!({ "id": 2, "aliases": ["first-of-3!"] })).unwrap();
+        assert_eq!(club.find(json!({ "id": 2 })), member(2));
         for id in [1, 3] {
+            club.call("Drop", json!({ "id": id, "aliases": [format!("first-of-{id}!")] })).unwrap();
             let found = club.find(json!({ "mail": format!("mail-of-{id}!") }));
             assert_eq!(
                 found["aliases"],
