@@ -12,7 +12,12 @@ use crate::turn;
 fn an_older_version_of_apply_stops_where_it_had_another_result() {
     let _turn = turn();
     let project = project("older-apply");
+    project.edit(SOURCE, "JSON.stringify(json ?? small)", "new Date(0).toUTCString()");
     let server = project.serve(&[], &[]);
+    evaluate(&server, "store({})");
+    let archive = project.0.url("archive");
+    project.run_at(&server, &format!("backup --to {archive}")).unwrap();
+    let replay = || project.run(&format!("replay --from {archive}"));
 
     let upgraded = "edition 2027 since_version 2\nruntime 2 since_version 2";
     project.edit("schema.lock", "edition 2027 since_version 1", upgraded);
@@ -20,10 +25,11 @@ fn an_older_version_of_apply_stops_where_it_had_another_result() {
     check_error(project.run_at(&server, "push --unchecked"), "would get edition 2026");
     project.run_at(&server, "push --unchecked --accept-loss").unwrap();
 
-    project.edit(SOURCE, "JSON.stringify(json ?? small)", "new Date(0).toString()");
-    check_error(project.run("check"), "toString() of Date had another result");
+    project.edit(SOURCE, ".toUTCString()", ".toString()");
+    check_error(replay(), "apply fails on the recorded events");
 
     project.edit(SOURCE, ".toString()", "[rows.version() < 2 ? 'toUTCString' : 'toString']()");
+    replay().unwrap();
     project.run_at(&server, "push").unwrap();
     assert!(evaluate(&server, "store({})").starts_with("Thu Jan 01 1970"));
 }
