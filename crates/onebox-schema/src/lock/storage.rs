@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Lock, LockFile, LockedTable};
+use super::{Lock, LockFile, LockedField, LockedTable};
 use crate::compatibility::Rules;
 use crate::declaration::Declaration;
 use crate::model::Model;
@@ -83,8 +83,9 @@ fn needs_other_id(
     rules: Rules,
 ) -> bool {
     let (mut old_keys, new_keys) = (old.keys(was), new.keys(now));
-    // A node checks the indexes of an open version at its start.
-    while old_keys.pop_if(|(_, since, _)| was.released.is_some_and(|it| *since > it)).is_some() {}
+    // A Rust build checks the indexes of an open version at its start.
+    let released = was.released.filter(|_| rules == Rules::Prepared);
+    while old_keys.pop_if(|(_, since, _)| released.is_some_and(|it| *since > it)).is_some() {}
     rules.can_fill(old)
         && rules.can_fill(new)
         && (!new_keys.starts_with(&old_keys) || new.gained_source(Some(old)).is_some())
@@ -120,10 +121,34 @@ pub(crate) fn keep_changes(old: &LockFile, next: &mut LockFile) {
     let (was, now) = (&old.built, &mut next.built);
     let known = was.tables.keys().chain(&was.removed_tables);
     now.removed_tables.extend(known.filter(|id| !now.tables.contains_key(id)));
-    let mut rows = was.types_in(was.tables.values().map(|table| &table.row)).into_iter();
-    let has_other_tables =
-        was.tables != now.tables || rows.any(|it| was.messages.get(it) != now.messages.get(it));
-    now.has_changed_tables = next.release.is_some() && (was.has_changed_tables || has_other_tables);
+    now.has_changed_tables =
+        next.release.is_some() && (was.has_changed_tables || changes_released_rows(was, now));
+}
+
+/// Returns true if the released versions of `apply` may have to write other rows. They need not write
+/// the tables and fields that a later version adds.
+fn changes_released_rows(was: &Lock, now: &Lock) -> bool {
+    let has_later_version = now.released.is_some_and(|released| now.newest_version > released);
+    let fits_table = |(id, new): (&u32, &LockedTable)| match was.tables.get(id) {
+        Some(old) => {
+            new.past.backfilled == old.past.backfilled
+                && new.indexes.iter().skip(old.indexes.len()).all(|it| it.since_version > 1)
+        }
+        None => has_later_version && new.gained_source(None).is_none(),
+    };
+    let fits_message = |name: &str| {
+        let Some(old) = was.messages.get(name) else { return true };
+        let Some(new) = now.messages.get(name) else { return false };
+        let is_kept = |(number, field): (&u32, &LockedField)| {
+            new.fields.get(number).is_some_and(|it| it.label == field.label)
+        };
+        old.fields.iter().all(is_kept)
+            && (has_later_version || new.fields.len() == old.fields.len())
+    };
+    let rows = was.types_in(was.tables.values().map(|table| &table.row));
+    !(was.tables.keys().all(|id| now.tables.contains_key(id))
+        && now.tables.iter().all(fits_table)
+        && rows.into_iter().all(fits_message))
 }
 
 /// The uniqueness, the `since_version`, and the number and the label of each field.

@@ -106,6 +106,48 @@ fn first_values_are_refused_where_they_would_have_no_effect() {
     check_error(pushed(&with("").replace("message A {}", request), None), "is no table");
 }
 
+fn released(text: &str) -> Checked {
+    let first = pushed(text, None).unwrap();
+    Checked { lock: release(&first.lock), ..first }
+}
+
+#[test]
+fn the_fingerprints_of_a_release_hold_until_its_apply_must_write_other_rows() {
+    let first = item(r#"id: 1 key: ["a"]"#, "");
+    let table =
+        r#"message Tag { option (onebox.table) = { id: 2 name: "tags" key: ["a"] }; bool a = 1; }"#;
+    let with_table = format!("{table} message A");
+    let backfill = r#"b = 2; bool c = 3 [(onebox.field).backfill = "true"];"#;
+    for (old, new, hold_in_same_version, hold_with_later_version) in [
+        ("uint32 b", "uint64 b", true, true),
+        ("b = 2;", "b = 2; bool c = 3;", false, true),
+        ("message A", &with_table[..], false, true),
+        ("b = 2;", backfill, false, false),
+        ("uint32 b = 2;", "reserved 2;", false, false),
+        (r#"["a"]"#, r#"["a"] index: { fields: ["b"] }"#, false, false),
+        (r#"["a"]"#, r#"["b"]"#, false, false),
+    ] {
+        for (newest, hold) in [(1, hold_in_same_version), (2, hold_with_later_version)] {
+            let text =
+                first.replace(old, new).replace("2027", &format!("2027 newest_version: {newest}"));
+            let lock = pushed(&text, Some(&released(&first))).unwrap().lock;
+            assert_eq!(!has_open_layout(&lock), hold, "{new} in version {newest}");
+        }
+    }
+}
+
+#[test]
+fn a_push_removes_an_index_of_an_open_version() {
+    let first = item(r#"id: 1 key: ["a"]"#, "");
+    let later = first.replace("2027", "2027 newest_version: 2");
+    let indexed = later.replace(r#"["a"]"#, r#"["a"] index: { fields: ["b"] since_version: 2 }"#);
+    let running = pushed(&indexed, Some(&released(&first))).unwrap();
+    assert!(!has_open_layout(&running.lock));
+    let next = pushed(&later, Some(&running)).unwrap();
+    assert_eq!(next.model.tables[0].id, 255);
+    next.check_replaces(&running).unwrap();
+}
+
 #[test]
 fn the_lock_remembers_renames_backfills_and_the_demand_for_a_replay() {
     let field = r#"uint32 c = 3 [(onebox.field).backfill = "7"];"#;
