@@ -232,13 +232,17 @@ fn gains_versioned_index(was: &LoadedSchema, fate: Fate<'_>) -> Option<&'static 
 
 /// Returns true if a node of format 6 would not load `now`, or would derive no fill for it.
 pub(crate) fn needs_format_7(was: &LoadedSchema, now: &LoadedSchema) -> bool {
+    now.has_unversioned_changes
+        || (is_versioned(was, now) && matches!(between(was, now), Ok(Some(_))))
+}
+
+/// Returns true if a node of format 6 derives no fill between two schemas, in either direction.
+pub(super) fn is_versioned(was: &LoadedSchema, now: &LoadedSchema) -> bool {
     let has_versions = |schema: &LoadedSchema| {
         let mut lifetimes = schema.info.tables.iter().map(|table| table.lifetime);
         schema.is_released || lifetimes.any(|it| it.filled_in().or(it.replaced_in).is_some())
     };
-    let is_versioned =
-        has_versions(was) || has_versions(now) || was.versions.end() != now.versions.end();
-    now.has_unversioned_changes || (is_versioned && matches!(between(was, now), Ok(Some(_))))
+    has_versions(was) || has_versions(now) || was.versions.end() != now.versions.end()
 }
 
 /// Checks that each option that gives a table its first values acts exactly once.

@@ -7,7 +7,7 @@ use onebox_service::migration::fill::{Fill, FilledTable};
 
 use super::LoadedSchema;
 use super::change::{has_field, has_new_mark, is_extended};
-use super::fill::{Fate, add_replay, copy, ended_migration, fates};
+use super::fill::{Fate, add_replay, copy, ended_migration, fates, is_versioned, needs_format_7};
 use super::table::Table;
 use crate::message::shape::{Field, Kind, Label, Shape};
 
@@ -25,6 +25,8 @@ pub(super) fn is_possible(was: &LoadedSchema, now: &LoadedSchema) -> bool {
     was.versions.end() == now.versions.end()
         && ended_migration(was, now).is_none()
         && !has_new_mark(was, now)
+        // A leader of format 6 would admit the rollback, and keep the added values.
+        && (!is_versioned(was, now) || needs_format_7(was, now))
 }
 
 pub(super) fn fit_of_event(old: &Shape, new: &Shape) -> Fit {
