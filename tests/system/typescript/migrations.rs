@@ -90,17 +90,20 @@ impl Site {
         }
     }
 
-    #[track_caller]
-    fn check_rows(&self, tenant: &str, query: &str, expected: &Value) {
+    fn rows(&self, tenant: &str, query: &str) -> Value {
         let request = Request::post("/onebox/v1/admin/sql", &json!({ "query": query }));
-        let response = self.server.connect().succeed(&request.with("Onebox-Tenant", tenant));
-        assert_eq!(&response["rows"], expected, "{query} in {tenant}");
+        self.server.connect().succeed(&request.with("Onebox-Tenant", tenant))["rows"].clone()
     }
 
-    /// Exports all rows, and returns the second column of a table for both tenants.
+    #[track_caller]
+    fn check_rows(&self, tenant: &str, query: &str, expected: &Value) {
+        assert_eq!(&self.rows(tenant, query), expected, "{query} in {tenant}");
+    }
+
+    /// Exports all rows, and returns one column of a table for both tenants.
     fn exported(&self, table: &str, column: &str) -> Vec<u32> {
         let file = format!("{table}.db");
-        self.run(&format!("export --out {file}")).unwrap();
+        self.run(&format!("export --all-tenants --out {file}")).unwrap();
         let database = rusqlite::Connection::open(self.project.path(&file)).unwrap();
         let query = format!("SELECT {column} FROM {table} ORDER BY tenant, n");
         let mut query = database.prepare(&query).unwrap();
@@ -223,6 +226,7 @@ fn no_migration_begins() {
     check_error(site.project.run("build"), ONE_PUSH);
     // Without the lock, only the running version shows that the migration is new.
     fs::remove_file(site.project.path(LOCK)).unwrap();
+    fs::remove_dir_all(site.project.path("generated")).unwrap();
     check_error(site.run("push --unchecked --accept-loss"), ONE_PUSH);
 }
 
@@ -257,7 +261,7 @@ fn a_push_ends_an_unfinished_rebuild_with_the_old_rows() {
     site.project.edit(PROTO, r#"name: "scores""#, r#"name: "scores" from_rows: "totals""#);
     site.convert_totals();
     site.project.edit(CODE, "10 * count", "-count");
-    check_error(site.run("push --unchecked --accept-loss"), "the conversion to table scores fails");
+    check_error(site.run("push --unchecked --accept-loss"), "Requests wait until a push ends");
     check_error(site.add("other", 1), "requests wait for the push that ends it");
     check_error(site.run("rollback"), "has begun");
     site.project.edit(CODE, "-count", "10 * count");
@@ -280,7 +284,8 @@ fn a_push_ends_an_unfinished_conversion_with_the_events() {
     site.check_rows("other", "SELECT n, points FROM scores", &json!([[1, 20], [2, 20]]));
     assert_eq!(site.exported("totals", "count"), [2, 2, 1, 1]);
     check_error(site.add("default", 1), ONE_PUSH);
-    assert_eq!(site.add("other", 3).unwrap(), "1");
+    // This request sets a timer that is due at once, and counts 0.
+    assert_eq!(site.add("other", 9).unwrap(), "1");
 
     site.run("cluster format activate").unwrap();
     site.remove_migration(CONVERTED, r#"from_rows: "totals""#);
@@ -290,16 +295,43 @@ fn a_push_ends_an_unfinished_conversion_with_the_events() {
         site.run("push --unchecked --accept-loss"),
         "left table totals without some writes",
     );
+    site.check_rows("other", "SELECT n FROM scores", &json!([[1], [2], [9]]));
     site.project.write(CODE, &code);
     site.project.edit(PROTO, r#"from_rows: "totals""#, "from_events: true");
     site.run("push --accept-loss").unwrap();
+    await_condition("the timer has fired", || {
+        site.rows("other", "SELECT n FROM scores WHERE n = 0") == json!([[0]])
+    });
     await_condition("the fill has ended", || {
         site.run("migrate status").unwrap().contains("version 2 is active; no migration is pending")
     });
     site.check_counts_and_restore(
         "SELECT n, points FROM scores",
-        &json!([[1, 20], [2, 20], [3, 10]]),
+        &json!([[0, 10], [1, 20], [2, 20], [9, 10]]),
     );
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn rollbacks_remove_a_cancelled_conversion_in_format_6() {
+    let (_turn, site) = (turn(), Site::of_fixture("cancelled"));
+    for _ in 0..2 {
+        check_error(site.add("other", 1), "requests wait for `onebox rollback`");
+        site.run("rollback").unwrap();
+    }
+    assert_eq!(site.add("other", 1).unwrap(), "3");
+}
+
+/// A leader of release 0.4.0 could not remove the added values.
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_added_value_ends_the_rollback_of_a_push_that_format_6_accepts() {
+    let (_turn, site) = (turn(), Site::released("added-value"));
+    site.project.edit(PROTO, "count = 2;", "count = 2; bool is_new = 3;");
+    site.project.edit(CODE, "put({ n,", "put({ isNew: true, n,");
+    site.run("push").unwrap();
+    site.add("default", 1).unwrap();
+    check_error(site.run("rollback --accept-loss"), "a row of table totals");
 }
 
 const BONUS: &str = r#"points = 2; uint32 bonus = 3 [(onebox.field).backfill = "7"];"#;

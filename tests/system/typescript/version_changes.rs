@@ -46,12 +46,12 @@ fn a_change_that_loses_names_code_or_runs_needs_a_flag() {
     check_error(shop.run("rollback"), "cannot continue run 1 of tenant default");
     shop.run("rollback --unchecked").unwrap();
 
-    project.edit(PROTO, "string content", "string biography");
+    project.edit(PROTO, "id: 3 }; string text", "id: 3 }; string biography");
     (0..2).for_each(|_| project.edit(PROTO, "PayRequest", "Payment"));
     project.edit(SOURCE, "feature(Charged, note);", "");
     let refusal = shop.run("push --unchecked").unwrap_err();
     for loss in [
-        "field 2 of shop.v1.Page, content is now biography",
+        "field 1 of shop.v1.Noted, text is now biography",
         "shop.v1.PayRequest is now shop.v1.Payment",
         "lacks feature(Charged); restore",
     ] {

@@ -8,7 +8,7 @@
 
 use prost::Message;
 
-use super::progress::{PartitionProgress, Phase, TenantProgress};
+use super::progress::{PartitionProgress, Phase, Stage, TenantProgress};
 use super::step::{Page, Quantum};
 use super::{Kind, Migration};
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
@@ -42,17 +42,27 @@ pub fn check_runs(
     tenant: TenantId,
 ) -> Result<Outcome<()>, Fault> {
     let Some(migration) = Migration::pending(schema, space)? else { return Ok(Ok(())) };
-    if PartitionProgress::read(space)?.abandoned.is_none()
+    let row = PartitionProgress::read(space)?;
+    if row.abandoned.is_none()
         && !migration.needs_conversion(&migration.progress_of(space, tenant)?)
     {
         return Ok(Ok(()));
     }
-    let message = format!(
-        "the migration to version {} of apply is unfinished, and requests wait for the push that ends \
-         it; {ADVICE}",
-        migration.version
-    );
+    let wait = match row.has_begun() {
+        true => "is unfinished, and requests wait for the push that ends it",
+        false => "has not begun, and requests wait for `onebox rollback` or for a push without it",
+    };
+    let message =
+        format!("the migration to version {} of apply {wait}; {ADVICE}", migration.version);
     Ok(Err(Refusal::platform(Code::Unavailable, message)))
+}
+
+impl PartitionProgress {
+    /// Returns true if a pending migration may have changed the tables that serve a tenant.
+    pub fn has_begun(&self) -> bool {
+        self.abandoned.is_some()
+            || (self.fill.is_none() && matches!(self.stage(), Stage::Running | Stage::Cancelling))
+    }
 }
 
 impl Migration {

@@ -15,7 +15,7 @@ use super::plan::Plan;
 use super::versions::{self, Waivers};
 use super::{check, indexes, rollback, tenant_name};
 use crate::project::{self, Project};
-use crate::schema::fill::{Fate, fates};
+use crate::schema::fill::{Fate, ended_migration, fates};
 use crate::version::Version;
 
 #[derive(clap::Args)]
@@ -64,6 +64,8 @@ pub(super) enum PushError {
     Declined,
     /// The fill was cancelled after this failure.
     Cancelled(String),
+    /// The same for a push that would have ended a migration.
+    CancelledInMigration(String),
     /// The fill continues, or some partitions have switched.
     Unfinished(String),
 }
@@ -100,6 +102,11 @@ impl fmt::Display for PushError {
             PushError::Cancelled(why) => {
                 write!(f, "{why}\nThe push is cancelled, and the old version serves as before.")
             }
+            PushError::CancelledInMigration(why) => write!(
+                f,
+                "{why}\nThe push is cancelled. Requests wait until a push ends the migration, if it \
+                 is unfinished and this fill has begun."
+            ),
             PushError::Unfinished(why) => {
                 write!(
                     f,
@@ -131,7 +138,8 @@ pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
             PushError::Losses(_)
             | PushError::Duplicates(_)
             | PushError::Declined
-            | PushError::Cancelled(_),
+            | PushError::Cancelled(_)
+            | PushError::CancelledInMigration(_),
         ) => true,
     };
     let is_changed = |before: &Vec<u8>| std::fs::read(&path).is_ok_and(|now| now != *before);
@@ -182,7 +190,12 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
         check_code(project, (active.as_deref(), flags))?;
         confirm(flags)?;
         *is_sent = true;
-        fill_and_activate(&admin, (base, next, fill), flags)?;
+        let ends_migration =
+            planned.and_then(|it| ended_migration(it.loaded, next.loaded)).is_some();
+        fill_and_activate(&admin, (base, next, fill), flags).map_err(|error| match error {
+            PushError::Cancelled(why) if ends_migration => PushError::CancelledInMigration(why),
+            other => other,
+        })?;
     } else {
         *is_sent = true;
         let loaded = versions::store(&admin, &next.code, &flags.name)?;

@@ -162,7 +162,7 @@ fn admit_module(
         let feature = "this change of a released or versioned schema";
         entry.writer.active_format()?.require(Format::V7, feature).or_else(refused)?;
     }
-    Ok(match unfinished::admit(entry, row, schema, fill)? {
+    Ok(match unfinished::admit(entry, row, (schema, is_push), fill)? {
         None => row.clone(),
         Some(_) if row.abandoned.is_some() => row.clone(),
         abandoned @ Some(_) => PartitionProgress { abandoned, ..row.ended() },

@@ -1,12 +1,12 @@
 //! Checks a push or a rollback against the [migration](onebox_service::migration::unfinished) that an
 //! earlier release has begun or finished.
 //!
-//! Invariant: no module begins to serve with a pending migration, or with a table that lacks writes.
+//! Invariant: no push has a pending migration, and no module gets a table that lacks writes.
 
 use std::collections::BTreeSet;
 
 use onebox_service::migration::fill::Fill;
-use onebox_service::migration::progress::{PartitionProgress, Stage};
+use onebox_service::migration::progress::PartitionProgress;
 use onebox_service::migration::unfinished::{ADVICE, AbandonedMigration};
 use onebox_service::migration::{Kind, Migration};
 use onebox_service::pushed::{active_schema, can_run_active};
@@ -24,18 +24,14 @@ pub(crate) fn can_run_requests(service: &dyn Service, space: &dyn Keyspace) -> R
     if service.pushed().is_none() {
         return Ok(true);
     }
-    if let Some(migration) = Migration::pending(active_schema(service, space)?, space)? {
-        let row = PartitionProgress::read(space)?;
-        if row.abandoned.is_some() || (migration.kind == Kind::Conversion && !has_switched(&row)) {
-            return Ok(false);
-        }
+    // Any tenant can lack converted rows, also a future one.
+    if let Some(migration) = Migration::pending(active_schema(service, space)?, space)?
+        && (migration.kind == Kind::Conversion
+            || PartitionProgress::read(space)?.abandoned.is_some())
+    {
+        return Ok(false);
     }
     can_run_active(service, space)
-}
-
-/// Returns true if the operator has chosen the new tables for all tenants.
-fn has_switched(row: &PartitionProgress) -> bool {
-    row.wants_new && row.fill.is_none() && row.stage() == Stage::Running
 }
 
 /// Checks that the schema `next` can follow the active one, after this fill. Returns the migration
@@ -43,17 +39,22 @@ fn has_switched(row: &PartitionProgress) -> bool {
 pub(super) fn admit(
     entry: &mut EntryContext<'_>,
     row: &PartitionProgress,
-    next: &'static Schema,
+    (next, is_push): (&'static Schema, bool),
     fill: Option<&Fill>,
 ) -> Result<Option<Box<AbandonedMigration>>, CommandError> {
     let active = version::active(&entry.writer.state)?;
+    let running = entry.writer.active_schema()?;
     if let Some(Migration { version, .. }) = Migration::after(next, active) {
+        // Several rollbacks can lead to the last module before the migration.
+        let is_pending = Migration::after(running, active).is_some();
+        if is_pending && !is_push && fill.is_none() && !row.has_begun() {
+            return Ok(None);
+        }
         return refused(format!(
             "the schema has a migration to version {version} of apply, which this cluster has not \
              finished; {ADVICE}"
         ));
     }
-    let running = entry.writer.active_schema()?;
     let outdated_tables = match &row.abandoned {
         Some(abandoned) => abandoned.outdated_tables.clone(),
         None => outdated_tables(entry, running, active)?,
@@ -70,11 +71,9 @@ pub(super) fn admit(
             table.name
         ));
     }
-    let has_begun = row.abandoned.is_some()
-        || (row.fill.is_none() && matches!(row.stage(), Stage::Running | Stage::Cancelling));
-    match Migration::after(running, active).filter(|_| has_begun) {
+    match Migration::after(running, active).filter(|_| row.has_begun()) {
         None => Ok(None),
-        Some(Migration { version, .. }) if fill.is_some_and(|fill| !fill.is_rollback) => {
+        Some(Migration { version, .. }) if is_push && fill.is_some() => {
             Ok(Some(Box::new(AbandonedMigration { version, outdated_tables })))
         }
         Some(Migration { version, .. }) => {

@@ -3,6 +3,7 @@ import { Add, Added } from '#schema';
 
 feature(Add, (tx, { n }) => {
   tx.record(Added, { n });
+  if (n === 9) tx.schedule(tx.now(), Add, { n: 0 });
   return { count: tx.totals.get(n)!.count };
 });
 
