@@ -60,7 +60,7 @@ BY_HAND = {
         14:private:Private""",
     "Private": """1:request:bytes 2:events:Event 3:response:bytes 4:idempotency_key:bytes
         5:fingerprint:bytes 6:hash_key:bytes 7:inputs:ExecutionInputs 8:roles:Roles 9:rows:LoggedRows""",
-    "LoggedRows": "1:key:bytes 2:value:bytes 3:deleted:bytes",
+    "LoggedRows": "1:key:bytes 2:value:bytes 3:deleted:bytes 4:patch:bytes",
     "ExecutionInputs": "1:build:fixed64 2:seed:fixed64 3:tenant_name:bytes 4:committed:varint",
     "Event": "1:id:varint 2:data:bytes",
     "Roles": "1:names:bytes 2:has_all:varint",

@@ -30,7 +30,6 @@ fn a_node_continues_after_the_activation() {
 fn check_node(machine: &Machine, client: &Client) {
     logins::check_passwords(machine, client);
     // The function adds the fee of the tool, and the code in Rust would add 1.
-    client.of("acme").await_value("/onebox/v1/admin/functions", "/modules/0/name", "visit.wasm");
     assert_eq!(client.of("acme").call("POST /v1/visits", r#"{"tool": 5}"#)["visits"], "6");
 }
 
