@@ -257,11 +257,7 @@ fn is_same_step(recorded: (EventId, &[u8]), got: (EventId, &[u8])) -> bool {
     };
     let (Some(mut old), Some(new)) = (decode(recorded), decode(got)) else { return false };
     old.run.edition = new.run.edition;
-    if !old.run.has_handles {
-        // A handle is longer than its value. The entries are compared, so their size adds nothing.
-        old.run.bytes = new.run.bytes;
-        old.run.has_handles = new.run.has_handles;
-    }
+    old.run.has_handles = new.run.has_handles;
     // Release 0.2.0 has stored neither field.
     if old.run.format == 0 {
         old.run.format = new.run.format;
