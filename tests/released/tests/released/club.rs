@@ -91,7 +91,10 @@ fn continue_work(
 /// Applies the archived entries again, and replays their requests.
 fn verify_archive(machine: &Machine) {
     compare_digests(machine, "verification.txt", &machine.run("archive verify"));
-    machine.run("replay");
+    // The runs of Ann now store handles in their journals. A replay skips those of erased Bob.
+    let report = machine.try_run("replay").expect_err("the runs differ");
+    assert!(report.contains("Welcome: other events (4)"), "{report}");
+    assert!(report.contains("differences: 4;"), "{report}");
 }
 
 /// Sends the awaited signals, and waits until each run is parked. Their code has seen personal values

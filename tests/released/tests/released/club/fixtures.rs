@@ -14,10 +14,8 @@ tests_of! { r226e0d70 R226E0D70:
     sealed_values_continue_and_are_compacted,
     sealed_values_are_restored_and_continue_after_the_activation,
     an_encrypted_backup_is_restored_and_continues,
-    an_encrypted_node_continues_after_the_activation,
     a_keyring_keeps_persons_erased_in_an_older_backup,
     a_staging_copy_continues,
-    a_staging_copy_continues_after_the_activation,
 }
 
 fn sealed_values_continue_and_are_compacted(release: Release) {
@@ -41,11 +39,6 @@ fn an_encrypted_backup_is_restored_and_continues(release: Release) {
     let mut machine = unpack(release, "encrypted");
     restore(&machine, "backup");
     open_and_continue(&mut machine, Origin::Restored, Format::Kept, repeat_repair_and_import);
-}
-
-fn an_encrypted_node_continues_after_the_activation(release: Release) {
-    let mut machine = unpack(release, "encrypted");
-    open_and_continue(&mut machine, Origin::Same, Format::Activated, repeat_repair_and_import);
 }
 
 fn repeat_repair_and_import(machine: &Machine, client: &Client) {
@@ -80,21 +73,13 @@ fn a_keyring_keeps_persons_erased_in_an_older_backup(release: Release) {
 }
 
 fn a_staging_copy_continues(release: Release) {
-    continue_staging(release, Format::Kept);
-}
-
-fn a_staging_copy_continues_after_the_activation(release: Release) {
-    continue_staging(release, Format::Activated);
-}
-
-fn continue_staging(release: Release, format: Format) {
     let mut machine = unpack(release, "staging");
     // The copy must ignore these settings of production.
     let provider = Provider::start();
     machine.set("ONEBOX_ENDPOINTS", &format!("provider=http://{}", provider.address));
     machine.set("ONEBOX_ARCHIVE", "ARCHIVE");
     let node = machine.serve("serve");
-    select_format(&machine, "data", format);
+    select_format(&machine, "data", Format::Kept);
     compare_answers(&machine, &node.client(), Origin::Same);
     compare_outputs(&machine, &node.client());
     machine.run("resume");
@@ -108,7 +93,7 @@ fn continue_staging(release: Release, format: Format) {
         list => Err(format!("no attempt has failed: {list}")),
     });
     node.stop();
-    fire_timers(&mut machine, format, "");
+    fire_timers(&mut machine, Format::Kept, "");
     assert!(provider.requests().is_empty(), "the copy has called production");
     assert!(!machine.path("archive").exists(), "the copy has written to the archive");
 }

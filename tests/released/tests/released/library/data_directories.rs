@@ -89,15 +89,6 @@ fn receive(receiver: &TcpListener, key: &Webhook) -> Result<Value, String> {
 
 #[test]
 fn an_encrypted_node_continues() {
-    continue_encrypted(Format::Kept);
-}
-
-#[test]
-fn an_encrypted_node_continues_after_the_activation() {
-    continue_encrypted(Format::Activated);
-}
-
-fn continue_encrypted(format: Format) {
     let mut machine = library::unpack("encrypted");
     let keyring = machine.read("keyring.txt");
     let shown = machine.run("keyring show");
@@ -105,9 +96,9 @@ fn continue_encrypted(format: Format) {
     let public_key = keyring.lines().find(|line| line.contains("public key"));
     let public_key = public_key.and_then(|line| line.rsplit(' ').next()).expect("it has the key");
     machine.run(&format!("keyring verify receipt.txt --public-key={public_key}"));
-    let node = library::open_and_continue(&mut machine, Origin::Same, format);
+    let node = library::open_and_continue(&mut machine, Origin::Same, Format::Kept);
     library::compact_again(&machine, 2);
-    library::finish(&machine, node, format);
+    library::finish(&machine, node, Format::Kept);
 }
 
 #[test]

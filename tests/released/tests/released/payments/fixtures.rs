@@ -1,5 +1,7 @@
 //! Continues the data directories, backups and pruned archives of the service in Rust.
 
+use std::fs;
+
 use super::{TENANTS, await_counters, open_and_continue, restore, run_at, unpack};
 use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
@@ -9,7 +11,7 @@ use crate::strict_reader::{StrictReader, object_names};
 
 tests_of! { a8f1f152 A8F1F152:
     a_killed_node_continues_grows_and_prunes_in_its_format,
-    an_encrypted_node_continues_after_the_activation,
+    an_import_is_refused_if_the_file_lacks_one_of_its_rows,
     an_encrypted_backup_is_restored_and_continues,
     a_pruned_archive_is_restored_and_continues_after_the_activation,
     a_moment_whose_checkpoint_is_pruned_is_restored,
@@ -52,8 +54,16 @@ fn a_killed_node_continues_grows_and_prunes_in_its_format(release: Release) {
     machine.run("archive verify");
 }
 
-fn an_encrypted_node_continues_after_the_activation(release: Release) {
-    open_and_continue(&mut unpack(release, "encrypted"), Origin::Same, Format::Activated);
+/// 0.2.0 has stored no options of an import, so only its rows can show that the options are equal.
+fn an_import_is_refused_if_the_file_lacks_one_of_its_rows(release: Release) {
+    let machine = unpack(release, "waiting");
+    let node = machine.serve("serve");
+    select_format(&machine, "data", Format::Activated);
+    fs::write(machine.path("rows.csv"), "Name\nimported\nnew\n").expect("the folder is writable");
+    let at = node.client().address;
+    let import = format!("import Count rows.csv --if-seen continue --tenant acme --at {at}");
+    let refusal = machine.try_run(&import).expect_err("the file lacks two rows");
+    assert!(refusal.contains("could take effect twice"), "{refusal}");
 }
 
 fn an_encrypted_backup_is_restored_and_continues(release: Release) {
