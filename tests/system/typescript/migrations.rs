@@ -100,14 +100,19 @@ impl Site {
         assert_eq!(&self.rows(tenant, query), expected, "{query} in {tenant}");
     }
 
-    /// Exports all rows, and returns one column of a table for both tenants.
+    /// Returns one column of a table in the exports of both tenants.
     fn exported(&self, table: &str, column: &str) -> Vec<u32> {
-        let file = format!("{table}.db");
-        self.run(&format!("export --all-tenants --out {file}")).unwrap();
-        let database = rusqlite::Connection::open(self.project.path(&file)).unwrap();
-        let query = format!("SELECT {column} FROM {table} ORDER BY tenant, n");
-        let mut query = database.prepare(&query).unwrap();
-        query.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
+        let mut values = Vec::new();
+        for tenant in ["default", "other"] {
+            let file = format!("{tenant}-{table}.db");
+            self.run(&format!("export --tenant {tenant} --out {file}")).unwrap();
+            let database = rusqlite::Connection::open(self.project.path(&file)).unwrap();
+            let mut query =
+                database.prepare(&format!("SELECT {column} FROM {table} ORDER BY n")).unwrap();
+            let rows = query.query_map([], |row| row.get::<_, u32>(0)).unwrap();
+            values.extend(rows.map(Result::unwrap));
+        }
+        values
     }
 
     /// Leaves only the table `scores` of a migration, and replaces the option of its source.
