@@ -15,7 +15,7 @@ tests_of! { a8f1f152 A8F1F152:
     an_encrypted_backup_is_restored_and_continues,
     a_pruned_archive_is_restored_and_continues_after_the_activation,
     a_moment_whose_checkpoint_is_pruned_is_restored,
-    archived_entries_write_the_same_rows_and_give_the_same_results,
+    archived_entries_write_the_same_rows_and_are_replayed,
     the_saved_runs_of_both_languages_can_continue,
     placed_partitions_continue,
     placed_partitions_continue_after_the_activation,
@@ -87,11 +87,14 @@ fn a_moment_whose_checkpoint_is_pruned_is_restored(release: Release) {
     }
 }
 
-fn archived_entries_write_the_same_rows_and_give_the_same_results(release: Release) {
+fn archived_entries_write_the_same_rows_and_are_replayed(release: Release) {
     for fixture in ["waiting", "encrypted"] {
         let machine = unpack(release, fixture);
         compare_digests(&machine, "verification.txt", &machine.run("archive verify"));
-        machine.run("replay");
+        // The cancellation of run 5 removes the timer of its wait, which 0.2.0 has kept.
+        let report = machine.try_run("replay").expect_err("the cancellations differ");
+        assert_eq!(report.matches("not expected onebox.TimerCancelled").count(), 2, "{report}");
+        assert!(report.contains("differences: 2;"), "{report}");
     }
 }
 
