@@ -155,8 +155,15 @@ fn finish(client: &Client, customers: &[Customer], provider: &Provider) {
     for counter in ["due", "rented"] {
         client.await_value(&format!("/v1/counters/{counter}"), "/value", customers.len());
     }
-    let timers = client.call("GET /onebox/v1/admin/timers?search=topic=stored", "");
-    assert_eq!(timers["timers"], json!([]), "a new timer replaces the stored one");
+    let mut from = String::new();
+    loop {
+        let page = client.call(&format!("GET /onebox/v1/admin/timers?from={from}"), "");
+        let mut timers = page["timers"].as_array().expect("the response has a list").iter();
+        let stored = timers.find(|timer| timer["data"]["topic"] == "stored");
+        assert_eq!(stored, None, "a new timer replaces the stored one");
+        let Some(next) = page["next"].as_str() else { break };
+        next.clone_into(&mut from);
+    }
 
     let mails = received_calls(provider);
     assert_eq!(mails.len(), customers.len(), "no mail is repeated");
