@@ -134,20 +134,25 @@ impl Site {
     fn check_counts_and_restore(self, query: &str, expected: &Value) {
         self.check_rows("other", query, expected);
         assert_eq!(["default", "other"].map(|it| self.add(it, 1).unwrap()), ["3", "3"]);
-        let restored = self.restored();
-        assert_eq!(restored.add("other", 1).unwrap(), "4");
-        restored.check_rows("default", "SELECT sum FROM sums", &json!([[7]]));
+        self.check_restored(|restored| {
+            assert_eq!(restored.add("other", 1).unwrap(), "4");
+            restored.check_rows("default", "SELECT sum FROM sums", &json!([[7]]));
+        });
     }
 
-    /// Applies the whole log to an empty node.
-    fn restored(self) -> Site {
+    /// Applies the whole log to an empty node, and checks that node. Returns the original one.
+    fn check_restored(self, check: impl FnOnce(&Site)) -> Site {
         let Site { server, project } = self;
         let archive = project.0.url("archive");
         project.run_at(&server, &format!("backup --to {archive}")).unwrap();
         server.stop();
         project.run(&format!("archive verify --from {archive}")).unwrap();
-        fs::remove_dir_all(project.path("data")).unwrap();
-        project.run(&format!("restore --from {archive} --data data --events-only")).unwrap();
+        project.run(&format!("restore --from {archive} --data copy --events-only")).unwrap();
+        let restored = Site { server: project.serve(&["--data", "copy"], &[]), project };
+        check(&restored);
+        let Site { server, project } = restored;
+        server.stop();
+        fs::remove_dir_all(project.path("copy")).unwrap();
         fs::remove_dir_all(project.0.join("archive")).unwrap();
         Site::start(project)
     }
@@ -239,9 +244,10 @@ fn no_migration_begins() {
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_ends_an_unfinished_rebuild_with_the_old_rows() {
     let (_turn, site) = (turn(), Site::of_fixture("rebuilding"));
-    assert_eq!(site.exported("totals", "count"), [2; 4]);
-    assert_eq!(site.exported("scores", "points"), [20; 4]);
-    let site = site.restored();
+    let site = site.check_restored(|restored| {
+        assert_eq!(restored.exported("totals", "count"), [2; 4]);
+        assert_eq!(restored.exported("scores", "points"), [20; 4]);
+    });
     assert_eq!(["default", "other"].map(|it| site.add(it, 2).unwrap()), ["3", "3"]);
     assert!(site.run("migrate status").unwrap().contains(ONE_PUSH));
     for command in
@@ -277,17 +283,18 @@ fn a_push_ends_an_unfinished_rebuild_with_the_old_rows() {
     // The scratch tables of the rebuild would double the sums of a replay.
     site.project.edit(PROTO, r#"name: "sums""#, r#"name: "sums" from_events: true"#);
     site.run("push --trust-replay").unwrap();
-    site.restored().check_rows("other", "SELECT sum FROM sums", &json!([[12]]));
+    site.check_restored(|it| it.check_rows("other", "SELECT sum FROM sums", &json!([[12]])));
 }
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_push_ends_an_unfinished_conversion_with_the_events() {
     let (_turn, site) = (turn(), Site::of_fixture("converting"));
-    let site = site.restored();
-    site.check_rows("default", "SELECT n, count FROM totals", &json!([[1, 2], [2, 2]]));
-    site.check_rows("other", "SELECT n, points FROM scores", &json!([[1, 20], [2, 20]]));
-    assert_eq!(site.exported("totals", "count"), [2, 2, 1, 1]);
+    let site = site.check_restored(|restored| {
+        restored.check_rows("default", "SELECT n, count FROM totals", &json!([[1, 2], [2, 2]]));
+        restored.check_rows("other", "SELECT n, points FROM scores", &json!([[1, 20], [2, 20]]));
+        assert_eq!(restored.exported("totals", "count"), [2, 2, 1, 1]);
+    });
     check_error(site.add("default", 1), ONE_PUSH);
     // This request sets a timer that is due at once, and counts 0.
     assert_eq!(site.add("other", 9).unwrap(), "1");
