@@ -110,6 +110,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="OneboxRequestsShed"}', value: 1}
           - {labels: '{alertname="OneboxRequestsWait"}', value: 1}
+  - name: A node is upgraded before its code.
+    interval: 1m
+    input_series:
+      - {series: 'onebox_pushed_code_outdated{job="onebox",instance="a"}', values: 0 1}
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="OneboxCodeOutdated"}', value: 1}
   - name: A slow disk fills.
     interval: 1m
     input_series:

@@ -32,6 +32,12 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} fail."
           remedy: docs/operate/console.md#problems
+      - alert: OneboxCodeOutdated
+        expr: max by (job, instance) (onebox_pushed_code_outdated) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot run the pushed code, and refuses all methods."
+          remedy: docs/reference/old-data.md#code-of-an-older-release
       - alert: OneboxWritesRefused
         expr: max by (job, instance) (onebox_writes_refused) == 1
         for: 1m

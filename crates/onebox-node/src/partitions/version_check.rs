@@ -308,7 +308,9 @@ impl Comparison {
             format!("its stored result of {} lacks a new field; {FOR_NEW_FIELDS}", call.name)
         } else if !may_park_runs
             && let Err(mismatch) = journal_check::check(&*self.new, run, entries)
-            && journal_check::check(&*self.old, run, entries).is_ok()
+            // A run waits unharmed for a push while this release cannot run the old code.
+            && (self.old.check_is_runnable().is_err()
+                || journal_check::check(&*self.old, run, entries).is_ok())
         {
             format!("{mismatch}; to park such runs instead, add --unchecked")
         } else {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use onebox_service::attempt::Reply;
 use onebox_service::function::registry::Registry;
 use onebox_service::migration::Migration;
+use onebox_service::pushed::{active_schema, can_run_active};
 use onebox_service::{
     Code, Fault, FaultKind, Format, Keyspace, Reason, Service, TenantId, added_index, format,
     version,
@@ -155,10 +156,30 @@ impl Command for ActivateFormat {
         if leader.entry().writer.active_format()? >= self.0 {
             return Ok(Response::AfterCommit(Reply::Done { response: Vec::new(), repeated: true }));
         }
+        check_code_can_follow(&leader.entry())?;
         leader.check_format_support(self.0).or_else(|why| refuse(Code::FailedPrecondition, why))?;
         leader.begin_entry()?.log(TenantId::PLATFORM, &self)?;
         Ok(Response::done(&()))
     }
+}
+
+/// Keeps the way back to the release that can run the active code, unless the push that replaces
+/// this code needs the activation.
+fn check_code_can_follow(entry: &EntryContext<'_>) -> Result<(), CommandError> {
+    let writer = &*entry.writer;
+    if can_run_active(&*writer.service, &writer.state)?
+        || format::active(&writer.state)? < Format::V6
+        || Migration::pending(active_schema(&*writer.service, &writer.state)?, &writer.state)?
+            .is_some()
+    {
+        return Ok(());
+    }
+    refuse(
+        Code::FailedPrecondition,
+        "this release cannot run the pushed code, and the activation would end the way back to \
+         the release that can; push the upgraded project first (see \
+         docs/reference/old-data.md#code-of-an-older-release)",
+    )
 }
 
 impl PlatformRecord for ActivateFormat {

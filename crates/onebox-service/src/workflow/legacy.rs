@@ -13,8 +13,9 @@ use crate::workflow::journal::{Entry, EntryKind, Run};
 use crate::{Code, Format, Reason, Refusal, Sealed, Tx};
 
 /// The remedy for a run that [`adopt`] has taken over, if a step differs.
-pub(super) const REMEDY: &str = "the run began under the rules of an older release; complete its \
-                                 work, and `abandon` it (see docs/reference/old-data.md)";
+pub(super) const REMEDY: &str = "the run began under the rules of an older release; if the code has \
+    changed since, restore its steps and `retry` the run; otherwise complete its work, and `abandon` \
+    it (see docs/reference/old-data.md#older-runs)";
 
 /// Marks an older run as one of today, and returns true for such a run. Ends the execution if the
 /// run cannot continue safely.
@@ -25,8 +26,12 @@ pub(super) fn adopt(tx: &Tx<'_>, run: &mut Run, stored: &[Entry<Sealed>]) -> boo
     let fields = tx.with_sealer(|sealer, _| Ok(sealer.fields));
     if let Some(fields) = fields.filter(|_| !run.has_handles) {
         if has_personal_values(fields, run, stored) {
-            let problem = format!("the function has seen personal values in clear text; {REMEDY}");
-            stop(Refusal::platform(Code::FailedPrecondition, problem));
+            stop(Refusal::platform(
+                Code::FailedPrecondition,
+                "the run began under the rules of an older release, and has seen personal values in \
+                 clear text; complete its work, and `abandon` it (see \
+                 docs/reference/old-data.md#older-runs)",
+            ));
         }
         // An upgrade adds the id of its person to a call, and the key of the call covers that id.
         if uncertain_keys::unaccepted_restore(tx, run).is_some() {

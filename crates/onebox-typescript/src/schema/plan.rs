@@ -59,6 +59,9 @@ pub(crate) fn changes(
 
 /// States how long `onebox rollback` can undo a change.
 pub(crate) fn rollback(was: &LoadedSchema, now: &LoadedSchema, change: &ServiceChange) -> String {
+    if was.ancestry.is_outdated() {
+        return "cannot be undone, because this release cannot run the previous code".to_owned();
+    }
     if !change.dependent_data.is_empty() {
         return format!("cannot be undone, because of {}", change.dependent_data);
     }

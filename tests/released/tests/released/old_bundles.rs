@@ -52,6 +52,16 @@ fn a_node_with_a_bundle_of_runtime_2_serves_its_data_and_erases_a_person() {
     assert_eq!(addresses(), with_first(""));
 }
 
+#[test]
+fn no_activation_ends_the_way_back_unless_the_push_needs_it() {
+    let machine = pushed();
+    let node = machine.serve("serve");
+    node.client().call("POST /onebox/v1/admin/activate-format", r#"{"format": "6"}"#);
+    let activate = format!("cluster format activate --at http://{}", node.client().address);
+    let refusal = machine.try_run(&activate).expect_err("the code is outdated");
+    assert!(refusal.contains("push the upgraded project first"), "{refusal}");
+}
+
 /// Starts a node, and checks that it serves its data, refuses methods, and names the way out.
 fn serve_only_data(machine: &Machine, active_bundle: &str, methods: [&str; 2]) -> Process {
     compare_digests(machine, "verification.txt", &machine.run("archive verify"));

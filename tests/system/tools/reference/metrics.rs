@@ -47,8 +47,11 @@ fn the_page_of_metrics_is_current() {
         "`GET /metrics` returns these metrics in the OpenMetrics format. The column `from` names \
          the processes that report a metric: a node with data, a gateway node, or a second site. \
          A node reports the metrics `onebox_archive_*` only if it has an archive. A node of a \
-         TypeScript service also has `onebox_pushed_version`, whose label `version` it serves.",
+         TypeScript service also has the metrics of the first table.",
     );
+    page += &format!("\n{}", header(&["metric", "type", "meaning"]));
+    page += "| `onebox_pushed_version` | gauge | 1, with the label `version` that the node serves |\n\
+             | `onebox_pushed_code_outdated` | gauge | 1 if this release cannot run that version |\n";
     page += &format!("\n{}", header(&["metric", "type", "labels", "from", "meaning"]));
     for (name, Metric { kind, help, labels, processes }) in metrics {
         let name = format!("`{name}{}`", if kind == "counter" { "_total" } else { "" });

@@ -29,7 +29,11 @@ fn push_and_send_mails(machine: &mut Machine) -> Vec<Request> {
     let client = node.client();
     select_format(machine, "data", Format::Activated);
     machine.use_upgraded_project("club");
-    run_at(machine, &client, "push --accept-loss");
+    // A waiting run has personal values.
+    let push = format!("push --accept-loss --at http://{}", client.address);
+    let refusal = machine.try_run(&push).expect_err("the push would park a run");
+    assert!(refusal.contains("has seen personal values in clear text"), "{refusal}");
+    run_at(machine, &client, "push --accept-loss --unchecked");
     compare_answers_below("/v1/members/", machine, &client, Origin::Restored);
     // The visits are from before the migration, and from during it.
     for tenant in TENANTS {
