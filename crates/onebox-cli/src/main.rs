@@ -21,7 +21,7 @@ mod server;
 
 /// A test compares the formats with those of the services that this command creates.
 const VERSION: &str =
-    concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 3 to 7)");
+    concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONEBOX_COMMIT"), ", formats 6 to 7)");
 
 const SERVER_VERBS: &str = "A TypeScript service also has the following verbs. A Rust service runs \
     its own with `cargo run -- VERB`.";

@@ -30,7 +30,7 @@ use onebox_gateway::{PROTOBUF, READ_EVENTS_PATH, RECEIVE_PATH};
 use onebox_service::delivery::{
     COMMAND_BYTES_MAX, DeliveryResponse, EventsPage, MessageBatch, ReadEvents,
 };
-use onebox_service::{Address, Code, Reason, Refusal, released_texts};
+use onebox_service::{Address, Code, Reason, Refusal};
 use prost::Message;
 use prost::bytes::Bytes;
 use tokio::sync::Semaphore;
@@ -257,7 +257,7 @@ fn refusal_of(status: StatusCode, body: &[u8]) -> Refusal {
     let detail = problem["detail"].as_str().map_or_else(|| status.to_string(), str::to_owned);
     match problem["reason"].as_str().and_then(Reason::from_name) {
         Some(reason) => reason.refusal(detail),
-        None => released_texts::refusal(code.unwrap_or(Code::Unavailable), detail),
+        None => Refusal::platform(code.unwrap_or(Code::Unavailable), detail),
     }
 }
 
@@ -272,13 +272,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_service_names_its_reason_or_has_the_text_of_a_release() {
+    fn another_service_names_its_reason() {
         let reason = |members: &str| {
             let body = format!(r#"{{"code":"NOT_FOUND",{members}}}"#);
             Reason::of(&refusal_of(StatusCode::NOT_FOUND, body.as_bytes()))
         };
         assert_eq!(reason(r#""reason":"TENANT_MISSING""#), Some(Reason::TenantMissing));
-        assert_eq!(reason(r#""detail":"there is no tenant a""#), Some(Reason::TenantMissing));
+        assert_eq!(reason(r#""detail":"there is no tenant a""#), None);
         assert_eq!(reason(r#""reason":"OF_A_LATER_RELEASE""#), None);
     }
 }

@@ -47,7 +47,7 @@ pub(crate) use self::connection::{
 };
 use self::observers::Observers;
 use self::outdated::OutdatedClients;
-pub(crate) use self::outdated::release_of;
+pub(crate) use self::outdated::{check_node_build, release_of};
 pub(crate) use self::rediscovery::search_moved_nodes;
 pub use self::registry::PeerRegistry;
 use self::relay::RelayChannels;

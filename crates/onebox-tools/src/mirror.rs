@@ -323,12 +323,6 @@ mod tests {
     }
 
     #[test]
-    fn the_wording_of_a_fence_is_that_which_released_mirrors_read() {
-        let health = onebox_replica::capabilities::timelines::FENCED;
-        assert!(onebox_service::released_texts::is_fenced(health));
-    }
-
-    #[test]
     fn a_mirror_chooses_a_timeline_with_a_leader_and_without_a_fence() {
         let (old, new) = (status(1, Some(1)), status(2, Some(2)));
         let fenced = ClusterStatus { is_fenced: true, ..old.clone() };

@@ -13,7 +13,7 @@ use onebox_replica::encryption::decrypt_entry;
 use onebox_replica::entry::{Entry, KIND_DATA, RecordKind};
 use onebox_replica::peer::RaftEntry;
 use onebox_service::personal::Stored;
-use onebox_service::{EventId, Format, Schema, TenantId, Time};
+use onebox_service::{EventId, Schema, TenantId, Time};
 use onebox_store::keys::Keys;
 
 /// The interval between two checks for new entries.
@@ -75,7 +75,6 @@ pub fn read(
         let mut connection = ObserverConnection::open(schema, settings, at, "log").await?;
         let (mut committed, mut without_leader) = (status.committed, 0);
         let mut has_marks = status.has_personal_fields;
-        let mut format = status.format;
         let mut next = match part {
             Part::From(first) | Part::Follow(Some(first)) => first.max(1),
             // A node that has just started does not know yet that its last entries are committed.
@@ -94,10 +93,8 @@ pub fn read(
                     let decoded = decode(&keys, entry, &mut requests);
                     decoded.map_err(|what| format!("entry {}: {what}", entry.index))?;
                 }
-                if format >= Format::V5 {
-                    for (tenant, slots) in personal_messages(schema, has_marks, &mut requests) {
-                        operator.open_logged(partition, tenant, slots).await?;
-                    }
+                for (tenant, slots) in personal_messages(schema, has_marks, &mut requests) {
+                    operator.open_logged(partition, tenant, slots).await?;
                 }
                 requests.into_iter().try_for_each(&mut *take)?;
                 next = last + 1;
@@ -113,7 +110,6 @@ pub fn read(
                 ));
             }
             committed = status.committed;
-            format = status.format;
             has_marks = status.has_personal_fields;
             without_leader = if status.leader.is_some() { 0 } else { without_leader + 1 };
             if without_leader > POLLS_WITHOUT_LEADER_MAX {

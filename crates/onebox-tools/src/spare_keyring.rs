@@ -9,7 +9,6 @@ use onebox_node::admin::client::complete;
 use onebox_node::admin::text_values::bytes;
 use onebox_node::admin::{OperationError, Operator};
 use onebox_replica::capabilities::erasure::spare_keyring::KeyringSummary;
-use onebox_replica::entry::RecordKind;
 
 /// The place of a spare copy.
 pub enum Destination<'d> {
@@ -28,11 +27,8 @@ pub fn save(
     to: Destination<'_>,
 ) -> Result<KeyringSummary, OperationError> {
     let Operator { schema, settings, ref at, .. } = *operator;
-    let (client, format) = (operator.client(), RecordKind::NoteSpareKeyring.format());
+    let client = operator.client();
     let status = complete(client.status(at))?;
-    if status.format_max < format {
-        return Err(OperationError::rejected(format!("the node at {at} runs an older release")));
-    }
     let holder = at.pinned_to(status.node);
     let copied = complete(client.ask(&holder, CopyKeyring, &NodeName::default()));
     let file =
@@ -46,7 +42,7 @@ pub fn save(
             OperationError::rejected(format!("cannot write the keyring: {error}"))
         })?;
     }
-    if status.format >= format && !status.is_fenced {
+    if !status.is_fenced {
         let spare = SpareKeyring {
             keyring: format!("{:016x}", summary.id),
             destroyed: summary.destroyed,

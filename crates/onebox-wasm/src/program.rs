@@ -2,7 +2,6 @@
 
 use std::sync::Mutex;
 
-use onebox_service::format::Format;
 use onebox_service::function::{Call, Ended, Export, Host, ModuleId, Program, Stop};
 use wasmtime::{ExportType, ExternType, InstancePre, Linker, Module, ValType};
 
@@ -75,14 +74,6 @@ impl Program for WasmProgram {
 
     fn memory_bytes(&self) -> usize {
         self.memory_bytes
-    }
-
-    fn needed_format(&self) -> Format {
-        let formats = self.linked.module().imports().map(|import| match import.name() {
-            "caller" | "has_role" | "scan_backward" => Format::V4,
-            _ => Format::OLDEST,
-        });
-        formats.max().unwrap_or(Format::OLDEST)
     }
 
     fn tracer(&self) -> Option<fn(&str)> {

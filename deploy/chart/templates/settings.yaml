@@ -25,8 +25,3 @@ metadata:
   name: {{ .Release.Name }}-settings
 data:
   peers: {{ include "onebox.peers" . }}
-  {{- /* The pods from the chart of release 0.3.0 read their settings here. Argo CD has no `lookup`. */}}
-  {{- $rendered := and .Release.IsInstall (not .Values.init) | ternary (include "onebox.settings" .) "" }}
-  {{- with dig "data" "onebox.toml" $rendered (lookup "v1" "ConfigMap" .Release.Namespace (print .Release.Name "-settings")) }}
-  onebox.toml: {{ toJson . }}
-  {{- end }}

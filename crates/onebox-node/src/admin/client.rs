@@ -143,7 +143,9 @@ impl AdminClient<'_> {
         };
         let status = within_timeout(client.call(GetReplica, "", &query)).await;
         let status = status.and_then(|it| it.map(ClusterStatus::try_from).transpose());
-        status.map_err(|why| Unavailable(format!("{address}: {why}")))
+        let status = status.map_err(|why| Unavailable(format!("{address}: {why}")))?;
+        let status = status.map(ClusterStatus::of_supported_build).transpose();
+        status.map_err(|why| Unavailable(format!("{address}: {}", why.message)))
     }
 
     /// Sends a packet. At a URL, only what has no operation on that node may use this.

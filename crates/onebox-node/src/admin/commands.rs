@@ -5,7 +5,6 @@ use std::time::Duration;
 use onebox_admin::{DrainNode, DrainedNode};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::timelines::PauseOutgoing;
-use onebox_replica::entry::RecordKind;
 use onebox_service::{Format, Reason};
 
 use crate::admin::client::{
@@ -112,22 +111,6 @@ impl Command {
         let format = if let Command::ActivateFormat(format) = self { format.0 } else { 0 };
         let kind = kind as i32;
         RequestBody::AdminCommand(AdminCommand { kind, node, allow_same_host, timeline: 0, format })
-    }
-
-    /// Checks that a partition has the format of the command. The leader checks this, too, but a
-    /// leader with an older build could not name the reason.
-    fn check_format(self, active: Format) -> Result<(), String> {
-        match self {
-            Command::Pause => active.require(RecordKind::PauseOutgoing.format(), "`pause`"),
-            Command::Add(_)
-            | Command::Remove(_)
-            | Command::Promote(..)
-            | Command::Transfer(_)
-            | Command::Activate
-            | Command::Drain(_)
-            | Command::Resume
-            | Command::ActivateFormat(_) => Ok(()),
-        }
     }
 }
 
@@ -392,9 +375,7 @@ impl AdminClient<'_> {
             if let Some(leader) = leader.filter(|it| attempt == 0 || !it.status.is_changing) {
                 let response = self.request(&leader.address, command.request()).await;
                 match response.map(|it| it.response.reply) {
-                    Ok(Some(ReplyMessage::Retry(_))) => command
-                        .check_format(leader.status.format)
-                        .map_err(OperationError::rejected)?,
+                    Ok(Some(ReplyMessage::Retry(_))) => {}
                     // This node is not the leader anymore. The next status shows whether the
                     // command took effect.
                     reply @ (Ok(Some(ReplyMessage::NotLeader(_) | ReplyMessage::Unknown(_)))

@@ -3,7 +3,7 @@
 use onebox_admin::{CountPartitions, Empty};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand};
-use onebox_service::{Code, Format};
+use onebox_service::Code;
 
 use crate::admin::client::{AdminClient, complete, decode};
 use crate::admin::error::{OperationError, refuse};
@@ -48,9 +48,6 @@ impl AdminClient<'_> {
     pub(super) async fn count_partitions(self, at: &Address) -> Result<u32, OperationError> {
         let first = AdminClient { partition: 0, ..self };
         let status = first.status(at).await?;
-        if status.format < Format::V4 {
-            return Ok(status.homes);
-        }
         let growth = first.grow(at, GrowthCommand::default()).await;
         Ok(growth.map_err(OperationError::of_read)?.partitions().max(status.homes))
     }

@@ -4,7 +4,6 @@ use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::workflows::{
     Journal, JournalCursor, JournalPage, RunOperation, WorkflowCommand,
 };
-use onebox_service::Format;
 use prost::Message;
 
 use crate::admin::client::{AdminClient, block_on};
@@ -28,9 +27,6 @@ pub fn unfinished_runs(
         for partition in (0..partitions).chain(0..partitions) {
             let client = operator.client_of(partition);
             let cursor = &mut cursors[partition as usize];
-            if client.status(address).await?.format < Format::V4 {
-                continue;
-            }
             loop {
                 let JournalPage { journals, next, .. } =
                     read_page(client, address, *cursor).await?;

@@ -3,7 +3,6 @@
 use onebox_admin::{Departure, Empty, GetPlan, Plan};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::placement::roster::{Roster, RosterChange};
-use onebox_service::Format;
 
 use crate::admin::client::{AdminClient, LEADER_RETRY_INTERVAL, decode};
 use crate::admin::error::OperationError::{self, Unavailable, Unconfirmed};
@@ -21,18 +20,15 @@ impl AdminClient<'_> {
             .map_err(|error| Unavailable(format!("invalid plan: {error}")))
     }
 
-    /// Returns the roster before a change, or `None` if the format of the cluster has no roster.
+    /// Returns the roster before a change.
     pub async fn roster(
         self,
         at: &Address,
         change: RosterChange,
-    ) -> Result<Option<Roster>, OperationError> {
+    ) -> Result<Roster, OperationError> {
         let first = AdminClient { partition: 0, ..self };
-        if first.status(at).await?.format < Format::V5 {
-            return Ok(None);
-        }
         let request = RequestBody::from(PartitionCommand::Roster(change));
-        decode(&first.response_of_leader(at, &request).await?).map(Some)
+        decode(&first.response_of_leader(at, &request).await?)
     }
 
     pub(super) async fn set_leaving(
@@ -57,7 +53,7 @@ impl AdminClient<'_> {
             let nodes = self.plan(at).await?.nodes;
             let removal = RosterChange { removed: vec![node], ..RosterChange::default() };
             if nodes.iter().all(|it| it.id != id) {
-                let before = self.roster(at, removal).await?.unwrap_or_default();
+                let before = self.roster(at, removal).await?;
                 let is_known = status.known_node(node).is_some();
                 return if is_known || before.nodes.contains_key(&node) {
                     Ok(Departure::default())

@@ -143,7 +143,7 @@ mod tests {
             voters: vec![0xa, 0xb],
             learners: vec![0xc],
             known: vec![KnownNode { node: 0xb, address: "b:1".into(), is_connected: true }],
-            outdated: vec![("a mirror".into(), Format::V4)],
+            outdated: vec![("a mirror".into(), Format::OLDEST)],
             homes: 2,
             partitions: 3,
             term: 4,

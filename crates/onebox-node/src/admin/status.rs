@@ -2,7 +2,7 @@
 
 use onebox_admin::Health;
 use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
-use onebox_service::{Code, Format, Refusal, Time, Timestamp, released_texts};
+use onebox_service::{Code, Format, Refusal, Time, Timestamp};
 use onebox_store::{LogHash, LogIndex};
 
 use crate::admin::Operator;
@@ -91,13 +91,13 @@ pub struct ClusterStatus {
     pub is_copy: bool,
     /// Whether the rows state that the cluster has an archive.
     pub records_archive: bool,
-    /// The entry before the oldest one on the disk, with its log hash. Format 5 does not report it.
+    /// The entry before the oldest one on the disk, with its log hash.
     pub before_local: Option<(LogIndex, LogHash)>,
     /// Whether a certificate in `peer_tls` has expired.
     pub has_expired_certificate: bool,
     /// The timeline that has replaced the original of this copy.
     pub rival: Option<u32>,
-    /// The setting `archive`. Releases up to 0.3.0 do not report it.
+    /// The setting `archive`.
     pub archive_url: String,
     /// Whether the node has not tried to read its archive yet, so that `rival` is unknown.
     pub is_archive_unread: bool,
@@ -164,6 +164,13 @@ impl ClusterStatus {
     #[must_use]
     pub fn peer_address(&self) -> &str {
         self.known_node(self.node).map_or("", |own| &own.address)
+    }
+
+    /// Fails if the build of the node is too old to work with this one.
+    pub(super) fn of_supported_build(self) -> Result<ClusterStatus, Refusal> {
+        peers::check_node_build(self.node, &self.release, self.format_max)
+            .map_err(|why| Refusal::platform(Code::FailedPrecondition, why))?;
+        Ok(self)
     }
 }
 
@@ -243,7 +250,8 @@ pub(crate) fn cluster_status(
 ) -> Result<ClusterStatus, Refusal> {
     match response.reply {
         Some(ReplyMessage::Status(status)) => {
-            Ok(ClusterStatus { published: response.at, ..convert(hello, *status, is_relayed) })
+            let status = convert(hello, *status, is_relayed);
+            ClusterStatus { published: response.at, ..status }.of_supported_build()
         }
         Some(ReplyMessage::Refused(it)) => {
             Err(Refusal::platform(Code::FailedPrecondition, it.message))
@@ -277,8 +285,8 @@ fn convert(hello: Hello, status: StatusMessage, is_relayed: bool) -> ClusterStat
         learners: status.learners,
         is_changing: status.is_changing,
         known: status.known,
-        is_ready: status.is_ready.unwrap_or_else(|| released_texts::is_ready(&status.health)),
-        is_fenced: status.is_fenced.unwrap_or_else(|| released_texts::is_fenced(&status.health)),
+        is_ready: status.is_ready.unwrap_or_default(),
+        is_fenced: status.is_fenced.unwrap_or_default(),
         health: status.health,
         digest: status.digest,
         partitions: status.partitions.max(1),

@@ -28,8 +28,7 @@ const OPERATION_TIME_MAX: Duration = Duration::from_secs(600);
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(250);
 /// The advice after a response that no node of this release sends.
 pub(super) const NOT_A_NODE: &str = "check that the URL belongs to a data node or a gateway node of \
-                                     this service. A node of onebox 0.1.0 needs its peer address \
-                                     instead";
+                                     this service";
 
 /// Each command creates many clients, because a client belongs to one async runtime.
 static CONNECTOR: LazyLock<Connector> = LazyLock::new(new_connector);

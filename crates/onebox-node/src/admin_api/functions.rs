@@ -51,10 +51,6 @@ impl AdminApi {
     async fn store_module(&self, caller: &str, request: &ModuleChange) -> Outcome<ModuleId> {
         let name = name_of(&request.name)?;
         let (schema, (code, program)) = (self.schema(), self.compile(&request.code).await?);
-        // A node of the previous release may be down now, or return with a downgrade.
-        let format = self.partitions.all().map(|handle| handle.format()).max().unwrap_or_default();
-        let feature = "a module that reads its caller or scans backward";
-        format.require(program.needed_format(), feature).map_err(rejected)?;
         let methods = function::methods_of(schema, &*program).map_err(unfit)?;
         let methods = methods.into_iter().map(|method| schema.info(method).name.to_owned());
         let mut store = FunctionCommand::store(name, methods.collect(), code);

@@ -13,7 +13,7 @@ use onebox_gateway::check_tenant_name;
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::{Module, Registry};
 use onebox_service::function::services::share_of;
-use onebox_service::{Format, Outcome, Time, Timestamp};
+use onebox_service::{Outcome, Time, Timestamp};
 use prost::Message;
 use serde_json::json;
 use tokio::time::Instant;
@@ -176,7 +176,7 @@ impl AdminApi {
         let modules = registries[0].modules.iter().filter(|it| it.service.is_some());
         Ok(VersionList {
             partitions: registries.len() as u32,
-            checks_runs: self.partitions.first().format() >= Format::V5,
+            checks_runs: true,
             revisions: Vec::from_iter(registries.iter().map(|it| it.revision.to_string()))
                 .join(","),
             serving: registries[0].serving_module().map(|it| it.id().to_string()),

@@ -445,7 +445,6 @@ pub(crate) async fn next_range(
     query: RangeQuery,
 ) -> Result<Option<NextRange>, Refusal> {
     if handle.is_remote() {
-        // A node of format 5 lacks this read.
         return Ok(handle.read_on_holder(HolderRead::NextRange(query)).await.ok());
     }
     let Some(view) = handle.published_view() else { return Ok(None) };

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::growth::{CountTenants, Growth, GrowthCommand};
-use onebox_service::{Code, Format, Outcome, Refusal};
+use onebox_service::{Code, Outcome, Refusal};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -47,9 +47,7 @@ impl Partitions {
     /// Fails if the cluster has more than the `known` partitions, which a command for all has visited.
     pub(crate) async fn confirm_count(&self, known: u32, until: Instant) -> Outcome<()> {
         let read = PartitionCommand::Growth(GrowthCommand::default());
-        // A leader of the previous release lacks the command.
-        let has_command = self.first().format() >= Format::V4 || self.count() > self.first().homes;
-        if has_command && send::<Growth>(self.first(), read, until).await?.partitions() > known {
+        if send::<Growth>(self.first(), read, until).await?.partitions() > known {
             return Err(Refusal::platform(
                 Code::Unavailable,
                 "the cluster has added partitions meanwhile; retry",

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use onebox_replica::entry::RecordKind;
 use onebox_replica::verdict::{CopyFacts, PartitionFacts, Verdict};
 use onebox_service::Time;
 use onebox_service::attempt::Reply;
@@ -89,7 +88,7 @@ pub(crate) struct Replica {
     pub(crate) stall_micros: u64,
     pub(crate) is_disk_full: bool,
     pub(crate) has_damaged_entries: bool,
-    /// `None` in the report of an older release.
+    /// `None` if the replica is not open.
     pub(crate) has_archive: Option<bool>,
     pub(crate) archive_failures: u32,
     pub(crate) is_archive_behind: bool,
@@ -156,7 +155,7 @@ impl Partitions {
     pub(crate) fn spare_keyring_defect(&self) -> Option<SpareDefect> {
         let own = (*lock(&self.keyring_summary))?;
         let status = self.first().status().filter(|_| self.first().replica_health().ready)?;
-        if status.is_copy || status.replica.format < RecordKind::NoteSpareKeyring.format() {
+        if status.is_copy {
             return None;
         }
         match status.spare_keyring.filter(|spare| spare.id == own.id) {

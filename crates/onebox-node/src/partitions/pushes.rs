@@ -10,10 +10,9 @@ use std::time::Duration;
 use onebox_gateway::erased;
 use onebox_replica::PartitionCommand;
 use onebox_service::function::ModuleId;
-use onebox_service::function::parts::LARGE_BUNDLE;
 use onebox_service::function::registry::{FunctionCommand, Registry, Verb};
 use onebox_service::pushed::{Pushed, ServiceChange};
-use onebox_service::{Code, Format, Outcome, Refusal};
+use onebox_service::{Code, Outcome, Refusal};
 use tokio::time::Instant;
 
 use super::Partitions;
@@ -107,11 +106,6 @@ async fn upload(handle: &PartitionHandle, id: ModuleId, parts: &[FunctionCommand
             break;
         }
         uploaded = registry.uploaded(id);
-        // Release 0.2.0 takes the unknown verb for a query.
-        if uploaded == 0 {
-            let required = Format::V4.require(Format::V5, LARGE_BUNDLE);
-            required.map_err(|why| Refusal::platform(Code::FailedPrecondition, why))?;
-        }
     }
     Ok(())
 }

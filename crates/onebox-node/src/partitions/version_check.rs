@@ -17,7 +17,7 @@ use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
 use onebox_service::function::services::is_in_trial;
 use onebox_service::journal::EntryKind;
-use onebox_service::{Code, Format, Outcome, Refusal, Service, journal_check};
+use onebox_service::{Code, Outcome, Refusal, Service, journal_check};
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -117,8 +117,7 @@ impl<'a> Check<'a> {
 
     /// Checks what has changed since the first pass began, and switches before anything else changes.
     pub(crate) async fn finish(mut self, switch: impl Future<Output = Outcome<()>>) -> Outcome<()> {
-        if self.partitions.first().format() < Format::V5
-            || self.progress.runs > HELD_RUNS_MAX
+        if self.progress.runs > HELD_RUNS_MAX
             || !self.last.as_ref().is_some_and(|it| it.reads_runs())
         {
             return switch.await;
@@ -163,11 +162,8 @@ impl<'a> Check<'a> {
         let cursor = &mut progress.cursors[handle.partition as usize];
         cursor.with_messages = !comparison.incomplete_results.is_empty();
         cursor.with_timers = *reads_timers && !comparison.timer_conflicts.is_empty();
-        let JournalPage { journals, mut next, messages, time, timers, examined_timers } =
+        let JournalPage { journals, next, messages, time, timers, examined_timers } =
             comparison.read_runs(handle, *cursor).await?;
-        // A leader of an older release drops these fields.
-        next.with_timers = cursor.with_timers;
-        (next.with_messages, next.changed_since) = (cursor.with_messages, cursor.changed_since);
         progress.visits += u32::from(std::mem::replace(cursor, next) == next);
         progress.runs += journals.len() as u64;
         progress.timers += examined_timers;

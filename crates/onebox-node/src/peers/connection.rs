@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use onebox_replica::dialer::{Action, Dialer, Input};
+use onebox_service::Format;
 use prost::Message;
 use tokio::sync::{Notify, mpsc};
 use tonic::codegen::tokio_stream::Stream;
@@ -18,6 +19,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
+use super::outdated::{check_node_build, release_of};
 use super::tls::Security;
 use super::wire::{Batch, Body, Hello, Packet, PeerRequest, PeerResponse};
 use super::{
@@ -149,6 +151,7 @@ async fn exchange(
     let mut received = open_stream(&peers.security, address, channel, batches).await?;
     let (hello, mut packets) = receive_hello(&mut received).await?;
     check(&peers.local, &hello)?;
+    check_node_build(hello.node, &release_of(&hello), Format::from_field(hello.format_max))?;
     let proof = peers.security.proof_of_server(address);
     if hello.node != node {
         lock(&peers.registry).authenticate(&hello, &proof)?;

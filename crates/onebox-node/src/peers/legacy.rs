@@ -1,5 +1,5 @@
-//! The packets that the releases up to format 4 have for single commands. Nodes and verbs keep
-//! sending them, so that they work with those releases. A new command travels as an `EncodedCommand`.
+//! The packets that release 0.4.0 has for single commands. Nodes and verbs keep sending them, so
+//! that they work with that release. A new command travels as an `EncodedCommand`.
 
 use onebox_replica::capabilities::timelines::{Fence, ResumeOutgoing};
 use onebox_replica::capabilities::versions::{ActivateFormat, ActivateVersion};

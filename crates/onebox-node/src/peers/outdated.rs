@@ -2,12 +2,16 @@
 //!
 //! An activation names these processes. After the activation, this node ends their connections with
 //! the reason, because they would misread the new format. Single admin commands still work.
+//!
+//! A build without [`Format::OLDEST`] never works with this one, whatever format is active.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use onebox_service::Format;
+use onebox_service::format::RELEASE;
 
 use super::GATEWAY_NODE;
 use super::wire::{Hello, OutdatedClient};
@@ -24,6 +28,27 @@ pub(crate) fn release_of(hello: &Hello) -> String {
         "" => "0.1.0".to_owned(),
         release => printable(release),
     }
+}
+
+/// Fails if the build of a node is too old to work with this one.
+pub(crate) fn check_node_build(node: u64, release: &str, format_max: Format) -> Result<(), String> {
+    check_build(format_args!("node {node:x} (onebox {release})"), format_max)
+}
+
+fn check_build(process: impl Display, format_max: Format) -> Result<(), String> {
+    if format_max >= Format::OLDEST {
+        return Ok(());
+    }
+    let advice = if format_max.is_supported() {
+        "upgrade through 0.4.0, or stop all nodes and start them with this build (see \
+         docs/reference/old-data.md#upgrade-an-older-project)"
+    } else {
+        "stop and convert the cluster (see docs/reference/old-data.md#convert-format-1)"
+    };
+    Err(format!(
+        "{process} supports formats up to {format_max}, and cannot work with this build of onebox {RELEASE}; \
+         {advice}"
+    ))
 }
 
 fn printable(text: &str) -> String {
@@ -78,7 +103,11 @@ impl OlderBuild {
     /// Checks that the connection may continue while a format is active.
     pub(super) fn check(&self, active: Format) -> Result<(), String> {
         let OlderBuild { format_max, description, .. } = self;
-        if *format_max >= active || !self.needs_format() {
+        if !self.needs_format() {
+            return Ok(());
+        }
+        check_build(description, *format_max)?;
+        if *format_max >= active {
             return Ok(());
         }
         Err(format!(
@@ -119,15 +148,29 @@ mod tests {
     fn a_connection_that_stays_open_is_listed_and_ends_at_the_activation() {
         assert!(OlderBuild::of(&Hello::without_cluster("test"), None).is_none());
         let clients = OutdatedClients::default();
-        let build = OlderBuild::of(&Hello::default(), Some(([10, 0, 0, 9], 1).into())).unwrap();
+        let (format_max, release) = (Format::OLDEST.to_field(), "0.4.0".to_owned());
+        let hello = Hello { format_max, release, ..Hello::default() };
+        let build = OlderBuild::of(&hello, Some(([10, 0, 0, 9], 1).into())).unwrap();
         clients.add(&build);
         build.count(false);
-        assert!(clients.list().is_empty() && build.check(Format::V4).is_ok(), "an admin command");
+        assert!(clients.list().is_empty() && build.check(Format::NEWEST).is_ok(), "a command");
         build.count(false);
         let listed = &clients.list()[0].description;
-        assert_eq!(listed, "a second site, mirror or backup on 10.0.0.9 (onebox 0.1.0)");
-        assert!(build.check(Format::V3).is_ok() && build.check(Format::V4).is_err());
+        assert_eq!(listed, "a second site, mirror or backup on 10.0.0.9 (onebox 0.4.0)");
+        assert!(build.check(Format::OLDEST).is_ok() && build.check(Format::NEWEST).is_err());
         drop(build);
         assert!(clients.list().is_empty());
+    }
+
+    #[test]
+    fn a_build_without_the_oldest_format_is_told_how_to_upgrade() {
+        let (release, observer) = ("0.3.0".to_owned(), "mirror".to_owned());
+        let hello = Hello { format_max: 5, release, observer, ..Hello::default() };
+        let incoming = OlderBuild::of(&hello, None).unwrap().check(Format::default());
+        for error in [incoming, check_node_build(7, "0.3.0", Format(5))].map(Result::unwrap_err) {
+            assert!(error.contains("(onebox 0.3.0)") && error.contains("through 0.4.0"), "{error}");
+        }
+        assert!(check_node_build(7, "0.1.0", Format(1)).unwrap_err().contains("convert-format-1"));
+        assert_eq!(check_node_build(7, "0.4.0", Format::OLDEST), Ok(()));
     }
 }

@@ -71,14 +71,6 @@ impl Peers {
             Some(packet @ Packet { body: Some(Body::Request(_)) }) => {
                 Some(link.request(packet).await.map_err(Unconfirmed)?)
             }
-            // The release 0.1.0 sends all chunks of an observer to its first stream.
-            Some(_) if hello.release.is_empty() => {
-                let message = format!(
-                    "node {node:x} runs onebox 0.1.0, which sends its rows and its log only to a \
-                     direct connection; upgrade the node, or name its peer address"
-                );
-                return Err(OperationError::rejected(message));
-            }
             Some(packet) => link.observe(&packet).await.map_err(Unavailable)?,
         };
         Ok((Hello { cluster_key: Vec::new(), ..hello }, reply))

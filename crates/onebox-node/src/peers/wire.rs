@@ -15,7 +15,7 @@ use onebox_replica::refusal_message::RefusalMessage;
 use onebox_replica::succession::Testimony;
 use onebox_replica::{PeerMessage, SlowRequest};
 use onebox_service::attempt::{
-    Attempt, Command, ImportRow, Reply, RequestId, RequestStatus, Sequence, SessionId,
+    Attempt, Command, Reply, RequestId, RequestStatus, Sequence, SessionId,
 };
 use onebox_service::format::RELEASE;
 use onebox_service::function::registry::FunctionCommand;
@@ -487,7 +487,6 @@ pub struct StatusMessage {
     /// The archive is known to restore all writes up to this time, or 0.
     #[prost(fixed64, tag = "28")]
     pub(crate) restorable_until: u64,
-    /// Builds up to format 4 report these two only in `health`.
     #[prost(bool, optional, tag = "29")]
     pub(crate) is_ready: Option<bool>,
     #[prost(bool, optional, tag = "30")]
@@ -612,8 +611,7 @@ impl RequestIdMessage {
     }
 }
 
-/// Follows the method of a row of an import. A leader of format 3 would take the row's identity for
-/// an idempotency key, which expires. It refuses this unknown method instead.
+/// Release 0.4.0 appends this to the method of a row of an import.
 const OF_IMPORT: &str = " (an import needs format 4)";
 
 impl AttemptMessage {
@@ -621,8 +619,7 @@ impl AttemptMessage {
         let command = match attempt.command {
             Command::Call { tenant, method, body, key, caller } => {
                 let Caller { name: caller, roles, has_all_roles } = caller;
-                let suffix = key.as_deref().and_then(ImportRow::decode).map_or("", |_| OF_IMPORT);
-                let method = [schema.info(method).name, suffix].concat();
+                let method = schema.info(method).name.to_owned();
                 let body = body.to_vec();
                 let call = CallMessage { tenant, method, body, key, caller, roles, has_all_roles };
                 CommandMessage::Call(call)

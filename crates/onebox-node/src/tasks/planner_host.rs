@@ -12,7 +12,7 @@ use onebox_replica::capabilities::placement::planner::{Planner, PlannerConfig, p
 use onebox_replica::capabilities::placement::roster::RosterChange;
 use onebox_replica::{PartitionCommand, PeerId};
 use onebox_service::attempt::Reply;
-use onebox_service::{Code, Format, Time};
+use onebox_service::{Code, Time};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -104,7 +104,7 @@ impl PlannerHost {
         // The first record begins log time, for which the voters compare their clocks.
         let may_log = status.replica.time > Time(0)
             || status.members.voters.len() >= self.partitions.voters_promised(0);
-        if !may_log || first.format() < Format::V5 {
+        if !may_log {
             return;
         }
         let mut change = RosterChange::default();
@@ -205,7 +205,7 @@ impl PlannerHost {
     fn disagreements(&self, layout: &Layout, agrees: &BTreeMap<u64, bool>) -> Vec<String> {
         let own = self.peers.local_node();
         let present = layout.nodes.iter().filter(|(_, node)| node.condition != Condition::Lost);
-        let mut reasons = Vec::from_iter(present.filter_map(|(id, _)| match agrees.get(id) {
+        Vec::from_iter(present.filter_map(|(id, _)| match agrees.get(id) {
             Some(true) => None,
             Some(false) => Some(format!(
                 "nothing moves, because the settings replicas and partition_replicas differ \
@@ -214,11 +214,7 @@ impl PlannerHost {
             None => {
                 Some(format!("nothing moves until node {id:x} reports its settings, or is lost"))
             }
-        }));
-        if self.partitions.first().format() < Format::V4 {
-            reasons.push("nothing moves before format 4; run `cluster format activate`".to_owned());
-        }
-        reasons
+        }))
     }
 }
 

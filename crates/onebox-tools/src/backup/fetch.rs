@@ -100,7 +100,7 @@ pub struct Backup<'a> {
 }
 
 enum Target {
-    File(Box<BackupWriter>, BackupFetch, Format),
+    File(Box<BackupWriter>, BackupFetch),
     Archive(Vec<EntriesUpload>),
 }
 
@@ -156,10 +156,10 @@ impl<'a> Backup<'a> {
                 created_at,
                 added,
             };
-            let format = before.iter().map(|status| status.format).max().unwrap_or_default();
+            let format = before.iter().map(|status| status.format).fold(Format::OLDEST, Ord::max);
             let writer = Box::new(BackupWriter::create(Path::new(to), header, format)?);
             let fetch = BackupFetch::new(&confirmed, OldEntries::Included);
-            (Target::File(writer, fetch, format), vec![1; confirmed.len()])
+            (Target::File(writer, fetch), vec![1; confirmed.len()])
         };
         let empty = |events_from| PartitionSummary { entry: 0, rows: 0, events_from };
         let partitions = firsts.into_iter().map(empty).collect();
@@ -177,11 +177,10 @@ impl<'a> Backup<'a> {
     /// # Errors
     /// As for [`Backup::begin`].
     pub fn finish(mut self, has_other_services: bool) -> Result<BackupSummary, String> {
-        let may_add = !matches!(self.target, Target::File(_, _, format) if format < Format::V4);
-        if may_add && (has_other_services || self.summary.partitions.len() > 1) {
+        if has_other_services || self.summary.partitions.len() > 1 {
             let confirmed = self.session.confirm()?;
             match &mut self.target {
-                Target::File(_, fetch, _) => fetch.continue_until(&confirmed),
+                Target::File(_, fetch) => fetch.continue_until(&confirmed),
                 Target::Archive(uploads) => {
                     for (partition, (upload, last)) in (0..).zip(uploads.iter_mut().zip(confirmed))
                     {
@@ -192,7 +191,7 @@ impl<'a> Backup<'a> {
             }
             self.write_file(&mut |_| {})?;
         }
-        if let Target::File(writer, ..) = self.target {
+        if let Target::File(writer, _) = self.target {
             self.summary.bytes = writer.finish()?;
         }
         Ok(self.summary)
@@ -200,7 +199,7 @@ impl<'a> Backup<'a> {
 
     /// Writes the missing parts, if the target is a file.
     fn write_file(&mut self, progress: &mut dyn FnMut(PartitionProgress)) -> Result<(), String> {
-        let Target::File(writer, fetch, _) = &mut self.target else { return Ok(()) };
+        let Target::File(writer, fetch) = &mut self.target else { return Ok(()) };
         while let Some((partition, part)) = self.session.next(fetch)? {
             // The status does not show that the archive has lost the entries which the node has removed.
             if let Part::OldEntries(EntriesChunk { missing: Some(missing), .. }) = &part

@@ -41,7 +41,7 @@ pub(crate) enum RecordBody {
     /// Log entries of this partition, after its rows.
     #[prost(message, tag = "3")]
     Entries(EntriesChunk),
-    /// Entries after the rows of a partition. They follow all partitions, and need format 4.
+    /// Entries after the rows of a partition. They follow all partitions.
     #[prost(message, tag = "4")]
     LaterEntries(LaterEntries),
 }
@@ -347,12 +347,13 @@ mod tests {
     }
 
     fn write(path: &Path) {
-        let mut writer = BackupWriter::create(path, header(), Format::V4).expect("the file is new");
+        let mut writer =
+            BackupWriter::create(path, header(), Format::OLDEST).expect("the file is new");
         let row = SnapshotRow { key: vec![1; 100].into(), value: vec![2; 1_000].into() };
         let chunk = SnapshotChunk { rows: vec![row], is_last: true, ..SnapshotChunk::default() };
         writer.add(RecordBody::Rows(chunk)).expect("the disk works");
         assert!(!path.exists(), "an incomplete backup has another name");
-        let error = BackupWriter::create(path, header(), Format::V4).err().unwrap_or_default();
+        let error = BackupWriter::create(path, header(), Format::OLDEST).err().unwrap_or_default();
         assert!(error.contains("another process writes"), "{error}");
         writer.finish().expect("the disk works");
     }
@@ -406,7 +407,8 @@ mod tests {
             let body = RecordBody::Rows(SnapshotChunk { rows, ..SnapshotChunk::default() });
             let path = folder.join("backup");
             let _ = fs::remove_file(&path);
-            let mut writer = BackupWriter::create(&path, header(), Format::V4).expect("it is new");
+            let mut writer =
+                BackupWriter::create(&path, header(), Format::OLDEST).expect("it is new");
             writer.add(body.clone()).and_then(|()| writer.finish()).expect("the disk works");
             assert!(BackupReader::open(&path).and_then(|mut it| it.next()) == Ok(Some(body)));
             let written = fs::read(&path).expect("the file should be read");

@@ -46,8 +46,8 @@ impl ArchiveReplacement<'_> {
         let (mut holders, mut statuses, mut plans) = (BTreeMap::new(), Vec::new(), Vec::new());
         for partition in 0..operator.status(0)?.partitions {
             let (at, status) = oldest_holder(operator, partition)?;
-            let outdated = || format!("the node at {at} runs an older release; upgrade it first");
-            let before_node = status.before_local.ok_or_else(outdated)?;
+            let unopened = || format!("the node at {at} has not opened its replica yet; retry");
+            let before_node = status.before_local.ok_or_else(unopened)?;
             let descriptor = descriptor_of(operator.schema, &store, (&status, partition))?;
             announce(&format!(
                 "partition {partition}: the node at {at} has the entries after {}\n",

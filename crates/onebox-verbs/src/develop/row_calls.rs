@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onebox_api::http_client::{HttpRequest, OVERLOAD_BACKOFF, STREAM_PATH, with_jitter};
+use onebox_service::Reason;
 use onebox_service::attempt::ImportRow;
-use onebox_service::{Reason, released_texts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -90,33 +90,13 @@ impl Success {
 
 impl Problem {
     fn reason(&self) -> Option<Reason> {
-        match &self.reason {
-            Some(name) => Reason::from_name(name),
-            None if self.refusal.is_none() => released_texts::reason(&self.code, &self.detail),
-            None => None,
-        }
+        self.reason.as_deref().and_then(Reason::from_name)
     }
 }
 
 impl Failure {
     pub(super) fn reason(&self) -> &str {
-        match self.is_of_old_node() {
-            true => {
-                "an import needs format 4; upgrade all nodes, then run `cluster format activate` \
-                 (see docs/operate/releases.md)"
-            }
-            false => &self.error.detail,
-        }
-    }
-
-    /// Returns true if the cluster has a format without imports.
-    pub(super) fn lacks_imports(&self) -> bool {
-        self.is_of_old_node() || self.error.reason() == Some(Reason::FormatInactive)
-    }
-
-    fn is_of_old_node(&self) -> bool {
-        self.error.refusal.is_none()
-            && released_texts::lacks_imports(&self.error.code, &self.error.detail)
+        &self.error.detail
     }
 
     /// Returns true if all further rows would fail in the same way.
@@ -128,9 +108,13 @@ impl Failure {
             "UNAUTHENTICATED",
             "UNIMPLEMENTED",
         ];
-        let reasons = [Reason::ImportStopped, Reason::TenantErased, Reason::TenantMissing];
-        self.lacks_imports()
-            || self.error.reason().is_some_and(|reason| reasons.contains(&reason))
+        let reasons = [
+            Reason::FormatInactive,
+            Reason::ImportStopped,
+            Reason::TenantErased,
+            Reason::TenantMissing,
+        ];
+        self.error.reason().is_some_and(|reason| reasons.contains(&reason))
             || (self.position.is_none() && codes.iter().any(|code| self.is(code)))
     }
 

@@ -103,11 +103,6 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs `workflows check` for all tenants.
-pub(crate) fn check(context: &Context<'_>, target: &Target) -> Result<(), String> {
-    upgrade::check(&Runs { context, target, tenant: None }, &upgrade::Check { from: None })
-}
-
 /// The runs that the flags select.
 struct Runs<'r, 'c> {
     context: &'r Context<'c>,

@@ -1,7 +1,6 @@
 //! The imports `caller`, `has_role` and `scan_backward`.
 
 use depot::*;
-use onebox_service::format::Format;
 use onebox_service::{Caller, Code};
 
 use crate::examples::QUEUE;
@@ -69,10 +68,4 @@ fn a_backward_scan_excludes_its_end_and_includes_its_start() {
         let priorities = replicas.call::<GetBlock>(&Default::default()).unwrap().data;
         assert_eq!(priorities, Vec::<u8>::from_iter(expected.rev()));
     }
-}
-
-#[test]
-fn only_these_imports_need_format_4() {
-    let needed = |code: &[u8]| onebox_wasm::of_process().compile(code).unwrap().needed_format();
-    assert_eq!([needed(QUEUE), needed(&naming_the_caller("Enqueue"))], [Format::V3, Format::V4]);
 }

@@ -10,7 +10,6 @@ use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::erasure::spare_keyring::KeyringSummary;
 use onebox_replica::capabilities::quotas::confirmation;
 use onebox_replica::capabilities::recovery::RecoveryCommand;
-use onebox_service::Format;
 
 use super::{Execute, Operator, Route};
 use crate::admin::client::{AdminClient, complete};
@@ -47,12 +46,8 @@ impl Execute for ConfirmWrites {
         };
         let client = client_of(operator, partition)?;
         let confirm = async {
-            let Leader { address, status } =
+            let Leader { address, .. } =
                 client.leader(&operator.at).await?.ok_or_else(no_leader)?;
-            // Earlier releases ignore a confirmation from a process that is not a node.
-            if status.format < Format::V4 {
-                return Ok(ConfirmedEntry { entry: status.committed });
-            }
             let response =
                 client.request(&address, RequestBody::Usage(confirmation())).await?.response;
             match response.reply {

@@ -86,7 +86,7 @@ fn state_of(state: imports::ImportState) -> ImportState {
         notes: state.notes,
         version: state.version,
         epoch: state.epoch,
-        keeps_notes: state.keeps_notes,
+        keeps_notes: true,
         refuses_rows: state.refuses_rows,
         key: state.key,
     }

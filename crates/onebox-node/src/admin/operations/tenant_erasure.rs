@@ -11,7 +11,7 @@ use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::erasure::peers::ForgetErased;
 use onebox_replica::capabilities::erasure::{ErasureCommand, ErasureStatus};
 use onebox_replica::capabilities::placement::roster::RosterChange;
-use onebox_service::{Code, Format, Time, Timestamp};
+use onebox_service::{Code, Time, Timestamp};
 use onebox_store::keys::Keys;
 
 use super::{Execute, Operator, Route};
@@ -121,13 +121,13 @@ impl Erasure<'_> {
     /// Removes the outboxes and inboxes that the tenants of a partition have for the erased one.
     async fn forget(self, client: AdminClient<'_>, partitions: u32) -> Result<(), OperationError> {
         let mut command = ForgetErased { tenant: self.tenant.to_owned(), partitions, first: 0 };
-        let mut has_more = client.status(self.at).await?.format >= Format::V4;
-        while has_more {
+        loop {
             let request = PartitionCommand::ForgetErased(command.clone()).into();
             command.first = decode(&client.response_of_leader(self.at, &request).await?)?;
-            has_more = command.first > 0;
+            if command.first == 0 {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     /// Returns the lines of the receipt, if all members have confirmed.
@@ -223,10 +223,7 @@ pub(super) async fn list_unconfirmed(
     at: &Address,
     confirmed: &BTreeSet<u64>,
 ) -> Result<String, String> {
-    let Some(roster) = client.roster(at, RosterChange::default()).await? else {
-        let line = "  NOT CHECKED: stopped nodes without a replica; only format 5 lists them\n";
-        return Ok(line.to_owned());
-    };
+    let roster = client.roster(at, RosterChange::default()).await?;
     let mut lines = String::new();
     for (node, address) in &roster.nodes {
         if !confirmed.contains(node) {

@@ -12,8 +12,7 @@ use onebox_service::personal::{Opener, PersonalFields, Stored};
 use onebox_service::pushed::{Script, active_schema};
 use onebox_service::repair::{self, ChangedRow, Effects, Expectation, RepairEvent, TimedFields};
 use onebox_service::{
-    Budget, Bytes, Caller, Context, Failure, Format, Outcome, Reason, Refusal, Schema, Sealed,
-    TenantId, Time, format,
+    Budget, Bytes, Caller, Context, Failure, Outcome, Refusal, Schema, Sealed, TenantId, Time,
 };
 use prost::Message;
 use serde_json::Value;
@@ -65,8 +64,6 @@ struct Trial<'t> {
 impl Preview {
     pub(super) fn run(&self) -> Outcome<Step> {
         let Frozen { handle, view, .. } = &self.frozen;
-        let active = format::active(view).map_err(unreadable)?;
-        active.require(Format::V5, "`repair`").map_err(|it| Reason::FormatInactive.refusal(it))?;
         let schema = active_schema(&**handle.service(), view).map_err(unreadable)?;
         let caller = Caller { name: self.caller.clone(), roles: Vec::new(), has_all_roles: true };
         let context = Context {

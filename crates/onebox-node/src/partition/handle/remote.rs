@@ -99,10 +99,9 @@ impl PartitionHandle {
     /// hint, because another leader may exist.
     pub(crate) fn is_member_by_leader(&self) -> Option<bool> {
         self.is_remote().then_some(())?;
-        let Overview { leader, members, applied, format, .. } = self.overview();
+        let Overview { leader, members, applied, .. } = self.overview();
         let is_current = self.status().is_none_or(|own| own.replica.applied <= applied);
-        (leader.is_some() && is_current && format >= Format::V4)
-            .then(|| members.contains(PeerId(self.local_node)))
+        (leader.is_some() && is_current).then(|| members.contains(PeerId(self.local_node)))
     }
 
     pub(super) fn remote_health(&self) -> Health {

@@ -1,7 +1,7 @@
 //! `call --file`: checks all lines of a file, and then sends one after the other.
 //!
-//! Each write has an idempotency key. With `--name` and format 4, it is also a row of an import. A
-//! replica looks the key up before it executes a row.
+//! Each write has an idempotency key. With `--name`, it is also a row of an import. A replica looks
+//! the key up before it executes a row.
 //!
 //! Invariant: the key depends on the name of the file, and on the number and the content of the
 //! line. The key of e124071 lacks the part after `@`, and a replica looks that key up, too.
@@ -89,10 +89,10 @@ impl CallFile {
         self.import.is_none() && self.lines.iter().any(|line| line.call.is_write)
     }
 
-    pub(super) fn send(mut self, api: &AdminApi) -> Result<ExitCode, String> {
+    pub(super) fn send(self, api: &AdminApi) -> Result<ExitCode, String> {
         let mut repeated = 0;
         for line in &self.lines {
-            let response = line.send(api, &mut self.import);
+            let response = line.send(api, self.import.as_ref());
             let response = response.map_err(|error| format!("{}: {error}", line.place))?;
             repeated += usize::from(response.is_repeated);
             if response.is_repeated && line.call.has_secrets && self.import.is_some() {
@@ -111,42 +111,36 @@ impl CallFile {
 }
 
 impl Line {
-    /// Removes `import` if the cluster has no imports. A stored refusal is that of an earlier run,
-    /// and its cause may be gone, so the next attempt has another key.
-    fn send(
-        &self,
-        api: &AdminApi,
-        import: &mut Option<ImportName>,
-    ) -> Result<HttpResponse, String> {
+    /// A stored refusal is that of an earlier run, and its cause may be gone, so the next attempt has
+    /// another key.
+    fn send(&self, api: &AdminApi, import: Option<&ImportName>) -> Result<HttpResponse, String> {
         let (Call { request, is_write, .. }, mut attempt) = (&self.call, 1);
-        while let Some(name) = import.as_ref().filter(|_| *is_write) {
-            let quoted = serde_json::Value::from(self.key(attempt)).to_string();
-            let key = &quoted[1..quoted.len() - 1];
-            let call = name.call((&self.method, &self.json), &self.row, key);
-            match row_calls::send(api, &[&call])?.remove(0) {
-                Ok(success) => return response_of(&success),
-                Err(failure) if failure.is_temporary() => return Err(failure.describe_stall()),
-                Err(failure) if failure.repeated => attempt += 1,
-                Err(failure) if failure.lacks_imports() => {
-                    *import = None;
-                    print_error(
-                        "note: without format 4, the cluster recognizes a line only for a day, and \
-                         only under the same line number",
-                    );
-                }
-                Err(failure) => {
-                    return Err(format!(
-                        "the service refused {}: {}",
-                        self.method,
-                        failure.reason()
-                    ));
-                }
-            }
+        if let Some(name) = import.filter(|_| *is_write) {
+            return self.send_as_row(api, name);
         }
         loop {
             match request.send(api, is_write.then_some(&self.key(attempt))) {
                 Err(failure) if failure.is_stored_refusal => attempt += 1,
                 response => return Ok(response?),
+            }
+        }
+    }
+
+    /// Like [`Self::send`], for a write of an import.
+    fn send_as_row(&self, api: &AdminApi, import: &ImportName) -> Result<HttpResponse, String> {
+        let mut attempt = 1;
+        loop {
+            let quoted = serde_json::Value::from(self.key(attempt)).to_string();
+            let key = &quoted[1..quoted.len() - 1];
+            let call = import.call((&self.method, &self.json), &self.row, key);
+            match row_calls::send(api, &[&call])?.remove(0) {
+                Ok(success) => return response_of(&success),
+                Err(failure) if failure.is_temporary() => return Err(failure.describe_stall()),
+                Err(failure) if failure.repeated => attempt += 1,
+                Err(failure) => {
+                    let (method, reason) = (&self.method, failure.reason());
+                    return Err(format!("the service refused {method}: {reason}"));
+                }
             }
         }
     }

@@ -32,7 +32,7 @@ const ATTEMPTS_MAX: usize = 8;
 pub(super) struct Plan {
     /// The rows that took effect in another reading.
     pub(super) reread: Lines,
-    /// `None` in a cluster without notes.
+    /// `None` if the run leaves no note.
     pub(super) epoch: Option<u32>,
 }
 
@@ -80,7 +80,7 @@ impl Run<'_, '_> {
     fn attempt(&mut self, state: &ImportState) -> Result<Option<Plan>, String> {
         if state.refuses_rows {
             // The refusal of the first row states the reason.
-            return Ok(Some(Plan { epoch: state.keeps_notes.then_some(0), ..Plan::default() }));
+            return Ok(Some(Plan { epoch: Some(0), ..Plan::default() }));
         }
         let mut notes = Notes::of(state)?;
         let reading = self.current.reading.clone();
@@ -118,9 +118,6 @@ impl Run<'_, '_> {
             Doubt::Copy { original }.settle(self.if_seen)?;
         }
         let reread = evidence.comparison.reread;
-        if !state.keeps_notes {
-            return Ok(Some(Plan { reread, epoch: None }));
-        }
         // A counter would repeat its values after `imports forget` or a restore.
         let is_new_epoch = state.epoch == 0 || notes.excludes(&reading);
         let epoch = if is_new_epoch { fastrand::u32(1..) } else { state.epoch };

@@ -45,13 +45,7 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let (Action::Status { cluster, .. } | Action::Activate { cluster, .. }) = &arguments.action;
     let operator = &cluster.operator(context)?;
     let report = FormatReport::collect(operator, Format::NEWEST)?;
-    if report.partitions[0] < Format::OLDEST {
-        return Err(format!(
-            "the cluster has format {}, whose nodes cannot work with this build; stop and convert \
-             it (see docs/reference/old-data.md#convert-format-1)",
-            report.partitions[0]
-        ));
-    }
+    check_upgrade_can_begin(&report)?;
     match arguments.action {
         Action::Status { form, .. } => form.print(&to_json(&report), || status_text(&report))?,
         Action::Activate { .. } if report.is_current() => {
@@ -66,6 +60,22 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Fails for a cluster of release 0.4.0 that has not activated its format. A single partition
+/// proves nothing: it also reports an older format without an entry, and without a leader.
+fn check_upgrade_can_begin(report: &FormatReport) -> Result<(), String> {
+    let active = report.partitions.iter().copied().max().unwrap_or_default();
+    let mut builds = report.members.iter().filter_map(|member| member.build.as_ref());
+    if active >= Format::OLDEST || builds.any(|(_, max)| *max > Format::OLDEST) {
+        return Ok(());
+    }
+    Err(format!(
+        "the cluster has format {active}, and an upgrade to this build starts from format {}; run \
+         `cluster format activate` of onebox 0.4.0 first (see \
+         docs/reference/old-data.md#upgrade-an-older-project)",
+        Format::OLDEST
+    ))
 }
 
 fn to_json(report: &FormatReport) -> Value {

@@ -91,9 +91,6 @@ impl Survey {
             *self.unprotected.entry(place).or_default() += found.count;
         }
         self.lacks_older |= page.lacks_older;
-        if !page.lists_unprotected {
-            self.failure = Some("the node runs an older release".to_owned());
-        }
     }
 
     /// Lists the data that names the person, without a personal value.

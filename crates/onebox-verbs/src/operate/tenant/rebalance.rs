@@ -55,8 +55,7 @@ struct Move {
 }
 
 pub(super) fn run(api: &AdminApi, arguments: &Args) -> Result<(), String> {
-    let count = Some(moves::status_of(api, "default")?.partitions).filter(|count| *count > 0);
-    let count = count.ok_or("the node runs an older release; upgrade it first")?;
+    let count = moves::status_of(api, "default")?.partitions;
     if let Some(unknown) = arguments.except.iter().find(|it| **it >= count) {
         return Err(format!("--except {unknown}: the partitions are 0 to {}", count - 1));
     }
