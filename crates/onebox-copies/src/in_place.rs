@@ -13,7 +13,7 @@ use onebox_replica::archive::{Archive, LogEnd};
 use onebox_replica::capabilities::recovery::{Inspection, NAME, RecoveryCommand};
 use onebox_replica::consensus::generations::Generation;
 use onebox_replica::consensus::membership_entries;
-use onebox_replica::log::entry::{KIND_DATA, RecordKind};
+use onebox_replica::log::entry::KIND_DATA;
 use onebox_replica::loss::{Facts, Objection, PartitionFacts, Survivors, Verb};
 use onebox_replica::protocol::peer::{RaftEntry, SnapshotChunk};
 use onebox_replica::rebuild::archived_state::Progress;
@@ -92,7 +92,7 @@ impl Recovery {
         };
         Facts { partitions: vec![facts], ..Facts::new(Verb::RecoverInPlace) }.plan()?;
         let (node, best) = best.expect("the plan needs a survivor that can lead");
-        if Format(best.format) < RecordKind::Recover.format() {
+        if Format(best.format) < Format::OLDEST {
             return Err(Error::Other(format!(
                 "partition {partition} has an older format than {NAME} needs; use `cluster recover`"
             )));

@@ -19,3 +19,4 @@ mod slices;
 pub(crate) mod small_files;
 pub(crate) mod space;
 pub(crate) mod usage;
+mod way_back;

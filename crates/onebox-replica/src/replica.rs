@@ -344,7 +344,7 @@ impl Replica {
             leader.set_uptime(clock.uptime);
             self.executor.writer.activity.set_uptime(clock.uptime);
             self.check_keyring().map_err(StopReason::Fault)?;
-            self.activate_first_format()?;
+            self.log_beginnings()?;
             self.executor.writer.time.begin_steps();
             // A timer or a delivery with personal values would stop this replica.
             if !self.lacks_keyring || !self.has_successor() {

@@ -302,10 +302,10 @@ pub struct Subscription {
     /// With a topic: the epoch of the creation or the last seek, which begin a new series.
     #[prost(uint64, tag = "25")]
     pub series: u64,
-    /// With a topic: the partitions of the series. Needs format 5.
+    /// With a topic: the partitions of the series.
     #[prost(message, optional, tag = "26")]
     pub partitioning: Option<Partitioning>,
-    /// With a topic: the id of the next event, if it is too large. Needs format 5.
+    /// With a topic: the id of the next event, if it is too large.
     #[prost(string, tag = "27")]
     pub oversized_event: String,
 }
@@ -351,7 +351,7 @@ pub struct ParkedEvent {
     /// The last rejection.
     #[prost(string, tag = "4")]
     pub error: String,
-    /// The number of the reason for `error`, or 0. Needs format 5.
+    /// The number of the reason for `error`, or 0.
     #[prost(uint32, tag = "5")]
     pub reason_number: u32,
 }
@@ -394,7 +394,7 @@ pub enum SubscriptionAction {
     /// Acknowledges the events that a worker has pulled in this epoch, and ends its lease.
     #[prost(uint64, tag = "9")]
     Acknowledge(u64),
-    /// Changes a webhook, and keeps its position. Needs format 4.
+    /// Changes a webhook, and keeps its position.
     #[prost(message, tag = "10")]
     Update(WebhookUpdate),
     /// Leases values of a parallel subscription to a worker. `Acknowledge` takes the pull's id.
@@ -511,7 +511,7 @@ pub struct Source {
     /// The reason why the last attempt to read or execute events failed. Empty if it succeeded.
     #[prost(string, tag = "3")]
     pub error: String,
-    /// The number of the reason for `error`, or 0. Needs format 5.
+    /// The number of the reason for `error`, or 0.
     #[prost(uint32, tag = "4")]
     pub reason_number: u32,
 }

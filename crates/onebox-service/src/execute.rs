@@ -34,8 +34,8 @@ pub use crate::values::failure::Failure;
 use crate::values::failure::guarded;
 use crate::workflow::Wake;
 use crate::{
-    Code, EventId, Fault, Format, Keyspace, KeyspaceMut, MethodId, MethodInfo, Reader, Refusal,
-    RowCounts, Rows, Schema, Service, TenantId, Time, Tx, format,
+    Code, EventId, Fault, Keyspace, KeyspaceMut, MethodId, MethodInfo, Reader, Refusal, RowCounts,
+    Rows, Schema, Service, TenantId, Time, Tx,
 };
 
 /// Runs the feature of a method and returns the encoded response. Replaces the contents of
@@ -171,15 +171,14 @@ fn write<T>(
         let finish = |it: &Shape<'_>| it.finish(keyspace, events, newest_event, respelling.clone());
         shape.as_ref().map_or(Ok(()), finish)
     };
-    let format = service.logs_rows().then(|| format::active(keyspace)).transpose()?;
-    let logs_rows = format >= Some(Format::V4) || follower.is_some();
+    let logs_rows = service.logs_rows() || follower.is_some();
     if !logs_rows && respelling.is_none() {
         let (result, newest_event) = serve(keyspace, recorded);
         let response = result?;
         return finish(keyspace, recorded, newest_event).map(|()| response);
     }
     let mut logging = Logging::new(keyspace, usize::MAX);
-    if format >= Some(Format::V6) {
+    if service.logs_rows() {
         logging.allow_patches();
     }
     let (result, newest_event) = match &mut follower {

@@ -19,10 +19,9 @@ use crate::personal::PersonalFields;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::person::{self, Persons};
 use crate::storage::row_numbers::{LAST_LOGIN, LOGIN, LOGIN_EXPIRY};
-use crate::values::failure::or_abort;
 use crate::{
-    Address, Apply, Caller, Code, Duration, Fault, Format, Keyspace, Outcome, Read, Reason,
-    Refusal, Rows, Service, TenantId, Time, Tx, format, restore_time,
+    Address, Apply, Caller, Code, Duration, Fault, Keyspace, Outcome, Read, Reason, Refusal, Rows,
+    Service, TenantId, Time, Tx, restore_time,
 };
 
 /// The logins of one user. A further one ends the oldest.
@@ -193,7 +192,6 @@ impl Tx<'_> {
     pub fn log_in(&mut self, user: impl Display, login: Login<'_>) -> String {
         let event = LoginIssued::new(user, login);
         event.assert_is_valid();
-        self.require_logins();
         let kinds =
             self.with_sealer(|it, _| Ok(Vec::from_iter(it.fields.kinds().map(str::to_owned))));
         let kinds = kinds.unwrap_or_default();
@@ -229,27 +227,15 @@ impl Tx<'_> {
     /// spec, ends all logins under its name.
     pub fn log_out(&mut self) {
         let caller = self.caller();
-        self.end(LoginEnded { user: caller.name.clone(), login: number_of(caller).unwrap_or(0) });
+        self.record(LoginEnded {
+            user: caller.name.clone(),
+            login: number_of(caller).unwrap_or(0),
+        });
     }
 
     /// Ends all logins of a user, for example after a change of the password or of the roles.
     pub fn end_logins(&mut self, user: impl Display) {
-        self.end(LoginEnded::new(user));
-    }
-
-    /// An older format has no logins, and its other readers lack the event.
-    fn end(&mut self, event: LoginEnded) {
-        if or_abort(format::active(self.keyspace())) >= Format::V6 {
-            self.record(event);
-        }
-    }
-
-    fn require_logins(&self) {
-        if let Err(message) =
-            or_abort(format::active(self.keyspace())).require(Format::V6, "a login")
-        {
-            abort_with(Reason::FormatInactive.refusal(message));
-        }
+        self.record(LoginEnded::new(user));
     }
 }
 

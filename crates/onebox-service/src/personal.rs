@@ -37,7 +37,6 @@ pub use crate::storage::person::owners::OWNERS_MAX;
 pub use crate::storage::person::respelling::{ErasedValues, Respelled, Respelling};
 use crate::storage::person::sealer::AfterErasure;
 pub use crate::storage::person::sealer::{SEALING_BYTES_MAX, Sealer};
-use crate::workflow::Wake;
 use crate::{BadRequest, Failure, Fault, Keyspace, MethodId, Read, Service, TenantId, Tx};
 
 /// Like [`Service::request_from_binary`], for a stored request. An envelope stays sealed. No rule
@@ -111,12 +110,6 @@ pub(super) fn open_request<'r>(
     request: &'r [u8],
 ) -> Result<Cow<'r, [u8]>, Failure> {
     let opened = tx.with_sealer(|sealer, space| {
-        let has_fields =
-            sealer.fields.has(name) || sealer.fields.has(sealer.fields.response_name(name));
-        // The check of a journal sends a wake to a state without a format.
-        if has_fields && Wake::of(request).is_none() {
-            sealer.require_format(space)?;
-        }
         let is_timer = tx.planned.is_some();
         let hidden = is_timer.then(|| sealer.hide_older(space, name, request, Unnamed::Show));
         let clear = match hidden.transpose()? {

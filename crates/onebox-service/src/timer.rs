@@ -28,11 +28,10 @@ use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::person::envelope;
 pub use crate::storage::row_numbers::{DUE, TIMER};
 use crate::values::encoding;
-use crate::values::failure::or_abort;
 pub use crate::values::identifiers::PLATFORM_EVENT_ID_MIN;
 use crate::{
-    Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Format, Keyspace, Outcome,
-    Payload, Read, Reason, Refusal, Sealed, TenantId, Time, Timestamp, format,
+    Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Keyspace, Outcome,
+    Payload, Read, Reason, Refusal, Sealed, TenantId, Time, Timestamp,
 };
 
 /// The prefix of type names in `google.protobuf.Any`.
@@ -112,10 +111,10 @@ pub struct TimerSet {
     /// once.
     #[prost(bool, tag = "4")]
     pub catches_up: bool,
-    /// The times at which the request is due again, instead of an interval. Needs format 5.
+    /// The times at which the request is due again, instead of an interval.
     #[prost(message, optional, boxed, tag = "5")]
     pub calendar: Option<Box<Calendar>>,
-    /// The identity, unless it equals the request. Needs format 6.
+    /// The identity, unless it equals the request.
     #[prost(message, optional, boxed, tag = "6")]
     pub key: Option<Box<AnyRequest>>,
 }
@@ -382,14 +381,8 @@ impl TimerSet {
         self.key.as_deref().or(self.request.as_ref()).cloned().unwrap_or_default()
     }
 
-    /// Records the event. Ends the request if a node of the cluster could ignore the key.
+    /// Records the event.
     pub fn record(self, tx: &mut Tx<'_>) {
-        if self.key.is_some()
-            && let Err(message) =
-                or_abort(format::active(tx.keyspace())).require(Format::V6, "a timer with a key")
-        {
-            abort_with(Refusal::platform(Code::Unimplemented, message));
-        }
         tx.record(self);
     }
 

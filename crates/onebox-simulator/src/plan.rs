@@ -12,7 +12,6 @@ use onebox_replica::capabilities::deliveries::dispatcher::DispatcherConfig;
 use onebox_replica::{AckPolicy, Durability, Limits};
 use onebox_service::Format;
 use onebox_service::migration::layout;
-use onebox_service::person::FIRST_KIND;
 use onebox_store::NodeId;
 use onebox_store::log::LogOptions;
 
@@ -161,22 +160,6 @@ pub(crate) struct Plan {
     pub(crate) injections: Vec<Injection>,
 }
 
-/// Draws the format of a release from which a cluster can upgrade without downtime.
-fn released_format(seed: u64) -> Format {
-    let count = (Format::NEWEST.0 - Format::OLDEST.0) as usize;
-    Format(Format::OLDEST.0 + Random::stream(seed, "first format", 0).index(count) as u32)
-}
-
-/// Returns the oldest format in which the service can store a personal value. A cluster with an
-/// older one would refuse each sign-up.
-fn format_of_persons(workload: &dyn Workload) -> Format {
-    match workload.service().personal_fields() {
-        None => Format::OLDEST,
-        Some(fields) if fields.kinds().all(|kind| kind == FIRST_KIND) => Format::V5,
-        Some(_) => Format::V6,
-    }
-}
-
 impl Plan {
     pub(crate) fn draw(options: &Options, workload: &dyn Workload) -> Plan {
         let (mut random, mix) =
@@ -252,7 +235,7 @@ impl Plan {
             encodes_messages: random.one_in(4),
             upgrades: mix.has(Capability::Upgrade),
             first_format: match mix.has(Capability::FormatUpgrade) {
-                true => released_format(options.seed).max(format_of_persons(workload)),
+                true => Format::OLDEST,
                 false => Format::NEWEST,
             },
             ack_policy: match mix.has(Capability::Confirmation) {
@@ -379,9 +362,6 @@ fn mix_of(options: &Options, workload: &dyn Workload) -> Mix {
         Capability::Functions,
         !workload.modules().is_empty() && is_allowed(Capability::Functions),
     );
-    if format_of_persons(workload) == Format::NEWEST {
-        mix.set(Capability::FormatUpgrade, false);
-    }
     let service = workload.service();
     if mix.has(Capability::Upgrade)
         && let Some((old, new)) = previous_build(workload)

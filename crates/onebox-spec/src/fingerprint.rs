@@ -21,7 +21,7 @@ use onebox_service::{
 use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::{Catalogue, older_event, personal};
+use crate::{Catalogue, lock_formats, older_event, personal};
 
 /// An event in a state: the name of the event, the version of `apply`, and a hash of the event and
 /// of all rows of the tenant before it.
@@ -123,8 +123,13 @@ impl Run<'_> {
                     let run = |rows: &mut Rows| {
                         let events = &mut RecordedEvents::default();
                         execute::execute(service, *method, request, rows, context, events)
-                            .map(drop)
-                            .map_err(drop)
+                            .map_err(drop)?;
+                        let needed = lock_formats::needed(service, events);
+                        if format::active(rows).is_ok_and(|it| it >= needed) {
+                            Ok(())
+                        } else {
+                            Err(())
+                        }
                     };
                     let before = self.rows.clone();
                     // The request may need a later format, for example to set a calendar timer.

@@ -17,6 +17,7 @@ mod dialogue;
 pub mod difference;
 pub mod export;
 pub mod fingerprint;
+mod lock_formats;
 pub mod migrated;
 mod modes;
 mod older_event;

@@ -23,7 +23,7 @@ use onebox_node::settings::{Settings, staging};
 use onebox_node::startup::cluster;
 use onebox_node::startup::opening::replica_config;
 use onebox_replica::{Bootstrap, Clock, ReplicaConfig};
-use onebox_service::{Fault, Format, Service};
+use onebox_service::{Fault, Service};
 use onebox_store::Disk;
 use onebox_store::names::NodeId;
 
@@ -186,12 +186,12 @@ pub(crate) fn copy(
 pub(crate) fn complete(
     copied: &Copied,
     directories: Vec<NewData<'_>>,
-    fence: &mut dyn FnMut(usize, (NodeId, Format)) -> Result<(), Error>,
+    fence: &mut dyn FnMut(usize, NodeId) -> Result<(), Error>,
 ) -> Result<String, Error> {
     directories.iter().try_for_each(NewData::forbid_resuming)?;
     let completed = copied.complete(&targets(&directories))?;
     for (number, new) in directories.iter().enumerate() {
-        fence(number, (new.folders.node, completed.formats[number]))?;
+        fence(number, new.folders.node)?;
     }
     let mut warnings = completed.warnings;
     for number in completed.staging_copies {

@@ -11,13 +11,13 @@ use flate2::read::{ZlibDecoder, ZlibEncoder};
 use onebox_schema::SchemaErrors;
 use onebox_schema::load::Checked;
 use onebox_service::function::registry::BUNDLE_BYTES_MAX;
-use onebox_service::function::services::{FORMAT_5_MAGIC, FORMAT_6_MAGIC};
 use prost::Message;
 
 use crate::limits::BUNDLE_CONTENT_BYTES_MAX;
 
 /// The first lines of the bundles of all releases.
-const MAGICS: [&[u8]; 3] = [b"onebox service 1\n", FORMAT_5_MAGIC, FORMAT_6_MAGIC];
+const MAGICS: [&[u8]; 3] = [b"onebox service 1\n", b"onebox service 2\n", MAGIC];
+const MAGIC: &[u8] = b"onebox service 3\n";
 
 /// The content of a module.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -75,7 +75,7 @@ impl Bundle {
     /// It is too large, or a file cannot be served.
     pub fn to_code(&self) -> Result<Vec<u8>, String> {
         self.check_paths()?;
-        let (content, mut code) = (self.encode_to_vec(), FORMAT_6_MAGIC.to_vec());
+        let (content, mut code) = (self.encode_to_vec(), MAGIC.to_vec());
         check_size("before", content.len(), BUNDLE_CONTENT_BYTES_MAX)?;
         let compressed =
             ZlibEncoder::new(&content[..], Compression::default()).read_to_end(&mut code);

@@ -145,7 +145,7 @@ impl Service for Version {
                             workflow,
                             tx,
                             method.request.encode(&decode(method, request)?),
-                        )?;
+                        );
                         canonical_response(method, &untyped::encode_response(*fields, &run))
                     }
                 }))

@@ -43,11 +43,6 @@ impl Cluster {
         AdminApi::with_client(client, self.node.token()?).map(Admin)
     }
 
-    pub fn check_runs(&self, service: Arc<dyn Service>) -> Result<(), String> {
-        let context = context(service, None);
-        super::operate::workflows::check(&context, &self.node.as_url(context.settings()?)?)
-    }
-
     /// Waits for the added unique indexes, and describes their duplicates, if there are any.
     pub fn list_duplicates(&self) -> Result<Option<String>, String> {
         indexes::list_duplicates(self.connect()?.0)

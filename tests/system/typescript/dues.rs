@@ -77,15 +77,6 @@ fn the_operator_releases_the_replies_that_an_erasure_has_parked() {
 }
 
 #[test]
-fn an_inactive_format_does_not_fail_the_simulation_of_persons() {
-    let _turn = turn();
-    // This seed draws an older format, and breaks a minority before its upgrade.
-    let with = Mix::from_iter([Persons]);
-    let options = Options { micros: 10_000_000, with, ..Options::of_seed(16_723_005) };
-    assert_eq!(simulate(&options, ALL).verdict, Verdict::Passed);
-}
-
-#[test]
 fn the_confirmation_of_results_holds_with_erasures() {
     let _turn = turn();
     // A follower has a later erasure, and a leader that decides wrongly meets an erased value.

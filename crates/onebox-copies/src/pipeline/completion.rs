@@ -2,10 +2,9 @@
 //! partitions agree with their list, and checks that the rows fit together.
 
 use onebox_replica::capabilities::api_keys;
-use onebox_replica::capabilities::growth::{FORMAT_MIN, Growth, GrowthCommand, last_destination};
+use onebox_replica::capabilities::growth::{Growth, GrowthCommand, last_destination};
 use onebox_replica::capabilities::timelines::{self, CopyMark, PauseOutgoing, ResetTime};
 use onebox_replica::capabilities::versions::ActivateFormat;
-use onebox_replica::entry::RecordKind;
 use onebox_replica::{EndedTimeline, PartitionCommand};
 use onebox_service::person::Sealing;
 use onebox_service::{Format, format};
@@ -31,8 +30,6 @@ pub struct Copied {
 pub struct Completed {
     /// The number of partitions of each service.
     pub partitions: Vec<u32>,
-    /// The format of each service.
-    pub formats: Vec<Format>,
     /// Names the misfits, and the partitions that begin empty.
     pub warnings: String,
     /// Names the API keys that are valid.
@@ -40,9 +37,6 @@ pub struct Completed {
     /// The positions of the services whose source is a staging copy.
     pub staging_copies: Vec<usize>,
 }
-
-const UNMARKED: &str = "WARNING: below format 6, a copy has no mark; in a test, omit the setting \
-                        archive, and give the copy its own keyring\n";
 
 /// The numbers of partitions that the restored rows imply.
 #[derive(Default)]
@@ -93,15 +87,13 @@ impl Copied {
                 cluster,
                 target,
                 mentioned: Mentioned::default(),
-                format: Format::default(),
+                format: Format::OLDEST,
                 completed: &mut completed,
             };
             for (partition, written) in (0..).zip(written) {
                 ties.push(directory.complete_partition(partition, written)?);
             }
-            let format = directory.format;
             directory.reconcile(written)?;
-            completed.formats.push(format);
         }
         let misfits = consistent_cut::misfits(&self.clusters, &ties);
         if self.cut.as_ref().is_some_and(|cut| cut.misfits.is_empty()) && !misfits.is_empty() {
@@ -169,22 +161,17 @@ impl<'d> Directory<'d> {
     }
 
     /// Sets the mark of a copy, or removes the one that the source has.
-    fn mark(&mut self, replica: &mut OfflineReplica<'_>) -> Result<(), Error> {
+    fn mark(&self, replica: &mut OfflineReplica<'_>) -> Result<(), Error> {
         let is_copy = self.target.is_copy();
-        if timelines::is_copy(replica.view())? == is_copy {
-            return Ok(());
-        }
-        if format::active(replica.view())? >= RecordKind::MarkCopy.format() {
+        if timelines::is_copy(replica.view())? != is_copy {
             replica.execute(PartitionCommand::MarkCopy(CopyMark { is_copy }))?;
-        } else if !self.completed.warnings.contains(UNMARKED) {
-            self.completed.warnings += UNMARKED;
         }
         Ok(())
     }
 
-    fn create_empty(&mut self, partition: u32) -> Result<(), Error> {
+    fn create_empty(&self, partition: u32) -> Result<(), Error> {
         let mut replica = self.open(partition)?;
-        if self.target.is_copy() && self.format >= RecordKind::MarkCopy.format() {
+        if self.target.is_copy() {
             replica.execute(PartitionCommand::ActivateFormat(ActivateFormat(self.format)))?;
             replica.execute(PartitionCommand::PauseOutgoing(PauseOutgoing))?;
             self.mark(&mut replica)?;
@@ -212,7 +199,6 @@ impl<'d> Directory<'d> {
         }
         if all > listed.max(homes) {
             let mut first = self.open(0)?;
-            first.execute(PartitionCommand::ActivateFormat(ActivateFormat(FORMAT_MIN)))?;
             first.execute(PartitionCommand::Growth(GrowthCommand::add(homes, all)))?;
             first.finish()?;
         }

@@ -17,7 +17,7 @@ use onebox_service::row_numbers::{self, ARRIVAL, ERASED, REMOVING, TENANT_ROW, T
 use onebox_service::row_treatment::Staging;
 use onebox_service::timer::{Timer, due_key_of_row};
 use onebox_service::workflow::Wake;
-use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, format, person, usage};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, format, person, usage};
 use onebox_store::Term;
 use onebox_store::state::{Chain, State};
 use prost::Message;
@@ -74,8 +74,7 @@ pub(super) fn copy(
 ) -> Result<Option<String>, Error> {
     omissions.has_personal_fields |= stand_ins.has_personal_fields();
     state.set_replaying(true);
-    // A release without staging copies would start with the settings of production.
-    format::set_active(state, format::active(original)?.max(Format::V5))?;
+    format::set_active(state, format::active(original)?)?;
     let mut writer = Writer { state, stand_ins, omissions, tenants: BTreeMap::new(), doubt: None };
     let mut next = Some(Bytes::new());
     while let Some(after) = next {

@@ -16,7 +16,7 @@ use onebox_service::delivery::{
     SubscriptionAction, WebhookUpdate, is_idle_store_due,
 };
 use onebox_service::identifiers::check_tenant_name;
-use onebox_service::kafka::{ConsumerAction, TOPIC_SCHEME};
+use onebox_service::kafka::TOPIC_SCHEME;
 use onebox_service::ordering::{OrderingField, PARALLEL_REQUESTS_MAX, Parallel};
 use onebox_service::{Code, Schema};
 use tokio::time::Instant;
@@ -81,20 +81,7 @@ pub(crate) async fn handle(
             SubscriptionAction::Seek(request.find_position(request.json::<Seek>()?.to).await?)
         }
     };
-    let has_new_options = |it: &Subscription| it.park_after_seconds > 0 || it.pauses_if_gone;
-    let needs_options = matches!(&action, SubscriptionAction::Create(new) if has_new_options(new));
-    let needs_field = matches!(&action, SubscriptionAction::Create(new) if new.order_by.is_some());
     let (row, response) = execute(&request, action).await?;
-    if needs_field && row.order_by.is_none() {
-        let message = "the leader runs an older release, and has created the subscription without \
-                       orderBy; delete it, and create it again after the upgrade";
-        return Err(Problem::new(Code::FailedPrecondition, message));
-    }
-    if needs_options && !has_new_options(&row) {
-        let message = "the leader runs an older release, and has created the subscription without \
-                       parkAfterSeconds and pauseIfGone; update it after the upgrade";
-        return Err(Problem::new(Code::FailedPrecondition, message));
-    }
     let is_get = route == Subscriptions::GetSubscription;
     let parked = response.parked.into_iter().map(|event| ParkedEvent {
         id: event.id,
@@ -190,8 +177,6 @@ async fn new_subscription(request: &TenantRequest<'_>) -> Result<Subscription, B
             return Err(Problem::invalid("field topic: send a url or a topic, but not both"));
         }
         check_topic(topic)?;
-        // The leader of an older release refuses this command. It would take a topic for a webhook.
-        request.execute(ConsumerAction::List(()).command("")).await?;
     }
     Ok(Subscription {
         parallel: (order_by.is_some() && topic.is_none())

@@ -14,10 +14,10 @@ use rustix::io::Errno;
 
 use crate::directory::data_format::{self, partition_folders};
 use crate::directory::identity::write_durably;
-use crate::directory::newest_segment;
 use crate::directory::small_files::{self, LastWriter};
+use crate::directory::{newest_segment, way_back};
 
-const LOCK: &str = "lock";
+pub(super) const LOCK: &str = "lock";
 /// Ends the line in `lock`. Every release replaces that line before it changes a file, so these
 /// words prove that no older release has used the directory since.
 const KEEPS_COPIES: &str = " with copies of the small files";
@@ -30,7 +30,7 @@ pub const FOLLOWING: &str = "following";
 /// The file that exists in the directory of a mirror.
 const MIRROR: &str = "mirror";
 /// A folder that some file systems have in their root.
-const LOST_AND_FOUND: &str = "lost+found";
+pub(super) const LOST_AND_FOUND: &str = "lost+found";
 
 /// Holds the lock until this value is dropped or the process ends.
 #[derive(Debug)]
@@ -44,6 +44,7 @@ pub struct DirectoryLock {
 impl DirectoryLock {
     /// Locks a data directory. `purpose` describes the work of this process, such as "reading the
     /// state". The error of another process that tries to lock the directory contains the purpose.
+    /// A directory in an older format first gets its copy for the way back.
     ///
     /// # Errors
     /// Another process holds the lock, the file cannot be written, this build does not support the
@@ -68,6 +69,7 @@ impl DirectoryLock {
                 data.display()
             ));
         }
+        way_back::keep(data)?;
         lock.with_scrub(data)
     }
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use onebox_service::mutant::mutant;
-use onebox_service::{Backoff, Fault, FaultKind, Format, Keyspace, Time, format};
+use onebox_service::{Backoff, Fault, FaultKind, Keyspace, Time};
 use onebox_store::history::{ArchivedRange, HistoryTrim};
 use onebox_store::keys::Keys;
 use onebox_store::log::LogReader;
@@ -328,7 +328,6 @@ impl Archiver {
             is_copy: self.status.is_copy,
             recovered,
             ended,
-            format: format::active(committed).unwrap_or_default(),
             keep_from,
             must_exist,
             required: self.required,
@@ -491,7 +490,6 @@ pub struct ArchiveJob {
     is_copy: bool,
     recovered: Recovered,
     ended: EndedTimelines,
-    format: Format,
     /// The first entry that the replica needs on its disk.
     keep_from: LogIndex,
     /// The log states that the archive has begun.
@@ -609,9 +607,7 @@ impl ArchiveJob {
                 if descriptor.partition == 0 && !self.must_exist {
                     let (store, own) = (&self.config.store, TimelineId(descriptor.timeline));
                     let mut ended = self.ended.iter();
-                    ended.try_for_each(|it| {
-                        lineage::record_successor(store, it.id, own, self.format)
-                    })?;
+                    ended.try_for_each(|it| lineage::record_successor(store, it.id, own))?;
                 }
                 EntriesUpload::begin(
                     &self.config.store,

@@ -6,13 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use onebox_service::{Fault, FaultKind, Format};
+use onebox_service::{Fault, FaultKind};
 use onebox_store::LogIndex;
 use onebox_store::objects::ObjectStore;
 
 use super::objects::{self, TIMELINES, time_of};
 use super::{Archive, ArchiveEnd, Descriptor};
-use crate::log::entry::RecordKind;
 use crate::{PeerId, TimelineId};
 
 /// The folder, in the first partition, with an empty object for each successor.
@@ -146,8 +145,7 @@ pub fn rival(
     Ok(live.map(|it| it.id).find(|it| *it != own))
 }
 
-/// Records that one timeline continues another one, if the archive has that other one, and the format
-/// has such records.
+/// Records that one timeline continues another one, if the archive has that other one.
 ///
 /// # Errors
 /// The store has failed.
@@ -155,11 +153,8 @@ pub fn record_successor(
     store: &Arc<dyn ObjectStore>,
     original: TimelineId,
     successor: TimelineId,
-    format: Format,
 ) -> Result<(), Fault> {
-    if format < RecordKind::MarkCopy.format()
-        || store.get(&Descriptor::name(original, 0))?.is_none()
-    {
+    if store.get(&Descriptor::name(original, 0))?.is_none() {
         return Ok(());
     }
     let name = unopened(store, original, 0).descriptor.path(&format!("{SUCCESSORS}/{successor}"));

@@ -49,7 +49,6 @@ impl Command for ApiKey {
             runs_on: RunsOn::Writer,
             // A fenced cluster still serves stale reads and events, so it accepts a revocation.
             is_refused_if_fenced: !self.hash.is_empty(),
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,

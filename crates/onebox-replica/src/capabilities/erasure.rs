@@ -76,7 +76,6 @@ impl Command for ErasureCommand {
         Policy {
             runs_on: if is_write { RunsOn::Writer } else { RunsOn::AnyReplica },
             is_refused_if_fenced: self.begins,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: if is_write { AfterFault::Report } else { AfterFault::Retry },

@@ -1,10 +1,10 @@
 //! Stores, activates and deactivates the modules of functions and of pushed services.
 //! `onebox-service` has their rows.
 
-use onebox_service::function::parts::{self, LARGE_BUNDLE};
+use onebox_service::function::parts;
 use onebox_service::function::registry::{self, FunctionCommand, Module, Registry, Verb};
 use onebox_service::migration::progress::PartitionProgress;
-use onebox_service::{Code, Fault, Format, TenantId, format, version};
+use onebox_service::{Code, Fault, TenantId, version};
 
 use super::migrations::fills;
 use super::persons::required_keyring;
@@ -21,7 +21,6 @@ impl Command for FunctionCommand {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: !matches!(self.verb(), Verb::List | Verb::Fetch),
-            needs_format: is_large.then_some((Format::V5, LARGE_BUNDLE)),
             needs_disk_space: is_large,
             needs_room: if is_large { Room::InEntry } else { Room::ForResponse },
             after_fault: AfterFault::Retry,
@@ -30,9 +29,6 @@ impl Command for FunctionCommand {
 
     fn execute(mut self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
         leader.overtake_costly_work();
-        if format::active(&leader.entry().writer.state)? < Format::V5 {
-            self.after.clear();
-        }
         let mut registry = Registry::read(&leader.entry().writer.state)?;
         if self.verb() == Verb::Fetch {
             let (part, has_more) =

@@ -13,7 +13,7 @@ mod defaults;
 
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, TenantId, row_numbers};
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::state::View;
 use prost::{Message, Oneof};
 
@@ -29,8 +29,6 @@ use crate::tenants::directory;
 
 /// The largest number of partitions of a cluster.
 pub const PARTITIONS_MAX: u32 = 64;
-/// The oldest format in which a cluster can have added partitions.
-pub const FORMAT_MIN: Format = Format::V4;
 
 /// The added partitions, as partition 0 stores them. All fields are empty before the first addition.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -142,6 +140,14 @@ pub fn last_destination(space: &dyn Keyspace) -> Result<u32, Fault> {
     Ok(last.unwrap_or(0))
 }
 
+/// Returns true for an added partition that has yet to receive the state of partition 0.
+pub(crate) fn awaits_defaults(entry: &EntryContext<'_>) -> Result<bool, Fault> {
+    let state = &entry.writer.state;
+    Ok(entry.memory.growth.is_added
+        && Growth::read(state)?.inherited.is_none()
+        && directory::last_tenant(state)? <= TenantId::DEFAULT)
+}
+
 /// Makes a new timeline open the added partitions again, because their copies may be empty.
 pub(crate) fn begin_timeline(space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
     let row = Growth::read(space)?;
@@ -176,7 +182,6 @@ impl GrowthCommand {
 const READ: Policy = Policy {
     runs_on: RunsOn::Leader,
     is_refused_if_fenced: false,
-    needs_format: None,
     needs_disk_space: false,
     needs_room: Room::ForResponse,
     after_fault: AfterFault::Retry,
@@ -184,12 +189,12 @@ const READ: Policy = Policy {
 
 impl Command for GrowthCommand {
     fn policy(&self) -> Policy {
-        let Some(step) = &self.step else { return READ };
+        if self.step.is_none() {
+            return READ;
+        }
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: matches!(step, Step::Add(_))
-                .then_some((FORMAT_MIN, "`cluster add-partitions`")),
             needs_disk_space: true,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use onebox_service::attempt::ImportRow;
-use onebox_service::{Fault, Format, Keyspace, TenantId, keyspace, row_numbers};
+use onebox_service::{Fault, Keyspace, TenantId, keyspace, row_numbers};
 use prost::Message;
 
 pub use self::lookup::{FoundImports, ImportState, InspectImport, SearchImports};
@@ -86,7 +86,6 @@ impl Command for ListImports {
         Policy {
             runs_on: RunsOn::Leader,
             is_refused_if_fenced: false,
-            needs_format: Some((Format::V4, "`imports`")),
             needs_disk_space: false,
             needs_room: Room::ForResponse,
             after_fault: AfterFault::Retry,
@@ -105,7 +104,6 @@ impl Command for ForgetImport {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Format::V4, "`imports forget`")),
             needs_disk_space: false,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,

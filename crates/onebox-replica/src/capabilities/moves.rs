@@ -189,8 +189,7 @@ pub(crate) struct Context {
     pub(crate) now: Time,
     pub(crate) uptime: u64,
     pub(crate) committed: LogIndex,
-    /// The active version of `apply`. `None` during the fill of an index, and during a migration
-    /// before format 4.
+    /// The active version of `apply`. `None` during the fill of an index.
     pub(crate) version: Option<u32>,
     pub(crate) module: Option<ModuleId>,
     /// The migration whose version is not active yet, if it is in progress.

@@ -11,7 +11,7 @@ use onebox_service::attempt::Reply;
 use onebox_service::execute::RecordedEvents;
 use onebox_service::mutant::mutant;
 use onebox_service::person::{self, PersonKeys, Sealing};
-use onebox_service::{Code, Event, Fault, Format, Keyspace, PersonErased, TenantId, personal};
+use onebox_service::{Code, Event, Fault, Keyspace, PersonErased, TenantId, personal};
 use prost::Message;
 
 use self::obsolete_keys::{ObsoleteKeys, UnlistedKeys};
@@ -97,12 +97,11 @@ impl Command for PersonCommand {
         let write = Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Format::V5, "the erasure of persons")),
             needs_disk_space: false,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,
         };
-        let local = Policy { is_refused_if_fenced: false, needs_format: None, ..write };
+        let local = Policy { is_refused_if_fenced: false, ..write };
         match self.action() {
             PersonAction::Erase | PersonAction::ActivateKeyring => write,
             PersonAction::Read => Policy { needs_room: Room::ForResponse, ..write },

@@ -12,9 +12,9 @@ pub mod planner;
 pub mod roster;
 pub mod vacancy;
 
+use onebox_service::Code;
 use onebox_service::attempt::Reply;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Format};
 use prost::Message;
 
 use super::seam::{
@@ -77,7 +77,6 @@ impl Command for PlacementCommand {
         Policy {
             runs_on: RunsOn::Leader,
             is_refused_if_fenced: true,
-            needs_format: Some((Format::V4, "the setting replicas")),
             needs_disk_space: false,
             needs_room: Room::ForResponse,
             after_fault: AfterFault::Retry,

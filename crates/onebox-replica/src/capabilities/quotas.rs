@@ -10,7 +10,7 @@ use onebox_service::message::MessageSent;
 use onebox_service::migration::progress::{PartitionProgress, TenantProgress};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::usage::{Quota, QuotaChange};
-use onebox_service::{Event, Fault, Format, Refusal, TenantId};
+use onebox_service::{Event, Fault, Refusal, TenantId};
 
 use super::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, MessageRecord, Place, Policy,
@@ -27,7 +27,6 @@ impl Command for QuotaChange {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: self.quota.messages.map(|_| (Format::V4, "a quota of messages")),
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Retry,

@@ -4,7 +4,7 @@
 //! partition never changes, and a replay finds it at the same record as the leader did.
 
 use onebox_service::row_numbers::RANDOM_KEY;
-use onebox_service::{Fault, Format, Keyspace, TenantId};
+use onebox_service::{Fault, Keyspace, TenantId};
 use prost::Message;
 
 use crate::capabilities::seam::{EntryContext, MessageRecord, Place};
@@ -29,7 +29,6 @@ impl MessageRecord for RandomKey {
 /// Logs `key` in an entry that has just begun, unless the partition has a key or needs none.
 pub(crate) fn log_if_missing(entry: &mut EntryContext<'_>, key: &[u8; 32]) -> Result<(), Fault> {
     let is_missing = entry.writer.service.logs_rows()
-        && entry.writer.open.format >= Format::V6
         && entry.writer.state.get(&rows::key(TenantId::PLATFORM, RANDOM_KEY, &()))?.is_none();
     if !is_missing || entry.memory.timelines.is_fenced(&entry.writer.state)? {
         return Ok(());

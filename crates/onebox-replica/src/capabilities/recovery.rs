@@ -102,8 +102,6 @@ impl Command for RecoveryCommand {
         Policy {
             runs_on: if self.accepts_misfits { RunsOn::Writer } else { RunsOn::AnyReplica },
             is_refused_if_fenced: false,
-            needs_format: (self.accepts_misfits || !self.entries.is_empty())
-                .then_some((Recovered::KIND.format(), NAME)),
             needs_disk_space: !self.entries.is_empty(),
             needs_room: Room::None,
             after_fault: AfterFault::Report,

@@ -12,7 +12,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::repair::{self, Expectation, RepairEvent};
 use onebox_service::row_numbers::{REPAIR, REPAIR_NAME};
 use onebox_service::{
-    ANONYMOUS, Code, Context, Fault, Format, Keyspace, Refusal, Sealed, TenantId, keyspace,
+    ANONYMOUS, Code, Context, Fault, Keyspace, Refusal, Sealed, TenantId, keyspace,
 };
 use prost::Message;
 
@@ -163,7 +163,6 @@ impl Command for RecordRepair {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Format::V5, "`repair`")),
             needs_disk_space: true,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,

@@ -57,8 +57,6 @@ pub(crate) struct Policy {
     pub(crate) runs_on: RunsOn,
     /// A leader refuses the command after a second site has replaced its cluster.
     pub(crate) is_refused_if_fenced: bool,
-    /// The format that must be active, and the name of the command in the refusal.
-    pub(crate) needs_format: Option<(Format, &'static str)>,
     /// The command is refused while the disk is nearly full.
     pub(crate) needs_disk_space: bool,
     pub(crate) needs_room: Room,

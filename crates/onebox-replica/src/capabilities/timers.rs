@@ -74,7 +74,6 @@ impl Command for TimerCommand {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,

@@ -1,6 +1,6 @@
 //! Records in the log that no majority has confirmed the result of a call.
 //!
-//! Invariant: from format 5 on, the error for such a call waits for the commit of these records.
+//! Invariant: the error for such a call waits for the commit of these records.
 //! Every later leader then repeats the error instead of the stored response. The rows expire with
 //! the session and the idempotency key of the call, and the key moves with its tenant.
 
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use onebox_service::attempt::{Attempt, Command, ImportRow, RequestId};
 use onebox_service::mutant::mutant;
 use onebox_service::row_numbers::{KEY, SESSION, UNCONFIRMED};
-use onebox_service::{Fault, Format, Keyspace, Sealed, TenantId, Time};
+use onebox_service::{Fault, Keyspace, Sealed, TenantId, Time};
 use prost::Message;
 
 use super::moves::Residence;
@@ -94,9 +94,7 @@ impl UnconfirmedCalls {
         if mutant("disputed response repeated") {
             return Ok(Logging::Impossible);
         }
-        if entry.writer.open.format < Format::V5
-            || entry.memory.timelines.is_fenced(&entry.writer.state)?
-        {
+        if entry.memory.timelines.is_fenced(&entry.writer.state)? {
             return Ok(Logging::Impossible);
         }
         let records = self.missing_records(&entry.writer.state, entry.writer.open.time)?;

@@ -31,7 +31,6 @@ impl Command for ActivateVersion {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,
@@ -145,7 +144,6 @@ impl Command for ActivateFormat {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,
@@ -153,12 +151,16 @@ impl Command for ActivateFormat {
     }
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
-        if leader.entry().writer.active_format()? >= self.0 {
+        if leader.entry().writer.active_format()?.max(Format::OLDEST) >= self.0 {
             return Ok(Response::AfterCommit(Reply::Done { response: Vec::new(), repeated: true }));
         }
         check_code_can_follow(&leader.entry())?;
         leader.check_format_support(self.0).or_else(|why| refuse(Code::FailedPrecondition, why))?;
-        leader.begin_entry()?.log(TenantId::PLATFORM, &self)?;
+        let mut entry = leader.begin_entry()?;
+        // The first entry of a partition activates a format by itself.
+        if entry.writer.open.format < self.0 {
+            entry.log(TenantId::PLATFORM, &self)?;
+        }
         Ok(Response::done(&()))
     }
 }
@@ -168,7 +170,6 @@ impl Command for ActivateFormat {
 fn check_code_can_follow(entry: &EntryContext<'_>) -> Result<(), CommandError> {
     let writer = &*entry.writer;
     if can_run_active(&*writer.service, &writer.state)?
-        || format::active(&writer.state)? < Format::V6
         || Migration::pending(active_schema(&*writer.service, &writer.state)?, &writer.state)?
             .is_some()
     {

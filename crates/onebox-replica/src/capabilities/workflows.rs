@@ -5,8 +5,8 @@ mod decisions;
 pub(super) mod monitor;
 mod reads;
 
+use onebox_service::Code;
 use onebox_service::personal::{Opener, active_fields};
-use onebox_service::{Code, Format};
 use prost::{Message, Oneof};
 
 pub use self::decisions::{Decision, check_decision};
@@ -77,7 +77,6 @@ impl Command for WorkflowCommand {
         Policy {
             runs_on: if writes { RunsOn::Writer } else { RunsOn::Leader },
             is_refused_if_fenced: writes,
-            needs_format: Some((Format::V4, "`workflows`")),
             needs_disk_space: writes,
             needs_room: if writes { Room::InEntry } else { Room::ForResponse },
             after_fault: AfterFault::Retry,

@@ -10,7 +10,7 @@ use onebox_service::personal::{Opener, Sealer, Stored};
 use onebox_service::pushed::{check_again, with_active};
 use onebox_service::table::INDEX_LOADING;
 use onebox_service::{
-    Caller, Code, Fault, Format, MethodId, Reason, Refusal, Sealed, TenantId, function, webhook,
+    Caller, Code, Fault, MethodId, Reason, Refusal, Sealed, TenantId, function, webhook,
 };
 use onebox_store::state::Savepoint;
 use prost::Message;
@@ -383,9 +383,6 @@ impl Executor {
         tenant_name: &str,
         (attempt, disk_is_low): (&Attempt, bool),
     ) -> Result<Option<ExecutionOutcome>, Fault> {
-        if let Err(message) = self.writer.open.format.require(Format::V4, "an import") {
-            return Ok(Some(refuse_for(Reason::FormatInactive, message)));
-        }
         let reply = match mark.look_up(&self.writer.state, self.writer.limits.import_rows_max)? {
             KnownRow::New if mark.row.former_key.is_empty() => return Ok(None),
             KnownRow::New => {
@@ -444,9 +441,6 @@ impl Executor {
         tenant: (TenantId, &str),
         key: &str,
     ) -> Result<Option<ExecutionOutcome>, Fault> {
-        if let Err(message) = self.writer.open.format.require(Format::V4, "an incoming webhook") {
-            return Ok(Some(refuse(Code::Unavailable, message)));
-        }
         if mutant("webhook id ignored") {
             return Ok(None);
         }

@@ -37,8 +37,7 @@ impl Executor {
             return Ok(refuse(Code::ResourceExhausted, message));
         };
         let response = tenant.0.to_be_bytes();
-        let inputs =
-            bounds::creation_inputs(self.writer.open.format, self.writer.state.applied().index);
+        let inputs = bounds::creation_inputs(self.writer.state.applied().index);
         bounds::note_creation(&mut self.writer.state, tenant, &inputs)?;
         let record = NewRecord {
             inputs: &inputs,

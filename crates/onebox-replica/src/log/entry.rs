@@ -552,7 +552,7 @@ fn decode_u32(number: u64) -> Result<u32, String> {
 
 /// The format precedes all fields that depend on it.
 fn decode_format(number: u64) -> Result<Format, String> {
-    let (format, oldest, newest) = (Format(decode_u32(number)?), Format::OLDEST, Format::NEWEST);
+    let (format, oldest, newest) = (Format(decode_u32(number)?), Format::V3, Format::NEWEST);
     if format.is_supported() {
         return Ok(format);
     }

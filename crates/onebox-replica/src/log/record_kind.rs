@@ -142,7 +142,7 @@ impl RecordKind {
     pub fn properties(self) -> Properties {
         use RecordKind::*;
         let plain = Properties {
-            format: Format::V3,
+            format: Format::OLDEST,
             has_session: false,
             has_events: false,
             changes_tables: false,
@@ -166,31 +166,24 @@ impl RecordKind {
             ActivateVersion => Properties { changes_tables: true, ..named("ActivateVersion") },
             Migrate => Properties { changes_tables: true, ..named("steps of a migration") },
             FillIndex => Properties { changes_tables: true, ..plain },
-            Repair => Properties { format: Format::V5, has_events: true, ..named("repairs") },
+            Repair => Properties { has_events: true, ..named("repairs") },
             SetApiKey => named("SetApiKey"),
             SetQuota => named("SetQuota"),
-            ErasePerson => Properties { format: Format::V5, ..named("`person erase`") },
-            ActivateKeyring => Properties { format: Format::V5, ..named("`keyring activate`") },
-            SkipTenantIds | ListKeys => Properties { format: Format::V5, ..plain },
+            ErasePerson => named("`person erase`"),
+            ActivateKeyring => named("`keyring activate`"),
             Function => Properties { has_ties: true, ..named("commands for functions") },
-            OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows => plain,
-            ActivateFormat => Properties { format: Format::V4, ..named("ActivateFormat") },
-            ForgetImport => Properties { format: Format::V4, ..named("steps of `imports forget`") },
-            ForgetErased => Properties { format: Format::V4, has_ties: true, ..plain },
-            PauseOutgoing | AdoptRow | Growth => Properties { format: Format::V4, ..plain },
-            Roster | NoteImport => Properties { format: Format::V5, ..plain },
-            Unconfirmed => Properties { format: Format::V5, ..plain },
-            Recover | BeginArchive => Properties { format: Format::V5, ..plain },
-            SetRandomKey | MarkCopy | NoteSpareKeyring | GiveUpEntries => {
-                Properties { format: Format::V6, ..plain }
-            }
-            SealRows => {
-                Properties { format: Format::V6, has_events: true, changes_tables: true, ..plain }
-            }
+            ActivateFormat => named("ActivateFormat"),
+            ForgetImport => named("steps of `imports forget`"),
+            ForgetErased => Properties { has_ties: true, ..plain },
+            OpenSession | BeginTimeline | ResumeOutgoing | ResetTime | Fence | RemoveRows
+            | SkipTenantIds | ListKeys | PauseOutgoing | AdoptRow | Growth | Roster
+            | NoteImport | Unconfirmed | Recover | BeginArchive | SetRandomKey | MarkCopy
+            | NoteSpareKeyring | GiveUpEntries => plain,
+            SealRows => Properties { has_events: true, changes_tables: true, ..plain },
         }
     }
 
-    /// Returns the first format with this kind of record.
+    /// Returns the first format in which a node can write this kind of record.
     #[must_use]
     pub fn format(self) -> Format {
         self.properties().format

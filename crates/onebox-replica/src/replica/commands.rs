@@ -1,8 +1,7 @@
 //! The one admission of commands, and the context in which commands and steps of capabilities run.
 
 use onebox_service::attempt::Reply;
-use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Format, Reason, TenantId, Time};
+use onebox_service::{Code, Fault, Format, TenantId, Time};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 
@@ -87,14 +86,6 @@ impl Replica {
         };
         if !is_responsible {
             return immediate(self.redirect());
-        }
-        if let Some((format, name)) = policy.needs_format
-            && let Err(why) = self.executor.writer.active_format()?.require(format, name)
-            && !mutant("record written before its format is active")
-        {
-            return Ok(Some(Response::AfterCommit(Reply::Refused(
-                Reason::FormatInactive.refusal(why),
-            ))));
         }
         if policy.needs_disk_space && self.lacks_room() {
             let message = "the disk is nearly full; free some space, and repeat the command";

@@ -281,10 +281,9 @@ impl Replica {
 
     /// Begins an entry with this log time. The open entry must be empty.
     pub(super) fn begin_entry_at(&mut self, time: Time) -> Result<(), Fault> {
-        let is_new = self.executor.is_new();
         self.entry_seed = xxhash_rust::xxh3::xxh3_64_with_seed(b"entry", self.entry_seed);
         self.executor.begin_entry(time, self.entry_seed)?;
-        if is_new { self.activate_first_version() } else { Ok(()) }
+        self.activate_beginnings()
     }
 
     /// Returns the log time at these clocks: the time of an entry that begins now.

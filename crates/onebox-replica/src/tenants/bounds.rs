@@ -3,7 +3,7 @@
 //! Two rows bound the search, also for the events that the [index](super::event_index) lacks: the
 //! last entry before the tenant was created, and the number of its last event.
 
-use onebox_service::{Fault, Format, KeyspaceMut, TenantId, row_numbers};
+use onebox_service::{Fault, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prost::Message;
@@ -18,12 +18,12 @@ struct CreationInputs {
     committed: u64,
 }
 
-/// Returns the inputs of a creation that follows the entry `committed`. Format 3 has none.
-pub(crate) fn creation_inputs(format: Format, LogIndex(committed): LogIndex) -> Vec<u8> {
-    if format < Format::V4 { Vec::new() } else { CreationInputs { committed }.encode_to_vec() }
+/// Returns the inputs of a creation that follows the entry `committed`.
+pub(crate) fn creation_inputs(LogIndex(committed): LogIndex) -> Vec<u8> {
+    CreationInputs { committed }.encode_to_vec()
 }
 
-/// Stores the inputs of a creation, if it has any.
+/// Stores the inputs of a creation, if it has any. Format 3 has none.
 pub(crate) fn note_creation(
     space: &mut dyn KeyspaceMut,
     tenant: TenantId,

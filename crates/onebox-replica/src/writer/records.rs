@@ -5,8 +5,7 @@
 
 use onebox_service::attempt::{Attempt, Command, ImportRow, RequestId, Sequence, SessionId};
 use onebox_service::execute::RecordedEvents;
-use onebox_service::mutant::mutant;
-use onebox_service::{ANONYMOUS, Fault, Sealed, TenantId, Time};
+use onebox_service::{ANONYMOUS, Fault, Format, Sealed, TenantId, Time};
 
 use super::StateWriter;
 use crate::log::entry::{NewRecord, RecordKind, Retention};
@@ -150,10 +149,7 @@ impl StateWriter {
 
     /// The admission of each command must have checked this, with [`Format::require`].
     fn assert_format_has(&self, kind: RecordKind) {
-        if mutant("record written before its format is active") {
-            return;
-        }
-        let active = self.open.format;
+        let active = self.open.format.max(Format::OLDEST);
         assert!(kind.format() <= active, "format {active} has no record {kind:?}");
     }
 }

@@ -114,7 +114,7 @@ impl<'k> Logging<'k> {
         Logging { below, rows: Vec::with_capacity(1_024), bytes_max, is_full: false, buffers: None }
     }
 
-    /// Lists the changes of a replaced row instead of the row. Needs format 6.
+    /// Lists the changes of a replaced row instead of the row.
     pub(crate) fn allow_patches(&mut self) {
         self.buffers = Some(PatchBuffers::default());
     }

@@ -15,8 +15,7 @@ use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers;
 pub use crate::storage::row_numbers::ACTIVE;
 use crate::{
-    Fault, FaultKind, Format, Key, Keyspace, KeyspaceMut, Reason, Sealed, TenantId, format,
-    released_texts,
+    Fault, FaultKind, Key, Keyspace, KeyspaceMut, Reason, Sealed, TenantId, released_texts,
 };
 
 /// A row in the platform table of a tenant. All methods return the fault of reading a row.
@@ -94,15 +93,7 @@ pub trait LastError {
     fn reason(&self) -> Option<Reason>;
 
     /// Replaces the error.
-    ///
-    /// # Errors
-    /// The fault of reading the active format.
-    fn set_error(
-        &mut self,
-        space: &dyn Keyspace,
-        error: String,
-        reason_number: u32,
-    ) -> Result<(), Fault>;
+    fn set_error(&mut self, error: String, reason_number: u32);
 
     /// Returns this row as after a success.
     #[must_use]
@@ -124,17 +115,8 @@ macro_rules! last_errors {
                 }
             }
 
-            fn set_error(
-                &mut self,
-                space: &dyn Keyspace,
-                error: String,
-                reason_number: u32,
-            ) -> Result<(), Fault> {
-                // An older follower drops the field when it applies the next message of an outbox.
-                let is_stored = reason_number != 0 && format::active(space)? >= Format::V5;
-                self.reason_number = if is_stored { reason_number } else { 0 };
-                self.error = error;
-                Ok(())
+            fn set_error(&mut self, error: String, reason_number: u32) {
+                (self.error, self.reason_number) = (error, reason_number);
             }
 
             fn without_error(self) -> Self {

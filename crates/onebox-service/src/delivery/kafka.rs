@@ -112,13 +112,13 @@ pub struct Consumer {
     /// The number of records whose type has no method.
     #[prost(uint64, tag = "15")]
     pub ignored: u64,
-    /// The number of the reason for `error`, or 0. Needs format 5.
+    /// The number of the reason for `error`, or 0.
     #[prost(uint32, tag = "16")]
     pub reason_number: u32,
-    /// The anchor of each partition. Needs format 5.
+    /// The anchor of each partition.
     #[prost(btree_map = "uint32, message", tag = "17")]
     pub anchors: BTreeMap<u32, Anchor>,
-    /// The partitions that cannot continue at their offsets. Needs format 5.
+    /// The partitions that cannot continue at their offsets.
     #[prost(btree_map = "uint32, message", tag = "18")]
     pub lost_offsets: BTreeMap<u32, LostOffset>,
 }
@@ -284,7 +284,7 @@ pub enum ConsumerAction {
     /// Executes the first records, and stores the offsets after them.
     #[prost(message, tag = "9")]
     Consume(FetchedRecords),
-    /// Replaces the lost offsets. Needs format 5.
+    /// Replaces the lost offsets.
     #[prost(message, tag = "10")]
     Reset(()),
 }

@@ -81,7 +81,7 @@ pub struct MessageSent<P: Payload = Vec<u8>> {
     #[prost(enumeration = "Origin", tag = "5")]
     pub origin: i32,
     /// An operator has released the message, although an erasure has removed a value that may be a
-    /// living person's. Only the row has it. Needs format 6.
+    /// living person's. Only the row has it.
     #[prost(bool, tag = "6")]
     pub is_released: bool,
 }
@@ -97,7 +97,7 @@ pub enum Origin {
     /// The result of an outside call. These results have no order.
     CallResult = 2,
     /// The refusal of a call that an erasure has withdrawn, and that may be for a living person. It
-    /// waits for an operator. Needs format 6.
+    /// waits for an operator.
     DoubtfulResult = 3,
 }
 
@@ -213,7 +213,7 @@ pub struct Outbox {
     /// The [`Receipt::execution`] of the message `delivered`. 0 before format 5.
     #[prost(fixed64, tag = "8")]
     pub execution: u64,
-    /// The number of the reason for `error`, or 0. Needs format 5.
+    /// The number of the reason for `error`, or 0.
     #[prost(uint32, tag = "9")]
     pub reason_number: u32,
 }

@@ -10,12 +10,12 @@ use prost::Message;
 
 use crate::delivery::delivery_rows::{self, DeliveryRow};
 use crate::delivery::message::{MessageSent, Receipt, ReplyTemplate};
-use crate::storage::{format, row_numbers};
+use crate::storage::row_numbers;
 use crate::timer::AnyRequest;
 use crate::values::failure::{Abort, or_abort};
 use crate::{
-    Apply, Code, Fault, Format, KeyspaceMut, Outcome, Payload, Read, Refusal, ReplyRequest, Rows,
-    Sealed, TenantId, Time, Tx,
+    Apply, Code, Fault, KeyspaceMut, Outcome, Payload, Read, Refusal, ReplyRequest, Rows, Sealed,
+    TenantId, Time, Tx,
 };
 
 /// Bytes of an outside call: its request as protobuf and as text, and its reply request.
@@ -64,7 +64,7 @@ pub struct HttpCall {
     /// The time for all attempts.
     #[prost(uint32, tag = "7")]
     pub deadline_seconds: u32,
-    /// The full name of the message for errors, or empty. This and the next fields need format 5.
+    /// The full name of the message for errors, or empty.
     #[prost(string, tag = "8")]
     pub error: String,
     /// Lines like `Name: value`.
@@ -79,21 +79,6 @@ pub struct HttpCall {
     /// No attempt follows one that may have taken effect.
     #[prost(bool, tag = "12")]
     pub at_most_once: bool,
-}
-
-impl HttpCall {
-    /// Returns the format that the call needs, and its name for an error.
-    fn format(&self) -> (Format, &'static str) {
-        let options = [
-            (!self.error.is_empty(), "a call with `error`"),
-            (!self.headers.is_empty(), "a call with `headers`"),
-            (!self.retry_header.is_empty(), "a call with `retry_header`"),
-            (!self.retry_if.is_empty(), "a call with `retry_if`"),
-            (self.at_most_once, "a call with `at_most_once`"),
-        ];
-        let used = options.into_iter().find(|(is_used, _)| *is_used);
-        used.map_or((Format::V4, "an outside call"), |(_, name)| (Format::V5, name))
-    }
 }
 
 /// The event that makes an outside call. With [`Sealed`], it is the row of the call, which never
@@ -355,9 +340,6 @@ pub(crate) fn record_call(
 
 fn checked_call(tx: &Tx<'_>, call: Outcome<EndpointCalled>) -> Outcome<EndpointCalled> {
     let call = call?;
-    let (needed, name) = call.http.format();
-    let has_format = or_abort(format::active(tx.keyspace())).require(needed, name);
-    has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
     let queue = or_abort(CallQueue::get(tx.keyspace(), tx.tenant(), &call.endpoint));
     let reason = match (call.encoded_len(), queue.map_or(0, |queue| queue.waiting)) {
         (bytes, _) if bytes > OUTSIDE_CALL_BYTES_MAX => {

@@ -12,8 +12,6 @@ use crate::{Bytes, Fault, Keyspace, KeyspaceMut};
 
 /// The size of the parts of a bundle that exceeds [`MODULE_BYTES_MAX`].
 const PART_BYTES: usize = 256 << 10;
-/// The name of the feature in the refusal of an older format.
-pub const LARGE_BUNDLE: &str = "a bundle of more than 512 KiB";
 
 /// A bundle whose last part is missing. The first part of another one replaces it.
 #[derive(Clone, PartialEq, Eq, Message)]

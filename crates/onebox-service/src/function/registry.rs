@@ -18,7 +18,7 @@ use crate::{Bytes, Code, Fault, Key, Keyspace, KeyspaceMut, Outcome, Refusal, Te
 
 /// The maximum size of a module.
 pub const MODULE_BYTES_MAX: usize = 512 << 10;
-/// The maximum size of the bundle of a TypeScript service. Below format 5, it is that of a module.
+/// The maximum size of the bundle of a TypeScript service.
 pub const BUNDLE_BYTES_MAX: usize = 8 << 20;
 /// The maximum number of stored modules. A further module replaces the oldest inactive module, or
 /// else the oldest module that serves no method.

@@ -16,19 +16,15 @@ use crate::author::logged_rows;
 use crate::author::pushed::{EventField, NewData, ServiceChange, active_schema};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::row_numbers::{SERVING_MODULE, TENANT, TENANT_NAME, UNSTORED_DATA};
-use crate::storage::{format, keyspace, version};
+use crate::storage::{keyspace, version};
 use crate::values::identifiers::PLATFORM_EVENT_ID_MIN;
 use crate::{
-    Code, Event, EventId, Fault, Format, Keyspace, KeyspaceMut, Outcome, PersonErased, Refusal,
-    Service, TenantId, Time,
+    Code, Event, EventId, Fault, Keyspace, KeyspaceMut, Outcome, PersonErased, Refusal, Service,
+    TenantId, Time,
 };
 
 /// The tenants of one trial. Each request looks up all of them.
 pub const TRIAL_TENANTS_MAX: usize = 20;
-/// The first line of a bundle that the nodes of format 4 cannot run.
-pub const FORMAT_5_MAGIC: &[u8] = b"onebox service 2\n";
-/// The same for the nodes of format 5.
-pub const FORMAT_6_MAGIC: &[u8] = b"onebox service 3\n";
 
 /// The part of the registry that each request reads.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -184,17 +180,6 @@ impl Registry {
         };
         if service.pushed().is_none() {
             return Ok(Err(rejected("the leader runs a Rust build, which takes no pushes".into())));
-        }
-        let (needed, action) = match &command.code {
-            _ if change.tenants.iter().any(|it| share_of(it).is_some()) => {
-                (Format::V6, "a trial on a share of the tenants")
-            }
-            code if code.starts_with(FORMAT_6_MAGIC) => (Format::V6, "a push of this bundle"),
-            code if code.starts_with(FORMAT_5_MAGIC) => (Format::V5, "a push of this bundle"),
-            _ => (Format::V4, "a push"),
-        };
-        if let Err(problem) = format::active(space)?.require(needed, action) {
-            return Ok(Err(rejected(problem)));
         }
         Ok(match command.verb() {
             Verb::Activate => {

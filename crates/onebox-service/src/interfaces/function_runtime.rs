@@ -4,8 +4,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::storage::format::Format;
-
 /// The hash of a module. It is displayed with its first 12 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ModuleId(pub [u8; 32]);
@@ -51,11 +49,6 @@ pub trait Program: Send + Sync {
 
     /// Returns the size of the memory at the beginning of a call.
     fn memory_bytes(&self) -> usize;
-
-    /// Returns the first format in which every node has all imports of the module.
-    fn needed_format(&self) -> Format {
-        Format::OLDEST
-    }
 
     /// Returns the receiver of traces, if calls are traced.
     fn tracer(&self) -> Option<fn(&str)>;

@@ -24,7 +24,7 @@ pub struct Quota {
     /// Named subscriptions.
     #[prost(uint64, optional, tag = "4")]
     pub subscriptions: Option<u64>,
-    /// Messages that wait in all outboxes. A limit needs format 4.
+    /// Messages that wait in all outboxes.
     #[prost(uint64, optional, tag = "5")]
     pub messages: Option<u64>,
 }

@@ -1,11 +1,9 @@
-//! Recognizes the errors of releases up to format 4, which have no [`Reason`], by their texts.
-//!
-//! These releases read the same words in the errors of newer nodes. An error therefore keeps them
-//! as long as such a node, verb or client is supported.
+//! Recognizes the errors that releases up to format 4 have stored, without a [`Reason`], by their
+//! texts.
 
 use crate::{Code, Reason, Refusal};
 
-/// Adds the reason to a refusal of the platform that an older node has sent or stored.
+/// Adds the reason to a refusal of the platform that an older node has stored.
 pub fn refusal(code: Code, message: String) -> Refusal {
     match reason(code.name(), &message) {
         Some(reason) => reason.refusal(message),
@@ -14,7 +12,7 @@ pub fn refusal(code: Code, message: String) -> Refusal {
 }
 
 /// Returns the reason for the name of a code and a message.
-pub fn reason(code: &str, message: &str) -> Option<Reason> {
+fn reason(code: &str, message: &str) -> Option<Reason> {
     let mut reasons = Reason::ALL.iter().copied();
     reasons.find(|reason| reason.code().name() == code && has_words(*reason, message))
 }
@@ -25,22 +23,6 @@ pub fn reason_of_delivery(error: &str) -> Option<Reason> {
         Some((code, message)) => reason(code, message),
         None => reason(Reason::EventGivenUp.code().name(), error),
     }
-}
-
-/// Returns true if a node of format 3 has rejected the row of an import.
-pub fn lacks_imports(code: &str, message: &str) -> bool {
-    (code == "INVALID_ARGUMENT" && message.contains("not a call: unknown field `importName`"))
-        || (code == "UNIMPLEMENTED" && message.contains("an import needs format 4"))
-}
-
-/// Returns true for the health of a ready replica.
-pub fn is_ready(health: &str) -> bool {
-    health.starts_with("ready")
-}
-
-/// Returns true for the health of a fenced replica.
-pub fn is_fenced(health: &str) -> bool {
-    health.contains("this cluster is fenced")
 }
 
 fn has_words(reason: Reason, message: &str) -> bool {
@@ -92,19 +74,12 @@ fn has_words(reason: Reason, message: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::attempt::ImportRow;
-    use crate::{Format, function};
 
     #[test]
-    fn the_wording_is_that_which_released_nodes_read() {
-        let import = Format::V3.require(Format::V4, "an import").unwrap_err();
-        for current in [
-            ImportRow::imported_earlier(),
-            Refusal::erased_tenant("acme"),
-            Reason::Compiling.refusal(function::COMPILING),
-            Reason::FormatInactive.refusal(import),
-        ] {
-            assert_eq!(refusal(current.code, current.message.clone()), current);
-        }
+    fn a_stored_text_gets_its_reason() {
+        let stored = "one side was restored (see docs/messages.md#after-a-restore)";
+        let stored = format!("{}: {stored}", Reason::NumberingBroken.code().name());
+        assert_eq!(reason_of_delivery(&stored), Some(Reason::NumberingBroken));
+        assert_eq!(reason_of_delivery("INTERNAL: other words"), None);
     }
 }

@@ -52,7 +52,7 @@ pub struct PartitionProgress {
     /// The ids of the replaced tables. A later build may wipe them without declaring them.
     #[prost(uint32, repeated, tag = "7")]
     pub old_tables: Vec<u32>,
-    /// Present if a push has begun the migration. Needs format 6.
+    /// Present if a push has begun the migration.
     #[prost(message, optional, tag = "8")]
     pub fill: Option<Fill>,
     /// The tables that earlier fills have left behind. Their wipe delays no migration.
@@ -67,7 +67,7 @@ pub struct PartitionProgress {
     /// The fields of events that undone Rust builds have written.
     #[prost(message, repeated, tag = "12")]
     pub abandoned_fields: Vec<AbandonedField>,
-    /// No operator has chosen the rate, so it yields only to writes. Needs format 6.
+    /// No operator has chosen the rate, so it yields only to writes.
     #[prost(bool, tag = "13")]
     pub is_rate_flexible: bool,
     /// Present from the first fill that replaces an unfinished migration, until such a fill succeeds.

@@ -54,10 +54,10 @@ pub enum Action {
     /// Stores the problem at which a step has failed on the leader.
     #[prost(string, tag = "5")]
     Fail(String),
-    /// Repeats the writes of a step that only the leader has executed. Needs format 5.
+    /// Repeats the writes of a step that only the leader has executed.
     #[prost(bytes, tag = "6")]
     Copy(Vec<u8>),
-    /// Deletes rows and entries of a dropped table. Needs format 6.
+    /// Deletes rows and entries of a dropped table.
     #[prost(message, tag = "7")]
     Wipe(KeyRange),
 }

@@ -265,9 +265,6 @@ impl Sealer {
             return Err(unnamed_person(&format!("the result of {}", request.name())));
         }
         self.default_owner = self.handles.implied_owner.take().or(of_reply);
-        if needs_result_owner {
-            self.require_format(space)?;
-        }
         let sealed = self.seal_request(space, request);
         self.default_owner = None;
         sealed.and_then(|()| self.seal_request(space, &mut reply.request))

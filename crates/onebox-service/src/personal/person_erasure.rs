@@ -11,10 +11,7 @@ use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::person::{self, Persons};
 use crate::storage::row_numbers::UNLISTED_KEY;
 use crate::values::failure::{Abort, or_abort, or_fail};
-use crate::{
-    Apply, Code, Failure, Fault, Format, KeyspaceMut, Read, Refusal, Resource, Rows, TenantId,
-    Time, Tx, format,
-};
+use crate::{Apply, Failure, Fault, KeyspaceMut, Read, Resource, Rows, TenantId, Time, Tx};
 
 /// The event that erases a person.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -110,12 +107,8 @@ impl Tx<'_> {
     }
 
     fn erase_identified(&mut self, person: String) {
-        self.with_sealer(|sealer, space| sealer.require_format_of(space, &person));
         let space = self.keyspace();
-        let has_format = or_abort(format::active(space))
-            .require(Format::V5, "the erasure of a person")
-            .map_err(|message| Refusal::platform(Code::Unimplemented, message));
-        if let Err(refusal) = has_format.and(person::check_id(&person)) {
+        if let Err(refusal) = person::check_id(&person) {
             resume_unwind(Box::new(Abort::Refused(refusal)));
         }
         self.access().charge(Resource::RowsRead, 1);

@@ -29,15 +29,15 @@ impl Format {
     /// The draft that receives all changes until release 0.5.0.
     pub const V7: Format = Format(7);
 
-    /// The oldest format that this build reads and writes.
-    pub const OLDEST: Format = Format::V3;
+    /// The oldest format in which a node serves. A leader activates it in older data.
+    pub const OLDEST: Format = Format::V6;
     /// The newest format that this build reads and writes.
     pub const NEWEST: Format = Format::V7;
 
-    /// Returns true if this build reads and writes the format.
+    /// Returns true if this build reads files and entries of the format.
     #[must_use]
     pub fn is_supported(self) -> bool {
-        (Format::OLDEST..=Format::NEWEST).contains(&self)
+        (Format::V3..=Format::NEWEST).contains(&self)
     }
 
     /// Decodes a field of a message. An absent field stands for format 3.

@@ -10,8 +10,7 @@ use jiff::tz::TimeZone;
 use prost::Message;
 
 use crate::timer::{DECLARE_KEY, Missed, TimerSet};
-use crate::values::failure::or_abort;
-use crate::{Code, Feature, Format, Outcome, Refusal, Request, Spec, Time, Timestamp, Tx, format};
+use crate::{Code, Feature, Outcome, Refusal, Request, Spec, Time, Timestamp, Tx};
 
 /// The names of the days of a week, from day 1 on.
 pub const WEEKDAYS: [&str; 7] =
@@ -174,9 +173,6 @@ fn invalid(reason: impl fmt::Display) -> Refusal {
 /// # Errors
 /// See [`Tx::schedule_on`].
 pub fn schedule(tx: &mut Tx<'_>, timer: TimerSet) -> Outcome<Timestamp> {
-    or_abort(format::active(tx.keyspace()))
-        .require(Format::V5, "a timer with a calendar")
-        .map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
     let after = timer.at.and_then(Timestamp::to_log_time).unwrap_or_default();
     let first = timer.calendar.clone().unwrap_or_default().first_after(after)?.into();
     TimerSet { at: Some(first), ..timer }.record(tx);
@@ -196,8 +192,7 @@ impl Tx<'_> {
     /// of these times.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for an unknown time zone, or an invalid time or day. `UNIMPLEMENTED` in a
-    /// cluster that has not activated format 5.
+    /// `INVALID_ARGUMENT` for an unknown time zone, or an invalid time or day.
     pub fn schedule_on<R: Request<Method: Feature>>(
         &mut self,
         after: impl Into<Timestamp>,

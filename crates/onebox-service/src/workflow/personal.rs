@@ -18,7 +18,7 @@ use crate::storage::person::fields::PersonalFields;
 use crate::storage::person::older::Unnamed;
 use crate::values::failure::or_abort;
 use crate::workflow::journal::{Entry, EntryKind, Run, WorkflowAdvanced};
-use crate::{Format, Read, Sealed, Tx, format};
+use crate::{Read, Sealed, Tx};
 
 /// The facts about sealed calls that a replay needs.
 #[derive(Default)]
@@ -92,7 +92,7 @@ impl SealedCalls {
         draw: impl FnOnce(Purpose<'_>) -> u64,
     ) -> u64 {
         let sealed = tx.with_sealer(|sealer, space| {
-            if !sealer.fields.has(&call.name) || format::active(space)? < Format::V5 {
+            if !sealer.fields.has(&call.name) {
                 return Ok(None);
             }
             let sealed = sealer.seal_step(space, &call.name, &call.data)?;

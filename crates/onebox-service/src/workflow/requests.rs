@@ -3,6 +3,7 @@
 //! Invariant: a wake succeeds whatever the function does. Its input is then in the journal, and a
 //! run that cannot continue delays no other reply or timer.
 
+use std::convert::Infallible;
 use std::panic::resume_unwind;
 
 use prost::Message;
@@ -24,8 +25,7 @@ use crate::workflow::journal::{
     Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
 };
 use crate::{
-    Apply, Code, Failure, Format, Outcome, Read, Reader, Reason, Refusal, Request, Sealed, Time,
-    Tx, format,
+    Apply, Code, Failure, Outcome, Read, Reader, Reason, Refusal, Request, Sealed, Time, Tx, format,
 };
 
 /// Microseconds until a run that a temporary refusal or a full outbox has parked tries again.
@@ -36,9 +36,9 @@ const PROBLEM_CHARACTERS_MAX: usize = 1_000;
 /// Starts a run, and executes it up to its first wait.
 ///
 /// # Errors
-/// The cluster's format has no workflows.
+/// This build cannot read the result of the run.
 pub fn start<W: Workflow>(tx: &mut Tx<'_>, request: &W::Request) -> Outcome<W::Response> {
-    response_of::<W>(&start_run(&definition::<W>(), tx, request.encode_to_vec())?)
+    response_of::<W>(&start_run(&definition::<W>(), tx, request.encode_to_vec()))
 }
 
 fn definition<W: Workflow>() -> Definition<'static> {
@@ -58,13 +58,8 @@ fn definition<W: Workflow>() -> Definition<'static> {
 }
 
 /// Like [`start`], with an encoded request.
-///
-/// # Errors
-/// The cluster's format has no workflows.
-pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> Outcome<Run> {
+pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> Run {
     let format = or_abort(format::active(tx.keyspace()));
-    let has_format = format.require(Format::V4, "a workflow");
-    has_format.map_err(|message| Refusal::platform(Code::Unimplemented, message))?;
     let caller = tx.caller();
     let mut event = WorkflowAdvanced::of(Run {
         id: tx.new_id(),
@@ -79,7 +74,10 @@ pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> O
         ..Run::default()
     });
     event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Start, "") });
-    nested::run(tx, caller, |tx| Ok(driver::advance(workflow, tx, event)))
+    let advance =
+        nested::run(tx, caller, |tx| Ok::<_, Infallible>(driver::advance(workflow, tx, event)));
+    let Ok(run) = advance;
+    run
 }
 
 /// Executes a wake.

@@ -68,7 +68,7 @@ pub fn drop_sleep(flow: &Flow<'_>, step: u64) {
     flow.drop_sleep(step);
 }
 
-/// Returns the lookups of the run. The journal stores the new ones, which needs format 5.
+/// Returns the lookups of the run. The journal stores the new ones.
 pub fn lookups(flow: &Flow<'_>) -> Rc<RefCell<Lookups>> {
     Rc::clone(&flow.replay.borrow().lookups)
 }

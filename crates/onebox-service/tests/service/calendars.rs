@@ -2,7 +2,7 @@
 
 use onebox_service::calendar::{self, Calendar, Weekday};
 use onebox_service::timer::{self, AnyRequest, Timer, TimerId, TimerSet};
-use onebox_service::{Code, Failure, Format, Time, Timestamp, format};
+use onebox_service::{Code, Failure, Time, Timestamp};
 
 use crate::fixture::{TestKeyspace, UNLIMITED, context, run};
 
@@ -11,9 +11,8 @@ fn time(text: &str) -> Time {
     Timestamp::of(&format!("{text}:00Z")).to_log_time().unwrap()
 }
 
-fn set(format: Format, calendar: Calendar, after: &str) -> Result<Timer, Failure> {
+fn set(calendar: Calendar, after: &str) -> Result<Timer, Failure> {
     let mut rows = TestKeyspace::default();
-    format::set_active(&mut rows, format).unwrap();
     let event = TimerSet {
         at: Some(time(after).into()),
         calendar: Some(Box::new(calendar)),
@@ -29,7 +28,7 @@ fn set(format: Format, calendar: Calendar, after: &str) -> Result<Timer, Failure
 #[track_caller]
 fn check(calendar: Calendar, times: &str) {
     let mut times = times.split(' ');
-    let mut timer = set(Format::V5, calendar, times.next().unwrap()).unwrap();
+    let mut timer = set(calendar, times.next().unwrap()).unwrap();
     for expected in times {
         assert_eq!(Time(timer.planned), time(expected), "{expected}");
         timer.planned = timer.fired(Time(timer.planned)).unwrap().planned;
@@ -37,7 +36,7 @@ fn check(calendar: Calendar, times: &str) {
 }
 
 fn midnight() -> Timer {
-    set(Format::V5, Calendar::daily("00:00", "Europe/Berlin"), "2024-03-29T12:00").unwrap()
+    set(Calendar::daily("00:00", "Europe/Berlin"), "2024-03-29T12:00").unwrap()
 }
 
 #[test]
@@ -88,16 +87,15 @@ fn another_database_neither_repeats_nor_skips_a_day() {
 }
 
 #[test]
-fn invalid_calendars_and_older_formats_are_refused() {
-    for (format, calendar, expected) in [
-        (Format::V4, Calendar::daily("00:00", "UTC"), "needs format 5"),
-        (Format::V5, Calendar::daily("00:00", "Berlin"), "the time zone Berlin is not in"),
-        (Format::V5, Calendar::daily("24:00", "UTC"), "24:00 is no time"),
-        (Format::V5, Calendar::daily("09:00+02", "UTC"), "09:00+02 is no time"),
-        (Format::V5, Calendar::weekly(&[], "00:00", "UTC"), "from monday to sunday"),
-        (Format::V5, Calendar::monthly(&[257], "00:00", "UTC"), "from 1 to 31"),
+fn invalid_calendars_are_refused() {
+    for (calendar, expected) in [
+        (Calendar::daily("00:00", "Berlin"), "the time zone Berlin is not in"),
+        (Calendar::daily("24:00", "UTC"), "24:00 is no time"),
+        (Calendar::daily("09:00+02", "UTC"), "09:00+02 is no time"),
+        (Calendar::weekly(&[], "00:00", "UTC"), "from monday to sunday"),
+        (Calendar::monthly(&[257], "00:00", "UTC"), "from 1 to 31"),
     ] {
-        let result = set(format, calendar, "2024-01-01T00:00");
+        let result = set(calendar, "2024-01-01T00:00");
         assert!(
             matches!(&result, Err(Failure::Refused(it)) if it.message.contains(expected)),
             "{result:?}"

@@ -110,14 +110,6 @@ fn a_step_does_not_end_a_repetition() {
 }
 
 #[test]
-fn fields_outside_of_the_key_need_format_6() {
-    let rows = &mut rows_of(Format::V5);
-    change(rows, |tx| tx.schedule(Time(1), &bill("ann", 0))).unwrap();
-    let failure = change(rows, |tx| tx.schedule(Time(1), &bill("ann", 100))).unwrap_err();
-    assert!(matches!(failure, Failure::Refused(it) if it.message.contains("needs format 6")));
-}
-
-#[test]
 fn each_missed_time_is_the_planned_time_of_one_execution() {
     let rows = &mut rows_of(Format::V6);
     change(rows, |tx| {

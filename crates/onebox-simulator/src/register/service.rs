@@ -139,7 +139,7 @@ impl Service for Registers {
         if method == LATER {
             // A node recognizes an endless request by its bytes.
             let detail = if request.key < ENDLESS_TIMERS { request.value % 3 } else { 0 };
-            let fired = Fired::new(tx, request.key, detail);
+            let fired = Fired { timer: request.key, detail };
             if request.value == 0 {
                 tx.cancel(&fired);
             } else {

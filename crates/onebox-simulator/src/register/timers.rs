@@ -1,9 +1,8 @@
 //! The part of the register service that timers call.
 
-use onebox_service::untyped::PlatformRows;
 use onebox_service::{
-    Calendar, Duration, Feature, Format, Method, MethodId, Missed, Outcome, Read, Request, Spec,
-    Tx, Weekday, format,
+    Calendar, Duration, Feature, Method, MethodId, Missed, Outcome, Read, Request, Spec, Tx,
+    Weekday,
 };
 use prost::Message;
 
@@ -23,16 +22,10 @@ pub(crate) struct Fired {
     pub(crate) timer: u64,
     /// No part of the key.
     #[prost(uint64, tag = "2")]
-    detail: u64,
+    pub(crate) detail: u64,
 }
 
 impl Fired {
-    /// Omits the detail in a format without keys.
-    pub(crate) fn new(tx: &Tx<'_>, timer: u64, detail: u64) -> Fired {
-        let has_keys = tx.read_platform(format::active) >= Format::V6;
-        Fired { timer, detail: if has_keys { detail } else { 0 } }
-    }
-
     pub(crate) fn follows_calendar(self) -> bool {
         self.timer.is_multiple_of(4)
     }

@@ -14,7 +14,7 @@ use onebox_node::settings::Settings;
 use onebox_replica::archive::lineage::{self, ArchivedTimeline};
 use onebox_replica::loss::{ArchiveFacts, Facts, LossPlan, Objection, RunningNode};
 use onebox_replica::{PeerId, TimelineId};
-use onebox_service::{Fault, FaultKind, Format, Schema};
+use onebox_service::{Fault, FaultKind, Schema};
 use onebox_store::NodeId;
 use onebox_store::objects::ObjectStore;
 
@@ -162,19 +162,13 @@ impl ArchiveSurvey {
     }
 
     /// Plans again, records the new cluster, and fences all others.
-    pub(crate) fn fence(
-        &self,
-        facts: &Facts,
-        partitions: u32,
-        (new, format): (NodeId, Format),
-    ) -> Result<(), Error> {
+    pub(crate) fn fence(&self, facts: &Facts, partitions: u32, new: NodeId) -> Result<(), Error> {
         let (Some(store), ArchiveFacts::Read { own, .. }) = (&self.store, &self.first) else {
             return Ok(());
         };
         let refused = |fault| Error::Other(format!("the store has refused the fence: {fault}"));
         self.plan_with(facts, self.current())?;
-        let record =
-            |original| lineage::record_successor(store, original, timeline_of(new), format);
+        let record = |original| lineage::record_successor(store, original, timeline_of(new));
         record(own.id).map_err(refused)?;
         // Of two concurrent verbs, at least one now finds the other.
         let current = read(store, own.id).map_err(refused)?;

@@ -190,7 +190,7 @@ impl Promotion<'_> {
         let completed = Copied::earlier(cluster_of(&**self.service, site.count()), ends)
             .complete(&[&folders])?;
         // The primary has its fence, so a failing store must not leave the service without a cluster.
-        let successor = (identity::node_id(data)?, completed.formats[0]);
+        let successor = identity::node_id(data)?;
         let unfenced = match self.survey.fence(&self.facts, site.count().all, successor) {
             Err(Error::Other(why)) => {
                 format!("WARNING: other successors are NOT fenced: {why}\n")

@@ -157,10 +157,6 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
         if !flags.json {
             print_line(&summary)?;
         }
-        // Before format 5, the push can reach a node that does not check the runs.
-        if next.program.has_workflows() && !versions::fetch(&cluster.connect()?)?.checks_runs {
-            cluster.check_runs(Arc::clone(next) as _)?;
-        }
     }
     let admin = cluster.connect()?;
     if flags.dry_run {

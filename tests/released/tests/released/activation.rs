@@ -1,4 +1,4 @@
-//! Continues data in the format of its release, or in the newest one.
+//! Continues data in the format of the previous release, or in the newest one.
 
 use crate::machine::{Machine, eventually};
 
@@ -9,7 +9,7 @@ pub(crate) enum Format {
     Activated,
 }
 
-/// Checks that the data has the format of its release, and activates the newest one if the test
+/// Checks that the data has the format of the previous release, and activates the newest one if the test
 /// needs it.
 pub(crate) fn select_format(machine: &Machine, at: &str, format: Format) {
     let await_active = |active: onebox_service::Format| {
@@ -18,7 +18,7 @@ pub(crate) fn select_format(machine: &Machine, at: &str, format: Format) {
             status => Err(format!("format {active} is not active: {status}")),
         });
     };
-    await_active(machine.release.format);
+    await_active(onebox_service::Format::OLDEST);
     if format == Format::Activated {
         eventually(|| machine.try_run(&format!("cluster format activate --at {at}")));
         await_active(onebox_service::Format::NEWEST);

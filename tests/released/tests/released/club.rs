@@ -131,7 +131,7 @@ fn fire_timers(machine: &mut Machine, format: Format, address_of_ann: &str) {
         await_bills(&client, address_of_ann);
         assert_addresses(&client, [address_of_ann, "", "", ""]);
     }
-    let reader = StrictReader::with_new_runs(machine.release);
+    let reader = StrictReader::of_previous_release();
     if format == Format::Kept {
         reader.check_node(machine, "", "data");
     }

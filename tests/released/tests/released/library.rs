@@ -3,7 +3,6 @@
 
 mod copies;
 mod data_directories;
-mod imports;
 
 use serde_json::json;
 
@@ -64,14 +63,14 @@ fn continue_work(machine: &mut Machine, origin: Origin) -> Process {
     node
 }
 
-/// Stops a node that serves `./data`. Without an activation, it must have kept its format.
+/// Stops a node that serves `./data`. Without an activation, the previous release must read it.
 pub(crate) fn finish(machine: &Machine, node: Process, format: Format) {
     if format == Format::Kept {
-        StrictReader::of(E124071).check_node(machine, "", "data");
+        StrictReader::of_previous_release().check_node(machine, "", "data");
     }
     node.stop();
     if format == Format::Kept {
-        StrictReader::of(E124071).check_folder(&machine.path("data"));
+        StrictReader::of_previous_release().check_folder(&machine.path("data"));
     }
 }
 

@@ -24,4 +24,5 @@ mod rental;
 mod routes;
 mod stored_bytes;
 mod strict_reader;
+mod way_back;
 mod whole_log;

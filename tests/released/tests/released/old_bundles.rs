@@ -56,7 +56,6 @@ fn a_node_with_a_bundle_of_runtime_2_serves_its_data_and_erases_a_person() {
 fn no_activation_ends_the_way_back_unless_the_push_needs_it() {
     let machine = pushed();
     let node = machine.serve("serve");
-    node.client().call("POST /onebox/v1/admin/activate-format", r#"{"format": "6"}"#);
     let activate = format!("cluster format activate --at http://{}", node.client().address);
     let refusal = machine.try_run(&activate).expect_err("the code is outdated");
     assert!(refusal.contains("push the upgraded project first"), "{refusal}");

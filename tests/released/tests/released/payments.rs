@@ -57,7 +57,7 @@ fn open_and_continue(machine: &mut Machine, origin: Origin, format: Format) {
     node.stop();
 
     let node = continue_work(machine);
-    let reader = StrictReader::with_new_runs(machine.release);
+    let reader = StrictReader::of_previous_release();
     if format == Format::Kept {
         select_format(machine, "data", format);
         reader.check_node(machine, "", "data");

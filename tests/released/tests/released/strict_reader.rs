@@ -38,13 +38,9 @@ impl StrictReader {
         StrictReader { release, contents: release.list("stored.txt").iter().map(parse).collect() }
     }
 
-    /// Like [`StrictReader::of`], for data in which this build has started or woken runs. A run has
-    /// the same fields in each format. 0.4.0 reads them, and no cluster returns to an older release.
-    pub(crate) fn with_new_runs(release: Release) -> StrictReader {
-        let mut reader = StrictReader::of(release);
-        let newer = StrictReader::of(F01E182C).contents.into_iter();
-        reader.contents.extend(newer.filter(|((message, _), _)| message == "Run"));
-        reader
+    /// Returns the reader for data that this build has continued without an activation.
+    pub(crate) fn of_previous_release() -> StrictReader {
+        StrictReader::of(F01E182C)
     }
 
     /// Returns true if the release reads this version of a file. Each kind of file has its own
@@ -97,7 +93,11 @@ impl StrictReader {
     /// Checks the headers of the segments and history files of a stopped process, and its
     /// checkpoints.
     pub(crate) fn check_folder(&self, folder: &Path) {
-        for file in files_below(folder) {
+        let is_of_way_back = |file: &PathBuf| {
+            let mut names = file.strip_prefix(folder).expect("it is below the folder").iter();
+            names.any(|name| name.to_string_lossy().starts_with("format-"))
+        };
+        for file in files_below(folder).into_iter().filter(|file| !is_of_way_back(file)) {
             match file.extension().and_then(|extension| extension.to_str()) {
                 Some("seg") => self.check_start(&file, b"oneboxlg\x01\0\0\0"),
                 Some("entries") => self.check_start(&file, b"oneboxhi\x01\0\0\0"),

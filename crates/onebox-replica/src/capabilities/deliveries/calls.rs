@@ -10,7 +10,7 @@ use onebox_service::delivery_rows::{DeliveryRow, deactivate};
 use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::{Code, Format, KeyspaceMut, Service};
+use onebox_service::{Code, KeyspaceMut, Service};
 use prost::Message;
 
 use super::replies::Replies;
@@ -65,7 +65,6 @@ impl Command for ListCalls {
         Policy {
             runs_on: RunsOn::Leader,
             is_refused_if_fenced: false,
-            needs_format: Some((Format::V4, "`outside-calls`")),
             needs_disk_space: false,
             needs_room: Room::ForResponse,
             after_fault: AfterFault::Retry,

@@ -11,10 +11,10 @@ use onebox_service::kafka::{
     CONSUMER_SERIES_MAX, CONSUMERS_MAX, Consumer, ConsumerAction, PARKED_RECORDS_MAX, ParkedRecord,
     RecordId, SeriesMark,
 };
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, format};
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut};
 
 use super::Scope;
-use crate::capabilities::seam::{CommandError, EntryContext, refuse, refuse_for};
+use crate::capabilities::seam::{CommandError, EntryContext, refuse};
 use crate::log::row_changes::{LoggedKeyspace, RowChanges};
 
 /// Executes an action on the consumer of `scope`.
@@ -76,9 +76,6 @@ fn create(
     scope: Scope<'_>,
     new: Consumer,
 ) -> Result<Consumer, CommandError> {
-    if let Err(message) = format::active(space)?.require(Format::V4, "a Kafka consumer") {
-        return refuse_for(Reason::FormatInactive, message);
-    }
     if Consumer::all(space, scope.tenant, CONSUMERS_MAX)?.len() == CONSUMERS_MAX {
         let message = format!("the tenant has {CONSUMERS_MAX} consumers already; delete one");
         return refuse(Code::ResourceExhausted, message);
@@ -124,9 +121,6 @@ fn reset(
     scope: Scope<'_>,
     mut row: Consumer,
 ) -> Result<Consumer, CommandError> {
-    if let Err(message) = format::active(space)?.require(Format::V5, "resetting a consumer") {
-        return refuse_for(Reason::FormatInactive, message);
-    }
     let lost = std::mem::take(&mut row.lost_offsets);
     if lost.is_empty() {
         let message = format!("{:?} has lost no offset; `consumer seek` changes one", row.name);

@@ -5,7 +5,7 @@
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{MessageSent, Origin};
 use onebox_service::personal::lacks_guessed_value;
-use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, Sealed, TenantId, format};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, Sealed, TenantId};
 
 /// Returns the reason why a message must wait for an operator.
 pub(super) fn of(
@@ -22,8 +22,7 @@ pub(super) fn of(
         )));
     }
     let is_doubtful = !message.is_released
-        && lacks_guessed_value(space, tenant, message.request.value.borrowed())?
-        && format::active(space)? >= Format::V6;
+        && lacks_guessed_value(space, tenant, message.request.value.borrowed())?;
     Ok(is_doubtful.then(|| {
         format!(
             "parked until `messages retry`: an erasure has emptied a value of {name}, which names \

@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use onebox_service::workflow::Wake;
 use onebox_service::{
-    Address, Caller, Code, Event, Fault, Format, MethodId, Reason, Refusal, Sealed, TenantId,
+    Address, Caller, Code, Event, Fault, MethodId, Reason, Refusal, Sealed, TenantId,
 };
 use prost::Message;
 
@@ -233,9 +233,9 @@ fn receive(
         false => Parking::default(),
     };
     // The seed of the random numbers must not leave the partition.
-    let execution = match entry.writer.open.format >= Format::V5 && !is_own {
-        true => xxh3_64_with_seed(&now.0.to_le_bytes(), entry.writer.open.seed) >> 32,
-        false => 0,
+    let execution = match is_own {
+        true => 0,
+        false => xxh3_64_with_seed(&now.0.to_le_bytes(), entry.writer.open.seed) >> 32,
     };
     let (mut receipts, mut bytes, rows_before) = (Vec::new(), 0, entry.writer.rows_used);
     let numbers = batch.outbox.delivered.saturating_add(1)..u64::MAX;
@@ -363,7 +363,7 @@ fn follow(
     let is_complete = executed == page.events.len() || mutant("rest of followed events lost");
     let position = if is_complete { page.next } else { page.events[executed - 1].position() };
     let mut source = Source { position, ..Source::default() };
-    source.set_error(&entry.writer.state, shortened(&error), reason_number)?;
+    source.set_error(shortened(&error), reason_number);
     store_source(&mut LoggedKeyspace { space: &mut entry.writer.state, log }, scope, source)
 }
 

@@ -8,7 +8,7 @@ use onebox_service::delivery::DeliveryResponse;
 use onebox_service::delivery_rows::{DeliveryRow, LastError, deactivate};
 use onebox_service::message::{MessageSent, Origin, Outbox, RETURNED, Receipt};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, Refusal, format};
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Reason, Refusal};
 
 use super::replies::Replies;
 use super::{Scope, doubts, shortened};
@@ -25,7 +25,7 @@ pub(crate) fn store_receipts(
 ) -> Result<(), Fault> {
     let outbox = Outbox::get(space, scope.tenant, &scope.name)?;
     if let Some(mut outbox) = outbox.filter(|outbox| awaits_receipts(outbox, before)) {
-        outbox.set_error(space, shortened(&before.error), before.reason_number)?;
+        outbox.set_error(shortened(&before.error), before.reason_number);
         complete(space, scope, (service, replies), outbox, receipts)?;
     }
     Ok(())
@@ -44,7 +44,6 @@ fn complete(
     mut outbox: Outbox,
     receipts: &[Receipt],
 ) -> Result<Outbox, Fault> {
-    let has_executions = format::active(space)? >= Format::V5;
     let mut results = Vec::new();
     for receipt in receipts {
         let key = (name, outbox.delivered + 1);
@@ -52,7 +51,7 @@ fn complete(
         let Some(message) = message.filter(|_| receipt.number == key.1) else { break };
         MessageSent::delete(space, tenant, &key)?;
         outbox.delivered += 1;
-        outbox.execution = if has_executions { receipt.execution } else { 0 };
+        outbox.execution = receipt.execution;
         results.extend(replies.reply_to(space, (service, tenant), (message, None), receipt)?);
     }
     if outbox.delivered == outbox.sent || mutant("outbox with messages deactivated") {

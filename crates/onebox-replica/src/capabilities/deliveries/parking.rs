@@ -8,9 +8,7 @@ use std::collections::BTreeSet;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{MessageSent, Origin, Outbox};
 use onebox_service::workflow::Wake;
-use onebox_service::{
-    Address, Fault, Format, Keyspace, KeyspaceMut, Sealed, TenantId, Time, format,
-};
+use onebox_service::{Address, Fault, Keyspace, KeyspaceMut, Sealed, TenantId, Time};
 
 use crate::limits::PARKED_MESSAGES_MAX;
 
@@ -30,9 +28,6 @@ impl Parking {
         tenant: TenantId,
         service: &str,
     ) -> Result<Parking, Fault> {
-        if format::active(space)? < Format::V5 {
-            return Ok(Parking::default());
-        }
         let name = Address::parked(service).to_string();
         let outbox = Outbox::get(space, tenant, &name)?.unwrap_or_default();
         let mut runs = BTreeSet::new();

@@ -7,7 +7,7 @@ use onebox_service::message::{MessageSent, Origin, Receipt};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::personal::{PersonalFields, Sealer, seal_reply};
 use onebox_service::workflow::{self, Wake};
-use onebox_service::{Address, Fault, Format, Keyspace, KeyspaceMut, Sealed, TenantId, format};
+use onebox_service::{Address, Fault, Keyspace, KeyspaceMut, Sealed, TenantId};
 use prost::Message;
 
 use super::Scope;
@@ -48,8 +48,7 @@ impl Replies {
         receipt: &Receipt,
     ) -> Result<Origin, Fault> {
         let Some(fields) = self.fields else { return Ok(Origin::CallResult) };
-        let is_doubtful = Sealer::new(fields, tenant).is_doubtful(space, call, receipt)?
-            && format::active(space)? >= Format::V6;
+        let is_doubtful = Sealer::new(fields, tenant).is_doubtful(space, call, receipt)?;
         Ok(if is_doubtful { Origin::DoubtfulResult } else { Origin::CallResult })
     }
 
@@ -75,7 +74,6 @@ impl Replies {
         origin: Origin,
     ) -> Result<(), Fault> {
         let Some(wake) = Wake::in_request(&reply.request) else {
-            let origin = if format::active(space)? < Format::V5 { Origin::Sent } else { origin };
             return MessageSent { origin: origin.into(), ..reply }.enqueue(
                 space,
                 scope.tenant,

@@ -12,14 +12,14 @@ use onebox_service::delivery::{
     Acquire, Advance, DeliveryResponse, ParkedEvent, Subscription, SubscriptionAction,
     WebhookUpdate,
 };
-use onebox_service::delivery_rows::{DeliveryRow, LastError, activate, deactivate};
+use onebox_service::delivery_rows::{DeliveryRow, activate, deactivate};
 use onebox_service::mutant::mutant;
 use onebox_service::ordering::{OpenValue, OrderingField};
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Reason, TenantId, format};
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, TenantId};
 
 use super::open_values::{OpenValues, stored_values};
 use super::{Scope, shortened, value_leases};
-use crate::capabilities::seam::{CommandError, refuse, refuse_for};
+use crate::capabilities::seam::{CommandError, refuse};
 use crate::limits::{PARKED_EVENTS_MAX, SECOND};
 
 /// Executes an action on the subscription of `scope`.
@@ -31,11 +31,6 @@ pub(crate) fn execute(
     last_event: u64,
 ) -> Result<DeliveryResponse, CommandError> {
     let Scope { tenant, name, .. } = scope;
-    if let Some(feature) = feature_of_format_4(&action)
-        && let Err(message) = format::active(space)?.require(Format::V4, feature)
-    {
-        return refuse_for(Reason::FormatInactive, message);
-    }
     let Some(mut row) = Subscription::get(space, tenant, &name)? else {
         let SubscriptionAction::Create(new) = action else {
             return refuse(Code::NotFound, format!("the tenant has no subscription {name:?}"));
@@ -146,18 +141,6 @@ fn has_same_settings(row: &Subscription, new: &Subscription) -> bool {
         && (&row.types, &row.url, options(row)) == (&new.types, &new.url, options(new))
 }
 
-/// Returns the name of what a leader of format 3 would drop from the row.
-fn feature_of_format_4(action: &SubscriptionAction) -> Option<&'static str> {
-    if let SubscriptionAction::Create(new) = action {
-        return (new.park_after_seconds > 0
-            || new.pauses_if_gone
-            || new.order_by.is_some()
-            || new.topic().is_some())
-        .then_some("this option");
-    }
-    matches!(action, SubscriptionAction::Update(_)).then_some("updating a subscription")
-}
-
 fn updated(mut row: Subscription, update: WebhookUpdate, scope: Scope<'_>) -> Subscription {
     // A repeated request must not replace the old secret.
     if let Some(secret) = update.secret.filter(|secret| *secret != row.secret) {
@@ -199,7 +182,7 @@ fn change_field(
     field: OrderingField,
     last_event: u64,
 ) -> Result<Subscription, Fault> {
-    if row.topic().is_none() || format::active(space)? < Format::V6 {
+    if row.topic().is_none() {
         return restart(space, scope, Subscription { order_by: Some(field), ..row });
     }
     // A recorded event may be in the topic already. It must repeat in the same series and
@@ -311,11 +294,11 @@ fn advance(
         let key = (name, event.sequence);
         // After a seek, the same event can be parked again.
         row.parked += u32::from(ParkedEvent::get(space, tenant, &key)?.is_none());
-        event.set_error(space, shortened(&event.error), event.reason_number)?;
+        event.error = shortened(&event.error);
         event.put(space, tenant, &key)?;
     }
     let mut row = Subscription { position, rejections, error: shortened(&error), ..row };
-    if row.topic().is_some() && format::active(space)? >= Format::V5 {
+    if row.topic().is_some() {
         row.oversized_event = oversized_event;
         let old = row.partitioning.unwrap_or_default();
         if let Some(partitions) = topic_partitions.filter(|it| *it != old.partitions) {

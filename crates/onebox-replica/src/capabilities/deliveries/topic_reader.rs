@@ -216,8 +216,8 @@ impl Stream {
     }
 }
 
-fn needs_check(Fetch { row, has_anchors, .. }: &Fetch) -> bool {
-    !row.lost_offsets.is_empty() || (*has_anchors && row.anchors.len() < row.offsets.len())
+fn needs_check(Fetch { row, .. }: &Fetch) -> bool {
+    !row.lost_offsets.is_empty() || row.anchors.len() < row.offsets.len()
 }
 
 fn without_records(row: &Consumer) -> FetchedRecords {
@@ -244,7 +244,7 @@ fn check_partitions(
     require_leaders(broker, |it| {
         !row.offsets.contains_key(&it)
             || row.lost_offsets.contains_key(&it)
-            || (fetch.has_anchors && !row.anchors.contains_key(&it))
+            || !row.anchors.contains_key(&it)
     })?;
     if bounds.len() > TOPIC_PARTITIONS_MAX {
         let error =
@@ -264,13 +264,11 @@ fn check_partitions(
         };
         change.offsets.insert(*partition, offset);
     }
-    if fetch.has_anchors {
-        let offsets = row.offsets.iter().chain(&change.offsets);
-        let passed = offsets
-            .filter(|(partition, _)| !row.anchors.contains_key(partition))
-            .map(|(partition, next)| (*partition, bounds[partition].start..*next));
-        change.anchors = continuity::new_anchors(passed.collect(), broker)?;
-    }
+    let offsets = row.offsets.iter().chain(&change.offsets);
+    let passed = offsets
+        .filter(|(partition, _)| !row.anchors.contains_key(partition))
+        .map(|(partition, next)| (*partition, bounds[partition].start..*next));
+    change.anchors = continuity::new_anchors(passed.collect(), broker)?;
     let is_needed = !change.offsets.is_empty() || needs_check(fetch);
     Ok(is_needed.then_some(change))
 }

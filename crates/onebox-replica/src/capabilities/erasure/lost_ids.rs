@@ -14,11 +14,9 @@ use crate::tenants::directory;
 use crate::tenants::ids::SkippedIds;
 
 /// Skips the ids that lost entries may have used, in the open entry. Call it before the partition
-/// creates or receives another tenant. Does nothing without encryption, or below format 5.
+/// creates or receives another tenant. Does nothing without encryption.
 pub(crate) fn skip_lost_ids(entry: &mut EntryContext<'_>) -> Result<(), Fault> {
-    if !entry.writer.state.keys().is_enabled()
-        || entry.writer.active_format()? < RecordKind::SkipTenantIds.format()
-    {
+    if !entry.writer.state.keys().is_enabled() {
         return Ok(());
     }
     let random = xxh3_64_with_seed(&entry.writer.open.time.0.to_le_bytes(), entry.writer.open.seed);

@@ -10,9 +10,7 @@ use std::ops::ControlFlow;
 use onebox_service::delivery::Inbox;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{Outbox, Receipt};
-use onebox_service::{
-    Address, Code, Fault, Keyspace, KeyspaceMut, TenantId, keyspace, row_numbers,
-};
+use onebox_service::{Address, Code, Fault, Keyspace, KeyspaceMut, TenantId, keyspace, row_numbers};
 use prost::Message;
 
 use super::{ErasureStatus, PLATFORM, stored};
@@ -67,7 +65,6 @@ impl Command for ForgetErased {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Self::KIND.format(), "the removal of outboxes and inboxes")),
             needs_disk_space: false,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,

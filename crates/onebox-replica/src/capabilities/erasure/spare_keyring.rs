@@ -40,7 +40,6 @@ impl Command for KeyringSummary {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Self::KIND.format(), "the record of a spare keyring")),
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Retry,

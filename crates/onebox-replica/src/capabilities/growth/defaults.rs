@@ -141,7 +141,7 @@ impl Inheritance {
             return Ok(());
         }
         if versions::check_unless_pushed(&*writer.service, defaults.version).is_err()
-            || !(Format::V4..=Format::NEWEST).contains(&Format(defaults.format))
+            || Format(defaults.format) > Format::NEWEST
         {
             let message = "the leader's build cannot read partition 0; upgrade that node";
             return refuse(Code::FailedPrecondition, message);

@@ -3,7 +3,7 @@
 //! Invariant: a response contains no identity of a row, because a key is data of another caller.
 
 use onebox_service::attempt::ImportRow;
-use onebox_service::{Code, Fault, Format, Keyspace, TenantId, row_numbers};
+use onebox_service::{Code, Fault, Keyspace, TenantId, row_numbers};
 use prost::Message;
 
 use super::{Import, list};
@@ -22,7 +22,6 @@ const SEARCHED_IMPORTS_MAX: usize = 32;
 const POLICY: Policy = Policy {
     runs_on: RunsOn::Leader,
     is_refused_if_fenced: true,
-    needs_format: None,
     needs_disk_space: false,
     needs_room: Room::ForResponse,
     after_fault: AfterFault::Retry,
@@ -158,7 +157,7 @@ fn inspect(
         notes: import_notes::read(space, tenant, name)?,
         version: epoch.version,
         epoch: epoch.number,
-        keeps_notes: onebox_service::format::active(space)? >= Format::V5,
+        keeps_notes: true,
         ..ImportState::default()
     };
     let Some(import) = Import::read(space, tenant, name)? else { return Ok(state) };

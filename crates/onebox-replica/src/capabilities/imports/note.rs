@@ -4,7 +4,7 @@
 //! the marks of the earlier one, and then begins an epoch. Invariant: each row of the earlier run
 //! either had its mark before that lookup, or is refused.
 
-use onebox_service::{Code, Fault, Format};
+use onebox_service::{Code, Fault};
 use prost::Message;
 
 use super::Import;
@@ -47,7 +47,6 @@ impl Command for NoteImport {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Format::V5, "remembering the options of an import")),
             needs_disk_space: true,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,

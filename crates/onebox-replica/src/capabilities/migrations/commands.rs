@@ -10,7 +10,7 @@ use onebox_service::migration::progress::{PartitionProgress, Phase, Stage, Tenan
 use onebox_service::migration::step::{Action, Replay};
 use onebox_service::migration::{Kind, Migration, unfinished};
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Format, Keyspace, Refusal, TenantId, added_index, version};
+use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, version};
 use prost::Message;
 
 use super::steps::{
@@ -37,7 +37,6 @@ impl Command for MigrationCommand {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: None,
             needs_disk_space: self.verb() == Verb::Replay,
             needs_room: if self.verb() == Verb::List { Room::ForExecution } else { Room::InEntry },
             after_fault: AfterFault::Retry,
@@ -295,7 +294,7 @@ fn begin(
         version,
         epoch: 1,
         rows_per_second: MIGRATION_ROWS_PER_SECOND_DEFAULT,
-        is_rate_flexible: entry.writer.active_format()? >= Format::V6,
+        is_rate_flexible: true,
         old_tables: migration.old_tables().map(|table| table.id).collect(),
         ..row.ended()
     })
@@ -337,7 +336,7 @@ fn replay(
     if events.max(replays.len()) > REPLAY_EVENTS_MAX || bytes > bytes_max {
         return refused(format!("the command has {events} events in {bytes} bytes; send fewer"));
     }
-    let is_copied = copied_steps::are_used(entry)?;
+    let is_copied = copied_steps::are_used(entry);
     if is_copied && replays.iter().any(|it| it.positions.len() != it.replay.events.len()) {
         return refused("the command lacks the positions of its events; upgrade onebox");
     }

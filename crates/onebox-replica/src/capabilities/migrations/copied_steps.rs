@@ -5,17 +5,17 @@
 
 use onebox_service::migration::progress::EventPosition;
 use onebox_service::migration::step::{self, Action, Quantum, Replay};
-use onebox_service::{Failure, Fault, Format, Keyspace, TenantId};
+use onebox_service::{Failure, Keyspace, TenantId};
 
 use crate::capabilities::seam::{EntryContext, PlatformRecord};
 use crate::limits::{SCRIPT_STEP_BYTES_MAX, SCRIPT_STEP_ITEMS_MAX};
 
 /// Returns true if the log has the writes of the tenants' steps, instead of the steps.
-pub(super) fn are_used(entry: &EntryContext<'_>) -> Result<bool, Fault> {
-    let (service, format) = (&entry.writer.service, entry.writer.active_format()?);
-    Ok((service.logs_rows() && format >= Format::V5)
+pub(super) fn are_used(entry: &EntryContext<'_>) -> bool {
+    let service = &entry.writer.service;
+    service.logs_rows()
         || entry.writer.state.may_be_deploying()
-        || (service.personal_fields().is_some() && format >= Format::V6))
+        || service.personal_fields().is_some()
 }
 
 /// Executes and logs a step or its beginning, and returns the number of its rows or events.

@@ -259,7 +259,6 @@ pub(super) fn begin(
     rate: u32,
 ) -> Result<PartitionProgress, CommandError> {
     let state = &entry.writer.state;
-    entry.writer.active_format()?.require(Format::V6, "a change of tables").or_else(refused)?;
     match (row.stage(), &row.fill) {
         (Stage::Idle, _) => check_is_stable(entry)?,
         (Stage::Running, Some(other)) => return refused(busy(other)),

@@ -139,7 +139,7 @@ fn log_watched(
 ) -> Result<usize, Failure> {
     let is_copied = tenant != TenantId::PLATFORM
         && !matches!(action, Action::Wipe(_))
-        && copied_steps::are_used(entry)?;
+        && copied_steps::are_used(entry);
     let log = |entry: &mut EntryContext<'_>| match is_copied {
         true => copied_steps::log(entry, tenant, action, positions),
         false => entry.log(tenant, action),

@@ -11,7 +11,7 @@ use onebox_service::function::services::Serving;
 use onebox_service::migration::Migration;
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::{
-    Fault, Format, Keyspace, Refusal, Sealed, TenantId, Time, added_index, row_numbers, version,
+    Fault, Keyspace, Refusal, Sealed, TenantId, Time, added_index, row_numbers, version,
 };
 use onebox_store::state::State;
 use prost::Message;
@@ -72,7 +72,6 @@ impl Command for MoveCommand {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Retry,
@@ -177,12 +176,9 @@ fn move_context(
     // A tenant moves only between partitions with the same tables.
     let has_layout = migration.layout != 0 && !entry.writer.service.logs_rows();
     let layout = has_layout.then(|| ModuleId::of(&migration.layout.to_be_bytes()));
-    // A leader of the previous release would migrate a tenant while it arrives.
     let is_stable = fill.is_none()
         && migration.abandoned.is_none()
-        && migration.fill.is_none_or(|fill| fill.leftovers.is_empty())
-        && (stage == Stage::Idle
-            || onebox_service::format::active(&entry.writer.state)? >= Format::V4);
+        && migration.fill.is_none_or(|fill| fill.leftovers.is_empty());
     let pending = Migration::pending(entry.writer.active_schema()?, &entry.writer.state)?;
     let is_running = matches!(stage, Stage::Running | Stage::Cancelling);
     let is_stable = is_stable && (pending.is_some() || !is_running);

@@ -38,8 +38,7 @@ pub(crate) fn admit_batch(
         Some(ERASED)
     } else if context.version != Some(sent.version) {
         Some(
-            "the destination has another version of apply, fills an index or the tables of a push, \
-             or migrates in format 3",
+            "the destination has another version of apply, or fills an index or the tables of a push",
         )
     } else if context.module_hash() != sent.module {
         Some("the destination has another version of the service; repeat the push, and retry")

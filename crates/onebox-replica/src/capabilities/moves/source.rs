@@ -63,8 +63,7 @@ impl Source<'_> {
             return rejected(code, &why);
         }
         let Some(version) = self.context.version else {
-            let why = "the partition fills an index or the tables of a push, or migrates tables in \
-                       format 3; retry later";
+            let why = "the partition fills an index or the tables of a push; retry later";
             return rejected(Code::FailedPrecondition, why);
         };
         if self.has_switched(new.source.id())? {

@@ -5,8 +5,9 @@
 //! earlier release, stays active without a keyring.
 
 use onebox_service::person::Sealing;
-use onebox_service::{Code, Fault, Format, Keyspace, Service, TenantId};
+use onebox_service::{Code, Fault, Keyspace, Service, TenantId};
 
+use crate::capabilities::growth;
 use crate::capabilities::migrations::steps::has_events;
 use crate::capabilities::seam::{CommandError, EntryContext, LeaderContext, refuse};
 
@@ -79,9 +80,7 @@ fn activate(entry: &mut EntryContext<'_>, is_alone: bool) -> Result<(), Fault> {
     let Some(keyring) = entry.writer.state.person_keys().map(|keys| keys.id()) else {
         return Ok(());
     };
-    if entry.writer.open.format < Format::V5
-        || entry.memory.timelines.is_fenced(&entry.writer.state)?
-    {
+    if entry.memory.timelines.is_fenced(&entry.writer.state)? || growth::awaits_defaults(entry)? {
         return Ok(());
     }
     if is_alone || (!entry.memory.growth.is_added && !has_events(entry)?) {

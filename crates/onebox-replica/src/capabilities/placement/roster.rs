@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use onebox_service::{Code, Fault, Format, Keyspace, TenantId, row_numbers};
+use onebox_service::{Code, Fault, Keyspace, TenantId, row_numbers};
 use prost::Message;
 
 use crate::capabilities::seam::{
@@ -60,7 +60,6 @@ impl Command for RosterChange {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Format::V5, "the list of nodes")),
             needs_disk_space: false,
             needs_room: Room::InEntry,
             after_fault: AfterFault::Retry,

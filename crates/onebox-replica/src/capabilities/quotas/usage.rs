@@ -25,7 +25,6 @@ impl Command for UsageQuery {
         Policy {
             runs_on: RunsOn::Leader,
             is_refused_if_fenced: false,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::ForResponse,
             after_fault: AfterFault::Retry,

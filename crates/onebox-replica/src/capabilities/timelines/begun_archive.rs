@@ -3,7 +3,7 @@
 //! A folder that is not mounted, or a wrong prefix, looks like an empty store. Without this record,
 //! a leader would begin a second archive there, and the real one would end unnoticed.
 
-use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, Time, row_numbers};
 use prost::Message;
 
 use super::platform_key;
@@ -49,10 +49,7 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
         return Ok(());
     }
     let EntryContext { writer, memory } = leader.entry();
-    if writer.active_format()? < Format::V5
-        || archive.is_recorded(&writer.state)?
-        || memory.timelines.is_fenced(&writer.state)?
-    {
+    if archive.is_recorded(&writer.state)? || memory.timelines.is_fenced(&writer.state)? {
         return Ok(());
     }
     leader.begin_entry()?.log(TenantId::PLATFORM, &archive)

@@ -43,7 +43,6 @@ impl Command for EndedTimeline {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: false,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,
@@ -86,7 +85,6 @@ impl Command for Fence {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: false,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,
@@ -139,7 +137,6 @@ impl Command for PauseOutgoing {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Self::KIND.format(), "`pause`")),
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,
@@ -180,7 +177,6 @@ impl Command for ResumeOutgoing {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,

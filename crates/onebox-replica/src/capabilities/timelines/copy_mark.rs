@@ -25,7 +25,6 @@ impl Command for CopyMark {
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_format: Some((Self::KIND.format(), "the mark of a copy")),
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,

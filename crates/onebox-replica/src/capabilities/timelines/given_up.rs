@@ -3,7 +3,7 @@
 //! The cut that states this is in the archive. A cluster that is restored from a backup has no such
 //! archive. Without this record, its readers would wait forever for the deleted events.
 
-use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, TenantId, row_numbers};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, TenantId, row_numbers};
 use onebox_store::LogIndex;
 use prost::Message;
 
@@ -40,10 +40,7 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
         return Ok(());
     }
     let EntryContext { writer, memory } = leader.entry();
-    if last <= read(&writer.state)?
-        || writer.active_format()? < Format::V6
-        || memory.timelines.is_fenced(&writer.state)?
-    {
+    if last <= read(&writer.state)? || memory.timelines.is_fenced(&writer.state)? {
         return Ok(());
     }
     leader.begin_entry()?.log(TenantId::PLATFORM, &GivenUp { last: last.0 })

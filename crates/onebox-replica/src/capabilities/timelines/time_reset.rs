@@ -46,7 +46,6 @@ impl Command for ResetTime {
         Policy {
             runs_on: RunsOn::AnyReplica,
             is_refused_if_fenced: false,
-            needs_format: None,
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,

@@ -175,12 +175,9 @@ fn a_reset_accepts_the_report_of_a_restore_from_each_release() {
 }
 
 #[test]
-fn an_outbox_stores_its_reason_only_in_format_5() {
-    let reset = |mut harness: Harness| {
-        reset_for_reason(&mut harness, "other words", Reason::NumberingBroken as u32)
-    };
-    assert_eq!(reset(Harness::new(Limits::default())), Ok(()));
-    assert_eq!(reset(super::formats::upgraded()), Err(Code::FailedPrecondition));
+fn an_outbox_stores_its_reason() {
+    let harness = &mut Harness::new(Limits::default());
+    assert_eq!(reset_for_reason(harness, "other words", Reason::NumberingBroken as u32), Ok(()));
 }
 
 #[test]

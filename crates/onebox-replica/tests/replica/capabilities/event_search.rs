@@ -9,7 +9,7 @@ use onebox_service::keyspace::Direction;
 use onebox_service::{Format, TenantId};
 use onebox_store::LogIndex;
 
-use super::formats::{activate, upgraded, with_build};
+use super::formats::{of_build, with_build};
 use crate::harness::{Harness, create_tenant, of_tenant, set};
 
 const SMALL: TenantId = TenantId(2);
@@ -79,15 +79,14 @@ fn a_search_reads_only_the_ranges_with_events_of_its_tenant() {
 
 #[test]
 fn a_search_reads_all_entries_since_the_creation_in_which_an_older_format_has_events() {
-    let mut harness = with_build(upgraded(), Format::NEWEST);
-    activate(&mut harness, Format::V5);
+    let mut harness = of_build(Format::V5);
     let (session, sequence) = (harness.session(), harness.next());
     let created = harness.published().next().0;
     harness.execute(create_tenant(session, sequence, "small"));
     write(&mut harness, session, 20);
     let all = created..=harness.published().0;
     assert_eq!(reads(&harness, SMALL), [all]);
-    activate(&mut harness, Format::V6);
+    let mut harness = with_build(harness, Format::NEWEST);
     let [first, second] = [20, 20].map(|others| write(&mut harness, session, others));
     assert_eq!(reads(&harness, SMALL), [created..=first, second..=second]);
 }

@@ -1,25 +1,22 @@
-//! Tests of the activation of a format, and of `pause`, which needs format 4.
+//! Tests of the activation of a format, and of `pause`.
 
-use onebox_replica::capabilities::growth::GrowthCommand;
 use onebox_replica::capabilities::timelines::{PauseOutgoing, ResumeOutgoing};
 use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::{Input, Limits, Origin, PartitionCommand, Token};
 use onebox_service::attempt::Reply;
-use onebox_service::delivery::{Subscription, SubscriptionAction, WebhookUpdate};
-use onebox_service::{Code, FaultKind, Format};
+use onebox_service::{Code, FaultKind, Format, format};
 use onebox_store::format_file;
 
-use crate::capabilities::deliveries::act;
 use crate::capabilities::timers::{pass, schedule};
-use crate::harness::{Harness, Member, SECOND, assert_refused, was_repeated};
+use crate::harness::{Harness, Member, SECOND, was_repeated};
 
-/// Returns a partition that a build of format 3 has created, with a timer, under this build.
-pub(super) fn upgraded() -> Harness {
-    let member = Member::single(Format::V3);
+/// Returns a partition that a build with this newest format has created, with a timer.
+pub(super) fn of_build(format_max: Format) -> Harness {
+    let member = Member::single(format_max);
     let mut harness = Harness::member(Limits::default(), 4 << 20, usize::MAX / 4, member);
     harness.run_until_idle();
     schedule(&mut harness, "cell", 10 * SECOND, 0, false);
-    with_build(harness, Format::V4)
+    harness
 }
 
 pub(super) fn with_build(mut harness: Harness, format_max: Format) -> Harness {
@@ -34,39 +31,55 @@ fn command(harness: &mut Harness, input: impl FnOnce(Token) -> Input) -> Reply {
     harness.reply(token).expect("every command gets a reply").clone()
 }
 
-pub(super) fn activate(harness: &mut Harness, format: Format) -> Reply {
+fn activate(harness: &mut Harness, format: Format) -> Reply {
     command(harness, |token| {
         Input::command(token, PartitionCommand::ActivateFormat(ActivateFormat(format)))
     })
 }
 
-#[test]
-fn before_the_activation_pause_is_refused_and_the_old_build_can_return() {
-    let mut harness = upgraded();
-    let refusal = command(&mut harness, |token| {
-        Input::command(token, PartitionCommand::PauseOutgoing(PauseOutgoing))
-    });
-    assert_refused(&refusal, Code::FailedPrecondition, "run `cluster format activate`");
-    assert_eq!(was_repeated(&activate(&mut harness, Format(5))), Err(Code::FailedPrecondition));
-    pass(&mut harness, 10 * SECOND);
-    let harness = with_build(harness, Format::V3);
-    assert_eq!((harness.replica.status().format, harness.timers().len()), (Format::V3, 0));
+fn stored_format(harness: &Harness) -> Format {
+    format::active(harness.replica.view()).unwrap()
 }
 
 #[test]
-fn an_activation_marks_the_disk_and_can_be_repeated() {
-    let mut harness = upgraded();
-    assert_eq!(was_repeated(&activate(&mut harness, Format::V4)), Ok(false));
-    assert_eq!(harness.replica.status().format, Format::V4);
-    let refused = format_file::check(&harness.disk, Format::V3).map_err(|fault| fault.kind);
-    assert_eq!(refused, Err(FaultKind::Version));
-    assert_eq!(was_repeated(&activate(&mut harness, Format::V4)), Ok(true));
+fn a_leader_activates_format_6_in_older_data_without_a_request() {
+    for older in [Format::V4, Format::V5] {
+        let harness = of_build(older);
+        let time = harness.replica.view().position().time;
+        assert_eq!(stored_format(&harness), older);
+        let mut harness = with_build(harness, Format::NEWEST);
+        assert_eq!(stored_format(&harness), Format::V6);
+        assert_eq!((harness.replica.view().position().time, harness.timers().len()), (time, 1));
+        pass(&mut harness, 10 * SECOND);
+        assert_eq!(harness.timers().len(), 0);
+    }
+}
+
+#[test]
+fn a_command_on_a_full_disk_activates_format_6_before_it_is_logged() {
+    let mut harness = of_build(Format::V5);
+    harness.member.format_max = Format::NEWEST;
+    let mut harness = harness.reopened(Limits::default(), crate::service::Replay::Correct);
+    harness.inputs.push(Input::DiskFree { bytes: 0 });
+    harness.run_until_idle();
+    assert_eq!(stored_format(&harness), Format::V5);
+    command(&mut harness, |it| Input::command(it, PartitionCommand::PauseOutgoing(PauseOutgoing)));
+    assert_eq!(stored_format(&harness), Format::V6);
+}
+
+#[test]
+fn an_activation_needs_a_build_with_the_format_and_can_be_repeated() {
+    let mut harness = of_build(Format::V6);
+    assert_eq!(was_repeated(&activate(&mut harness, Format::V7)), Err(Code::FailedPrecondition));
+    let mut harness = with_build(harness, Format::V7);
+    assert_eq!(was_repeated(&activate(&mut harness, Format::V7)), Ok(false));
+    assert_eq!(harness.replica.status().format, Format::V7);
+    assert_eq!(was_repeated(&activate(&mut harness, Format::V7)), Ok(true));
 }
 
 #[test]
 fn a_pause_holds_timers_across_a_restart() {
-    let mut harness = upgraded();
-    activate(&mut harness, Format::V4);
+    let mut harness = of_build(Format::NEWEST);
     assert_eq!(
         was_repeated(&command(&mut harness, |token| Input::command(
             token,
@@ -90,33 +103,11 @@ fn a_new_partition_has_the_newest_format() {
 }
 
 #[test]
-fn the_new_options_of_webhooks_need_format_4() {
-    let mut harness = upgraded();
-    let old = Subscription { url: "mock".to_owned(), park_after: 1, ..Subscription::default() };
-    act(&mut harness, "old", SubscriptionAction::Create(old.clone())).unwrap();
-    for (name, action) in [
-        ("new", SubscriptionAction::Create(Subscription { pauses_if_gone: true, ..old })),
-        ("old", SubscriptionAction::Update(WebhookUpdate::default())),
-    ] {
-        assert_eq!(act(&mut harness, name, action), Err(Code::FailedPrecondition));
-    }
-}
-
-#[test]
-fn a_cluster_of_format_4_can_add_partitions_before_the_next_activation() {
-    let mut harness = with_build(upgraded(), Format::NEWEST);
-    activate(&mut harness, Format::V4);
-    let add = PartitionCommand::Growth(GrowthCommand::add(1, 2));
-    assert_eq!(was_repeated(&command(&mut harness, |token| Input::command(token, add))), Ok(false));
-    assert_eq!(with_build(harness, Format::V4).replica.status().format, Format::V4);
-}
-
-#[test]
-fn a_build_of_format_4_opens_an_added_partition_until_the_next_activation() {
+fn a_build_of_format_6_opens_an_added_partition_until_the_next_activation() {
     let member = Member { origin: Origin::Added, ..Member::single(Format::NEWEST) };
     let mut harness = Harness::member(Limits::default(), 4 << 20, usize::MAX / 4, member);
     harness.run_until_idle();
-    assert_eq!(format_file::check(&harness.disk, Format::V4), Ok(Format::V4));
+    assert_eq!(format_file::check(&harness.disk, Format::V6), Ok(Format::V6));
     activate(&mut harness, Format::NEWEST);
     assert_eq!(format_file::check(&harness.disk, Format::NEWEST), Ok(Format::NEWEST));
 }

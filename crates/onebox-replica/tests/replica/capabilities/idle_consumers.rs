@@ -72,7 +72,7 @@ fn only_the_first_checks_download_a_record_until_the_topic_is_replaced() {
         let anchor = Anchor { from: 0, last, time_ms_max: 7 };
         let (offsets, anchors) = ([(0, END)].into(), [(0, anchor)].into());
         let row = Consumer { offsets, anchors, ..Consumer::default() };
-        let fetch = Fetch { consumer: "in".to_owned(), row, has_anchors: true, limit: 1 };
+        let fetch = Fetch { consumer: "in".to_owned(), row, limit: 1 };
         let mut reader = TopicReader::new(MINUTE);
         for minute in 0..5 {
             let fetched = reader.read(minute * MINUTE, &fetch, &mut topic).unwrap();

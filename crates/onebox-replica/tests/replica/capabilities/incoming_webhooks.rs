@@ -1,22 +1,13 @@
 //! Tests of the lifetime of the ids of incoming webhooks.
 
 use onebox_replica::Limits;
-use onebox_service::{Code, Format, webhook};
+use onebox_service::{Code, webhook};
 
-use super::formats::{activate, upgraded};
 use crate::harness::{Harness, SECOND, set, was_repeated, with_key};
 
 fn is_repeated(harness: &mut Harness, body: &[u8]) -> Result<bool, Code> {
     let attempt = with_key(&webhook::key("Set", "evt_1"), set(harness.session(), 1, "cell", body));
     was_repeated(&harness.execute(attempt))
-}
-
-#[test]
-fn a_webhook_waits_for_format_4() {
-    let mut harness = upgraded();
-    assert_eq!(is_repeated(&mut harness, b""), Err(Code::Unavailable));
-    activate(&mut harness, Format::V4);
-    assert_eq!(is_repeated(&mut harness, b""), Ok(false));
 }
 
 #[test]

@@ -434,14 +434,15 @@ fn a_rebuild_switches_beside_an_active_function_only_with_force() {
 
 #[test]
 fn an_activation_does_not_lower_the_first_version_of_an_empty_partition() {
-    // With a later format, the first leader would log its activation.
     let empty = Harness::member(
         Limits::default(),
         4 << 20,
         4 << 20,
-        Member::single(onebox_service::Format::V3),
+        Member::single(onebox_service::Format::NEWEST),
     );
     let mut harness = empty.reopened_with(Limits::default(), Arc::new(Next::<true, 3>));
+    // With a full disk, the leader writes no first entry by itself.
+    harness.inputs.push(Input::DiskFree { bytes: 0 });
     harness.run_until_idle();
     let token = harness.token();
     harness.inputs.push(Input::command(token, PartitionCommand::ActivateVersion(ActivateVersion)));

@@ -262,8 +262,8 @@ fn a_copy_relies_only_on_an_archive_that_has_its_missing_entries() {
 
 #[test]
 fn a_checkpoint_before_the_first_request_needs_no_version_of_apply() {
-    // With a later format, the first entry would activate that format and a version.
-    let member = Member::single(Format::V3);
+    // The first entry of any other partition would activate a format and a version.
+    let member = Member { origin: onebox_replica::Origin::Added, ..Member::single(Format::NEWEST) };
     let mut harness = Harness::member(Limits::default(), 64 << 10, 1 << 20, member);
     // A membership change fills the log without a request.
     let (store, token) = (Arc::default(), harness.token());

@@ -40,7 +40,7 @@ pub struct FieldPlace {
     /// The `google.protobuf.FieldDescriptorProto.Type` of the last field.
     #[prost(int32, tag = "3")]
     pub kind: i32,
-    /// With a topic: the sequence of the first event to which the place applies. Needs format 6.
+    /// With a topic: the sequence of the first event to which the place applies.
     #[prost(uint64, tag = "4")]
     pub since: u64,
 }

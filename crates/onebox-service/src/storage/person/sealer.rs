@@ -14,9 +14,9 @@ use super::envelope::{Header, OpenedValue, SealedValue, is_envelope};
 use super::fields::{Leaf, PersonalFields};
 use super::handles::{Handles, PLACEHOLDER};
 use super::owners::{OMITTED, OWNERS_MAX, Owners};
-use crate::person::{self, MARK, Opened, Persons, SealError, erased_token, person_of};
+use crate::person::{self, Opened, Persons, SealError, erased_token, person_of};
 use crate::values::encoding::{Edit, Value};
-use crate::{Code, Failure, Fault, Format, Keyspace, Refusal, Sealed, TenantId, format, version};
+use crate::{Code, Failure, Fault, Keyspace, Refusal, Sealed, TenantId, version};
 
 /// Bytes that the sealing of personal values adds to a request, a response or a message.
 pub const SEALING_BYTES_MAX: usize = 256 * 1024;
@@ -100,7 +100,6 @@ pub struct Sealer {
     /// Those of them whose stored message names another person than their owner, with that person.
     pub(crate) misplaced: BTreeSet<(Option<String>, Vec<u8>)>,
     keys: Option<Persons>,
-    has_format: bool,
 }
 
 impl fmt::Debug for Sealer {
@@ -127,7 +126,6 @@ impl Sealer {
             copyable: BTreeSet::new(),
             misplaced: BTreeSet::new(),
             keys: None,
-            has_format: false,
         }
     }
 
@@ -335,7 +333,6 @@ impl Sealer {
                     leaf.set(self.seal_value(space, leaf.value, &[person.to_owned()])?.token)
                 );
             }
-            self.require_format_of(space, person)?;
             let sealed = self.keys(space)?.seal(space, person, leaf.value);
             Ok(leaf.set(sealed.inspect_err(|_| self.missing += 1)?.into_bytes()))
         })?;
@@ -457,7 +454,7 @@ impl Sealer {
         self.missing += 1;
         let blank = self.fields.blank(name, clear).into_owned();
         let header = Header { values: vec![SealedValue::default()], ..Header::default() };
-        Ok(Some(if self.has_format { header.wrap(&blank) } else { blank }))
+        Ok(Some(header.wrap(&blank)))
     }
 
     /// Returns the envelope of a message, or `None` if it has no personal values.
@@ -517,10 +514,8 @@ impl Sealer {
         clear: &[u8],
         owners: &[String],
     ) -> Result<SealedValue, Failure> {
-        self.require_format(space)?;
         let mut token = if owners.is_empty() { Vec::new() } else { clear.to_vec() };
         for person in owners {
-            self.require_format_of(space, person)?;
             token = match self.keys(space)?.seal(space, person, &token) {
                 Err(SealError::Erased(_)) => Vec::new(),
                 sealed => sealed?.into_bytes(),
@@ -528,28 +523,6 @@ impl Sealer {
         }
         self.missing += usize::from(token.is_empty());
         Ok(SealedValue { token, layers: owners.len() as u32, ..SealedValue::default() })
-    }
-
-    pub(crate) fn require_format(&mut self, space: &dyn Keyspace) -> Result<(), Failure> {
-        if !self.has_format {
-            let checked = format::active(space)?.require(Format::V5, "a personal field");
-            checked.map_err(|it| Failure::Refused(Refusal::platform(Code::Unimplemented, it)))?;
-            self.has_format = true;
-        }
-        Ok(())
-    }
-
-    /// Like [`Sealer::require_format`]. An older release would derive another key for a kind.
-    pub(crate) fn require_format_of(
-        &mut self,
-        space: &dyn Keyspace,
-        person: &str,
-    ) -> Result<(), Failure> {
-        if person.contains(MARK) {
-            let checked = format::active(space)?.require(Format::V6, "a kind of person");
-            checked.map_err(|it| Failure::Refused(Refusal::platform(Code::Unimplemented, it)))?;
-        }
-        self.require_format(space)
     }
 
     pub(crate) fn keys(&mut self, space: &dyn Keyspace) -> Result<&Persons, Fault> {

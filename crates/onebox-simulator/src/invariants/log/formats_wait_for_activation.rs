@@ -18,12 +18,8 @@ struct Released {
     event_max: u32,
 }
 
-const RELEASED: [Released; (Format::NEWEST.0 - Format::OLDEST.0) as usize] = [
-    Released { format: Format::V3, kind_max: 23, event_max: (1 << 27) + 14 },
-    Released { format: Format::V4, kind_max: 29, event_max: (1 << 27) + 17 },
-    Released { format: Format::V5, kind_max: 45, event_max: (1 << 27) + 18 },
-    Released { format: Format::V6, kind_max: 50, event_max: (1 << 27) + 20 },
-];
+const RELEASED: [Released; (Format::NEWEST.0 - Format::OLDEST.0) as usize] =
+    [Released { format: Format::V6, kind_max: 50, event_max: (1 << 27) + 20 }];
 
 #[derive(Default)]
 pub(crate) struct Formats {
@@ -64,7 +60,7 @@ impl Formats {
             }
         }
         let (format, active) = (entry.header.format, self.active);
-        if format != active {
+        if format != active || format < Format::OLDEST {
             return violated(format!("has format {format}, and format {active} is active"));
         }
         Ok(())

@@ -6,23 +6,22 @@
 use std::collections::BTreeSet;
 
 use onebox_replica::WRONG_RESPONSE_SUFFIX;
+use onebox_service::Code;
 use onebox_service::attempt::{Reply, RequestId};
-use onebox_service::{Code, Format};
 
 use crate::plan::Plan;
 use crate::plan::faults::Fault;
 use crate::report::verdict::Violation;
 
-/// The requests that have failed with `DATA_LOSS` in a format that logs this error.
+/// The requests that have failed with `DATA_LOSS`.
 #[derive(Debug, Default)]
 pub(crate) struct FailedRequests(BTreeSet<(u64, u64)>);
 
 impl FailedRequests {
     /// Records the reply to an attempt. Returns true if its request has failed.
-    pub(crate) fn add(&mut self, id: RequestId, reply: &Reply, format: Format) -> bool {
+    pub(crate) fn add(&mut self, id: RequestId, reply: &Reply) -> bool {
         let id = (id.session.0, id.sequence.0);
-        if format >= Format::V5 && matches!(reply, Reply::Refused(it) if it.code == Code::DataLoss)
-        {
+        if matches!(reply, Reply::Refused(it) if it.code == Code::DataLoss) {
             self.0.insert(id);
         }
         self.0.contains(&id)

@@ -307,12 +307,6 @@ impl Simulation {
                     state.has_recovered |=
                         began_in_recovery && tenant.workload.may_refuse_everything();
                 } else {
-                    // A partition that has never reached one of its voters stays in format 3, and
-                    // rightly refuses personal values until that voter returns.
-                    state.has_recovered |= began_in_recovery
-                        && matches!(self.phase, Phase::Degraded { .. })
-                        && refusal.code == Code::Unimplemented
-                        && tenant.workload.service().personal_fields().is_some();
                     requests_take_effect_once::check_refusal(refusal)?;
                 }
                 state.checker.refused.add(id, &state.checker.committed)

@@ -221,7 +221,7 @@ impl Simulation {
         let ReplicaId { machine, partition } = replica;
         let running =
             self.machines[machine].running_mut(partition).expect("only a running replica replies");
-        let onebox_replica::Status { time, format, .. } = running.replica.status();
+        let onebox_replica::Status { time, .. } = running.replica.status();
         let is_growing = self.restored_at > 0 && running.replica.membership().voters.len() < 3;
         let Some(caller) = running.callers.remove(&token) else {
             return self.violated(
@@ -233,7 +233,7 @@ impl Simulation {
         let has_failed = if let PendingCaller::Attempt { id, .. } = caller
             && self.restored_at == 0
         {
-            self.partitions[partition].failed.add(id, &reply, format)
+            self.partitions[partition].failed.add(id, &reply)
         } else {
             false
         };

@@ -3,7 +3,6 @@
 //! topics grow and lose records.
 
 use onebox_replica::capabilities::deliveries::dispatcher::{Completion, Fetch, Produce};
-use onebox_service::Format;
 use onebox_service::delivery::{DeliveryCommand, Subscription, SubscriptionAction};
 use onebox_service::kafka::{Consumer, ConsumerAction, TOPIC_SCHEME};
 
@@ -87,9 +86,8 @@ impl Simulation {
     /// Runs transactions, compacts the topic, and adds partitions.
     fn change_topic(&mut self, tenant: usize) {
         let change = self.fails_one_in(1).then(|| self.random.below(10));
-        // Format 4 stores neither anchors nor counts, and a restore can return to a row without them.
-        let is_guarded =
-            self.plan.first_format >= Format::V5 && !self.plan.has(Capability::Disaster);
+        // A restore can return to a row without anchors and counts.
+        let is_guarded = !self.plan.has(Capability::Disaster);
         let topic = &mut self.tenants.all[tenant].topic;
         let partition = self.random.below(topic.log.partitions().into());
         match change {

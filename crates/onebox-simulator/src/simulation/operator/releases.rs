@@ -1,5 +1,5 @@
 //! The operator's part in an upgrade of onebox: moves machines to the new release and back,
-//! activates the format, and pauses outgoing work, which needs format 4.
+//! activates the format, and pauses outgoing work.
 //!
 //! The previous release is this code with an older `format_max`. The system tests run the real one.
 
@@ -58,7 +58,6 @@ impl Simulation {
         if is_paused && (!has_faults || random.one_in(3)) {
             self.admin_command(leader, PartitionCommand::ResumeOutgoing(ResumeOutgoing));
         } else if may_pause && random.one_in(if is_current { 64 } else { 8 }) {
-            // In format 3, the leader must refuse this.
             self.admin_command(leader, PartitionCommand::PauseOutgoing(PauseOutgoing));
         } else if !is_current && (!has_faults || random.one_in(8)) {
             self.activate_format(leader);

@@ -26,7 +26,7 @@ fn sealed_values_continue_and_are_compacted(release: Release) {
         machine.run("backup --to ARCHIVE");
         machine.run("archive compact");
     });
-    StrictReader::with_new_runs(release).check_archive(&machine.path("archive"));
+    StrictReader::of_previous_release().check_archive(&machine.path("archive"));
 }
 
 fn sealed_values_are_restored_and_continue_after_the_activation(release: Release) {

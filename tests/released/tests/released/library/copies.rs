@@ -107,9 +107,9 @@ fn continue_partitions(format: Format) {
 
     machine.run("archive verify");
     if format == Format::Kept {
-        StrictReader::of(E124071).check_folder(&machine.path("mirror"));
-        StrictReader::of(E124071).check_folder(&machine.path("site"));
-        StrictReader::of(E124071).check_archive(&machine.path("archive"));
+        StrictReader::of_previous_release().check_folder(&machine.path("mirror"));
+        StrictReader::of_previous_release().check_folder(&machine.path("site"));
+        StrictReader::of_previous_release().check_archive(&machine.path("archive"));
     } else {
         // A later build needs this file to refuse a directory before it writes anything.
         machine.run("restore --from ARCHIVE --data restored");
@@ -132,7 +132,7 @@ fn an_archive_without_its_oldest_entries_is_restored_and_compacted() {
     machine.run(&format!("archive compact --timeline {timeline}"));
     machine.run(&format!("archive drop-originals --yes --timeline {timeline}"));
     node.stop();
-    StrictReader::of(E124071).check_archive(&machine.path("archive"));
+    StrictReader::of_previous_release().check_archive(&machine.path("archive"));
 }
 
 /// Waits until `select * from SOURCE` returns rows with at least the expected columns.

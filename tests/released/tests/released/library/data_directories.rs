@@ -140,12 +140,13 @@ fn continue_cluster(format: Format) {
     client.call("POST /onebox/v1/tenants", r#"{"name": "later"}"#);
     library::complete_work(&machine, &client, &billing.client(), at);
     if format == Format::Kept {
-        StrictReader::of(E124071).check_node(&machine, "", at);
+        StrictReader::of_previous_release().check_node(&machine, "", at);
     }
     nodes.into_iter().for_each(Process::stop);
     for node in 0..3 {
         if format == Format::Kept {
-            StrictReader::of(E124071).check_folder(&machine.path(&format!("node-{node}")));
+            StrictReader::of_previous_release()
+                .check_folder(&machine.path(&format!("node-{node}")));
         }
     }
 }
@@ -173,7 +174,7 @@ fn continue_town(format: Format) {
     node.stop();
     let node = complete_town(&mut machine, Origin::Same);
     if format == Format::Kept {
-        StrictReader::of(E124071).check_node(&machine, "billing", "data/billing");
+        StrictReader::of_previous_release().check_node(&machine, "billing", "data/billing");
     }
     node.stop();
 }

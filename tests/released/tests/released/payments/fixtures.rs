@@ -10,7 +10,7 @@ use crate::release::{Release, tests_of};
 use crate::strict_reader::{StrictReader, object_names};
 
 tests_of! { a8f1f152 A8F1F152:
-    a_killed_node_continues_grows_and_prunes_in_its_format,
+    a_killed_node_continues_grows_and_prunes,
     an_import_is_refused_if_the_file_lacks_one_of_its_rows,
     an_encrypted_backup_is_restored_and_continues,
     a_pruned_archive_is_restored_and_continues_after_the_activation,
@@ -22,13 +22,13 @@ tests_of! { a8f1f152 A8F1F152:
 }
 
 tests_of! { r226e0d70 R226E0D70:
-    a_killed_node_continues_grows_and_prunes_in_its_format,
+    a_killed_node_continues_grows_and_prunes,
     a_pruned_archive_is_restored_and_continues_after_the_activation,
     placed_partitions_continue,
     placed_partitions_continue_after_the_activation,
 }
 
-fn a_killed_node_continues_grows_and_prunes_in_its_format(release: Release) {
+fn a_killed_node_continues_grows_and_prunes(release: Release) {
     let mut machine = unpack(release, "waiting");
     open_and_continue(&mut machine, Origin::Same, Format::Kept);
 
@@ -45,12 +45,12 @@ fn a_killed_node_continues_grows_and_prunes_in_its_format(release: Release) {
     run("backup --to ARCHIVE");
     select_format(&machine, "data", Format::Kept);
     node.stop();
-    StrictReader::with_new_runs(release).check_folder(&machine.path("data"));
+    StrictReader::of_previous_release().check_folder(&machine.path("data"));
     let marks = || object_names(&machine.path("archive")).concat().matches("/pruned/").count();
     let marks_before = marks();
     machine.run("archive prune --yes");
     assert!(marks() > marks_before, "nothing was pruned");
-    StrictReader::with_new_runs(release).check_archive(&machine.path("archive"));
+    StrictReader::of_previous_release().check_archive(&machine.path("archive"));
     machine.run("archive verify");
 }
 
@@ -129,7 +129,7 @@ fn continue_placed(release: Release, format: Format) {
     // The voters confirm each other's clocks, so all deadlines of 2021 have passed.
     eventually(|| machine.try_run(&format!("resume --at {at}")));
     super::finish_too_late(&nodes);
-    let reader = StrictReader::with_new_runs(release);
+    let reader = StrictReader::of_previous_release();
     if format == Format::Kept {
         reader.check_node(&machine, "", at);
     }

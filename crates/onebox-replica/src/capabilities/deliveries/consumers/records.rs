@@ -15,7 +15,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::pushed::with_active;
 use onebox_service::request_rules::BrokenRule;
 use onebox_service::timer::AnyRequest;
-use onebox_service::{Code, Format, Refusal};
+use onebox_service::{Code, Refusal};
 
 use super::{parked, parked_key, store};
 use crate::capabilities::deliveries::execution::{Incoming, execute_incoming, must_end_batch};
@@ -71,16 +71,10 @@ impl Progress<'_> {
         fetched: &FetchedRecords,
     ) -> Result<(), CommandError> {
         self.row.offsets.extend(&fetched.offsets);
-        if entry.writer.open.format >= Format::V5 {
-            self.row.anchors.extend(&fetched.anchors);
-            self.row.lost_offsets.clone_from(&fetched.lost_offsets);
-        }
+        self.row.anchors.extend(&fetched.anchors);
+        self.row.lost_offsets.clone_from(&fetched.lost_offsets);
         self.row.lag = fetched.lag;
-        self.row.set_error(
-            &entry.writer.state,
-            shortened(&fetched.error),
-            fetched.reason_number,
-        )?;
+        self.row.set_error(shortened(&fetched.error), fetched.reason_number);
         let rows_before = entry.writer.rows_used;
         for (position, record) in fetched.records.iter().enumerate().take(BATCH_MAX) {
             let RecordId { partition, offset } = record.id;

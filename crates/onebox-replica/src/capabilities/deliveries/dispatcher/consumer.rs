@@ -3,9 +3,9 @@
 //! The task needs no lease, because the leader executes records only if the row of the consumer has
 //! not changed since the fetch.
 
+use onebox_service::Fault;
 use onebox_service::delivery_rows::{DeliveryRow, LastError};
 use onebox_service::kafka::{Consumer, ConsumerAction, FetchedRecords};
-use onebox_service::{Fault, Format, format};
 
 use super::{Action, Backoff, CHECK_INTERVAL, Completion, Step, Task, TaskContext};
 use crate::capabilities::deliveries::shortened;
@@ -17,8 +17,6 @@ pub struct Fetch {
     pub consumer: String,
     /// The row of the consumer.
     pub row: Consumer,
-    /// The active format can store anchors and lost offsets.
-    pub has_anchors: bool,
     /// The largest number of records.
     pub limit: usize,
 }
@@ -27,8 +25,6 @@ pub struct Fetch {
 pub(super) struct ConsumerTask {
     /// The row at the time of the last fetch.
     row: Consumer,
-    /// See [`Fetch::has_anchors`].
-    has_anchors: bool,
     /// The lag that the last fetch has reported.
     lag: u64,
     /// The command of the next step.
@@ -57,10 +53,8 @@ impl Task for ConsumerTask {
         let fetch = Fetch {
             consumer: format!("{}/{name}", context.own.tenant),
             row: row.clone(),
-            has_anchors: format::active(state)? >= Format::V5,
             limit: config.batch_max,
         };
-        self.has_anchors = fetch.has_anchors;
         (self.lag, self.row, self.stores_error) = (row.lag, row, false);
         Ok(Step::Perform(Box::new(Action::Fetch(fetch))))
     }
@@ -99,7 +93,7 @@ impl ConsumerTask {
         let is_new = !fetched.records.is_empty()
             || !fetched.offsets.is_empty()
             || !fetched.anchors.is_empty()
-            || (self.has_anchors && fetched.lost_offsets != self.row.lost_offsets)
+            || fetched.lost_offsets != self.row.lost_offsets
             || (fetched.lag, &fetched.error) != (self.row.lag, &self.row.error)
             || self.row.retrying.is_some();
         self.command = is_new.then_some(fetched);

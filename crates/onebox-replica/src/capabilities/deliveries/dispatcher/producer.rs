@@ -1,10 +1,10 @@
 //! Forms the batches of a subscription that writes to a Kafka topic. The task of webhooks holds its
 //! lease and stores its position.
 
+use onebox_service::Address;
 use onebox_service::delivery::{BATCH_BYTES, CommittedEvent, Subscription};
 use onebox_service::kafka::Partitioning;
 use onebox_service::mutant::mutant;
-use onebox_service::{Address, Format};
 
 use super::value_queues::Queue;
 use super::{Failure, FailureKind};
@@ -21,8 +21,7 @@ pub struct Produce {
     pub series: String,
     /// The keys and the events, in order.
     pub records: Vec<(String, CommittedEvent)>,
-    /// `None` if the active format cannot store it.
-    partitioning: Option<Partitioning>,
+    partitioning: Partitioning,
 }
 
 impl Produce {
@@ -31,13 +30,10 @@ impl Produce {
     /// # Errors
     /// The subscription must first store the number of partitions that the topic has now.
     pub fn partition_counts(&self, in_topic: u32) -> Result<Vec<u32>, Failure> {
-        let mut stored = self.partitioning;
         if mutant("kafka batch repeated in added partitions") {
-            stored = None;
-        }
-        let Some(Partitioning { partitions, earlier_partitions, changed_after }) = stored else {
             return Ok(vec![in_topic; self.records.len()]);
-        };
+        }
+        let Partitioning { partitions, earlier_partitions, changed_after } = self.partitioning;
         let counts = Vec::from_iter(self.records.iter().map(|(_, event)| {
             if event.sequence > changed_after { partitions } else { earlier_partitions }
         }));
@@ -51,19 +47,14 @@ impl Produce {
 }
 
 /// Returns the next batch, if the subscription has a topic.
-pub(super) fn next_batch(
-    own: &Address,
-    row: &Subscription,
-    queue: &Queue,
-    format: Format,
-) -> Option<Produce> {
+pub(super) fn next_batch(own: &Address, row: &Subscription, queue: &Queue) -> Option<Produce> {
     let topic = row.topic()?.to_owned();
     let record = |event: &CommittedEvent| {
         let value = row.order_by.as_ref().map(|field| field.value_of(event));
         (value.filter(|it| !it.is_empty()).unwrap_or_else(|| own.tenant.clone()), event.clone())
     };
     let records = queue.events().take(batch_length(queue)).map(record).collect();
-    let partitioning = (format >= Format::V5).then(|| row.partitioning.unwrap_or_default());
+    let partitioning = row.partitioning.unwrap_or_default();
     Some(Produce {
         topic,
         series: format!("{own}/{}/{:x}", row.name, row.series),

@@ -18,7 +18,7 @@ use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::mutant::mutant;
 use onebox_service::ordering::{Mark, OrderingField, PageSummary, short_value};
 use onebox_service::person::erased_at;
-use onebox_service::{Fault, Format, Time, format};
+use onebox_service::{Fault, Time};
 
 use super::resend::Resend;
 use super::retry::{Failure, FailureKind, has_room_to_park};
@@ -266,9 +266,7 @@ impl Lease {
         if self.row.parallel.is_none() && !matches!(self.resend, Resend::Idle) {
             return Ok(self.next_resend(context, busy));
         }
-        let topic_format = self.row.topic().map(|_| format::active(context.state)).transpose()?;
-        let next =
-            self.next_resend(context, busy).or_else(|| self.next_post(context, busy, topic_format));
+        let next = self.next_resend(context, busy).or_else(|| self.next_post(context, busy));
         Ok(next.or_else(|| self.next_read(context, busy)))
     }
 
@@ -305,12 +303,7 @@ impl Lease {
     }
 
     /// Posts the retry that has waited longest, or else the earliest event.
-    fn next_post(
-        &self,
-        context: &TaskContext<'_>,
-        busy: &Busy<'_>,
-        topic_format: Option<Format>,
-    ) -> Option<(Work, Step)> {
+    fn next_post(&self, context: &TaskContext<'_>, busy: &Busy<'_>) -> Option<(Work, Step)> {
         let (value, queue, event) = self
             .due_values(context, busy)
             .filter_map(|(value, queue)| Some((value, queue, queue.next_event()?)))
@@ -318,8 +311,7 @@ impl Lease {
                 (!it.is_failing(), it.backoff().failed_at(), event.sequence)
             })?;
         let purpose = if queue.is_failing() { Purpose::Again } else { Purpose::First };
-        let batch =
-            topic_format.and_then(|it| producer::next_batch(&context.own, &self.row, queue, it));
+        let batch = producer::next_batch(&context.own, &self.row, queue);
         let step = match batch {
             Some(batch) => Step::Perform(Box::new(Action::Produce(batch))),
             None => post(&self.row, event),

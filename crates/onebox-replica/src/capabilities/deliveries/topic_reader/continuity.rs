@@ -86,7 +86,7 @@ pub(super) fn find_late_offsets(
 
 /// Returns the result of a fetch whose consumer cannot continue in some partitions.
 pub(super) fn report_lost_offsets(
-    Fetch { row, has_anchors, .. }: &Fetch,
+    Fetch { row, .. }: &Fetch,
     bounds: &ByPartition<Range<u64>>,
     broker: &mut dyn Broker,
 ) -> Result<Option<FetchedRecords>, Failure> {
@@ -121,10 +121,7 @@ pub(super) fn report_lost_offsets(
             false => Ok(Some(FetchedRecords { error, ..report })),
         };
     }
-    let remedy = match has_anchors {
-        true => "`consumer reset` or `consumer seek`",
-        false => "`consumer seek`, or create the consumer again",
-    };
+    let remedy = "`consumer reset` or `consumer seek`";
     let warning = match repeating.is_empty() {
         true => String::new(),
         false => format!("; a reset can repeat records of partition {}", repeating.join(", ")),
