@@ -192,10 +192,7 @@ impl Follower {
         self.disk_space.update(self.disk.free_bytes()?, self.replica.limits.disk_free_min);
         self.lag.is_disk_low = self.disk_space.is_low();
         let state = self.state.executor.state_mut();
-        state.set_reserve(DiskReserve {
-            bytes: self.replica.limits.disk_free_min,
-            is_missing: self.lag.is_disk_low,
-        });
+        state.set_reserve(DiskReserve { is_missing: self.lag.is_disk_low });
         self.scrub.follow(state);
         if self.lag.is_disk_low {
             state.release_space()?;

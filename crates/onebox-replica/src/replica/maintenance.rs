@@ -35,7 +35,7 @@ impl Replica {
         let is_disk_low = self.is_disk_low();
         let (jobs, due) = (&mut self.jobs, &mut self.effects.jobs);
         let (state, limits, ticks) = (&mut self.executor.writer.state, &self.limits, self.ticks);
-        state.set_reserve(DiskReserve { bytes: limits.disk_free_min, is_missing: is_disk_low });
+        state.set_reserve(DiskReserve { is_missing: is_disk_low });
         jobs.request_freeing_flush(state, is_disk_low, limits, ticks);
         due.extend(jobs.flush(state, flushable, limits, ticks));
         due.extend(jobs.merge(state));

@@ -1,8 +1,7 @@
 //! The faults that a run can inject. All faults of a run are drawn from the seed before the run
 //! begins. To shrink a failure, the run is repeated with a part of this list.
 //!
-//! Only rows of the checkpoint are corrupted, not other parts of the file. With some corrupt pages
-//! redb panics while it handles another panic, which would end the process of the simulator.
+//! Only rows of the checkpoint are corrupted, not other parts of the file.
 
 use std::collections::BTreeMap;
 use std::fmt;

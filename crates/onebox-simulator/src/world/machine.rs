@@ -461,13 +461,9 @@ impl Machine {
 
     /// Ends the replicas of a killed process. From now on, all disk operations fail. A killed
     /// process writes nothing, so the destructors of its replicas must not write either.
-    #[expect(clippy::disallowed_methods, reason = "a killed process runs no destructors either")]
     fn abandon(&mut self, replicas: BTreeMap<usize, RunningReplica>) {
         self.disk.fail_after(0);
-        if self.checkpoint_corrupted {
-            // redb may panic in its destructor when pages are corrupt.
-            std::mem::forget(replicas);
-        }
+        drop(replicas);
     }
 
     /// Cuts the power after the next `operations` disk operations.

@@ -7,32 +7,28 @@
 
 pub(crate) mod block;
 pub(super) mod compaction;
-pub(super) mod conversion;
 pub(crate) mod encoding;
 mod free_space;
 pub(crate) mod layer;
-mod layer_file;
+pub(crate) mod layer_file;
 mod manifest;
 pub(crate) mod regions;
 pub(super) mod scan;
 pub(super) mod series;
-pub(crate) mod storage;
 pub(crate) mod twin_header;
 
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use onebox_service::{Bytes, Fault, Format};
 
 use self::block::{Block, RecentBlocks};
 use self::compaction::Compaction;
-use self::conversion::Conversion;
-use self::encoding::{CHECKPOINT_FILE, encode_record, foreign};
+use self::encoding::{CHECKPOINT_FILE, corruption, encode_record, foreign, without_retry};
 use self::layer::{BlockList, Layer, LayerIndex, LayerWriter};
-use self::layer_file::LayerFile;
+use self::layer_file::{LayerFile, Opened};
 use self::regions::{Directory, IndexCache, Region, RegionIndex};
 use self::scan::CheckpointScan;
-use self::storage::{Opened, Storage, Transaction, without_retry};
 use self::twin_header::TwinHeader;
 use super::filter::FilterKey;
 use super::row_buffer::decode_rows;
@@ -42,7 +38,7 @@ use crate::keys::Keys;
 use crate::{Disk, DiskFile, OpenMode, format_file, legacy};
 
 /// The name of a checkpoint that is being created or converted.
-const NEW_FILE: &str = "checkpoint.new";
+pub(crate) const NEW_FILE: &str = "checkpoint.new";
 
 /// The cache of a snapshot file.
 const SNAPSHOT_CACHE_BYTES: usize = 32 << 20;
@@ -70,12 +66,11 @@ struct Shared {
     file: Arc<dyn DiskFile>,
     indexes: IndexCache,
     cache_bytes: usize,
-    conversion: Mutex<Option<Conversion>>,
 }
 
 /// The checkpoint as of one commit. The state, its views and its jobs share it.
 pub(crate) struct CheckpointReader {
-    storage: Arc<dyn Storage>,
+    storage: Arc<LayerFile>,
     directory: Arc<Directory>,
     node: NodeId,
     metadata: CheckpointMetadata,
@@ -95,20 +90,19 @@ impl CheckpointReader {
         let files = disk.list(FOLDER)?;
         if !files.iter().any(|name| name == CHECKPOINT_FILE) {
             ensure_absent(disk, FOLDER, CHECKPOINT_FILE)?;
-            let reader = CheckpointReader::create(disk, NEW_FILE, cache_bytes, (node, Format::V3))?;
+            format_file::raise(disk, Format::OLDEST)?;
+            CheckpointReader::create(disk, NEW_FILE, cache_bytes, node)?;
             disk.rename(NEW_FILE, CHECKPOINT_FILE)?;
             disk.sync_folder(FOLDER)?;
             // The faults of an open file have the name under which it was opened.
-            return match reader.storage.is_legacy() {
-                true => Ok(reader),
-                false => CheckpointReader::open_file(disk, CHECKPOINT_FILE, cache_bytes),
-            };
+            return CheckpointReader::open_file(disk, CHECKPOINT_FILE, cache_bytes);
         }
         let reader = CheckpointReader::open_file(disk, CHECKPOINT_FILE, cache_bytes)?;
         if reader.node != node {
             return Err(foreign(reader.node, node));
         }
-        if files.iter().any(|name| name == NEW_FILE) {
+        // A conversion changes the files.
+        if disk.list(FOLDER)?.iter().any(|name| name == NEW_FILE) {
             disk.remove(NEW_FILE)?;
         }
         // A killed process may have renamed a converted file without this sync.
@@ -121,51 +115,70 @@ impl CheckpointReader {
         CheckpointReader::open_file(disk, name, SNAPSHOT_CACHE_BYTES)
     }
 
-    /// Creates an empty file for a snapshot in this format.
-    pub(crate) fn create_snapshot(
+    /// Opens an incomplete snapshot file. Returns `None` if it does not have the current layout.
+    pub(crate) fn resume_snapshot(
         disk: &dyn Disk,
         name: &str,
-        format: Format,
-    ) -> Result<CheckpointReader, Fault> {
-        CheckpointReader::create(disk, name, SNAPSHOT_CACHE_BYTES, (NodeId(0), format))
+    ) -> Result<Option<CheckpointReader>, Fault> {
+        CheckpointReader::open_layers(disk, name, SNAPSHOT_CACHE_BYTES)
     }
 
+    /// Creates an empty file for a snapshot.
+    pub(crate) fn create_snapshot(disk: &dyn Disk, name: &str) -> Result<CheckpointReader, Fault> {
+        format_file::check(disk, Format::NEWEST)?;
+        CheckpointReader::create(disk, name, SNAPSHOT_CACHE_BYTES, NodeId(0))
+    }
+
+    /// Returns the description of the checkpoint. Needs no space, because it converts nothing.
+    pub(crate) fn read_metadata(disk: &dyn Disk) -> Result<CheckpointMetadata, Fault> {
+        match CheckpointReader::open_layers(disk, CHECKPOINT_FILE, 0)? {
+            Some(reader) => Ok(reader.metadata),
+            None => legacy::checkpoint::read_metadata(disk, CHECKPOINT_FILE),
+        }
+    }
+
+    /// Opens a file, and first converts it if it has the layout of an old release.
     fn open_file(
         disk: &dyn Disk,
         name: &str,
         cache_bytes: usize,
     ) -> Result<CheckpointReader, Fault> {
-        let file = disk.open(name, OpenMode::Write)?;
-        let twin = TwinHeader::open(file.clone())?;
-        let keys = disk.keys();
-        let opened = match LayerFile::header_of(&twin)? {
-            Some(header) => LayerFile::open(twin, header, &keys, spare_bytes(cache_bytes))?,
-            None => legacy::checkpoint::open(twin, cache_shares::blocks(cache_bytes), &keys)?,
-        };
-        Ok(CheckpointReader::new(opened, file, keys, cache_bytes))
+        if let Some(reader) = CheckpointReader::open_layers(disk, name, cache_bytes)? {
+            return Ok(reader);
+        }
+        legacy::checkpoint::convert(disk, name)?;
+        CheckpointReader::open_layers(disk, name, cache_bytes)?
+            .ok_or_else(|| corruption("open", "the converted file has no header".to_owned()))
     }
 
-    /// Uses the legacy layout while an older build may still have to open the folder.
+    /// Returns `None` if the file does not have the current layout.
+    fn open_layers(
+        disk: &dyn Disk,
+        name: &str,
+        cache_bytes: usize,
+    ) -> Result<Option<CheckpointReader>, Fault> {
+        let file = disk.open(name, OpenMode::Write)?;
+        let twin = TwinHeader::open(file.clone())?;
+        let Some(header) = LayerFile::header_of(&twin)? else { return Ok(None) };
+        let keys = disk.keys();
+        let opened = LayerFile::open(twin, header, &keys, spare_bytes(cache_bytes))?;
+        Ok(Some(CheckpointReader::new(opened, file, keys, cache_bytes)))
+    }
+
     fn create(
         disk: &dyn Disk,
         name: &str,
         cache_bytes: usize,
-        (node, format): (NodeId, Format),
+        node: NodeId,
     ) -> Result<CheckpointReader, Fault> {
-        let format = format.max(format_file::check(disk, Format::NEWEST)?);
         let file = disk.open(name, OpenMode::Create)?;
-        let twin = TwinHeader::open(file.clone())?;
+        let empty = LayerFile::new(TwinHeader::open(file.clone())?, spare_bytes(cache_bytes))?;
         let keys = disk.keys();
         let metadata = CheckpointMetadata::default();
         let record = encode_record(node, &metadata);
-        let opened = if format >= Format::V5 {
-            let directory = Arc::default();
-            let mut empty = LayerFile::new(twin, spare_bytes(cache_bytes))?;
-            let storage = empty.commit(&keys, &directory, &record).map_err(without_retry)?;
-            Opened { storage, directory, node, metadata }
-        } else {
-            legacy::checkpoint::create(twin, cache_shares::blocks(cache_bytes), &keys, &record)?
-        };
+        let directory = Arc::default();
+        let storage = empty.commit(&keys, &directory, &record).map_err(without_retry)?;
+        let opened = Opened { storage, directory, node, metadata };
         Ok(CheckpointReader::new(opened, file, keys, cache_bytes))
     }
 
@@ -177,8 +190,8 @@ impl CheckpointReader {
     ) -> CheckpointReader {
         let Opened { storage, directory, node, metadata } = opened;
         let indexes = IndexCache::new(cache_shares::indexes(cache_bytes));
-        let shared = Arc::new(Shared { file, indexes, cache_bytes, conversion: Mutex::default() });
-        let recent = recent_blocks(&*storage, cache_bytes);
+        let shared = Arc::new(Shared { file, indexes, cache_bytes });
+        let recent = RecentBlocks::new(cache_shares::blocks(cache_bytes));
         CheckpointReader { storage, directory, node, metadata, keys, recent, shared }
     }
 
@@ -207,7 +220,7 @@ impl CheckpointReader {
     /// Prepares the result of [`Self::write`] for views: sets the keys, and adds a cache of blocks.
     pub(crate) fn set_keys(&mut self, keys: Keys) {
         self.keys = keys;
-        self.recent = recent_blocks(&*self.storage, self.shared.cache_bytes);
+        self.recent = RecentBlocks::new(cache_shares::blocks(self.shared.cache_bytes));
     }
 
     pub(crate) fn node(&self) -> NodeId {
@@ -218,14 +231,13 @@ impl CheckpointReader {
         &self.directory
     }
 
-    pub(crate) fn storage(&self) -> &dyn Storage {
-        &*self.storage
+    pub(crate) fn storage(&self) -> &LayerFile {
+        &self.storage
     }
 
     pub(crate) fn region_bytes(&self) -> usize {
         let bytes = first_region_bytes(self.shared.cache_bytes);
-        let growth = if self.storage.is_legacy() { 1 } else { REGION_GROWTH_MAX };
-        ((self.directory.bytes / REGIONS_TARGET) as usize).clamp(bytes, bytes * growth)
+        ((self.directory.bytes / REGIONS_TARGET) as usize).clamp(bytes, bytes * REGION_GROWTH_MAX)
     }
 
     /// Returns the number of reads that have waited for the disk, on all threads.
@@ -312,9 +324,7 @@ impl CheckpointReader {
         region: &Arc<Region>,
     ) -> Result<Option<RegionIndex>, Fault> {
         match region.cached_index() {
-            None if self.storage.is_legacy() || self.shared.indexes.wants(region) => {
-                self.index(region).map(Some)
-            }
+            None if self.shared.indexes.wants(region) => self.index(region).map(Some),
             cached => Ok(cached),
         }
     }
@@ -359,11 +369,11 @@ impl CheckpointReader {
         node: NodeId,
         metadata: &CheckpointMetadata,
     ) -> Result<CheckpointReader, Fault> {
-        let mut transaction = self.storage.begin().map_err(without_retry)?;
-        let Compacted { directory, indexes } =
-            self.compact(plan, &mut *transaction).map_err(without_retry)?;
+        self.storage.prepare_commit().map_err(without_retry)?;
+        let Compacted { directory, indexes } = self.compact(plan).map_err(without_retry)?;
         let record = encode_record(node, metadata);
-        let storage = transaction.commit(&self.keys, &directory, &record).map_err(without_retry)?;
+        let storage =
+            self.storage.commit(&self.keys, &directory, &record).map_err(without_retry)?;
         self.shared.indexes.retain(&directory);
         for (region, index) in indexes {
             self.shared.indexes.insert(&region, index);
@@ -377,12 +387,8 @@ impl CheckpointReader {
         })
     }
 
-    fn compact(
-        &self,
-        plan: &[Compaction<'_>],
-        transaction: &mut dyn Transaction,
-    ) -> Result<Compacted, Fault> {
-        let mut writer = LayerWriter::new(transaction, &self.keys, self.directory.next_block);
+    fn compact(&self, plan: &[Compaction<'_>]) -> Result<Compacted, Fault> {
+        let mut writer = LayerWriter::new(&self.storage, &self.keys, self.directory.next_block);
         let (mut regions, mut copied) = (Vec::new(), 0);
         let (mut indexes, mut index_bytes) = (Vec::new(), 0);
         for compaction in plan {
@@ -417,11 +423,6 @@ fn first_region_bytes(cache_bytes: usize) -> usize {
 
 fn spare_bytes(cache_bytes: usize) -> u64 {
     SPARE_REGIONS * first_region_bytes(cache_bytes) as u64
-}
-
-/// In the legacy layout, redb uses the share of the blocks.
-fn recent_blocks(storage: &dyn Storage, cache_bytes: usize) -> RecentBlocks {
-    RecentBlocks::new(cache_shares::blocks(cache_bytes) / if storage.is_legacy() { 64 } else { 1 })
 }
 
 impl fmt::Debug for CheckpointReader {

@@ -8,14 +8,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use onebox_service::{Fault, FaultKind, Format};
+use onebox_service::{Fault, FaultKind};
 
 use super::CheckpointMetadata;
 use super::checkpoint::CheckpointReader;
 use super::checkpoint::compaction::{self, Compaction};
-use super::checkpoint::conversion::{self, Step};
-use super::checkpoint::encoding::CHECKPOINT_FILE;
-use super::checkpoint::storage::without_retry;
+use super::checkpoint::encoding::{CHECKPOINT_FILE, without_retry};
 use super::memtable::Memtable;
 use super::runs::RunStack;
 use crate::{Disk, format_file};
@@ -26,29 +24,19 @@ const FLUSH_RESERVE_BYTES: u64 = 8 << 20;
 /// Disk space reserved for each changed region: its index and the rest of its last sector.
 const REGION_RESERVE_BYTES: u64 = 16 << 10;
 
-/// Disk space per byte of rows. The legacy layout rounds the space of a large block up to a power
-/// of two, and a small block next to it can take a whole page.
+/// Disk space reserved for each byte of rows. It also covers indexes, filters and encryption.
 const SPACE_PER_BYTE_MAX: u64 = 3;
 
 /// The free space that a node needs to accept writes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct DiskReserve {
-    /// A conversion of the checkpoint leaves so many bytes free.
-    pub bytes: u64,
-    /// The disk lacks them, or a flush has failed for lack of space.
+    /// The disk lacks it, or a flush has failed for lack of space.
     pub is_missing: bool,
 }
 
 impl DiskReserve {
     /// Returns the space that the checkpoint does not need to the file system.
-    pub(super) fn restore(
-        self,
-        checkpoint: &CheckpointReader,
-        disk: &dyn Disk,
-    ) -> Result<(), Fault> {
-        if self.is_missing {
-            conversion::abandon(checkpoint, disk)?;
-        }
+    pub(super) fn restore(self, checkpoint: &CheckpointReader) -> Result<(), Fault> {
         match checkpoint.storage().has_space_to_release(self.is_missing) {
             true => checkpoint.storage().release_space().map_err(without_retry),
             false => Ok(()),
@@ -83,7 +71,7 @@ impl FlushJob {
     /// faults are final. The checkpoint is intact after any fault and contains either all of the
     /// rows or none.
     pub fn run(self) -> Result<Flushed, Fault> {
-        self.reserve.restore(&self.checkpoint, &*self.disk)?;
+        self.reserve.restore(&self.checkpoint)?;
         let free = self.disk.free_bytes()?;
         let merge_bytes_max = free.saturating_sub(FLUSH_RESERVE_BYTES) / (2 * SPACE_PER_BYTE_MAX);
         let is_appended = |key: &[u8]| self.rows.is_appended(key);
@@ -109,27 +97,12 @@ impl FlushJob {
         if self.metadata.format > self.checkpoint.metadata().format {
             format_file::raise(&*self.disk, self.metadata.format)?;
         }
-        let free_bytes = (free - needed).saturating_sub(self.reserve.bytes);
-        let converted = self.convert(Step { flush_bytes, free_bytes })?;
-        if let Some(converted) = &converted {
-            plan = compaction::plan(converted, &rows, &is_appended, merge_bytes_max)?;
-        }
-        let newest = converted.as_ref().unwrap_or(&self.checkpoint);
-        newest.set_urgent(self.is_late);
-        let mut checkpoint = newest.write(&plan, newest.node(), &self.metadata)?;
+        self.checkpoint.set_urgent(self.is_late);
+        let mut checkpoint =
+            self.checkpoint.write(&plan, self.checkpoint.node(), &self.metadata)?;
         // Destroyed keys leave the memory with the last reader of an older checkpoint.
         checkpoint.set_keys(self.disk.keys());
         Ok(Flushed { checkpoint: Arc::new(checkpoint) })
-    }
-
-    fn convert(&self, step: Step) -> Result<Option<CheckpointReader>, Fault> {
-        if self.metadata.format < Format::V5
-            || self.reserve.is_missing
-            || !self.checkpoint.storage().is_legacy()
-        {
-            return Ok(None);
-        }
-        conversion::advance(&self.checkpoint, &*self.disk, step).map_err(without_retry)
     }
 }
 

@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use onebox_service::{Fault, Format, format};
 
-use super::checkpoint::conversion;
 use super::deleted_ranges::ViewNotes;
 use super::flush::{DiskReserve, FlushJob, Flushed, Retired};
 use super::memtable::{KeyHasher, Memtable};
@@ -103,19 +102,17 @@ impl State {
         requested || self.is_active_full()
     }
 
-    /// Returns true if even a flush without rows would free space or continue a conversion.
+    /// Returns true if even a flush without rows would free space.
     #[must_use]
     pub fn needs_upkeep(&self) -> bool {
         self.checkpoint.storage().has_space_to_release(self.reserve.is_missing)
-            || conversion::is_unfinished(&self.checkpoint)
     }
 
     /// Returns true if even a flush without rows would remove deleted or replaced ones, as far as the disk
     /// has room for their merges.
     #[must_use]
     pub fn needs_sweep(&self) -> bool {
-        !self.checkpoint.storage().is_legacy()
-            && (self.checkpoint.directory().has_postponed || self.has_many_dead_rows())
+        self.checkpoint.directory().has_postponed || self.has_many_dead_rows()
     }
 
     /// A sweep of all regions begins when newer layers of a large checkpoint hide half as many rows as are
@@ -144,7 +141,7 @@ impl State {
     /// # Errors
     /// Returns the disk's fault.
     pub fn release_space(&self) -> Result<(), Fault> {
-        if self.flushing() { Ok(()) } else { self.reserve.restore(&self.checkpoint, &*self.disk) }
+        if self.flushing() { Ok(()) } else { self.reserve.restore(&self.checkpoint) }
     }
 
     fn is_active_full(&self) -> bool {

@@ -186,7 +186,8 @@ struct Committed {
 }
 
 impl State {
-    /// Opens the state, or creates an empty checkpoint.
+    /// Opens the state, or creates an empty checkpoint. Converts a checkpoint in the layout of
+    /// formats 3 and 4, which needs the space for a copy of its rows.
     ///
     /// # Errors
     /// Returns the disk's fault; corruption of the checkpoint; a fault if the checkpoint belongs to

@@ -14,9 +14,6 @@ use crate::LogIndex;
 /// The scrub looks up one of this many rows, as a test of the indexes. A lookup reads a whole block.
 const ROWS_PER_LOOKUP: u64 = 32;
 
-/// The flushes for which a scrub may keep a file in the legacy layout from reusing its pages.
-const LEGACY_FLUSHES_MAX: u32 = 64;
-
 /// A scrub in progress. A background thread calls [`ScrubJob::step`]. The scrub reads one commit
 /// of the checkpoint, whose space stays in use until then.
 #[derive(Debug)]
@@ -72,9 +69,7 @@ impl ScrubJob {
     pub fn follow(&mut self, state: &State) {
         let newest = state.checkpoint_applied().index;
         self.flushes += u32::from(std::mem::replace(&mut self.newest, newest) != newest);
-        let blocks_reuse =
-            self.flushes >= LEGACY_FLUSHES_MAX && self.checkpoint.storage().is_legacy();
-        if blocks_reuse || (state.reserve.is_missing && self.flushes > 0) {
+        if state.reserve.is_missing && self.flushes > 0 {
             self.checkpoint = state.checkpoint.uncached();
             self.regions = self.checkpoint.directory().position(&self.last);
             (self.flushes, self.has_moved) = (0, true);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use onebox_service::buggify::buggify;
 use onebox_service::mutant::mutant;
-use onebox_service::{Bytes, Fault, FaultKind, TenantId};
+use onebox_service::{Bytes, Fault, FaultKind, Format, TenantId};
 
 use super::checkpoint::compaction;
 use super::checkpoint::encoding::{CHECKPOINT_FILE, corruption, describe};
@@ -39,7 +39,7 @@ const RESET_BYTES: usize = 28;
 /// The received rows that an import collects for one transaction.
 const IMPORT_BUFFER_BYTES_MAX: usize = 8 << 20;
 
-/// A checkpoint to transfer to a peer. It keeps a read transaction open.
+/// A checkpoint to transfer to a peer. The space of its commit stays in use.
 #[derive(Debug, Clone)]
 pub struct SnapshotSource {
     checkpoint: Arc<CheckpointReader>,
@@ -54,6 +54,7 @@ impl SnapshotSource {
     }
 
     /// Opens the checkpoint of a replica that does not run. Returns `None` if there is none.
+    /// Converts a checkpoint in the layout of formats 3 and 4.
     ///
     /// # Errors
     /// Returns the disk's fault, or corruption.
@@ -284,7 +285,7 @@ impl SnapshotImport {
     /// # Errors
     /// Returns the disk's fault.
     pub fn begin(disk: &dyn Disk, metadata: CheckpointMetadata) -> Result<SnapshotImport, Fault> {
-        let checkpoint = CheckpointReader::create_snapshot(disk, NEW_FILE, metadata.format)?;
+        let checkpoint = CheckpointReader::create_snapshot(disk, NEW_FILE)?;
         Ok(SnapshotImport {
             checkpoint,
             unwritten: RowBuffer::default(),
@@ -299,7 +300,7 @@ impl SnapshotImport {
     /// Returns the disk's fault.
     pub fn resume(disk: &dyn Disk, metadata: CheckpointMetadata) -> Result<SnapshotImport, Fault> {
         let earlier = || {
-            let checkpoint = CheckpointReader::open_snapshot(disk, NEW_FILE).ok();
+            let checkpoint = CheckpointReader::resume_snapshot(disk, NEW_FILE).ok()?;
             let checkpoint = checkpoint.filter(|checkpoint| *checkpoint.metadata() == metadata)?;
             let mut check = SnapshotCheck::new(metadata.clone());
             let mut scan = checkpoint.scan(&[], None);
@@ -390,7 +391,7 @@ impl SnapshotImport {
     /// fault.
     pub fn finish(mut self, disk: &dyn Disk, node: NodeId) -> Result<(), Fault> {
         self.check.finish()?;
-        format_file::raise(disk, self.stored.format)?;
+        format_file::raise(disk, self.stored.format.max(Format::OLDEST))?;
         self.write(node)?;
         drop(self.checkpoint);
         disk.rename(NEW_FILE, SNAPSHOT_FILE)?;
@@ -483,8 +484,8 @@ fn required_reset(
     }
     // The log may not state yet that its last entries are committed. The checkpoint contains only
     // committed entries.
-    let flushed = CheckpointReader::open_snapshot(&**disk, CHECKPOINT_FILE)
-        .map_or(LogIndex(0), |checkpoint| checkpoint.metadata().applied.index);
+    let flushed = CheckpointReader::read_metadata(&**disk)
+        .map_or(LogIndex(0), |metadata| metadata.applied.index);
     let committed = log.hard_state.commit.max(flushed);
     log::copy_committed(disk, &mut log, committed)?;
     Ok(Some((log.next_segment, log.hard_state)))

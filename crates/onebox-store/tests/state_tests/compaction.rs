@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use fastrand::Rng;
-use onebox_service::{Format, Keyspace};
+use onebox_service::Keyspace;
 use onebox_store::Disk;
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{SnapshotImport, State, StateOptions};
@@ -33,18 +33,8 @@ fn random_writes(rng: &mut Rng) -> Writes {
 
 #[test]
 fn the_checkpoint_equals_a_map_after_each_flush() {
-    flush_at_random(Format::V5);
-}
-
-#[test]
-#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
-fn the_checkpoint_equals_a_map_after_each_flush_in_format_4() {
-    flush_at_random(Format::V4);
-}
-
-fn flush_at_random(format: Format) {
     for cache_bytes in [8 << 10, 128 << 10, 512 << 10] {
-        let (disk, mut rng) = (fixture::disk_in(format), Rng::with_seed(cache_bytes as u64));
+        let (disk, mut rng) = (MemoryDisk::new(), Rng::with_seed(cache_bytes as u64));
         let options = StateOptions { cache_bytes, ..fixture::options(usize::MAX) };
         let open = || State::open(Arc::new(disk.clone()), options).expect("opens").0;
         let (mut state, mut rows) = (open(), Rows::new());

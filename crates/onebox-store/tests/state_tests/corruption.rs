@@ -1,10 +1,9 @@
 //! Corruption anywhere in the checkpoint file causes a fault or has no effect on reads.
 
-use std::panic;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use onebox_service::{Fault, FaultKind, Format, Keyspace, KeyspaceMut, TenantId, keyspace};
+use onebox_service::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId, keyspace};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{Chain, State, StateOptions};
 use onebox_store::{Disk, DiskFile, NodeId, OpenMode};
@@ -21,8 +20,8 @@ fn key(number: u64) -> Vec<u8> {
 
 /// Creates a checkpoint with three flushes that include removals. Returns the file and the rows as
 /// of each flush.
-fn valid_checkpoint(format: Format) -> (Vec<u8>, Vec<Rows>) {
-    let disk = fixture::disk_in(format);
+fn valid_checkpoint() -> (Vec<u8>, Vec<Rows>) {
+    let disk = MemoryDisk::new();
     let mut rng = Rng::with_seed(11);
     let (mut rows, mut versions) = (Rows::new(), Vec::new());
     let (mut state, _) = fixture::open(&disk, usize::MAX).expect("opens");
@@ -133,24 +132,7 @@ fn write_to_corrupt_checkpoint(state: &mut State) -> Result<(), Fault> {
 
 #[test]
 fn corruption_is_detected_by_reads_and_by_a_scrub() {
-    damage_at_random(Format::V5);
-}
-
-#[test]
-#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
-fn corruption_is_detected_by_reads_and_by_a_scrub_in_format_4() {
-    // redb panics on some corrupt pages. Suppress the messages of these panics.
-    let hook = panic::take_hook();
-    panic::set_hook(Box::new(move |info| {
-        if !info.location().is_some_and(|at| at.file().contains("redb")) {
-            hook(info);
-        }
-    }));
-    damage_at_random(Format::V4);
-}
-
-fn damage_at_random(format: Format) {
-    let (bytes, versions) = valid_checkpoint(format);
+    let (bytes, versions) = valid_checkpoint();
     let sound = check(&bytes, &versions, "the valid file");
     assert_eq!((sound.faults, sound.missing_rows, sound.scrub_failed), (0, 0, false));
     let used: Vec<usize> = (0..bytes.len() / SECTOR)
@@ -294,7 +276,7 @@ impl Disk for OmittingDisk {
 
 #[test]
 fn an_unlisted_checkpoint_is_not_overwritten() {
-    let (bytes, _) = valid_checkpoint(Format::V5);
+    let (bytes, _) = valid_checkpoint();
     let disk = MemoryDisk::new();
     disk.write_file(FILE, &bytes);
     let fault = State::open(Arc::new(OmittingDisk(disk.clone())), fixture::options(usize::MAX))

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use fastrand::Rng;
-use onebox_service::{Fault, FaultKind, Format, Keyspace};
+use onebox_service::{Fault, FaultKind, Keyspace};
 use onebox_store::Disk;
 use onebox_store::memory::{CrashKind, MemoryDisk};
 use onebox_store::state::{State, StateOptions};
@@ -47,22 +47,12 @@ fn recovered_index(disk: &MemoryDisk, history: &[Rows], what: &str) -> u64 {
 
 #[test]
 fn a_power_loss_leaves_the_checkpoint_at_a_flushed_position() {
-    lose_power(Format::V5, 10);
-}
-
-#[test]
-#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
-fn a_power_loss_leaves_a_flushed_position_in_format_4() {
-    lose_power(Format::V4, 120);
-}
-
-fn lose_power(format: Format, operations: u64) {
     let (mut found_old, mut found_new, mut images) = (0, 0, 0);
     for seed in 0..120 {
         let mut rng = Rng::with_seed(seed);
         let entries = entries(&mut rng, 30);
         let history = history(&entries);
-        let disk = fixture::disk_in(format);
+        let disk = MemoryDisk::new();
         let (mut state, _) = fixture::open(&disk, usize::MAX).expect("opens");
         for (index, writes) in (1..=20).zip(&entries) {
             fixture::commit(&mut state, writes, index);
@@ -70,8 +60,8 @@ fn lose_power(format: Format, operations: u64) {
                 fixture::flush_all(&mut state).expect("flushes");
             }
         }
-        // The power fails during the flush or while the file is being closed.
-        disk.fail_after(rng.u64(..operations));
+        // The power fails during the flush.
+        disk.fail_after(rng.u64(..10));
         let flushed = fixture::flush_all(&mut state).is_ok();
         drop(state);
         for draw in 0..4 {
@@ -109,15 +99,11 @@ fn lose_power(format: Format, operations: u64) {
 
 #[test]
 fn a_power_loss_during_checkpoint_creation_leaves_an_empty_state() {
-    fixture::FORMATS.into_iter().for_each(interrupt_creation);
-}
-
-fn interrupt_creation(format: Format) {
-    let all = fixture::disk_in(format);
+    let all = MemoryDisk::new();
     drop(fixture::open(&all, usize::MAX).expect("opens"));
     for operations in 0..all.operations() {
         for seed in 0..8 {
-            let disk = fixture::disk_in(format);
+            let disk = MemoryDisk::new();
             disk.fail_after(operations);
             drop(fixture::open(&disk, usize::MAX));
             let image = disk.crash_image(seed, CrashKind::Random);
@@ -134,7 +120,7 @@ fn interrupt_creation(format: Format) {
 }
 
 #[test]
-fn disk_faults_pass_through_redb_unchanged() {
+fn disk_faults_reach_the_caller_unchanged() {
     let disk = MemoryDisk::new();
     let writes = entries(&mut Rng::with_seed(1), 50).concat();
     let (mut state, _) = fixture::open(&disk, usize::MAX).expect("opens");
@@ -153,7 +139,7 @@ fn disk_faults_pass_through_redb_unchanged() {
     let (state, _) = State::open(Arc::new(disk.clone()), uncached).expect("opens");
     disk.fail_next("read", "checkpoint.redb");
     let faults: Vec<Fault> = writes.iter().filter_map(|(key, _)| state.get(key).err()).collect();
-    assert!(faults.len() > 1, "no page can be read after one read failed");
+    assert_eq!(faults.len(), 1);
     for fault in faults {
         assert_eq!(
             fault.to_string(),
@@ -164,11 +150,7 @@ fn disk_faults_pass_through_redb_unchanged() {
 
 #[test]
 fn a_flush_can_be_retried_after_the_disk_was_full() {
-    fixture::FORMATS.into_iter().for_each(fill_disk);
-}
-
-fn fill_disk(format: Format) {
-    let disk = fixture::disk_in(format);
+    let disk = MemoryDisk::new();
     let mut rng = Rng::with_seed(2);
     let entries = entries(&mut rng, 3);
     let history = history(&entries);
@@ -193,22 +175,12 @@ fn fill_disk(format: Format) {
 
 #[test]
 fn a_killed_process_and_then_a_power_loss_leave_the_checkpoint_at_a_flushed_position() {
-    kill_and_lose_power(Format::V5, 14);
-}
-
-#[test]
-#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
-fn a_killed_process_and_then_a_power_loss_leave_a_flushed_position_in_format_4() {
-    kill_and_lose_power(Format::V4, 60);
-}
-
-fn kill_and_lose_power(format: Format, operations: u64) {
     let (mut found_old, mut found_new, mut found_killed) = (0, 0, 0);
     for seed in 0..300 {
         let mut rng = Rng::with_seed(seed);
         let entries = entries(&mut rng, 25);
         let history = history(&entries);
-        let disk = fixture::disk_in(format);
+        let disk = MemoryDisk::new();
         let (mut state, _) = fixture::open(&disk, usize::MAX).expect("opens");
         for (index, writes) in (1..=10).zip(&entries) {
             fixture::commit(&mut state, writes, index);
@@ -221,13 +193,13 @@ fn kill_and_lose_power(format: Format, operations: u64) {
         }
         // The process is killed during the flush. Its unsynced writes stay in the operating
         // system's cache.
-        disk.fail_after(rng.u64(..operations));
+        disk.fail_after(rng.u64(..14));
         let _ = fixture::flush_all(&mut state);
         drop(state);
         disk.restart_process();
 
         // The next process opens the checkpoint and flushes until the power fails.
-        disk.fail_after(rng.u64(..operations));
+        disk.fail_after(rng.u64(..14));
         let (mut before, mut flushed) = (None, false);
         if let Ok((mut state, facts)) = fixture::open(&disk, usize::MAX) {
             let at = facts.applied.index.0;

@@ -1,52 +1,14 @@
 //! An encrypted checkpoint must equal a map, also after the keys of deleted tenants are destroyed.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use fastrand::Rng;
-use onebox_service::{Fault, Format, TenantId, keyspace};
-use onebox_store::keys::{KeyTree, Keys, owner_of};
+use onebox_service::{TenantId, keyspace};
+use onebox_store::keys::owner_of;
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{State, StateOptions};
-use onebox_store::{Disk, DiskFile, OpenMode};
 
-use crate::fixture::{self, Rows, Writes, random_bytes};
-
-/// The free space that a flush needs besides its rows and regions.
-const FLUSH_RESERVE_BYTES: u64 = 8 << 20;
-
-#[derive(Debug)]
-struct EncryptedDisk {
-    files: MemoryDisk,
-    tree: Mutex<KeyTree>,
-    free_bytes: Mutex<u64>,
-}
-
-impl Disk for EncryptedDisk {
-    fn open(&self, path: &str, mode: OpenMode) -> Result<Arc<dyn DiskFile>, Fault> {
-        self.files.open(path, mode)
-    }
-    fn make_folder(&self, folder: &str) -> Result<(), Fault> {
-        self.files.make_folder(folder)
-    }
-    fn list(&self, folder: &str) -> Result<Vec<String>, Fault> {
-        self.files.list(folder)
-    }
-    fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
-        self.files.rename(from, to)
-    }
-    fn remove(&self, path: &str) -> Result<(), Fault> {
-        self.files.remove(path)
-    }
-    fn sync_folder(&self, folder: &str) -> Result<(), Fault> {
-        self.files.sync_folder(folder)
-    }
-    fn free_bytes(&self) -> Result<u64, Fault> {
-        Ok(*self.free_bytes.lock().expect("nothing panics"))
-    }
-    fn keys(&self) -> Keys {
-        Keys::new(&self.tree.lock().expect("nothing panics"), 0)
-    }
-}
+use crate::fixture::{self, EncryptedDisk, FLUSH_RESERVE_BYTES, Rows, Writes, random_bytes};
 
 fn random_writes(rng: &mut Rng, tenants: &[u64], count: usize) -> Writes {
     let write = |_| {
@@ -66,23 +28,9 @@ fn write(state: &mut State, rows: &mut Rows, writes: &Writes) {
 
 #[test]
 fn the_destruction_of_keys_changes_no_rows_of_other_tenants() {
-    erase_at_random(Format::V5);
-}
-
-#[test]
-#[ignore = "the checkpoint of format 4 is slow without optimization; run tests/all"]
-fn the_destruction_of_keys_changes_no_rows_of_other_tenants_in_format_4() {
-    erase_at_random(Format::V4);
-}
-
-fn erase_at_random(format: Format) {
     for seed in 0..4 {
         let (mut rng, postpones_merges) = (Rng::with_seed(seed), seed > 0);
-        let disk = Arc::new(EncryptedDisk {
-            files: fixture::disk_in(format),
-            tree: Mutex::new(KeyTree::new([1; 32])),
-            free_bytes: Mutex::new(u64::MAX),
-        });
+        let disk = EncryptedDisk::new(MemoryDisk::new());
         let options = StateOptions { cache_bytes: 512 << 10, ..fixture::options(usize::MAX) };
         let open = || State::open(Arc::clone(&disk) as _, options).expect("opens").0;
         let (mut state, mut rows, mut tenants) = (open(), Rows::new(), vec![1, 2, 3, 4, 5]);
@@ -113,10 +61,6 @@ fn erase_at_random(format: Format) {
                 assert_eq!(fixture::scrub(state.scrub_job(), 50), Ok(rows.len() as u64), "{what}");
             }
         }
-        write(&mut state, &mut rows, &crate::conversion::activation());
-        drop(state);
-        assert!(crate::conversion::is_converted(&disk.files));
-        fixture::assert_holds(&open().view(), &rows, "after the conversion");
         assert!(has_unreadable_rows || !postpones_merges, "seed {seed} postpones no merge");
     }
 }

@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use fastrand::Rng;
-use onebox_service::{Fault, Format, Keyspace, KeyspaceMut, Time};
+use onebox_service::{Fault, Keyspace, KeyspaceMut, Time};
+use onebox_store::keys::{KeyTree, Keys};
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{
     Chain, CheckpointMetadata, ScrubJob, ScrubProgress, State, StateOptions, StatePosition,
 };
-use onebox_store::{LogIndex, NodeId, Term};
+use onebox_store::{Disk, DiskFile, LogIndex, NodeId, OpenMode, Term};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// A key and its value.
@@ -28,14 +29,48 @@ pub(crate) fn options(flush_bytes_target: usize) -> StateOptions {
     StateOptions { cache_bytes: 1 << 20, hash_seed: 7, flush_bytes_target, node: NODE }
 }
 
-/// The last format with the legacy layout of the checkpoint, and the first with the current one.
-pub(crate) const FORMATS: [Format; 2] = [Format::V4, Format::V5];
+/// The free space that a flush needs besides its rows and regions.
+pub(crate) const FLUSH_RESERVE_BYTES: u64 = 8 << 20;
 
-/// Returns a disk on which a new checkpoint has the layout of this format.
-pub(crate) fn disk_in(format: Format) -> MemoryDisk {
-    let disk = MemoryDisk::new();
-    onebox_store::format_file::raise(&disk, format).expect("writes");
-    disk
+#[derive(Debug)]
+pub(crate) struct EncryptedDisk {
+    files: MemoryDisk,
+    pub(crate) tree: Mutex<KeyTree>,
+    pub(crate) free_bytes: Mutex<u64>,
+}
+
+impl EncryptedDisk {
+    pub(crate) fn new(files: MemoryDisk) -> Arc<EncryptedDisk> {
+        let tree = Mutex::new(KeyTree::new([1; 32]));
+        Arc::new(EncryptedDisk { files, tree, free_bytes: Mutex::new(u64::MAX) })
+    }
+}
+
+impl Disk for EncryptedDisk {
+    fn open(&self, path: &str, mode: OpenMode) -> Result<Arc<dyn DiskFile>, Fault> {
+        self.files.open(path, mode)
+    }
+    fn make_folder(&self, folder: &str) -> Result<(), Fault> {
+        self.files.make_folder(folder)
+    }
+    fn list(&self, folder: &str) -> Result<Vec<String>, Fault> {
+        self.files.list(folder)
+    }
+    fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
+        self.files.rename(from, to)
+    }
+    fn remove(&self, path: &str) -> Result<(), Fault> {
+        self.files.remove(path)
+    }
+    fn sync_folder(&self, folder: &str) -> Result<(), Fault> {
+        self.files.sync_folder(folder)
+    }
+    fn free_bytes(&self) -> Result<u64, Fault> {
+        Ok(*self.free_bytes.lock().expect("nothing panics"))
+    }
+    fn keys(&self) -> Keys {
+        Keys::new(&self.tree.lock().expect("nothing panics"), 0)
+    }
 }
 
 pub(crate) fn open(

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use onebox_service::{FaultKind, KeyspaceMut};
-use onebox_store::NodeId;
+use onebox_service::{FaultKind, Format, KeyspaceMut};
 use onebox_store::memory::MemoryDisk;
-use onebox_store::state::{Chain, State, StateOptions};
+use onebox_store::state::{Chain, SnapshotImport, SnapshotSource, State, StateOptions};
+use onebox_store::{Disk, NodeId, format_file};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::fixture::{self, Writes, options};
@@ -30,6 +30,21 @@ fn write_hashes_and_digest_match_format_version_1() {
         format!("{:032x} {}", xxh3_128(state.write_hashes()), state.digest()),
         "efb1a9419e02915661f11e75a646fee9 4083b12b7be69ad3198f64af247cc5b3"
     );
+}
+
+#[test]
+fn a_new_checkpoint_or_snapshot_raises_the_format_of_its_folder_and_a_reader_does_not() {
+    let format_of = |disk: &MemoryDisk| format_file::check(disk, Format::NEWEST).expect("reads");
+    let disk = MemoryDisk::new();
+    let (_, metadata) = fixture::open(&disk, usize::MAX).expect("opens");
+    assert_eq!(format_of(&disk), Format::OLDEST);
+    disk.remove(format_file::FORMAT_FILE).expect("exists");
+    drop(fixture::open(&disk, usize::MAX).expect("opens"));
+    SnapshotSource::open(&disk).expect("opens");
+    assert_eq!(format_of(&disk), Format::V3);
+    let import = SnapshotImport::begin(&disk, metadata).expect("begins");
+    import.finish(&disk, fixture::NODE).expect("finishes");
+    assert_eq!(format_of(&disk), Format::OLDEST);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use fastrand::Rng;
-use onebox_service::{Format, Keyspace, TenantId, keyspace};
+use onebox_service::{Keyspace, TenantId, keyspace};
 use onebox_store::Disk;
 use onebox_store::memory::MemoryDisk;
 use onebox_store::state::{DiskReserve, ScrubProgress, State, StateOptions};
@@ -28,7 +28,7 @@ fn flush(state: &mut State, writes: &Writes) {
 
 #[test]
 fn a_new_random_key_costs_few_bytes_although_the_filters_exceed_the_cache() {
-    let (disk, mut rng) = (fixture::disk_in(Format::V5), Rng::with_seed(1));
+    let (disk, mut rng) = (MemoryDisk::new(), Rng::with_seed(1));
     let mut state = open(&disk, 32 << 20);
     for _ in 0..40 {
         flush(&mut state, &random_rows(&mut rng, 5_000));
@@ -48,7 +48,7 @@ fn a_new_random_key_costs_few_bytes_although_the_filters_exceed_the_cache() {
 
 #[test]
 fn the_space_of_deleted_rows_returns_after_their_last_reader() {
-    let disk = fixture::disk_in(Format::V5);
+    let disk = MemoryDisk::new();
     let used = || {
         let file = disk.read_file("checkpoint.redb").expect("exists");
         file.chunks(4_096).filter(|sector| **sector != [0; 4_096]).count()
@@ -74,7 +74,7 @@ fn the_space_of_deleted_rows_returns_after_their_last_reader() {
 fn dead_rows_return_their_space_without_further_writes() {
     // The disk has room for a fraction of the merges. Shorter values cause no merge at all.
     for (value, free) in [(None, 24 << 20), (Some(vec![1]), 1 << 30)] {
-        let disk = fixture::disk_in(Format::V5);
+        let disk = MemoryDisk::new();
         let used = || {
             let file = disk.read_file("checkpoint.redb").expect("exists");
             file.chunks(4_096).filter(|sector| **sector != [0; 4_096]).count()
@@ -93,7 +93,7 @@ fn dead_rows_return_their_space_without_further_writes() {
         }
         assert!(!state.needs_sweep());
         // The file keeps some free sectors for new rows.
-        state.set_reserve(DiskReserve { bytes: 0, is_missing: true });
+        state.set_reserve(DiskReserve { is_missing: true });
         state.release_space().unwrap();
         assert!(used() < full / 5, "{} of {full}", used());
         assert_eq!(fixture::scrub(state.scrub_job(), 1_000), Ok(value.map_or(0, |_| 4_000)));
@@ -102,25 +102,22 @@ fn dead_rows_return_their_space_without_further_writes() {
 
 #[test]
 fn a_scrub_reaches_the_last_row_during_many_flushes() {
-    for format in fixture::FORMATS {
-        let mut state = open(&fixture::disk_in(format), 1 << 20);
-        let mut rng = Rng::with_seed(3);
-        flush(&mut state, &random_rows(&mut rng, 2_000));
-        let mut job = state.scrub_job();
-        let mut rows_seen = 0;
-        while let ScrubProgress::Ongoing { rows_read, .. } = job.step(20).unwrap() {
-            rows_seen = rows_read;
-            flush(&mut state, &random_rows(&mut rng, 2));
-            job.follow(&state);
-        }
-        // Only in the legacy layout does the scrub move to a commit with further rows.
-        assert_eq!(rows_seen.cmp(&2_000), Format::V5.cmp(&format), "{rows_seen}");
+    let mut state = open(&MemoryDisk::new(), 1 << 20);
+    let mut rng = Rng::with_seed(3);
+    flush(&mut state, &random_rows(&mut rng, 2_000));
+    let mut job = state.scrub_job();
+    let mut rows_seen = 0;
+    while let ScrubProgress::Ongoing { rows_read, .. } = job.step(20).unwrap() {
+        rows_seen = rows_read;
+        flush(&mut state, &random_rows(&mut rng, 2));
+        job.follow(&state);
     }
+    assert_eq!(rows_seen, 2_000);
 }
 
 #[test]
 fn a_full_disk_gets_the_space_that_a_scrub_has_held() {
-    let disk = fixture::disk_in(Format::V5);
+    let disk = MemoryDisk::new();
     let mut state = open(&disk, 32 << 20);
     let mut rng = Rng::with_seed(4);
     let rows = Writes::from_iter((0..200).map(|number| (vec![number], Some(vec![7; 50_000]))));
@@ -132,7 +129,7 @@ fn a_full_disk_gets_the_space_that_a_scrub_has_held() {
     fixture::commit(&mut state, &random_rows(&mut rng, 1), 3);
     assert!(fixture::flush_all(&mut state).is_err());
     state.flush_failed();
-    state.set_reserve(DiskReserve { bytes: 0, is_missing: true });
+    state.set_reserve(DiskReserve { is_missing: true });
     job.follow(&state);
     fixture::flush_all(&mut state).expect("the file has become shorter");
 }
@@ -145,7 +142,7 @@ fn lines(numbers: std::ops::Range<u64>) -> Writes {
 
 #[test]
 fn after_a_start_the_survey_reads_little_and_a_flush_writes_little() {
-    let disk = fixture::disk_in(Format::V5);
+    let disk = MemoryDisk::new();
     let mut state = open(&disk, 32 << 20);
     for first in [0, 100, 200, 300] {
         flush(&mut state, &lines(first..first + 100));
@@ -171,7 +168,7 @@ fn after_a_start_the_survey_reads_little_and_a_flush_writes_little() {
 
 #[test]
 fn a_small_flush_does_not_merge_all_regions_at_once() {
-    let disk = fixture::disk_in(Format::V5);
+    let disk = MemoryDisk::new();
     let mut state = open(&disk, 1 << 20);
     for first in [0, 100, 200, 300] {
         flush(&mut state, &lines(first..first + 100));

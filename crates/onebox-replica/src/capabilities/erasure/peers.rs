@@ -10,7 +10,9 @@ use std::ops::ControlFlow;
 use onebox_service::delivery::Inbox;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::message::{Outbox, Receipt};
-use onebox_service::{Address, Code, Fault, Keyspace, KeyspaceMut, TenantId, keyspace, row_numbers};
+use onebox_service::{
+    Address, Code, Fault, Keyspace, KeyspaceMut, TenantId, keyspace, row_numbers,
+};
 use prost::Message;
 
 use super::{ErasureStatus, PLATFORM, stored};

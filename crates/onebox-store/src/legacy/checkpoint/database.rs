@@ -10,24 +10,26 @@ use redb::{Builder, Database, StorageBackend};
 
 use crate::DiskFile;
 use crate::state::checkpoint::encoding::{CHECKPOINT_FILE, corruption};
-use crate::state::checkpoint::storage::without_retry;
 use crate::state::checkpoint::twin_header::TwinHeader;
 
-/// The open checkpoint file, shared by all readers.
+/// The open checkpoint file.
 pub(super) struct RedbFile {
     /// `None` only while this value is being dropped.
     database: Option<Database>,
-    /// Set once any read or write found corruption.
+    /// Set once any read has found corruption.
     is_corrupt: AtomicBool,
     /// The first disk fault. After a fault, redb rejects all operations with an error that does not
     /// contain the cause.
     first_fault: Arc<OnceLock<Fault>>,
+    is_closing: Arc<AtomicBool>,
 }
 
 impl RedbFile {
     pub(super) fn open(file: TwinHeader, cache_bytes: usize) -> Result<RedbFile, Fault> {
         let first_fault = Arc::new(OnceLock::new());
-        let backend = Backend { file, first_fault: first_fault.clone() };
+        let is_closing = Arc::new(AtomicBool::new(false));
+        let backend =
+            Backend { file, first_fault: first_fault.clone(), is_closing: is_closing.clone() };
         let opened = catch_unwind(AssertUnwindSafe(|| {
             Builder::new().set_cache_size(cache_bytes).create_with_backend(backend)
         }));
@@ -37,6 +39,7 @@ impl RedbFile {
                 database: Some(database),
                 is_corrupt: AtomicBool::new(false),
                 first_fault,
+                is_closing,
             }),
             Ok(Err(error)) => Err(fault_of("open", &what, error.into(), first_fault.get())),
             Err(_panic) => Err(panicked("open", &what)),
@@ -44,8 +47,8 @@ impl RedbFile {
     }
 
     /// Runs `work` on redb and converts errors and panics to faults. redb panics on some corrupt
-    /// pages. Catching the panic is safe: `work` only reads, or writes in a transaction that is
-    /// dropped. In rare cases redb panics again while unwinding, which aborts the process.
+    /// pages. Catching the panic is safe: `work` only reads. In rare cases redb panics again while
+    /// unwinding, which aborts the process.
     pub(super) fn run_redb<T>(
         &self,
         operation: &'static str,
@@ -80,6 +83,11 @@ impl Drop for RedbFile {
         if self.is_corrupt.load(Ordering::Relaxed) {
             std::mem::forget(self.database.take());
         }
+        // The pages that only the closing reads can be corrupt too. A failed read ends it early,
+        // and leaves the file as a kill of the process does.
+        self.is_closing.store(true, Ordering::Relaxed);
+        // A cached page can still cause a panic.
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(self.database.take())));
     }
 }
 
@@ -107,7 +115,11 @@ fn panicked(operation: &'static str, what: &dyn Fn() -> String) -> Fault {
 
 /// Returns the storage of a redb file whose first sector has two copies.
 pub(crate) fn backend(file: Arc<dyn DiskFile>) -> Result<impl StorageBackend, Fault> {
-    Ok(Backend { file: TwinHeader::open(file)?, first_fault: Arc::default() })
+    Ok(Backend {
+        file: TwinHeader::open(file)?,
+        first_fault: Arc::default(),
+        is_closing: Arc::default(),
+    })
 }
 
 /// Implements redb's storage interface on a [`DiskFile`].
@@ -115,11 +127,12 @@ pub(crate) fn backend(file: Arc<dyn DiskFile>) -> Result<impl StorageBackend, Fa
 struct Backend {
     file: TwinHeader,
     first_fault: Arc<OnceLock<Fault>>,
+    is_closing: Arc<AtomicBool>,
 }
 
 impl Backend {
     fn record_fault<T>(&self, result: Result<T, Fault>) -> io::Result<T> {
-        result.map_err(without_retry).map_err(|fault| {
+        result.map_err(|fault| {
             let error = io::Error::other(fault.clone());
             // Later faults are consequences of the first one.
             let _ = self.first_fault.set(fault);
@@ -134,6 +147,9 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        if self.is_closing.load(Ordering::Relaxed) {
+            return Err(io::Error::other("the file is being closed"));
+        }
         let read = self.file.read_at(offset, out);
         if read.is_err()
             && self.record_fault(self.file.len())? < offset.saturating_add(out.len() as u64)

@@ -22,8 +22,6 @@ use super::layer::{
     BLOCK_BYTES_MAX, Layer, LayerWriter, SCANNED_BLOCK_BYTES_MAX, has_many_tombstones, threshold,
 };
 use super::regions::{Region, RegionIndex};
-use crate::keys::owner_of;
-
 use crate::state::row_buffer::{Row, preload, row_bytes};
 use crate::state::sort::{self, SortedRows};
 
@@ -119,7 +117,7 @@ pub(crate) fn sweep<'a>(
     merge_bytes_max: u64,
 ) {
     let directory = checkpoint.directory();
-    if checkpoint.storage().is_legacy() || !(sweeps_all || directory.has_postponed) {
+    if !(sweeps_all || directory.has_postponed) {
         return;
     }
     let merged = plan.iter().map(|it| it.bytes() - it.row_bytes).sum();
@@ -272,8 +270,7 @@ impl Compaction<'_> {
         };
         let index =
             index.map(|index| index[..self.kept].iter().cloned().chain([layer_index]).collect());
-        let last_tenant = last_tenant(&rows).max(region.last_tenant);
-        Ok(vec![(Region::new(rows[0].0.min(&region.first_key), last_tenant, layers), index)])
+        Ok(vec![(Region::new(rows[0].0.min(&region.first_key), layers), index)])
     }
 
     /// Divides rows into regions of equal size, between `region_bytes` and twice as much.
@@ -296,7 +293,7 @@ impl Compaction<'_> {
         let build = |rows: &[Row<'_>]| {
             let (layer, index) = out.write(rows, self.block_bytes())?;
             let index = (!self.is_appended).then(|| RegionIndex::from([index]));
-            Ok((Region::new(rows[0].0, last_tenant(rows), vec![layer]), index))
+            Ok((Region::new(rows[0].0, vec![layer]), index))
         };
         rows.split_inclusive(ends_region).map(build).collect()
     }
@@ -308,10 +305,6 @@ impl Compaction<'_> {
         let is_scanned = self.is_appended && parent.is_some_and(|it| !it.fields.is_empty());
         if is_scanned { SCANNED_BLOCK_BYTES_MAX } else { BLOCK_BYTES_MAX }
     }
-}
-
-fn last_tenant(rows: &[Row<'_>]) -> u64 {
-    owner_of(rows[rows.len() - 1].0).0
 }
 
 fn bytes_of(rows: &[Row<'_>]) -> usize {

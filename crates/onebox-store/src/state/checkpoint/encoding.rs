@@ -94,12 +94,6 @@ impl Fields<'_> {
     }
 }
 
-/// Appends the checksum to a block or a region with this number.
-pub(crate) fn with_checksum(number: u64, mut content: Vec<u8>) -> Vec<u8> {
-    content.extend_from_slice(&checksum_of(number, &content));
-    content
-}
-
 /// Returns the content of a stored block or region, or `None` if its checksum is wrong.
 pub(crate) fn verified(number: u64, stored: &[u8]) -> Option<&[u8]> {
     let (content, checksum) = stored.split_last_chunk()?;
@@ -124,6 +118,23 @@ pub(crate) fn foreign(owner: NodeId, node: NodeId) -> Fault {
 pub(crate) fn corruption(operation: &'static str, detail: String) -> Fault {
     let advice = "move the file away and restart, and onebox rebuilds it from the log";
     Fault::new(FaultKind::Corruption, operation, CHECKPOINT_FILE, format!("{detail}; {advice}"))
+}
+
+/// Makes a fault final. Callers retry after [`FaultKind::DiskFull`], which is only safe if the
+/// check before a flush has returned it.
+pub(crate) fn without_retry(fault: Fault) -> Fault {
+    if fault.kind != FaultKind::DiskFull {
+        return fault;
+    }
+    let detail = format!(
+        "the disk became full during a transaction ({}); free some space and restart",
+        fault.detail
+    );
+    Fault { kind: FaultKind::Io, detail, ..fault }
+}
+
+pub(crate) fn block_name(number: u64, near: &[u8]) -> String {
+    format!("block {number} with the rows near {}", describe(near))
 }
 
 /// Formats a key: tenant, table and index if the key starts with them, and the rest in hexadecimal.
@@ -152,6 +163,9 @@ fn unpack_number(rest: &mut &[u8]) -> Option<u64> {
 mod tests {
 
     use super::*;
+    use crate::keys::{Context, Keys};
+    use crate::state::checkpoint::block::{Layout, seal};
+    use crate::state::row_buffer::encode_row;
     use onebox_service::{TenantId, keyspace};
 
     #[test]
@@ -184,15 +198,15 @@ mod tests {
         let records = [encode_record(node, &none), encode_record(node, &some)];
         let key = keyspace::key(TenantId(1), 300, 0, &("name",));
         let rows = [(&key[..], Some(&b"value"[..])), (b"removed", None)];
-        let (blocks, region) = crate::legacy::checkpoint::stored_layer(&rows, 300);
-        assert!(verified(300, &blocks[0]).is_some() && verified(301, &blocks[0]).is_none());
+        let mut block = Vec::new();
+        rows.into_iter().for_each(|row| encode_row(row, &mut block));
+        seal(&Keys::default(), Context::Block(300), Layout::Rows, &mut block, 0);
+        assert!(verified(300, &block).is_some() && verified(301, &block).is_none());
 
         let written = format!(
-            "key {}\nblock {}\nindex {}\nregion {}\nrecord {}\nrecord {}\n",
+            "key {}\nblock {}\nrecord {}\nrecord {}\n",
             hex(&key),
-            hex(&blocks[0]),
-            hex(&blocks[1]),
-            hex(&region),
+            hex(&block),
             hex(&records[0]),
             hex(&records[1])
         );

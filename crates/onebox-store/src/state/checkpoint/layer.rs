@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::block::{Block, Layout, rows_of, seal};
 use super::free_space::Extent;
-use super::storage::Transaction;
+use super::layer_file::LayerFile;
 use crate::keys::{Context, Keys};
 use crate::state::filter::{FilterKey, empty_filter};
 use crate::state::row_buffer::{
@@ -27,17 +27,16 @@ const LAYER_BYTES_TYPICAL: usize = 2 << 20;
 /// All layers of a region are merged if it has fewer rows per tombstone. Scans must skip tombstones.
 const ROWS_PER_TOMBSTONE_MIN: Range<u64> = 16..64;
 
-/// The description of a layer.
+/// The description of a layer. A `Layer<()>` has no place in the file yet.
 #[derive(Clone, Default)]
-pub(crate) struct Layer {
+pub(crate) struct Layer<P = Arc<Place>> {
     /// The numbers of the data blocks. The index block has the number `blocks.end`.
     pub(crate) blocks: Range<u64>,
     pub(crate) bytes: u64,
     /// The number of rows, including tombstones.
     pub(crate) rows: u64,
     pub(crate) tombstones: u64,
-    /// `None` in the legacy layout.
-    pub(crate) place: Option<Arc<Place>>,
+    pub(crate) place: P,
 }
 
 /// Tests the layers of a region, together with so many new tombstones.
@@ -74,27 +73,18 @@ pub(crate) struct BlockList {
     ends: Vec<usize>,
 }
 
-/// Encodes layers, and passes them to a transaction.
+/// Encodes layers, and writes them to a file.
 pub(crate) struct LayerWriter<'a> {
     /// The number of a committed block is never reused.
     pub(crate) next_number: u64,
     keys: &'a Keys,
-    transaction: &'a mut dyn Transaction,
+    file: &'a LayerFile,
     stored: Vec<u8>,
 }
 
 impl<'a> LayerWriter<'a> {
-    pub(crate) fn new(
-        transaction: &'a mut dyn Transaction,
-        keys: &'a Keys,
-        next_number: u64,
-    ) -> Self {
-        LayerWriter {
-            next_number,
-            keys,
-            transaction,
-            stored: Vec::with_capacity(LAYER_BYTES_TYPICAL),
-        }
+    pub(crate) fn new(file: &'a LayerFile, keys: &'a Keys, next_number: u64) -> Self {
+        LayerWriter { next_number, keys, file, stored: Vec::with_capacity(LAYER_BYTES_TYPICAL) }
     }
 
     /// Writes sorted rows as a new layer. There must be at least one row.
@@ -105,7 +95,7 @@ impl<'a> LayerWriter<'a> {
     ) -> Result<(Layer, LayerIndex), Fault> {
         let mut filter = empty_filter(rows.len());
         let first_block = self.next_number;
-        let mut layer = Layer { rows: rows.len() as u64, ..Layer::default() };
+        let mut layer = Layer { rows: rows.len() as u64, ..Layer::<()>::default() };
         let (mut last_keys, mut ends) = (Vec::new(), Vec::new());
         let stored = &mut self.stored;
         stored.clear();
@@ -133,15 +123,14 @@ impl<'a> LayerWriter<'a> {
         layer.blocks = first_block..self.next_number;
         self.next_number += 1;
         let index = LayerIndex { filter: filter.into(), list: BlockList::new(&last_keys, ends) };
-        self.transaction.append_ends(self.keys, (&layer, rows), stored);
-        self.transaction.add(self.keys, &mut layer, &index, stored)?;
+        let layer = self.file.add(self.keys, (layer, rows), &index, stored)?;
         Ok((layer, index))
     }
 
     /// Writes a layer of another file. Its blocks keep their numbers.
     pub(crate) fn copy(
         &mut self,
-        mut layer: Layer,
+        layer: Layer<()>,
         index: LayerIndex,
         blocks: &[Block],
     ) -> Result<Layer, Fault> {
@@ -155,9 +144,7 @@ impl<'a> LayerWriter<'a> {
         }
         let index = LayerIndex { list: BlockList::new(index.list.encoded_keys(), ends), ..index };
         let rows = Vec::from_iter(rows_of(blocks));
-        self.transaction.append_ends(self.keys, (&layer, &rows), &mut self.stored);
-        self.transaction.add(self.keys, &mut layer, &index, &mut self.stored)?;
-        Ok(layer)
+        self.file.add(self.keys, (layer, &rows), &index, &mut self.stored)
     }
 }
 
@@ -168,25 +155,30 @@ fn rows_of_block(rows: &[Row<'_>], mut room: usize) -> usize {
     rows.iter().take_while(fits).count().max(1)
 }
 
-impl Layer {
+impl<P> Layer<P> {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         for number in [self.blocks.start, self.blocks.end, self.bytes, self.rows, self.tombstones] {
             encode_number(number, out);
         }
     }
+}
 
-    pub(crate) fn decode(encoded: &mut &[u8]) -> Layer {
+impl Layer<()> {
+    pub(crate) fn decode(encoded: &mut &[u8]) -> Layer<()> {
         let [start, end, bytes, rows, tombstones] = std::array::from_fn(|_| decode_number(encoded));
-        Layer { blocks: start..end, bytes, rows, tombstones, place: None }
+        Layer { blocks: start..end, bytes, rows, tombstones, place: () }
     }
 
+    pub(super) fn with_place(self, place: Place) -> Layer {
+        let Layer { blocks, bytes, rows, tombstones, place: () } = self;
+        Layer { blocks, bytes, rows, tombstones, place: Arc::new(place) }
+    }
+}
+
+impl Layer {
     /// Returns the numbers of the data blocks with the keys from `key` on.
     pub(crate) fn blocks_from(&self, list: &BlockList, key: &[u8]) -> Range<u64> {
         self.blocks.start + list.last_keys.seek(key) as u64..self.blocks.end
-    }
-
-    pub(crate) fn place(&self) -> &Place {
-        self.place.as_ref().expect("a layer in the current layout has a place")
     }
 }
 

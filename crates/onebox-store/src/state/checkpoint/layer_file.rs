@@ -1,4 +1,4 @@
-//! The layout of the checkpoint from format 5 on: immutable layers and a manifest, in one file.
+//! The layout of the checkpoint: immutable layers and a manifest, in one file.
 //!
 //! ```text
 //! [header] --> [manifest] --> [data blocks | ends of series | index block | pages of the filter]
@@ -15,17 +15,19 @@ use onebox_service::Fault;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::block::{Block, Layout, open_block, seal};
-use super::encoding::{CHECKPOINT_FILE, CHECKSUM_BYTES, corruption, decode_record, describe};
+use super::encoding::{
+    CHECKPOINT_FILE, CHECKSUM_BYTES, block_name, corruption, decode_record, describe,
+};
 use super::free_space::{Extent, FreeSpace, padded};
 use super::layer::{BlockList, Layer, LayerIndex, Place};
 use super::manifest::{self, HEADER_BYTES, Header};
 use super::regions::Directory;
 use super::series;
-use super::storage::{Opened, Storage, Transaction, block_name};
 use super::twin_header::TwinHeader;
 use crate::keys::{Context, Keys, SECTION_OVERHEAD_BYTES};
 use crate::state::filter::{FilterKey, filter_words};
 use crate::state::row_buffer::{Row, decode_number, encode_number, encode_row};
+use crate::state::{CheckpointMetadata, NodeId};
 
 /// The words in a page of a filter. A lookup without a cached index reads one page of each layer.
 const PAGE_WORDS: usize = 64;
@@ -36,9 +38,17 @@ const ENDS_PAGE: usize = u32::MAX as usize;
 /// Smaller gaps keep their space on the disk.
 const RELEASED_GAP_BYTES_MIN: u64 = 64 << 10;
 
-/// The file as of one commit.
+/// The content of a file that was opened.
+pub(super) struct Opened {
+    pub(super) storage: Arc<LayerFile>,
+    pub(super) directory: Arc<Directory>,
+    pub(super) node: NodeId,
+    pub(super) metadata: CheckpointMetadata,
+}
+
+/// The file as of one commit. Each read is verified, and its fault names the key `near`.
 #[derive(Clone)]
-pub(super) struct LayerFile {
+pub(crate) struct LayerFile {
     file: Arc<TwinHeader>,
     space: FreeSpace,
     header: Header,
@@ -51,7 +61,7 @@ pub(super) struct LayerFile {
 
 impl LayerFile {
     /// Uses an empty file. It is a checkpoint after the first commit.
-    pub(super) fn new(file: TwinHeader, spare_bytes: u64) -> Result<LayerFile, Fault> {
+    pub(crate) fn new(file: TwinHeader, spare_bytes: u64) -> Result<LayerFile, Fault> {
         Ok(LayerFile {
             space: FreeSpace::new(file.len()?),
             file: Arc::new(file),
@@ -62,7 +72,7 @@ impl LayerFile {
         })
     }
 
-    /// Returns `None` for a file in the legacy layout.
+    /// Returns `None` for a file in another layout.
     pub(super) fn header_of(file: &TwinHeader) -> Result<Option<Header>, Fault> {
         let mut bytes = [0; HEADER_BYTES];
         file.read_at(0, &mut bytes)?;
@@ -123,7 +133,7 @@ impl LayerFile {
         pages: Range<usize>,
         near: &[u8],
     ) -> Result<Vec<u64>, Fault> {
-        let Place { extent, index } = layer.place();
+        let Place { extent, index } = &*layer.place;
         let overhead = if keys.is_enabled() { SECTION_OVERHEAD_BYTES } else { 0 };
         let page_bytes = PAGE_WORDS * size_of::<u64>() + overhead + CHECKSUM_BYTES;
         let start = |page: usize| (index.end + page * page_bytes).min(extent.bytes);
@@ -147,14 +157,13 @@ impl LayerFile {
         self.file.write_at(extent.offset, bytes)?;
         Ok(extent)
     }
-}
 
-impl Storage for LayerFile {
-    fn is_legacy(&self) -> bool {
-        false
-    }
-
-    fn index(&self, keys: &Keys, layer: &Layer, near: &[u8]) -> Result<LayerIndex, Fault> {
+    pub(super) fn index(
+        &self,
+        keys: &Keys,
+        layer: &Layer,
+        near: &[u8],
+    ) -> Result<LayerIndex, Fault> {
         let pages = filter_words(layer.rows as usize).div_ceil(PAGE_WORDS);
         Ok(LayerIndex {
             list: self.list(keys, layer, near)?,
@@ -162,15 +171,27 @@ impl Storage for LayerFile {
         })
     }
 
-    fn list(&self, keys: &Keys, layer: &Layer, near: &[u8]) -> Result<Arc<BlockList>, Fault> {
-        let Place { extent, index } = layer.place();
+    /// Reads the index without its filter.
+    pub(super) fn list(
+        &self,
+        keys: &Keys,
+        layer: &Layer,
+        near: &[u8],
+    ) -> Result<Arc<BlockList>, Fault> {
+        let Place { extent, index } = &*layer.place;
         let block = open_numbered(keys, layer.blocks.end, self.read(extent, index.clone())?, near)?;
         let mut rest = &block[..];
         let ends = layer.blocks.clone().map(|_| decode_number(&mut rest) as usize).collect();
         Ok(BlockList::new(rest, ends))
     }
 
-    fn may_contain(&self, keys: &Keys, layer: &Layer, key: &[u8]) -> Result<bool, Fault> {
+    /// Tests the stored filter.
+    pub(super) fn may_contain(
+        &self,
+        keys: &Keys,
+        layer: &Layer,
+        key: &[u8],
+    ) -> Result<bool, Fault> {
         let filter_key = FilterKey::of(key);
         let word = filter_key.word(filter_words(layer.rows as usize));
         let page = word / PAGE_WORDS;
@@ -178,7 +199,7 @@ impl Storage for LayerFile {
         Ok(filter_key.is_in_word(words[word % PAGE_WORDS]))
     }
 
-    fn blocks(
+    pub(super) fn blocks(
         &self,
         keys: &Keys,
         (layer, list): (&Layer, &BlockList),
@@ -187,7 +208,7 @@ impl Storage for LayerFile {
     ) -> Result<Vec<Block>, Fault> {
         let position = |number: u64| (number - layer.blocks.start) as usize;
         let all = list.bytes_of(position(numbers.start)..position(numbers.end));
-        let stored = self.read(&layer.place().extent, all.clone())?;
+        let stored = self.read(&layer.place.extent, all.clone())?;
         let open = |number| {
             let Range { start, end } = list.bytes_of(position(number)..position(number + 1));
             open_numbered(keys, number, stored.slice(start - all.start..end - all.start), near)
@@ -195,8 +216,14 @@ impl Storage for LayerFile {
         numbers.map(open).collect()
     }
 
-    fn ends(&self, keys: &Keys, layer: &Layer, near: &[u8]) -> Result<Option<Block>, Fault> {
-        let Place { extent, index } = layer.place();
+    /// Reads the ends of the [`series`] of a layer, if it stores them.
+    pub(super) fn ends(
+        &self,
+        keys: &Keys,
+        layer: &Layer,
+        near: &[u8],
+    ) -> Result<Option<Block>, Fault> {
+        let Place { extent, index } = &*layer.place;
         let start = *self.list(keys, layer, near)?.ends().last().expect("a layer has a block");
         if start == index.start {
             return Ok(None);
@@ -207,17 +234,20 @@ impl Storage for LayerFile {
         })
     }
 
-    fn verify_directory(&self) -> Result<(), Fault> {
+    /// Reads the stored directory again.
+    pub(crate) fn verify_directory(&self) -> Result<(), Fault> {
         self.read_manifest().map(drop)
     }
 
-    fn has_space_to_release(&self, is_disk_low: bool) -> bool {
+    /// Returns true if the file has more free space than it should keep.
+    pub(crate) fn has_space_to_release(&self, is_disk_low: bool) -> bool {
         let kept = if is_disk_low { 0 } else { self.spare_bytes.max(self.directory.bytes / 2) };
         // Each commit frees a manifest, which must not cause another commit.
         self.space.unreleased_bytes() > kept + 2 * self.header.bytes + RELEASED_GAP_BYTES_MIN
     }
 
-    fn release_space(&self) -> Result<(), Fault> {
+    /// Returns all free space to the file system. No commit may be in progress.
+    pub(crate) fn release_space(&self) -> Result<(), Fault> {
         self.file.complete_copies()?;
         let gaps = self.space.release().into_iter();
         gaps.filter(|gap| gap.end - gap.start >= RELEASED_GAP_BYTES_MIN)
@@ -225,27 +255,25 @@ impl Storage for LayerFile {
         self.file.set_len(self.space.end())
     }
 
-    fn begin(&self) -> Result<Box<dyn Transaction + '_>, Fault> {
-        self.file.complete_copies()?;
-        Ok(Box::new(self.clone()))
-    }
-}
-
-impl Transaction for LayerFile {
-    fn append_ends(&self, keys: &Keys, (layer, rows): (&Layer, &[Row<'_>]), stored: &mut Vec<u8>) {
-        let Some(ends) = series::ends_to_store(rows) else { return };
-        let start = stored.len();
-        ends.into_iter().for_each(|row| encode_row(row, stored));
-        seal(keys, page_context(layer, ENDS_PAGE), Layout::Rows, stored, start);
+    /// Must precede the first layer of a commit. This value must be the result of the last commit.
+    pub(super) fn prepare_commit(&self) -> Result<(), Fault> {
+        self.file.complete_copies()
     }
 
-    fn add(
-        &mut self,
+    /// Stores a layer, which takes effect with the next commit. `stored` has the sealed data blocks
+    /// of `rows`, and is changed.
+    pub(super) fn add(
+        &self,
         keys: &Keys,
-        layer: &mut Layer,
+        (layer, rows): (Layer<()>, &[Row<'_>]),
         index: &LayerIndex,
         stored: &mut Vec<u8>,
-    ) -> Result<(), Fault> {
+    ) -> Result<Layer, Fault> {
+        if let Some(ends) = series::ends_to_store(rows) {
+            let start = stored.len();
+            ends.into_iter().for_each(|row| encode_row(row, stored));
+            seal(keys, page_context(&layer, ENDS_PAGE), Layout::Rows, stored, start);
+        }
         let start = stored.len();
         index.list.ends().iter().for_each(|end| encode_number(*end as u64, stored));
         let layout = Layout::KeysAfter(stored.len() - start);
@@ -256,18 +284,18 @@ impl Transaction for LayerFile {
             let start = stored.len();
             words.iter().for_each(|word| stored.extend_from_slice(&word.to_le_bytes()));
             let layout = Layout::KeysAfter(size_of_val(words));
-            seal(keys, page_context(layer, page), layout, stored, start);
+            seal(keys, page_context(&layer, page), layout, stored, start);
         }
-        layer.place = Some(Arc::new(Place { extent: self.write(stored)?, index: index_block }));
-        Ok(())
+        Ok(layer.with_place(Place { extent: self.write(stored)?, index: index_block }))
     }
 
-    fn commit(
-        &mut self,
+    /// Replaces the directory and the record, atomically and durably.
+    pub(crate) fn commit(
+        &self,
         keys: &Keys,
         directory: &Arc<Directory>,
         record: &[u8],
-    ) -> Result<Arc<dyn Storage>, Fault> {
+    ) -> Result<Arc<LayerFile>, Fault> {
         let number = self.header.number + 1;
         let (layout, mut stored) = manifest::encode(record, directory);
         seal(keys, Context::Manifest(number), layout, &mut stored, 0);
@@ -299,7 +327,7 @@ fn open_numbered(keys: &Keys, number: u64, stored: Block, near: &[u8]) -> Result
     })
 }
 
-fn page_context(layer: &Layer, page: usize) -> Context {
+fn page_context<P>(layer: &Layer<P>, page: usize) -> Context {
     Context::Filter(xxh3_64([layer.blocks.end, page as u64].map(u64::to_le_bytes).as_flattened()))
 }
 

@@ -1,8 +1,6 @@
 //! Encodes the header and the manifest of a [layer file](super::layer_file), as FORMAT.md specifies
 //! them. The bytes to decode have passed their checksum.
 
-use std::sync::Arc;
-
 use super::block::Layout;
 use super::free_space::FreeSpace;
 use super::layer::{Layer, Place};
@@ -47,7 +45,7 @@ pub(super) fn encode(record: &[u8], directory: &Directory) -> (Layout, Vec<u8>) 
     for region in &directory.regions {
         encode_number(region.layers.len() as u64, &mut out);
         for layer in &region.layers {
-            let Place { extent, index } = layer.place();
+            let Place { extent, index } = &*layer.place;
             layer.encode(&mut out);
             encode_number(extent.offset, &mut out);
             for number in [index.start, index.end, extent.bytes] {
@@ -74,8 +72,7 @@ pub(super) fn decode_directory(mut encoded: &[u8], space: &FreeSpace) -> Option<
         let layers = (0..decode_number(&mut encoded)).map(|_| decode_layer(&mut encoded, space));
         all.push(layers.collect::<Option<Vec<_>>>()?);
     }
-    let regions =
-        decode_rows(encoded).zip(all).map(|((key, _), layers)| Region::new(key, 0, layers));
+    let regions = decode_rows(encoded).zip(all).map(|((key, _), layers)| Region::new(key, layers));
     Some(Directory::new(regions.collect(), next_block))
 }
 
@@ -84,5 +81,5 @@ fn decode_layer(encoded: &mut &[u8], space: &FreeSpace) -> Option<Layer> {
     let offset = decode_number(encoded);
     let [start, end, bytes] = std::array::from_fn(|_| decode_number(encoded) as usize);
     let place = Place { extent: space.claim(offset, bytes)?, index: start..end };
-    Some(Layer { place: Some(Arc::new(place)), ..layer })
+    Some(layer.with_place(place))
 }

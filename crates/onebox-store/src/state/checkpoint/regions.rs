@@ -56,18 +56,11 @@ impl Directory {
         let is_first_key = self.first_keys.get(next).is_some_and(|(first, _)| first == key);
         if is_first_key { next } else { next.saturating_sub(1) }
     }
-
-    pub(crate) fn layers(&self) -> impl Iterator<Item = &Layer> {
-        self.regions.iter().flat_map(|region| &region.layers)
-    }
 }
 
 /// The rows from a key up to the first key of the next region.
 pub(crate) struct Region {
     pub(crate) first_key: Vec<u8>,
-    /// The tenant of the last row. In the legacy layout, it orders the regions whose first keys are
-    /// unreadable.
-    pub(crate) last_tenant: u64,
     /// From the oldest to the newest. Never empty.
     pub(crate) layers: Vec<Layer>,
 
@@ -79,11 +72,10 @@ pub(crate) struct Region {
 }
 
 impl Region {
-    pub(crate) fn new(first_key: &[u8], last_tenant: u64, layers: Vec<Layer>) -> Arc<Region> {
+    pub(crate) fn new(first_key: &[u8], layers: Vec<Layer>) -> Arc<Region> {
         let first_key = first_key.to_vec();
         Arc::new(Region {
             first_key,
-            last_tenant,
             layers,
             cached_index: Mutex::default(),
             was_used: false.into(),
@@ -199,7 +191,7 @@ mod tests {
     fn a_full_cache_evicts_the_oldest_index() {
         let index = LayerIndex { filter: [0].into(), list: BlockList::new(&[], Vec::new()) };
         let cache = IndexCache::new(2 * index.memory());
-        let regions = [b"a", b"b", b"c"].map(|key| Region::new(key, 0, vec![Layer::default()]));
+        let regions = [b"a", b"b", b"c"].map(|key| Region::new(key, Vec::new()));
         regions.iter().for_each(|region| cache.insert(region, [index.clone()].into()));
         assert_eq!(regions.map(|region| region.cached_index().is_some()), [false, true, true]);
     }
