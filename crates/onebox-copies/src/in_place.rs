@@ -94,7 +94,8 @@ impl Recovery {
         let (node, best) = best.expect("the plan needs a survivor that can lead");
         if Format(best.format) < Format::OLDEST {
             return Err(Error::Other(format!(
-                "partition {partition} has an older format than {NAME} needs; use `cluster recover`"
+                "partition {partition} has an older format than {NAME} needs; if other nodes run an \
+                 older release, start them with this build; if they are lost, use `cluster recover`"
             )));
         }
         let mut lost = members_of(&best).peers();

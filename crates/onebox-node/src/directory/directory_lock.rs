@@ -69,7 +69,7 @@ impl DirectoryLock {
                 data.display()
             ));
         }
-        way_back::keep(data)?;
+        way_back::keep(data).map_err(|fault| fault.to_string())?;
         lock.with_scrub(data)
     }
 

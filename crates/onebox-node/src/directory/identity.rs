@@ -15,6 +15,8 @@ use crate::directory::small_files::{self, ALL_USERS, OWNER_ONLY};
 
 /// The file that exists once the node has created its logs.
 const INITIALIZED: &str = "initialized";
+/// The file with the reason why the directory must not serve.
+pub(crate) const OBSOLETE: &str = "obsolete";
 /// The file with the name of the service and the draft of its schema.
 const SCHEMA: &str = "schema";
 

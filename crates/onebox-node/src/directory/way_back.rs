@@ -1,5 +1,8 @@
 //! Keeps a copy of a data directory in an older format, before this build converts it.
 //!
+//! The copy is the source of a recovery by the old build, which begins a new timeline. A node that
+//! served it would reuse positions, repeat outgoing work, and vote without its later entries.
+//!
 //! Each step can be repeated after a crash:
 //!
 //! ```text
@@ -13,13 +16,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use onebox_service::Format;
+use onebox_service::format::RELEASE;
+use onebox_service::{Fault, FaultKind, Format};
 use onebox_store::format_file;
 use onebox_store::state::CHECKPOINT_FILE;
 
 use crate::directory::data_format::partition_folders;
 use crate::directory::directory_lock::{LOCK, LOST_AND_FOUND};
-use crate::directory::folder::Folder;
+use crate::directory::folder::{Folder, fault};
+use crate::directory::identity::{OBSOLETE, write_durably};
 
 const PREFIX: &str = "format-";
 const MANUAL: &str = "docs/reference/old-data.md#convert-formats-3-to-5";
@@ -28,37 +33,34 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Copies a locked directory, if none of its partitions has [`Format::OLDEST`] yet.
 ///
 /// # Errors
-/// The copy cannot be written, or an old build has run in an earlier one.
-pub(super) fn keep(data: &Path) -> Result<(), String> {
-    let shown = data.display();
+/// The copy cannot be written, or the directory is such a copy.
+pub(super) fn keep(data: &Path) -> Result<(), Fault> {
+    let shown = data.display().to_string();
     let copy_of = |format: u32| data.join(format!("{PREFIX}{format}"));
-    let copies = || (Format::V3.0..Format::OLDEST.0).map(copy_of).filter(|copy| copy.exists());
-    if let Some(used) = copies().find(|copy| copy.join(LOCK).exists()) {
-        let used = used.display();
-        return Err(format!(
-            "a node has run in {used} since the conversion, and {shown} lacks its writes; to keep \
-             them, start with --data {used}; to keep {shown}, move that folder away"
-        ));
-    }
     let has_data = |it: &PathBuf| it.join(CHECKPOINT_FILE).exists() || it.join("log").exists();
     let partitions = partition_folders(data).filter(has_data).map(|it| Folder::existing(&it));
     let partitions = Vec::from_iter(partitions);
     let formats = partitions.iter().map(|it| format_file::check(it, Format::NEWEST));
-    let formats = formats.collect::<Result<Vec<_>, _>>().map_err(|it| format!("{shown}: {it}"))?;
+    let formats = formats.collect::<Result<Vec<_>, _>>()?;
     if let Some(format) = formats.into_iter().max().filter(|it| *it < Format::OLDEST) {
+        if let Ok(reason) = fs::read_to_string(data.join(OBSOLETE)) {
+            let detail = format!("it is obsolete, because {}", reason.trim());
+            return Err(Fault::new(FaultKind::Version, "convert", shown, detail));
+        }
         tracing::info!("{shown} has format {format}; copying it before the conversion");
         write_copy(data, &copy_of(format.0)).map_err(|error| {
-            format!(
-                "{shown} has format {format}, and the copy before its conversion has failed: \
-                 {error}; the old build can still use it; make room for a second copy of the \
-                 directory, or upgrade through release 0.4.0 (see {MANUAL})"
-            )
+            let detail = format!(
+                "{error}; its conversion from format {format} needs the copy, and the old build can \
+                 still use it; make room for a second copy of the directory, or upgrade through \
+                 release 0.4.0 (see {MANUAL})"
+            );
+            Fault { detail, ..fault("copy", &shown, &error) }
         })?;
         for partition in &partitions {
-            format_file::raise(partition, Format::OLDEST).map_err(|it| format!("{shown}: {it}"))?;
+            format_file::raise(partition, Format::OLDEST)?;
         }
     }
-    for copy in copies() {
+    for copy in (Format::V3.0..Format::OLDEST.0).map(copy_of).filter(|copy| copy.exists()) {
         tracing::warn!(
             "{} has the data from before its conversion, and no erasure reaches it: delete the \
              folder when you have checked the service (see {MANUAL})",
@@ -78,7 +80,12 @@ fn write_copy(data: &Path, copy: &Path) -> io::Result<()> {
         discard()?;
     }
     let mut progress = Progress { bytes: 0, reported_at: Instant::now() };
-    if let Err(error) = copy_folder(data, &new, &mut progress) {
+    let reason = format!(
+        "it lacks the writes since its conversion; to go back to it, run `cluster reset-time` of \
+         the old build (see {MANUAL} of release {RELEASE}), or else delete it\n"
+    );
+    let copied = copy_folder(data, &new, &mut progress);
+    if let Err(error) = copied.and_then(|()| write_durably(&new, OBSOLETE, &reason)) {
         // The old build needs the space.
         return discard().and(Err(error));
     }
@@ -103,7 +110,8 @@ fn copy_folder(from: &Path, to: &Path, progress: &mut Progress) -> io::Result<()
         if source.is_dir() {
             copy_folder(&source, &target, progress)?;
         } else if source.is_file() {
-            let named = |it: io::Error| io::Error::other(format!("{}: {it}", source.display()));
+            let named =
+                |it: io::Error| io::Error::new(it.kind(), format!("{}: {it}", source.display()));
             progress.bytes += fs::copy(&source, &target).map_err(named)?;
             File::open(&target)?.sync_all()?;
         }

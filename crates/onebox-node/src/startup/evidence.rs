@@ -16,16 +16,13 @@ use onebox_store::objects::ObjectStore;
 
 use crate::access::client_ids::timeline_of;
 use crate::archive_store;
-use crate::directory::identity::{is_initialized, write_durably};
+use crate::directory::identity::{OBSOLETE, is_initialized, write_durably};
 use crate::exit::StartError;
 use crate::peers::PeerRegistry;
 use crate::peers::survey::{SURVEY_TIME_MAX, Survey};
 use crate::peers::tls::Security;
 use crate::settings::{PARTITIONS_MAX, Settings};
 use crate::startup::cluster;
-
-/// The file with the reason why the directory must not serve.
-const OBSOLETE: &str = "obsolete";
 
 /// A successor that is paused may be a test, so it proves nothing for later starts.
 const PAUSED_SUCCESSOR: &str = "a peer runs a restored or recovered copy of this cluster; if that \

@@ -50,11 +50,11 @@ fn a_node_converts_older_data_and_keeps_the_original() {
             node.stop();
             assert!(files(&copy) == original, "{} differs from the original", copy.display());
         }
-        StrictReader::of(machine.release).check_folder(&copy);
 
-        fs::write(copy.join("lock"), "").unwrap();
-        let log = machine.start("serve").await_failure();
-        assert!(log.contains("lacks its writes"), "{log}");
+        // Releases since 0.3.0 read the same mark.
+        let log = machine.start(&format!("serve --data {}", copy.display())).await_failure();
+        assert!(log.contains("lacks the writes since its conversion"), "{log}");
+        StrictReader::of(machine.release).check_folder(&copy);
         fs::remove_dir_all(&copy).unwrap();
         machine.serve("serve").stop();
         assert!(!copy.exists(), "converted data is not copied again");
