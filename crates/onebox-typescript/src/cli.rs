@@ -14,6 +14,7 @@ use std::sync::Arc;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 use onebox::Workload;
 use onebox::generic_server::{self, Cluster, check_project, print_line};
+use onebox_input::schema_lock;
 use onebox_schema::model::functions;
 use onebox_service::Service;
 use onebox_service::function::services::share_of;
@@ -134,6 +135,9 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
     let opened = Project::open().map_err(|error| match name {
         "spec" | "simulate" => error,
         _ if Path::new("Cargo.toml").exists() => error,
+        "serve" if error.contains(schema_lock::UPGRADE) => {
+            format!("{}\nTo start the node now, use the release that ran it.", error.trim_end())
+        }
         "serve" => format!("{}\n{RESTART_ADVICE}", error.trim_end()),
         _ => format!("{}\n{advice}", error.trim_end()),
     });

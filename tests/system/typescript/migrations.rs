@@ -378,11 +378,13 @@ fn a_finished_migration_needs_no_edit_and_its_replaced_table_never_returns() {
 fn the_first_push_over_edition_2026_changes_tables_and_names_its_losses() {
     let (_turn, site) = (turn(), Site::of_fixture("finished-2026"));
     assert!(site.read(LOCK).contains("edition 2027 since_version 3"));
-    site.run("cluster format activate").unwrap();
+    check_error(site.run("cluster format activate"), "push the upgraded project first");
     site.remove_migration(CONVERTED, "");
     site.project.edit(PROTO, "points = 2;", BONUS);
     site.project.edit(CODE, "put({ n, points", "put({ n, bonus: 7, points");
     check_error(site.run("push"), "the rows of table totals are deleted");
+    check_error(site.run("push --accept-loss"), "needs format 7");
+    site.run("cluster format activate").unwrap();
     site.run("push --accept-loss").unwrap();
     site.check_counts_and_restore("SELECT points, bonus FROM scores", &json!([[20, 7], [20, 7]]));
 }

@@ -172,6 +172,7 @@ fn check_code_can_follow(entry: &EntryContext<'_>) -> Result<(), CommandError> {
     if can_run_active(&*writer.service, &writer.state)?
         || Migration::pending(active_schema(&*writer.service, &writer.state)?, &writer.state)?
             .is_some()
+        || has_waiting_push(&*writer.service, &writer.state)?
     {
         return Ok(());
     }
@@ -181,6 +182,20 @@ fn check_code_can_follow(entry: &EntryContext<'_>) -> Result<(), CommandError> {
          the release that can; push the upgraded project first (see \
          docs/reference/old-data.md#code-of-an-older-release)",
     )
+}
+
+/// Returns true if a push has stored code that this release runs, but only in the next format.
+fn has_waiting_push(service: &dyn Service, space: &dyn Keyspace) -> Result<bool, Fault> {
+    let Some(pushed) = service.pushed() else { return Ok(false) };
+    let modules = Registry::read(space)?.modules;
+    for module in modules.iter().filter(|it| it.service.is_some() && it.activated_at.is_none()) {
+        if pushed.stored_service(space, module.id())?.check_is_runnable().is_ok()
+            && pushed.needs_format_7(space, module.id())?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl PlatformRecord for ActivateFormat {

@@ -57,8 +57,12 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
     let load =
         |id: &str| Ok::<_, PushError>(Version::load(&versions::bundle(admin, id.to_owned())?)?);
     let (base, undone) = (load(base)?, load(top)?);
-    base.loaded.ancestry.check_is_runnable().map_err(|refusal| {
-        PushError::Failed(format!("version {} cannot serve: {}", base.id, refusal.message))
+    base.loaded.ancestry.check_is_runnable().map_err(|_| {
+        PushError::Failed(format!(
+            "version {} has edition 2026, so this release cannot return to it; push a corrected \
+             version",
+            base.id
+        ))
     })?;
     let lost = way_back::lost_fields(base.loaded, undone.loaded);
     if !lost.is_empty() && !flags.accept_loss {

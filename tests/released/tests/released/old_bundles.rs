@@ -59,6 +59,9 @@ fn no_activation_ends_the_way_back_unless_the_push_needs_it() {
     let activate = format!("cluster format activate --at http://{}", node.client().address);
     let refusal = machine.try_run(&activate).expect_err("the code is outdated");
     assert!(refusal.contains("push the upgraded project first"), "{refusal}");
+    assert!(!refusal.contains("repeat the command"), "{refusal}");
+    let status = machine.try_run("cluster status --at data").unwrap_or_else(|text| text);
+    assert!(status.contains("this release cannot run the pushed code"), "{status}");
 }
 
 /// Starts a node, and checks that it serves its data, refuses methods, and names the way out.

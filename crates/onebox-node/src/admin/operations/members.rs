@@ -54,8 +54,10 @@ impl Execute for ActivateFormat {
             FormatReport::collect(operator, format).map_err(OperationError::Unavailable)?;
         report.check(it.force)?;
         let activated = operator.command_all(Command::ActivateFormat(format));
-        activated.map(|()| Empty {}).map_err(|error| {
-            error.reworded(|why| format!("{why}; repeat the command to complete the activation"))
+        activated.map(|()| Empty {}).map_err(|error| match error {
+            OperationError::Refused(_) => error,
+            OperationError::Unavailable(_) | OperationError::Unconfirmed(_) => error
+                .reworded(|why| format!("{why}; repeat the command to complete the activation")),
         })
     }
 }

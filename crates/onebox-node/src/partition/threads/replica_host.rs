@@ -9,6 +9,7 @@ use onebox_replica::capabilities::growth::Growth;
 use onebox_replica::capabilities::timelines;
 use onebox_replica::turn::take_turn;
 use onebox_replica::{EndedTimelines, Input, Membership, PeerId, Readiness, Replica, Status};
+use onebox_service::pushed::outdated_module;
 use onebox_store::{Disk, Term};
 
 use super::PartitionReport;
@@ -194,6 +195,9 @@ impl ReplicaHost {
             }
             Readiness::Leading if status.lacks_room => {
                 "ready for reads; writes are refused because the disks of most nodes are nearly full".to_owned()
+            }
+            Readiness::Leading if outdated_module(&**self.effects.handle.service()).is_some() => {
+                "ready for reads; methods are refused because this release cannot run the pushed code".to_owned()
             }
             Readiness::Leading if members.voters.len() < 2 => "ready".to_owned(),
             Readiness::Leading => "ready: this node is the leader".to_owned(),

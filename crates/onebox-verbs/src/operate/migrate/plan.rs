@@ -107,7 +107,7 @@ impl TablePlan {
     /// `noun` names the whole change, like `push`.
     pub fn to_text(&self, noun: &str) -> String {
         let width = self.changes.iter().map(|(subject, _)| subject.len()).max().unwrap_or(0);
-        let none = self.is_empty().then(|| format!("the {noun} works out no change of a table"));
+        let none = self.is_empty().then(|| format!("the {noun} changes no table"));
         let lines =
             self.changes.iter().map(|(subject, text)| format!("  {subject:width$}   {text}"));
         let unsearched = self
