@@ -33,7 +33,8 @@ struct Club {
 impl Club {
     fn start(project: Project, binary: &'static str, endpoints: &str) -> Club {
         let mut setup = command_of(&[], binary, &[]);
-        run(setup.current_dir(project.path("")).args(["keyring", "setup"])).unwrap();
+        run(setup.current_dir(project.path("")).env_remove("CI").args(["keyring", "setup"]))
+            .unwrap();
         let archive = format!("file://{}", project.path("archive").display());
         let settings = [("ONEBOX_ENDPOINTS", endpoints), ("ONEBOX_ARCHIVE", &archive[..])];
         let mut serve = command_of(&[], binary, &settings);

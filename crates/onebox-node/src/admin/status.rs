@@ -168,8 +168,7 @@ impl ClusterStatus {
 
     /// Fails if the build of the node is too old to work with this one.
     pub(super) fn of_supported_build(self) -> Result<ClusterStatus, Refusal> {
-        peers::check_node_build(self.node, &self.release, self.format_max)
-            .map_err(|why| Refusal::platform(Code::FailedPrecondition, why))?;
+        peers::check_node_build(self.node, &self.release, self.format_max)?;
         Ok(self)
     }
 }

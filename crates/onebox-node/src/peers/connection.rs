@@ -151,7 +151,8 @@ async fn exchange(
     let mut received = open_stream(&peers.security, address, channel, batches).await?;
     let (hello, mut packets) = receive_hello(&mut received).await?;
     check(&peers.local, &hello)?;
-    check_node_build(hello.node, &release_of(&hello), Format::from_field(hello.format_max))?;
+    check_node_build(hello.node, &release_of(&hello), Format::from_field(hello.format_max))
+        .map_err(|refusal| refusal.message)?;
     let proof = peers.security.proof_of_server(address);
     if hello.node != node {
         lock(&peers.registry).authenticate(&hello, &proof)?;

@@ -10,8 +10,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
-use onebox_service::Format;
 use onebox_service::format::RELEASE;
+use onebox_service::{Code, Format, Outcome, Refusal};
 
 use super::GATEWAY_NODE;
 use super::wire::{Hello, OutdatedClient};
@@ -31,11 +31,11 @@ pub(crate) fn release_of(hello: &Hello) -> String {
 }
 
 /// Fails if the build of a node is too old to work with this one.
-pub(crate) fn check_node_build(node: u64, release: &str, format_max: Format) -> Result<(), String> {
+pub(crate) fn check_node_build(node: u64, release: &str, format_max: Format) -> Outcome<()> {
     check_build(format_args!("node {node:x} (onebox {release})"), format_max)
 }
 
-fn check_build(process: impl Display, format_max: Format) -> Result<(), String> {
+fn check_build(process: impl Display, format_max: Format) -> Outcome<()> {
     if format_max >= Format::OLDEST {
         return Ok(());
     }
@@ -45,10 +45,11 @@ fn check_build(process: impl Display, format_max: Format) -> Result<(), String> 
     } else {
         "stop and convert the cluster (see docs/reference/old-data.md#convert-format-1)"
     };
-    Err(format!(
-        "{process} supports formats up to {format_max}, and cannot work with this build of onebox {RELEASE}; \
-         {advice}"
-    ))
+    let message = format!(
+        "{process} supports formats up to {format_max}, and cannot work with this build of onebox \
+         {RELEASE}; {advice}"
+    );
+    Err(Refusal::platform(Code::FailedPrecondition, message))
 }
 
 fn printable(text: &str) -> String {
@@ -106,7 +107,7 @@ impl OlderBuild {
         if !self.needs_format() {
             return Ok(());
         }
-        check_build(description, *format_max)?;
+        check_build(description, *format_max).map_err(|refusal| refusal.message)?;
         if *format_max >= active {
             return Ok(());
         }
@@ -167,10 +168,11 @@ mod tests {
         let (release, observer) = ("0.3.0".to_owned(), "mirror".to_owned());
         let hello = Hello { format_max: 5, release, observer, ..Hello::default() };
         let incoming = OlderBuild::of(&hello, None).unwrap().check(Format::default());
-        for error in [incoming, check_node_build(7, "0.3.0", Format(5))].map(Result::unwrap_err) {
+        let error_of = |release, max| check_node_build(7, release, max).unwrap_err().message;
+        for error in [incoming.unwrap_err(), error_of("0.3.0", Format(5))] {
             assert!(error.contains("(onebox 0.3.0)") && error.contains("through 0.4.0"), "{error}");
         }
-        assert!(check_node_build(7, "0.1.0", Format(1)).unwrap_err().contains("convert-format-1"));
+        assert!(error_of("0.1.0", Format(1)).contains("convert-format-1"));
         assert_eq!(check_node_build(7, "0.4.0", Format::OLDEST), Ok(()));
     }
 }

@@ -202,8 +202,8 @@ mod tests {
             assert!(!ends(json!({"error": error, "position": "1"})), "{error}");
         }
         assert!(ends(json!({"error": {"code": "PERMISSION_DENIED", "detail": ""}})));
-        let released = "the import \"a\" is partly forgotten; run `imports forget` again";
-        let error = json!({"code": "FAILED_PRECONDITION", "detail": released});
+        let reason = Reason::ImportStopped;
+        let error = json!({"code": reason.code().name(), "detail": "", "reason": reason.name()});
         assert!(ends(json!({"error": error, "position": "1"})));
     }
 }

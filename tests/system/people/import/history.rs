@@ -225,20 +225,21 @@ fn a_run_with_other_options_stops_the_run_before_it() {
 
 /// A named stream marks its calls as release 0.2.0 marked rows, and leaves no notes.
 #[test]
-fn an_import_without_notes_keeps_its_marks_and_is_not_continued() {
+fn an_import_without_notes_continues_only_with_all_of_its_rows() {
     let store = Store::new("import-released");
     let product = store.import.rsplit('=').next().unwrap();
     let request = json!({"location": store.location, "product": product, "change": 12});
     store.user.write("calls", &format!("UpdateStock {request}\n"));
     store.user.check("call --stream --name a.csv < calls", 0, "");
-    store.user.write("a.csv", "change\n12\n3\n");
-    for options in ["", " --if-seen continue", " --scale change=2 --if-seen continue"] {
+    store.user.write("a.csv", "change\n7\n3\n");
+    for options in ["", " --if-seen continue"] {
         store.check(&format!("a.csv{options}"), 1, "with `import` of release 0.4.0", 12);
     }
+    store.user.write("a.csv", "change\n12\n3\n");
+    store.check("a.csv --scale change=2 --if-seen continue", 1, "of release 0.4.0", 12);
     store.check("a.csv --name copy", 1, "--name \"a.csv\"", 12);
     store.user.check("call --stream --name a.csv < calls", 0, "\"repeated\":true");
-    store.user.write("rest.csv", "change\n3\n");
-    store.check("rest.csv", 0, "1 imported", 15);
+    store.check("a.csv", 0, "1 imported, 1 imported earlier", 15);
 }
 
 #[test]

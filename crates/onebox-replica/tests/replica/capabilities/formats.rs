@@ -9,6 +9,7 @@ use onebox_store::format_file;
 
 use crate::capabilities::timers::{pass, schedule};
 use crate::harness::{Harness, Member, SECOND, was_repeated};
+use crate::service::Replay;
 
 /// Returns a partition that a build with this newest format has created, with a timer.
 pub(super) fn of_build(format_max: Format) -> Harness {
@@ -21,7 +22,9 @@ pub(super) fn of_build(format_max: Format) -> Harness {
 
 pub(super) fn with_build(mut harness: Harness, format_max: Format) -> Harness {
     harness.member.format_max = format_max;
-    harness.restarted(Limits::default())
+    let mut harness = harness.reopened(Limits::default(), Replay::Correct);
+    harness.run_until_idle();
+    harness
 }
 
 fn command(harness: &mut Harness, input: impl FnOnce(Token) -> Input) -> Reply {
@@ -59,7 +62,7 @@ fn a_leader_activates_format_6_in_older_data_without_a_request() {
 fn a_command_on_a_full_disk_activates_format_6_before_it_is_logged() {
     let mut harness = of_build(Format::V5);
     harness.member.format_max = Format::NEWEST;
-    let mut harness = harness.reopened(Limits::default(), crate::service::Replay::Correct);
+    let mut harness = harness.reopened(Limits::default(), Replay::Correct);
     harness.inputs.push(Input::DiskFree { bytes: 0 });
     harness.run_until_idle();
     assert_eq!(stored_format(&harness), Format::V5);

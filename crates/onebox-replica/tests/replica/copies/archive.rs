@@ -176,7 +176,13 @@ fn a_founder_without_a_state_requests_it_from_a_leader() {
     for _ in 0..2 * LOST_CHECKPOINT_TICKS_MAX {
         let kind = RaftMessageKind::Heartbeat as i32;
         let body = Some(PeerBody::Raft(RaftMessage { kind, term, ..RaftMessage::default() }));
-        let heartbeat = PeerMessage { from: 99, to, body, ..PeerMessage::default() };
+        let heartbeat = PeerMessage {
+            from: 99,
+            to,
+            body,
+            format_max: Format::NEWEST.0,
+            ..PeerMessage::default()
+        };
         harness.inputs.push(Input::Peer(Box::new(heartbeat)));
         step(&mut harness);
     }

@@ -263,11 +263,12 @@ fn a_stream_keeps_its_checkpoint_and_its_cut_deletes_joined_chunks() {
 
 #[test]
 fn an_archive_that_an_older_release_may_read_is_refused() {
-    // Before its first entry, an added partition has the rows of format 3.
-    let member = Member { origin: onebox_replica::Origin::Added, ..Member::single(Format::NEWEST) };
+    // Any other new partition would write a first entry to activate its format.
+    let member = Member { origin: onebox_replica::Origin::Added, ..Member::single(Format::V3) };
     let mut harness = Harness::member(Limits::default(), 64 << 10, 1 << 20, member);
     harness.run_until_idle();
     let store = connect(&mut harness, 1);
+    harness.session();
     tick_until(&mut harness, |it| status(it).checkpoint > LogIndex(0));
     assert_eq!(prune(open(&store), ALL).unwrap_err().kind, FaultKind::Version);
 

@@ -126,6 +126,7 @@ fn an_archive_without_its_oldest_entries_is_restored_and_compacted() {
     let node = machine.serve("serve");
     compare_answers(&machine, &node.client(), Origin::Restored);
     node.client().call("POST /v1/audits", "{}");
+    machine.run("resume");
     machine.run("backup --to ARCHIVE");
     let status = machine.run("cluster status --at data");
     let timeline = &status.trim_start_matches("cluster ")[..8];

@@ -7,7 +7,7 @@ use crate::http::Client;
 use crate::machine::Machine;
 
 pub(crate) fn push(machine: &mut Machine, client: &Client) {
-    select_format(machine, "data", Format::Activated);
+    select_format(machine, "data", Format::Kept);
     machine.use_upgraded_project("payments");
     run_at(machine, client, "push");
 }
