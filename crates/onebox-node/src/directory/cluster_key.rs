@@ -14,7 +14,7 @@ use onebox_service::Signer;
 
 use crate::directory::identity::{entropy, is_initialized, write_secret_durably};
 
-const FILE: &str = "cluster-key";
+pub(super) const FILE: &str = "cluster-key";
 
 /// The secret key of a cluster. See the module's documentation.
 #[derive(Clone, Copy)]

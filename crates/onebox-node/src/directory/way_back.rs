@@ -21,6 +21,7 @@ use onebox_service::{Fault, FaultKind, Format};
 use onebox_store::format_file;
 use onebox_store::state::CHECKPOINT_FILE;
 
+use crate::directory::cluster_key;
 use crate::directory::data_format::partition_folders;
 use crate::directory::directory_lock::{LOCK, LOST_AND_FOUND};
 use crate::directory::folder::{Folder, fault};
@@ -85,7 +86,10 @@ fn write_copy(data: &Path, copy: &Path) -> io::Result<()> {
          the old build (see {MANUAL} of release {RELEASE}), or else delete it\n"
     );
     let copied = copy_folder(data, &new, &mut progress);
-    if let Err(error) = copied.and_then(|()| write_durably(&new, OBSOLETE, &reason)) {
+    // Releases before 0.3.0 ignore the first file. They serve only with a key, and recover without.
+    let mark = |name| write_durably(&new, name, &reason);
+    if let Err(error) = copied.and_then(|()| mark(OBSOLETE)).and_then(|()| mark(cluster_key::FILE))
+    {
         // The old build needs the space.
         return discard().and(Err(error));
     }

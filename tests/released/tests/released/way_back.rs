@@ -51,7 +51,8 @@ fn a_node_converts_older_data_and_keeps_the_original() {
             assert!(files(&copy) == original, "{} differs from the original", copy.display());
         }
 
-        // Releases since 0.3.0 read the same mark.
+        // Releases since 0.3.0 read the same mark, and earlier ones refuse a key of another length.
+        assert_ne!(fs::read(copy.join("cluster-key")).unwrap().len(), 32);
         let log = machine.start(&format!("serve --data {}", copy.display())).await_failure();
         assert!(log.contains("lacks the writes since its conversion"), "{log}");
         StrictReader::of(machine.release).check_folder(&copy);
