@@ -59,7 +59,7 @@ impl Running {
             .env("ONEBOX_LOG_FORMAT", "json")
             .env(
                 "ONEBOX_LOG_LEVEL",
-                "warn,onebox_node::node=info,onebox::functions=info,onebox_gateway=debug,\
+                "warn,onebox_node::node=info,onebox_api::functions=info,onebox_gateway=debug,\
                  onebox::typescript=debug",
             )
             .env("ONEBOX_INTERPRET_FUNCTIONS", "true")

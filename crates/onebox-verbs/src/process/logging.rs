@@ -14,7 +14,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use self::output::Output;
 
 /// Modules of release 0.3.0, whose level would be ignored without an error.
-const MISSING_MODULES: [&str; 3] = ["onebox::", "onebox_node::roles", "onebox_node::tools"];
+const MISSING_MODULES: [&str; 5] =
+    ["onebox::api", "onebox::cli", "onebox::mirror", "onebox_node::roles", "onebox_node::tools"];
 
 /// Set once this process logs.
 static OUTPUT: OnceLock<Arc<Output>> = OnceLock::new();
@@ -116,6 +117,8 @@ mod tests {
             assert!(levels(setting).unwrap_err().contains("names no module"), "{setting}");
         }
         assert!(levels("onebox=info,onebox_node::routing=debug").is_ok());
+        let of_scripts = levels("warn,onebox::typescript=debug").unwrap();
+        assert!(of_scripts.would_enable("onebox::typescript", &Level::DEBUG));
     }
 
     #[test]
