@@ -1,6 +1,7 @@
 //! Declared owners and handles, in both languages.
 
 mod clerks;
+mod ownerless;
 
 use std::collections::BTreeSet;
 use std::process::Command;

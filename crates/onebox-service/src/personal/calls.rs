@@ -1,7 +1,8 @@
 //! Seals messages, outside calls and their results, and opens them for their destinations.
 //!
 //! Invariant: no token leaves its tenant. Nothing can refuse a result, so the request that makes a
-//! call already determines the persons of the result.
+//! call already determines the persons of the result. A result that must name its person itself, and
+//! does not, becomes the outcome `UNKNOWN`.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,7 @@ use crate::timer::AnyRequest;
 use crate::timer::personal_timers::identity_of;
 use crate::values::encoding;
 use crate::workflow::Wake;
-use crate::{Failure, Fault, Keyspace, Sealed, TenantId};
+use crate::{Code, Failure, Fault, Keyspace, Sealed, TenantId};
 
 /// An erasure has removed values of an outside call, which therefore cannot be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,7 +158,16 @@ impl Sealer {
         if is_before_mark {
             return Ok(sent.into_reply(service, &receipt));
         }
-        if Wake::of(&template.request.value).is_some() {
+        let is_wake = Wake::of(&template.request.value).is_some();
+        if self.has_ownerless_value(service, (&sent, returns, is_wake), &receipt) {
+            receipt.refusal = Code::Unknown.name().to_owned();
+            receipt.response.clear();
+            receipt.reason = format!(
+                "the request has taken effect, but a personal value of its result {returns} belongs \
+                 to no person; name the person in the request"
+            );
+        }
+        if is_wake {
             self.result = None;
             let sealed = self.seal_or_omit(space, returns, &receipt.response, Purpose::Result)?;
             receipt.response = sealed.unwrap_or(receipt.response);
@@ -178,6 +188,32 @@ impl Sealer {
             request.value = with_lost_value(&request.value);
         }
         Ok(Some(reply))
+    }
+
+    /// Returns true if a successful result has a personal value that no key could seal.
+    fn has_ownerless_value(
+        &self,
+        service: &str,
+        (sent, returns, is_wake): (&MessageSent, &str, bool),
+        receipt: &Receipt,
+    ) -> bool {
+        let has_owner = self.default_owner.is_some() || self.stored_result_owners.is_some();
+        if has_owner || !receipt.refusal.is_empty() || !self.fields.has(returns) {
+            return false;
+        }
+        let mut is_found = false;
+        let mut search = |name: &str, message: &[u8]| {
+            self.fields.visit(name, message, &mut |it| {
+                is_found |= it.person.is_none() && !it.value.is_empty();
+            });
+        };
+        if is_wake {
+            search(returns, &receipt.response);
+        } else if let Some(reply) = sent.clone().into_reply(service, receipt) {
+            // The request of the reply can name the person.
+            search(reply.request.name(), &reply.request.value);
+        }
+        is_found
     }
 
     /// Returns true if an erasure has withdrawn a call that may be for a living person.
