@@ -293,7 +293,7 @@ fn a_run_without_a_person_stores_no_fetched_value() {
     let club = Club::start(project, SERVER, &mailer.endpoints);
     club.post("/welcomes", json!({ "condition": "fetch" }));
     let journal = || club.inspect("workflows show 1");
-    await_condition("the run has its result", || journal().contains("Noted"));
+    await_condition("the outcome is unknown", || journal().contains("UNKNOWN"));
     assert_eq!(mailer.keys().len(), 1);
     assert!(!journal().contains("Re: ") && !club.has_stored("Re: "), "{}", journal());
 }

@@ -1,8 +1,8 @@
 //! Seals messages, outside calls and their results, and opens them for their destinations.
 //!
 //! Invariant: no token leaves its tenant. Nothing can refuse a result, so the request that makes a
-//! call already determines the persons of the result. A result that must name its person itself, and
-//! does not, becomes the outcome `UNKNOWN`.
+//! call already determines the persons of the result. A result whose values cannot be sealed
+//! becomes the outcome `UNKNOWN`.
 
 use std::collections::BTreeSet;
 
@@ -147,7 +147,7 @@ impl Sealer {
         let is_before_mark = header.is_none()
             && self.owners.persons.is_empty()
             && !fields.names_all_persons(returns);
-        let mut receipt = Receipt {
+        let receipt = Receipt {
             response: self.open(space, &receipt.response)?.into_owned(),
             reason: match keeps_reason {
                 true => self.scrub(&receipt.reason),
@@ -158,16 +158,38 @@ impl Sealer {
         if is_before_mark {
             return Ok(sent.into_reply(service, &receipt));
         }
-        let is_wake = Wake::of(&template.request.value).is_some();
-        if self.has_ownerless_value(service, (&sent, returns, is_wake), &receipt) {
-            receipt.refusal = Code::Unknown.name().to_owned();
-            receipt.response.clear();
-            receipt.reason = format!(
-                "the request has taken effect, but a personal value of its result {returns} belongs \
-                 to no person; name the person in the request"
+        let missing = self.missing;
+        let mut reply =
+            self.seal_receipt(space, service, (&*template, returns), receipt.clone())?;
+        if self.has_dropped_values && receipt.refusal.is_empty() {
+            let reason = format!(
+                "the request has taken effect, but the personal values of its result {returns} \
+                 belong to no person, or are too many; name the person in the request, or ask for less"
             );
+            let refusal = Code::Unknown.name().to_owned();
+            let unknown = Receipt { response: Vec::new(), refusal, reason, ..receipt };
+            self.missing = missing;
+            reply = self.seal_receipt(space, service, (&*template, returns), unknown)?;
         }
-        if is_wake {
+        if let Some(reply) = &mut reply
+            && is_doubtful
+            && Wake::of(&template.request.value).is_none()
+        {
+            reply.request.value = with_lost_value(&reply.request.value);
+        }
+        Ok(reply)
+    }
+
+    /// Returns the reply with the sealed outcome of a receipt.
+    fn seal_receipt(
+        &mut self,
+        space: &dyn Keyspace,
+        service: &str,
+        (template, returns): (&ReplyTemplate, &str),
+        mut receipt: Receipt,
+    ) -> Result<Option<MessageSent>, Fault> {
+        let sent = MessageSent { reply: Some(template.clone()), ..MessageSent::default() };
+        if Wake::of(&template.request.value).is_some() {
             self.result = None;
             let sealed = self.seal_or_omit(space, returns, &receipt.response, Purpose::Result)?;
             receipt.response = sealed.unwrap_or(receipt.response);
@@ -184,36 +206,7 @@ impl Sealer {
             }
             None => {}
         }
-        if is_doubtful {
-            request.value = with_lost_value(&request.value);
-        }
         Ok(Some(reply))
-    }
-
-    /// Returns true if a successful result has a personal value that no key could seal.
-    fn has_ownerless_value(
-        &self,
-        service: &str,
-        (sent, returns, is_wake): (&MessageSent, &str, bool),
-        receipt: &Receipt,
-    ) -> bool {
-        let has_owner = self.default_owner.is_some() || self.stored_result_owners.is_some();
-        if has_owner || !receipt.refusal.is_empty() || !self.fields.has(returns) {
-            return false;
-        }
-        let mut is_found = false;
-        let mut search = |name: &str, message: &[u8]| {
-            self.fields.visit(name, message, &mut |it| {
-                is_found |= it.person.is_none() && !it.value.is_empty();
-            });
-        };
-        if is_wake {
-            search(returns, &receipt.response);
-        } else if let Some(reply) = sent.clone().into_reply(service, receipt) {
-            // The request of the reply can name the person.
-            search(reply.request.name(), &reply.request.value);
-        }
-        is_found
     }
 
     /// Returns true if an erasure has withdrawn a call that may be for a living person.

@@ -1,4 +1,4 @@
-//! A result with a personal value, for which neither the call nor the provider names a person.
+//! Results whose personal values cannot be sealed.
 
 use serde_json::json;
 use test_harness::await_condition;
@@ -40,4 +40,24 @@ fn a_result_of_no_person_is_an_unknown_outcome_instead_of_an_empty_value() {
     act(&server, 2, "mail");
     await_condition("the reply is recorded", || get(&server, "/customers/2")["note"] != "");
     assert_eq!(get(&server, "/customers/2")["note"], "UNKNOWN");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_result_with_too_many_values_is_an_unknown_outcome() {
+    let (office, server) = Office::start("too-many", SERVER);
+    // The provider returns the field `clerk` of the request, in which nothing is personal.
+    let echo = "kind = 3; Phones clerk = 4; } message Phones { repeated string phones = 1; }\n\
+                message Letter { Profile clerk = 2;";
+    let mail = "text: name, clerk: { phones: Array(id === 2n ? 6000 : 10).fill('1') } }, {";
+    office.project.edit("office.proto", "kind = 3;\n}\nmessage Letter {", echo);
+    office.project.edit("src/office.ts", "text: name }, {", mail);
+    office.run("push --unchecked --at data");
+    for (id, expected) in [(1, "Re: Cat-Qux"), (2, "UNKNOWN")] {
+        act(&server, id, "mail");
+        let note = || get(&server, &format!("/customers/{id}"))["note"].take();
+        let replies = || office.inspect(&server, "events").matches("Noted").count() as u64;
+        await_condition("the reply is recorded", || replies() == id);
+        assert_eq!(note(), expected);
+    }
 }

@@ -84,6 +84,8 @@ pub struct Sealer {
     pub(crate) after_erasure: AfterErasure,
     /// The number of values that were erased or not stored.
     pub(crate) missing: usize,
+    /// A value was not stored, although no erasure has removed it.
+    pub(crate) has_dropped_values: bool,
     pub(crate) handles: Handles,
     /// An operator has accepted that an erasure may have withdrawn a call of the current run.
     pub(crate) has_accepted_doubts: bool,
@@ -117,6 +119,7 @@ impl Sealer {
             owners: Owners::default(),
             after_erasure: AfterErasure::Refuse,
             missing: 0,
+            has_dropped_values: false,
             handles: Handles::default(),
             has_accepted_doubts: false,
             stored_result_owners: None,
@@ -452,6 +455,7 @@ impl Sealer {
             return Ok(sealed);
         }
         self.missing += 1;
+        self.has_dropped_values = true;
         let blank = self.fields.blank(name, clear).into_owned();
         let header = Header { values: vec![SealedValue::default()], ..Header::default() };
         Ok(Some(header.wrap(&blank)))
@@ -477,6 +481,7 @@ impl Sealer {
                 return Ok(Edit::Keep);
             }
             let owners = self.owners_of(&leaf, purpose)?;
+            self.has_dropped_values |= owners.is_empty() && !leaf.value.is_empty();
             let sealed = SealedValue {
                 path: leaf.path.to_vec(),
                 has_presence: leaf.field.has_presence,
