@@ -119,7 +119,8 @@ impl Simulation {
                     self.check_whole_run();
                 } else if self.now > since + limit {
                     let waiting = self.check_provider().and_then(|()| self.check_workflows());
-                    if (waiting.is_err() || self.has_delayed_note()) && self.wait_for_log_time() {
+                    let is_delayed = self.has_delayed_note() || self.has_pulled_values();
+                    if (waiting.is_err() || is_delayed) && self.wait_for_log_time() {
                         self.phase = Phase::CatchingUp { since: self.now };
                         return;
                     }

@@ -34,6 +34,13 @@ impl Simulation {
         }
     }
 
+    /// Returns true if workers have unfinished values. Their leases expire in log time.
+    pub(crate) fn has_pulled_values(&self) -> bool {
+        let rows = self.tenants.all.iter().filter_map(|it| it.history.webhook.row.as_ref());
+        let mut pulled = rows.filter(|row| row.url.is_empty());
+        pulled.any(|row| row.parallel.as_ref().is_some_and(|it| it.open_values > 0))
+    }
+
     pub(crate) fn continue_worker(&mut self, mut origin: Origin, completion: Completion) {
         let worker = origin.worker.as_mut().expect("the action is that of a worker");
         let action = match completion {
