@@ -39,7 +39,7 @@ type form struct {
 	// weight is the relative frequency of the step, by default 1.
 	weight int
 
-	// losesData gives the push of an unreleased project the flag --accept-loss.
+	// losesData gives the push the flag --accept-loss.
 	losesData bool
 	// isRisky allows onebox to refuse the edit.
 	isRisky bool

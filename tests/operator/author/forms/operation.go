@@ -65,7 +65,7 @@ func (a *author) push(f *form) {
 		name += " (risky)"
 	}
 	a.check = "edits"
-	a.platform.Arrange(Circumstances{f.losesData && a.has(unreleased), a.drawDisturbance()})
+	a.platform.Arrange(Circumstances{f.losesData, a.drawDisturbance()})
 	refusal, err := a.platform.Push(f.name, a.files(next))
 	a.require(err)
 	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(refusal),

@@ -1,4 +1,4 @@
-// Edits whose push fills tables. Only plans without a release draw them.
+// Edits whose push fills tables.
 
 package forms
 
@@ -7,12 +7,15 @@ import (
 	"slices"
 )
 
-// unreleased omits `schema release`.
-const unreleased = "unreleased"
+const (
+	fills = "fills"
+	// unreleased omits `schema release`.
+	unreleased = "unreleased"
+)
 
 func init() {
-	register("put", form{name: unreleased})
-	register(unreleased,
+	register("put", form{name: fills}, form{name: unreleased, percent: 50})
+	register(fills,
 		form{name: "fill-index", edit: planned(fillIndex), weight: 2},
 		form{name: "remove-index", edit: planned(removeIndex)},
 		form{name: "reverse-key", edit: planned(reverseKey), weight: 2},
@@ -27,7 +30,7 @@ func init() {
 		form{name: "mirror", excludes: []string{persons}, percent: 50, auditsLast: true,
 			audit: func(a *author) { a.require(a.platform.CompareMirror()) }},
 		form{name: "replay-of-copies", isBasic: true, hazard: func(a *author, next *program) bool {
-			return a.refusesEarlierCopies() && a.has(unreleased) &&
+			return a.refusesEarlierCopies() && a.has(fills) &&
 				!slices.Equal(a.program.replayedIDs(), next.replayedIDs())
 		}},
 		form{name: KillCommand},
@@ -46,7 +49,7 @@ type parts struct {
 }
 
 func (a *author) drawDisturbance() string {
-	if !a.has(unreleased) {
+	if !a.has(fills) {
 		return ""
 	}
 	drawn := pick(a, []string{KillCommand, KillNode, RestoreFill, MoveInFill})
