@@ -13,7 +13,8 @@ type Note map[string]string
 // ArePrivate rejects the notes of other users and tenants. No version shows them to a customer.
 func ArePrivate(notes []Note, tenant, user string) error {
 	for _, note := range notes {
-		if note["owner"] != user || note["shop"] != tenant {
+		// In a service with logins, the caller of the API key "ann" is "key:ann".
+		if note["owner"] != user && note["owner"] != "key:"+user || note["shop"] != tenant {
 			return fmt.Errorf("%s of %s has received %v", user, tenant, note)
 		}
 	}

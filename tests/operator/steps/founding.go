@@ -55,7 +55,7 @@ func (w *world) found() {
 	w.Token = w.must("keys create", "operator", "--at", first.Peer,
 		"--role", "admin", "--role", "events", "--role", "staff").Out
 	for _, user := range load.Users {
-		w.load.Tokens[user] = w.must("keys create", user, "--role", "customer").Out
+		w.load.Tokens[user] = w.keyForLoad(user, "--role", "customer")
 	}
 	for i, tenant := range append(slices.Clone(load.Tenants), lab) {
 		w.createTenant(tenant, i%w.Topology.Partitions)

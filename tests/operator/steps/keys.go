@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"onebox/operator/cluster"
+	"onebox/operator/load"
 	"onebox/operator/report"
 )
 
@@ -19,9 +20,17 @@ var keySteps = []kind{
 func revokeKey(w *world) { w.revoke(w.createKey()) }
 
 func (w *world) createKey() string {
-	token := w.must("keys create", w.load.Name("visitor")).Out
+	token := w.keyForLoad(w.load.Name("visitor"))
 	w.expectKey(report.VerbsTakeEffect, token, http.StatusOK)
 	return token
+}
+
+// keyForLoad creates a key that is valid in all tenants of the load.
+func (w *world) keyForLoad(name string, flags ...any) string {
+	for _, tenant := range load.Tenants {
+		flags = append(flags, "--tenant", tenant)
+	}
+	return w.must("keys create", append(flags, name)...).Out
 }
 
 // revoke takes a token of the form ob_ID_SECRET.

@@ -55,7 +55,7 @@ type sender struct{ name, call, response, result string }
 func (d sender) write(s *source) {
 	s.method(rpc{name: d.name,
 		request: []string{"string card = 1", "uint32 times = 2", "bool regrets = 3", undoesField}})
-	s.method(rpc{name: d.name + "Replied", options: `allow: ["service:shop"]`,
+	s.method(rpc{name: d.name + "Replied", grant: onlyService,
 		request: []string{"string card = 1", d.response + " response = 2", "string refusal = 3"}})
 	call := d.call + ", { reply: [" + d.name + "Replied, { card }] });"
 	s.codef(`feature(%[1]s, (tx, { card, times, regrets, undoes }) => {

@@ -11,8 +11,9 @@ import (
 
 func init() {
 	// With several kinds of persons, a login would have to name one.
-	register("", form{name: "logins", write: writeLogins, request: logIn, weight: 2,
-		audit: auditLogins, elapse: func(*author) {}, excludes: []string{persons}})
+	register("", form{name: "logins", request: logIn, weight: 2, audit: auditLogins,
+		write:  func(_ *author, _ *program, s *source) { s.needLogins() },
+		elapse: func(*author) {}, excludes: []string{persons}})
 	register("logins",
 		form{name: "log-out", request: logOut},
 		form{name: "end-logins", request: endLogins},
@@ -29,15 +30,18 @@ type login struct {
 	hasEnded bool
 }
 
-func writeLogins(_ *author, _ *program, s *source) {
+func (s *source) needLogins() {
+	if s.declares("LogIn") {
+		return
+	}
 	s.message("Credential", "string token = 1 [(onebox.field).login_token = true]")
-	s.method(rpc{name: "LogIn", returns: "Credential",
+	s.method(rpc{name: "LogIn", returns: "Credential", grant: onlyAdmin,
 		request: []string{"string user = 1", "repeated string roles = 2", "uint32 length = 3"}})
 	s.method(rpc{name: "LogOut"})
-	s.method(rpc{name: "EndLogins", request: []string{"string user = 1"}})
+	s.method(rpc{name: "EndLogins", grant: onlyAdmin, request: []string{"string user = 1"}})
 	s.method(rpc{name: "WhoAmI", options: `sql: { select: "select :caller || has_role('editor') as text" }`})
 	s.codef(`feature(LogIn, (tx, { user, roles, length }) => ({
-  token: tx.logIn(user, { roles, lifetime: minutes(length) }),
+  token: tx.logIn(user, { roles, lifetime: seconds(length) }),
 }));
 
 feature(LogOut, (tx) => (tx.logOut(), {}));
@@ -50,7 +54,7 @@ func logIn(a *author) {
 	l := &login{user: pick(a, []string{"ann", "an", "7"}), isEditor: a.oneIn(2),
 		until: a.now.Add(lifetime), restores: a.platform.Restores()}
 	l.token, _ = a.call(Exchange{Method: "LogIn", Request: Object{"user": l.user,
-		"roles": either(l.isEditor, []string{"editor"}, nil), "length": lifetime.Minutes()}})["token"].(string)
+		"roles": either(l.isEditor, []string{"editor"}, nil), "length": lifetime.Seconds()}})["token"].(string)
 	a.logins = append(a.logins[max(0, len(a.logins)-7):], l)
 	auditLogins(a)
 }
@@ -79,14 +83,18 @@ func auditLogins(a *author) {
 	}
 }
 
-// withLogin expects a refusal unless the login is valid. A restore ends all logins.
+// withLogin expects a refusal unless the login is valid.
 func (a *author) withLogin(l *login, x Exchange) Exchange {
 	x.Request = Object{}
 	x.Headers = map[string]string{
 		"Authorization": either(a.has("dialect"), "Token ", "Bearer ") + l.token}
-	isValid := !l.hasEnded && a.now.Before(l.until) && l.restores == a.platform.Restores()
-	x.refusal = when(!isValid, "UNAUTHENTICATED")
+	x.refusal = when(!a.isValid(l), "UNAUTHENTICATED")
 	return x
+}
+
+// isValid reports whether a login lasts. A restore ends all logins.
+func (a *author) isValid(l *login) bool {
+	return !l.hasEnded && a.now.Before(l.until) && l.restores == a.platform.Restores()
 }
 
 func writeDialect(_ *author, _ *program, s *source) {

@@ -110,7 +110,7 @@ func idsOf(parties []*person) []string {
 func writeCollect(_ *author, p *program, s *source) {
 	s.method(rpc{name: "Collect",
 		request: []string{"repeated string ids = 1", "string reference = 2"}})
-	s.method(rpc{name: "Collected", options: `allow: ["service:shop"]`, request: []string{
+	s.method(rpc{name: "Collected", grant: onlyService, request: []string{
 		p.owner("", "id"), "string reference = 2", "DebitReceipt response = 3", "string refusal = 4",
 		"string reason = 5"}})
 	s.codef(`feature(Collect, (tx, { ids, reference }) => {

@@ -33,7 +33,8 @@ type reminder struct {
 func writeReminders(_ *author, p *program, s *source) {
 	fields := []string{p.owner("RemindRequest", "id"), "string subject = 2",
 		p.personal("string text = 3")}
-	s.method(rpc{name: "Remind", options: `timer: { key: ["id", "subject"] }`, request: fields})
+	s.method(rpc{name: "Remind", options: `timer: { key: ["id", "subject"] }`,
+		grant: onlyService, request: fields})
 	s.method(rpc{name: "SetReminder", request: append(fields, "google.protobuf.Timestamp at = 4")})
 	s.codef(`feature(Remind, (tx, { id, subject, text }) => {
   tx.record(Entered, { id, subject, result: "", memo: text });

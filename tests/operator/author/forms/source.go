@@ -48,36 +48,64 @@ const readOnly = "read_only: true"
 
 var (
 	api = strings.Fields(
-		"apply asRefusal convert feature hours isFlowError minutes query refuse toDate workflow")
+		"apply asRefusal convert feature hours isFlowError minutes prepare query refuse seconds " +
+			"toDate workflow")
 	word = regexp.MustCompile(`\w+`)
 )
 
 type source struct {
 	methods, messages, code string
 	names                   []string
+	rpcs                    []rpc
 	// options has further options of the service.
 	options string
 	// undoes wraps effects in tx.runOrUndo.
 	undoes bool
 }
 
-// rpc declares a method with the route POST /v1/NAME, and the message NAMERequest.
+// rpc declares a method with the route /v1/NAME, and the message NAMERequest.
 type rpc struct {
 	name string
 	// returns is by default Answer, which has the field text.
 	returns string
 	options string
 	request []string
+	// isGet gives the route the verb GET instead of POST.
+	isGet bool
+	grant
+}
+
+// grant states who may call a method. By default, that is each caller with a token of the tenant.
+type grant struct {
+	IsPublic bool
+	Allow    []string
+	// IsClosed omits the route and the decision, as a timer or a reply may.
+	IsClosed bool
+}
+
+var (
+	onlyService = grant{Allow: []string{"service:shop"}}
+	onlyAdmin   = grant{Allow: []string{"admin"}}
+)
+
+func (g grant) option() string {
+	if g.Allow != nil {
+		return "allow: [" + quoted(g.Allow) + "]"
+	}
+	return when(!g.IsClosed, fmt.Sprint("public: ", g.IsPublic))
 }
 
 func (s *source) declares(name string) bool { return slices.Contains(s.names, name) }
 
 func (s *source) method(m rpc) {
 	s.names = append(s.names, m.name)
-	s.methods += fmt.Sprintf("  rpc %[1]s(%[1]sRequest) returns (%[2]s) {\n"+
-		"    option (google.api.http) = { post: \"/v1/%[1]s\" body: \"*\" };\n%[3]s  }\n",
+	s.rpcs = append(s.rpcs, m)
+	route := fmt.Sprintf(either(m.isGet, `get: "/v1/%s"`, `post: "/v1/%s" body: "*"`), m.name)
+	options := strings.TrimSpace(m.option() + " " + m.options)
+	s.methods += fmt.Sprintf("  rpc %[1]s(%[1]sRequest) returns (%[2]s) {\n%[3]s%[4]s  }\n",
 		m.name, either(m.returns == "", "Answer", m.returns),
-		when(m.options != "", "    option (onebox.method) = { "+m.options+" };\n"))
+		when(!m.IsClosed, "    option (google.api.http) = { "+route+" };\n"),
+		when(options != "", "    option (onebox.method) = { "+options+" };\n"))
 	s.message(m.name+"Request", m.request...)
 }
 
@@ -97,7 +125,7 @@ func (s *source) codef(format string, values ...any) {
 	s.code += "\n" + fmt.Sprintf(format, values...) + "\n"
 }
 
-func (a *author) files(p *program) Files {
+func (a *author) source(p *program) *source {
 	s := &source{undoes: a.has("run-or-undo")}
 	s.message("Answer", "string text = 1")
 	for _, f := range a.forms() {
@@ -108,6 +136,11 @@ func (a *author) files(p *program) Files {
 	if s.methods == "" {
 		s.needNotes()
 	}
+	return s
+}
+
+func (a *author) files(p *program) Files {
+	s := a.source(p)
 	words := word.FindAllString(s.code, -1)
 	imports := func(module string, names []string) string {
 		used := slices.DeleteFunc(slices.Clone(names), func(name string) bool {

@@ -104,7 +104,8 @@ func (a *author) writeJob(j *job, s *source) {
 	code := func(number int) string { return j.Fields[number].Code }
 	names := list(each(j.numbers(), code))
 	key := when(len(j.Key) > 0, " key: ["+quoted(each(j.Key, code))+"] ")
-	s.method(rpc{name: j.name(), options: when(j.Key != nil, "timer: {"+key+"}"), request: fields})
+	s.method(rpc{name: j.name(), options: when(j.Key != nil, "timer: {"+key+"}"),
+		grant: onlyService, request: fields})
 	s.method(rpc{name: "Schedule" + j.name(), request: slices.Concat(fields, []string{
 		"google.protobuf.Timestamp at = 10", "uint32 every = 11", "bool catch_up = 12",
 		"string daily = 13"})})
