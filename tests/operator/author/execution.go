@@ -6,10 +6,13 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"onebox/operator/author/forms"
 	"onebox/operator/cluster"
@@ -39,6 +42,9 @@ type execution struct {
 	circumstances      forms.Circumstances
 	mirror             *cluster.Machine
 	hasSecondPartition bool
+	// client and methods serve the curious users.
+	client  *http.Client
+	methods protoreflect.MethodDescriptors
 }
 
 func (o options) newExecution(name string) (*execution, error) {
@@ -57,11 +63,12 @@ func (o options) newExecution(name string) (*execution, error) {
 		return nil, err
 	}
 	return &execution{Cluster: c, bank: newBank(), provider: outside.NewProvider(), journal: journal,
-		tenant: "default"}, nil
+		tenant: "default", client: newHTTP2Client()}, nil
 }
 
 func (e *execution) close() {
 	e.Cluster.Close()
+	e.client.CloseIdleConnections()
 	e.bank.Close()
 	e.provider.Close()
 	e.journal.Close()

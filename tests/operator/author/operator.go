@@ -62,8 +62,7 @@ func (e *execution) Restores() int { return e.restores }
 
 func (e *execution) CreateTenant() error {
 	e.tenant = "acme"
-	body := forms.Object{"name": e.tenant, "partition": 0}
-	return e.Send(cluster.Request{Path: "/onebox/v1/tenants", Body: body}).Err()
+	return e.AddTenant(e.tenant)
 }
 
 func (e *execution) MoveTenant() error {

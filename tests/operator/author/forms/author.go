@@ -22,6 +22,8 @@ type program struct {
 	Actions        []action
 	Labels         []*label
 	Persons        personCode
+	// Grants has the access to each method for curious users.
+	Grants map[string]grant
 	// AssignsOuterVariable is a mistake, because the replay of a run skips the assignment.
 	AssignsOuterVariable bool
 }
@@ -42,6 +44,7 @@ type data struct {
 	posts  map[int][]string
 	logins []*login
 	personData
+	curiousData
 }
 
 type author struct {

@@ -41,6 +41,19 @@ func (r *recorder) HasDelayedDebit() bool         { return true }
 func (r *recorder) ReleaseDebits()                {}
 func (r *recorder) Debits() map[Debit]int         { return nil }
 
+func (r *recorder) Tenant() string                                    { return "default" }
+func (r *recorder) AddTenant(string) error                            { return nil }
+func (r *recorder) CreateKey(_, _ string, _ []string) (string, error) { return "", nil }
+func (r *recorder) RevokeKey(string) error                            { return nil }
+func (r *recorder) Follow(Visit) Feed                                 { return r }
+func (r *recorder) Next() Reception                                   { return Reception{} }
+func (r *recorder) Close()                                            {}
+
+func (r *recorder) Visit(v Visit) (Reception, error) {
+	r.lines = append(r.lines, v.String())
+	return Reception{}, nil
+}
+
 func (r *recorder) Push(edit string, files Files) (string, error) {
 	r.lines = append(r.lines, toJSON(files))
 	f := find(edit)

@@ -43,6 +43,7 @@ type Platform interface {
 
 	Operator
 	Bank
+	Door
 }
 
 // Circumstances describes a push or a rollback.
