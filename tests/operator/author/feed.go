@@ -46,7 +46,8 @@ func (f *feed) run(send func() (*http.Response, error)) {
 	for {
 		status, body := read(response, reader)
 		response.Trailer.Write(&received)
-		r := forms.Reception{Status: status, Body: body, Header: response.Header, Bytes: received.String()}
+		r := forms.Reception{Status: status, Body: body, Header: response.Header,
+			Bytes: received.String()}
 		if !f.deliver(r) || status != http.StatusOK {
 			return
 		}

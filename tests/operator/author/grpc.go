@@ -29,7 +29,8 @@ import (
 const grpcType = "application/grpc"
 
 // statuses has the HTTP status of each gRPC code.
-var statuses = []int{200, 499, 503, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401}
+var statuses = []int{200, 499, 503, 400, 504, 404, 409, 403, 429,
+	400, 409, 400, 501, 500, 503, 500, 401}
 
 // encodeGRPC uses the schema of the first version. The methods that edits add or change get empty
 // requests, and only the bytes of their responses matter.
@@ -72,7 +73,9 @@ func (e *execution) encodeGRPC(v forms.Visit) (w wire, err error) {
 // readStatus reads the trailers. An early refusal has its status in the headers.
 func readStatus(response *http.Response, reader io.Reader, body forms.Object) (int, forms.Object) {
 	io.Copy(io.Discard, reader)
-	get := func(name string) string { return cmp.Or(response.Trailer.Get(name), response.Header.Get(name)) }
+	get := func(name string) string {
+		return cmp.Or(response.Trailer.Get(name), response.Header.Get(name))
+	}
 	code, err := strconv.Atoi(get("Grpc-Status"))
 	switch {
 	case err != nil:
@@ -96,15 +99,16 @@ func decode(method protoreflect.MethodDescriptor, encoded []byte) (body forms.Ob
 func (e *execution) reflect() (protoreflect.MethodDescriptors, error) {
 	const fileContainingSymbol, fileDescriptorResponse = 4, 4
 	request := frame(encodeFields(map[protowire.Number]string{fileContainingSymbol: serviceName}))
-	response, err := e.client.Post(e.node.URL()+"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-		grpcType, bytes.NewReader(request))
+	const path = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
+	response, err := e.client.Post(e.node.URL()+path, grpcType, bytes.NewReader(request))
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
 	message, err := readFrame(response.Body)
 	var source descriptorpb.FileDescriptorProto
-	if err := cmp.Or(err, proto.Unmarshal(field(field(message, fileDescriptorResponse), 1), &source)); err != nil {
+	encoded := field(field(message, fileDescriptorResponse), 1)
+	if err := cmp.Or(err, proto.Unmarshal(encoded, &source)); err != nil {
 		return nil, err
 	}
 	file, err := protodesc.FileOptions{AllowUnresolvable: true}.New(&source, protoregistry.GlobalFiles)

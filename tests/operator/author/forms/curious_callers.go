@@ -88,8 +88,9 @@ func (a *author) newUser(tenant string, roles []string) *caller {
 
 func (a *author) newLogin(who identity, roles []string, lifetime time.Duration) *caller {
 	l := login{until: a.now.Add(lifetime), restores: a.platform.Restores()}
-	l.token, _ = a.call(Exchange{Method: "LogIn", Headers: inTenant(who.tenant),
-		Request: Object{"user": who.name, "roles": roles, "length": lifetime.Seconds()}})["token"].(string)
+	response := a.call(Exchange{Method: "LogIn", Headers: inTenant(who.tenant),
+		Request: Object{"user": who.name, "roles": roles, "length": lifetime.Seconds()}})
+	l.token, _ = response["token"].(string)
 	return a.admit(&caller{who, l, roles})
 }
 

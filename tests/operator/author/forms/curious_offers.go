@@ -72,7 +72,9 @@ func init() {
 				"Answer prepared = 4 [(onebox.field).prepared = true]")},
 			code: keepCode +
 				"\n\nprepare(NAME, { prepare: ({ password }) => ({ text: String(password.length) }) });",
-			draw: func(a *author) Object { return Object{"text": a.newText(), "password": a.newPassword()} }},
+			draw: func(a *author) Object {
+				return Object{"text": a.newText(), "password": a.newPassword()}
+			}},
 
 		{form: curious, grants: anyGrants, draw: drawPage, perform: listValues(sharedValue),
 			rpc: rpc{name: "ListShared", returns: "Keepsakes", isGet: true, request: pageFields,
@@ -123,8 +125,10 @@ func keeper(name string, grants []grant) offer {
 // callbacks are the methods that only the platform calls.
 var callbacks = []rpc{
 	{name: "OnTimer", options: `timer: { key: ["text"] }`, request: textField},
-	{name: "OnCharge", request: []string{"string text = 1", "Charge response = 2", "string refusal = 3"}},
-	{name: "OnHold", request: []string{"string text = 1", "Answer response = 2", "string refusal = 3"}},
+	{name: "OnCharge",
+		request: []string{"string text = 1", "Charge response = 2", "string refusal = 3"}},
+	{name: "OnHold",
+		request: []string{"string text = 1", "Answer response = 2", "string refusal = 3"}},
 }
 
 func (a *author) offers() []offer {
@@ -159,7 +163,8 @@ func writeOffers(a *author, p *program, s *source) {
 	s.message("Selection", "repeated string own = 1")
 	s.message("Receipt", "uint64 id = 1", "string own = 2", "uint32 executions = 3",
 		`string echo = 4 [(onebox.field).header = "X-Echo"]`)
-	s.message("ErrandRun", "uint64 run = 1", "bool done = 2", "Answer response = 3", "string refusal = 4")
+	s.message("ErrandRun",
+		"uint64 run = 1", "bool done = 2", "Answer response = 3", "string refusal = 4")
 	s.codef("apply(Kept, (rows, row) => rows.keepsakes.put(row));")
 	for _, o := range a.offers() {
 		o.grant = p.Grants[o.name]

@@ -15,7 +15,8 @@ func init() {
 		form{name: "platform-routes", request: callPlatform},
 		form{name: "outcomes", request: func(a *author) { askOutcome(a, false) }},
 	)
-	register("outcomes", form{name: "outcome-after-end", request: func(a *author) { askOutcome(a, true) }})
+	register("outcomes",
+		form{name: "outcome-after-end", request: func(a *author) { askOutcome(a, true) }})
 }
 
 var (
@@ -64,7 +65,8 @@ func askOutcome(a *author, endsLogin bool) {
 	route := "GET /onebox/v1/requests/" + a.try(write).Header.Get("Onebox-Request-Id")
 	own := onPath(write.caller, route)
 	a.visit(own, func(r Reception) error {
-		return report.Expect(strings.Contains(r.Bytes, write.ownValue()), "the outcome lacks the response")
+		return report.Expect(strings.Contains(r.Bytes, write.ownValue()),
+			"the outcome lacks the response")
 	})
 	if endsLogin {
 		a.endCaller(write.caller)

@@ -11,7 +11,8 @@ import (
 
 func init() {
 	register(curious,
-		form{name: "stream-past-logout", request: func(a *author) { a.outlast(a.newStaff(), a.endCaller) }},
+		form{name: "stream-past-logout",
+			request: func(a *author) { a.outlast(a.newStaff(), a.endCaller) }},
 		form{name: "stream-past-expiry", request: func(a *author) {
 			who := identity{user, pick(a, userNames), a.drawTenant()}
 			a.outlast(a.newLogin(who, allRoles, time.Second), func(c *caller) {

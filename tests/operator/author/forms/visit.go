@@ -75,8 +75,9 @@ func (v Visit) UsesGet() bool {
 func (v Visit) Judge(r Reception) error { return v.judge(r) }
 
 func (v Visit) String() string {
-	return fmt.Sprintf("%s calls %s %s in %s by %s%s%s", v.Caller, v.Method, toJSON(v.Request), v.Tenant,
-		v.Protocol, when(v.Key != "", " with "+v.Key), when(v.Trace != "", " and the trace "+v.Trace))
+	return fmt.Sprintf("%s calls %s %s in %s by %s%s%s",
+		v.Caller, v.Method, toJSON(v.Request), v.Tenant, v.Protocol,
+		when(v.Key != "", " with "+v.Key), when(v.Trace != "", " and the trace "+v.Trace))
 }
 
 // Reception is a response in any protocol.
