@@ -49,7 +49,7 @@ jobs:
           onebox new lockers --language typescript
           cd lockers
           onebox check
-          onebox serve &
+          onebox serve --dev &
           curl --fail --retry 7 --retry-all-errors 127.0.0.1:8080/v1/items --json '{"name": "Apple"}'
           kill $!
           wait $!

@@ -153,7 +153,7 @@ class Onebox(System):
         for number, peer in enumerate(peers):
             listen = f"127.0.0.1:{free_port() if number else self.port}"
             cluster = ["--peer-listen", peer, "--peers", ",".join(peers)] if self.nodes > 1 else []
-            serve = ["serve", "--listen", listen, "--data", f"data{number}", *cluster]
+            serve = ["serve", "--dev", "--listen", listen, "--data", f"data{number}", *cluster]
             self.spawn(self.binary, *serve, **settings)
         if self.nodes > 1:
             cluster = [f"{name}={value}" for name, value in settings.items()]

@@ -83,7 +83,7 @@ class Node:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        command = [str(self.server), "serve", "--listen", self.address]
+        command = [str(self.server), "serve", "--dev", "--listen", self.address]
         with subprocess.Popen(command, cwd=self.folder, env=self.environment) as process:
             try:
                 self.pid = process.pid

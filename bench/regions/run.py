@@ -76,7 +76,7 @@ class Cluster:
         node = self.nodes[number]
         own = {"ONEBOX_ZONE": NAMES[number], "ONEBOX_PEER_ADDRESS": f"127.0.0.1:{node.relay}"}
         peers = ",".join(f"127.0.0.1:{it.relay}" for it in self.nodes)
-        words = ["serve", "--data", str(self.folder / NAMES[number]), "--peers", peers]
+        words = ["serve", "--dev", "--data", str(self.folder / NAMES[number]), "--peers", peers]
         words += ["--listen", f"127.0.0.1:{node.port}", "--peer-listen", f"127.0.0.1:{node.peer}"]
         with open(self.folder / f"{NAMES[number]}.log", "ab") as log:
             env = {**os.environ, **self.settings, **own}

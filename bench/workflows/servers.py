@@ -70,6 +70,7 @@ def responds(url: str) -> bool:
 def payments(binary: Path, data: str) -> Iterator[str]:
     """Runs a node of the service `payments`, and yields its URL."""
     [address] = free_addresses(1)
-    serve = [str(binary), "serve", "--data", data, "--listen", address, "--stop-at-end-of-input"]
+    serve = [str(binary), "serve", "--dev", "--data", data, "--listen", address]
+    serve.append("--stop-at-end-of-input")
     with running(serve, {}, f"http://{address}/health/ready"):
         yield f"http://{address}"

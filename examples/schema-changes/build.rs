@@ -26,7 +26,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let index = r#"key: ["id"] index: [{ fields: ["cents"] since_version: 2 }]"#;
     let wider = released.replace("message SellRequest {", "message SellRequest { string till = 3;");
     let timed = |schema: &str, key: &str| {
-        let option = format!("option (onebox.method).timer = {{ key: [{key}] }};");
+        let option =
+            format!("option (onebox.method) = {{ public: false timer: {{ key: [{key}] }} }};");
         schema.replace("(SellResponse) {", &format!("(SellResponse) {{ {option}"))
     };
     for (name, schema) in [

@@ -25,7 +25,7 @@ class Node:
         project = shutil.copytree(Path(__file__).parent / "service", self.folder / "service")
         output(self.program, "build", "--out", self.env["ONEBOX_SERVICE"], cwd=project)
         serve = ["setpriv", "--pdeathsig=KILL", self.program, "serve", "--listen", self.address]
-        serve += ["--data", self.folder / "data"]
+        serve += ["--dev", "--data", self.folder / "data"]
         with server(serve, self.folder / "node.log", lambda: self.call("/health/ready"), env=self.env):
             yield self
 

@@ -38,6 +38,7 @@ impl Program {
         command.arg(&self.binary);
         let is_setting = |name: &[u8]| name.starts_with(b"ONEBOX_");
         command.args(words.split(' ')).env_clear().env("ONEBOX_LOG_LEVEL", "error");
+        command.env("ONEBOX_GATEWAY_AUTHENTICATION", "local");
         command.envs(std::env::vars_os().filter(|(name, _)| !is_setting(name.as_encoded_bytes())));
         command.envs(self.bundle.iter().map(|bundle| ("ONEBOX_SERVICE", bundle)));
         command

@@ -15,6 +15,17 @@ pub const STANDARD_MEDIA_TYPE: &str = "application/vnd.onebox+json";
 pub const PLACEHOLDERS: [&str; 8] =
     ["message", "code", "status", "reason", "refusal", "field", "field_name", "request_id"];
 
+const DATE_HEADERS: [&str; 7] = [
+    "date",
+    "expires",
+    "if-modified-since",
+    "if-unmodified-since",
+    "last-modified",
+    "retry-after",
+    "sunset",
+];
+const SECONDS_HEADERS: [&str; 3] = ["access-control-max-age", "age", "retry-after"];
+
 /// `HttpOptions` in `onebox/options.proto` describes the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are those of HttpOptions")]
@@ -93,6 +104,29 @@ pub fn header_fields(message: &MessageDescriptor) -> Vec<(FieldDescriptor, Strin
         (!name.is_empty()).then_some((field, name))
     };
     message.fields().filter_map(header).collect()
+}
+
+/// The text of a field in its header.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HeaderForm {
+    /// A time like `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, 5.6.7).
+    Date,
+    /// A duration in whole seconds.
+    Seconds,
+    /// Any other value.
+    AsInJson,
+}
+
+impl HeaderForm {
+    /// Returns the form of a field in the header with this name.
+    pub fn of(field: &FieldDescriptor, header: &str) -> HeaderForm {
+        let is_among = |names: &[&str]| names.iter().any(|it| header.eq_ignore_ascii_case(it));
+        match field.kind().as_message().map(MessageDescriptor::full_name) {
+            Some("google.protobuf.Timestamp") if is_among(&DATE_HEADERS) => HeaderForm::Date,
+            Some("google.protobuf.Duration") if is_among(&SECONDS_HEADERS) => HeaderForm::Seconds,
+            Some(_) | None => HeaderForm::AsInJson,
+        }
+    }
 }
 
 fn status(options: &DynamicMessage) -> Option<u16> {

@@ -2,7 +2,7 @@
 //! messages.
 
 use prost::Message;
-use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, ServiceDescriptor, Value};
 
 use crate::options;
 
@@ -38,6 +38,11 @@ pub fn paths_with(message: &MessageDescriptor, flag: &str) -> Vec<Vec<FieldDescr
         found
     }
     search(message, flag, &mut Vec::new(), &mut Vec::new())
+}
+
+/// Returns true if a method of a service can return the token of a login.
+pub fn has_logins(service: &ServiceDescriptor) -> bool {
+    service.methods().any(|method| MarkedField::token(&method.output()).is_some())
 }
 
 impl MarkedField {

@@ -202,7 +202,15 @@ pub trait Backend: Send + Sync + 'static {
     /// # Errors
     /// The refusal for a missing or an invalid token.
     fn authenticate(&self, _token: Option<&str>) -> Result<Access, Refusal> {
-        Ok(Access { caller: ANONYMOUS.clone(), tenants: Vec::new() })
+        Ok(Access::of_operator())
+    }
+
+    /// Returns true if the node has reached no leader for [`CREDENTIAL_TRUST_TIME`], and may
+    /// therefore have missed the revocation of a key or the end of a login.
+    ///
+    /// [`CREDENTIAL_TRUST_TIME`]: crate::CREDENTIAL_TRUST_TIME
+    fn is_cut_off(&self) -> bool {
+        false
     }
 
     /// Returns the signer of the tokens of logins, or `None` if this node issues none.
@@ -225,10 +233,32 @@ pub trait Backend: Send + Sync + 'static {
 /// What a token allows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Access {
+    /// The kind of the token.
+    pub kind: CallerKind,
     /// The caller.
     pub caller: Caller,
     /// The tenants that the caller may choose. Empty for all.
     pub tenants: Vec<String>,
+}
+
+impl Access {
+    /// Returns the access of a caller without a name, who may do everything.
+    pub fn of_operator() -> Access {
+        Access { kind: CallerKind::Unnamed, caller: ANONYMOUS.clone(), tenants: Vec::new() }
+    }
+}
+
+/// The way in which a caller has proven its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallerKind {
+    /// A stranger, a local verb, or the caller of a node that requires no token.
+    Unnamed,
+    /// Another system.
+    ApiKey,
+    /// A person whom the service has logged in.
+    Login,
+    /// A person or a system of an identity provider.
+    Jwt,
 }
 
 /// A validated request for a method of the service.

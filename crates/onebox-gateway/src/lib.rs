@@ -46,11 +46,11 @@ pub use backend::page::{CONSOLE_POLICY, Page};
 pub use backend::spec_runner::{SpecEncoding, SpecMethod, SpecRunner};
 pub use backend::trace_context::{Rejection, TraceContext, span_id};
 pub use backend::{
-    Access, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health, Pending,
-    RequestOutcome,
+    Access, Answer, Backend, BatchAnswer, Call, CallerKind, Consistency, EventsQuery, Health,
+    Pending, RequestOutcome,
 };
 pub use bounds::issuer_settings::IssuerSettings;
-pub use bounds::limits::GatewaySettings;
+pub use bounds::limits::{CREDENTIAL_TRUST_TIME, GatewaySettings};
 pub use bounds::webhook_settings::WebhookSettings;
 pub use connections::serve::serve;
 pub use connections::shared_port::SharedPort;
@@ -59,6 +59,7 @@ pub use dispatch::http_router::HttpRouter;
 pub use dispatch::router::router;
 pub use onebox_service::identifiers::check_tenant_name;
 pub use platform_routes::basic::process_name;
+pub use request::caller_names::name_of_new_key;
 pub use request::foreign_fields::{NoMatchingField, match_json_fields, match_protobuf_fields};
 pub use request::foreign_json::{keep_declared, parse_foreign_json, remove_unreadable};
 pub use request::foreign_records::{UnfitRecord, check_record_times, check_record_values};

@@ -4,6 +4,8 @@
 //! This layer has no state that requests share, and does not call the node.
 
 pub(crate) mod body;
+pub(crate) mod caching;
+pub(crate) mod caller_names;
 pub(crate) mod compression;
 pub(crate) mod conventions;
 pub(crate) mod cookie;

@@ -10,5 +10,6 @@ pub(crate) mod live_queries;
 pub(crate) mod logins;
 pub(crate) mod metrics;
 pub(crate) mod publications;
+pub(crate) mod retries;
 pub(crate) mod webhook_certificates;
 pub(crate) mod webhook_senders;

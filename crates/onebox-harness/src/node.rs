@@ -62,7 +62,7 @@ impl LocalNode {
         let (data, listen) = (self.data.display().to_string(), self.listen.to_string());
         let peers: Vec<String> = self.peers.iter().map(SocketAddr::to_string).collect();
         let (own, peers) = (self.peer_listen.to_string(), peers.join(","));
-        let mut words = vec!["serve", "--data", &data, "--listen", &listen];
+        let mut words = vec!["serve", "--dev", "--data", &data, "--listen", &listen];
         if !peers.is_empty() {
             words.extend(["--peer-listen", &own, "--peers", &peers]);
         }

@@ -6,6 +6,8 @@ pub mod authentication;
 mod claims;
 pub mod client_ids;
 mod jwt;
+pub mod local_token;
 pub(crate) mod oidc;
+pub(crate) mod open_methods;
 pub(crate) mod sender_certificates;
 mod shared_callers;

@@ -14,6 +14,7 @@ mod attempts;
 mod by_record;
 pub mod call;
 pub mod prefetch;
+mod retries;
 mod tenants;
 
 use std::sync::Arc;

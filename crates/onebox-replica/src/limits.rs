@@ -211,6 +211,8 @@ pub const SESSION_TRIM_STEP: u64 = 64;
 pub const SESSIONS_SKIPPED: u64 = 1 << 32;
 /// Idempotency keys that one entry shortens when log time is set back. Part of the log format.
 pub const TIME_RESET_KEYS_MAX: usize = 1_024;
+/// The persons with one idempotency key whose requests are compared with that of a stranger.
+pub(crate) const PERSONS_PER_KEY_MAX: usize = 64;
 /// Named subscriptions of one tenant.
 pub const SUBSCRIPTIONS_MAX: usize = 100;
 /// Parked events of one subscription. The next rejected event blocks the subscription.

@@ -16,6 +16,7 @@ use crate::source::Sources;
 use crate::{SchemaError, keep};
 
 pub(crate) mod backfills;
+mod callers;
 pub mod calls;
 pub(crate) mod checks;
 pub mod contract_rules;

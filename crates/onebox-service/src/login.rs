@@ -6,6 +6,8 @@
 //!
 //! Invariant: the number of a login is never used again, so an ended login stays ended.
 
+pub mod password;
+pub mod retry;
 pub mod token;
 
 use std::fmt::Display;
@@ -19,6 +21,7 @@ use crate::personal::PersonalFields;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::person::{self, Persons};
 use crate::storage::row_numbers::{LAST_LOGIN, LOGIN, LOGIN_EXPIRY};
+pub use crate::values::caller::is_own_role;
 use crate::{
     Address, Apply, Caller, Code, Duration, Fault, Keyspace, Outcome, Read, Reason, Refusal, Rows,
     Service, TenantId, Time, Tx, restore_time,
@@ -192,9 +195,7 @@ impl Tx<'_> {
     pub fn log_in(&mut self, user: impl Display, login: Login<'_>) -> String {
         let event = LoginIssued::new(user, login);
         event.assert_is_valid();
-        let kinds =
-            self.with_sealer(|it, _| Ok(Vec::from_iter(it.fields.kinds().map(str::to_owned))));
-        let kinds = kinds.unwrap_or_default();
+        let kinds = self.kinds_of_persons();
         let named =
             event.user.split_once(':').filter(|(kind, _)| kinds.iter().any(|it| it == kind));
         let is_erased = match login.bare_kind.map(|kind| (kind, &event.user[..])).or(named) {
@@ -234,19 +235,46 @@ impl Tx<'_> {
     }
 
     /// Ends all logins of a user, for example after a change of the password or of the roles.
+    ///
+    /// The user `7` of the kind `customer` can have logins as `7` and as `customer:7`. Without a
+    /// login as `7`, that name stands for the user 7 of each kind.
     pub fn end_logins(&mut self, user: impl Display) {
+        let user = user.to_string();
+        let others = self.other_spellings(&user);
         self.record(LoginEnded::new(user));
+        for (user, login) in others {
+            self.record(LoginEnded { user, login });
+        }
+    }
+
+    /// Returns the logins of a user under other names, each with its name and its number.
+    fn other_spellings(&self, user: &str) -> Vec<(String, u64)> {
+        let kinds = self.kinds_of_persons();
+        let logins =
+            |name: String| logins_of(self, &name).into_iter().map(move |it| (name.clone(), it));
+        match user.split_once(':').filter(|(kind, _)| kinds.iter().any(|it| it == kind)) {
+            Some((kind, id)) => {
+                let is_of_kind = |(_, number): &(String, u64)| {
+                    stored(self, id, *number)
+                        .is_some_and(|it| it.kind.is_empty() || it.kind == kind)
+                };
+                logins(id.to_owned()).filter(is_of_kind).collect()
+            }
+            None if kinds.len() > 1 && !logins_of(self, user).is_empty() => Vec::new(),
+            None => kinds.iter().flat_map(|kind| logins(format!("{kind}:{user}"))).collect(),
+        }
+    }
+
+    fn kinds_of_persons(&self) -> Vec<String> {
+        let kinds =
+            self.with_sealer(|it, _| Ok(Vec::from_iter(it.fields.kinds().map(str::to_owned))));
+        kinds.unwrap_or_default()
     }
 }
 
 /// Returns the number of the login with which a caller has sent its request.
 pub fn number_of(caller: &Caller) -> Option<u64> {
     caller.roles.iter().find_map(|role| role.strip_prefix(ROLE_PREFIX)?.parse().ok())
-}
-
-/// Returns true for a role that only tells the platform about a login.
-pub fn is_own_role(role: &str) -> bool {
-    role.starts_with("onebox-login")
 }
 
 fn is_reserved(role: &str) -> bool {
@@ -368,12 +396,13 @@ fn expired_logins(read: &dyn Read, now: Time) -> Vec<(String, u64)> {
     expired
 }
 
+fn stored(read: &dyn Read, user: &str, number: u64) -> Option<Stored> {
+    let row = read.get(PLATFORM_TABLE, LOGIN, &|out| keyspace::pack_onto(&(user, number), out))?;
+    Some(Stored::decode(&row[..]).expect("rows of the platform are valid"))
+}
+
 fn end(rows: &mut Rows<'_>, user: &str, number: u64) {
-    let key = packed(&(user, number));
-    let Some(row) = rows.get(PLATFORM_TABLE, LOGIN, &|out| out.extend_from_slice(&key)) else {
-        return;
-    };
-    let stored = Stored::decode(&row[..]).expect("rows of the platform are valid");
-    rows.delete_raw(PLATFORM_TABLE, LOGIN, &key);
+    let Some(stored) = stored(rows, user, number) else { return };
+    rows.delete_raw(PLATFORM_TABLE, LOGIN, &packed(&(user, number)));
     rows.delete_raw(PLATFORM_TABLE, LOGIN_EXPIRY, &packed(&(stored.expires_at, user, number)));
 }

@@ -30,6 +30,8 @@ pub(crate) const CONVERTED_BYTES_MAX: usize = 8 << 20;
 pub(crate) const PASSWORD_MEMORY_KIB_MAX: u64 = 256 << 10;
 /// Passes over that memory.
 pub(crate) const PASSWORD_PASSES_MAX: u64 = 10;
+/// The cost of an imported hash of bcrypt.
+pub(crate) const BCRYPT_COST_MAX: u32 = 15;
 /// Bytes of the key of a group in a compaction rule.
 pub(crate) const GROUP_KEY_BYTES_MAX: usize = 4 << 10;
 /// Bytes of the arguments with which `Intl` formats one value.

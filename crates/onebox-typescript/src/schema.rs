@@ -43,8 +43,8 @@ pub(crate) struct LoadedSchema {
     pub(crate) ancestry: Ancestry,
     pub(crate) versions: RangeInclusive<u32>,
     pub(crate) is_released: bool,
-    /// See [`Checked::has_unversioned_changes`].
-    pub(crate) has_unversioned_changes: bool,
+    /// A node of format 6 would refuse the schema, or would ignore its default for callers.
+    pub(crate) needs_format_7: bool,
     pub(crate) has_json_numbers: bool,
     pub(crate) rules: Option<ContractRules>,
     pub(crate) personal: Option<&'static PersonalFields>,
@@ -96,7 +96,8 @@ impl LoadedSchema {
 
     fn new(checked: Checked, ancestry: Ancestry) -> LoadedSchema {
         let (draft, is_released) = (checked.draft(), checked.is_released());
-        let has_unversioned_changes = checked.has_unversioned_changes();
+        let needs_format_7 =
+            checked.has_unversioned_changes() || checked.model.has_default_callers();
         let pasts = Vec::from_iter(checked.model.tables.iter().map(|it| checked.past_of(it.id)));
         let Checked { mut model, public, descriptors, .. } = checked;
         let mut shapes = Shapes::default();
@@ -140,7 +141,7 @@ impl LoadedSchema {
             ancestry,
             versions: model.versions.0..=model.versions.1,
             is_released,
-            has_unversioned_changes,
+            needs_format_7,
             has_json_numbers: model.json_numbers,
             followed: followed.collect(),
             methods: model.methods.iter().map(|it| Method::new(&model, it, &mut shapes)).collect(),

@@ -24,7 +24,10 @@ pub(super) struct AdminApi {
 
 impl AdminApi {
     pub(super) fn new(context: &Context<'_>, target: &TenantTarget) -> Result<AdminApi, String> {
-        let api = AdminApi::with_client(target.node.client(context)?, target.node.token()?)?;
+        let api = AdminApi::with_client(
+            target.node.client(context)?,
+            target.node.token(context.settings()?)?,
+        )?;
         Ok(AdminApi { tenant: target.tenant.clone(), ..api })
     }
 

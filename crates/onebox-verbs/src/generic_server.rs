@@ -40,7 +40,7 @@ impl Cluster {
     pub fn connect(&self) -> Result<Admin, String> {
         let settings = read_settings(None)?;
         let client = client_at(&settings, &self.node.client_addresses(&settings).remove(0)?)?;
-        AdminApi::with_client(client, self.node.token()?).map(Admin)
+        AdminApi::with_client(client, self.node.token(&settings)?).map(Admin)
     }
 
     /// Waits for the added unique indexes, and describes their duplicates, if there are any.

@@ -1,6 +1,7 @@
 //! The flags that name a running cluster. Every verb that addresses one flattens [`Target`].
 //!
 //! Each such verb accepts any address of a node, and a token. `ONEBOX_URL` is the default of `--at`.
+//! Without a token, a verb uses the one in the data directory, and sends it only to that node.
 
 use std::cell::OnceCell;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -11,6 +12,7 @@ use std::time::Duration;
 use clap::{Arg, ArgAction};
 use onebox_api::http_client::HttpClient;
 use onebox_node::Settings;
+use onebox_node::access::local_token;
 use onebox_node::admin::{Address, Operator, UrlAccess, client_address};
 
 use super::context::Context;
@@ -79,8 +81,23 @@ impl Target {
         Target { at: vec![at], token, settings: OnceCell::new() }
     }
 
-    pub(crate) fn token(&self) -> Result<Option<String>, String> {
+    /// Returns the token that the user has given.
+    pub(crate) fn given_token(&self) -> Result<Option<String>, String> {
         values::token(self.token.as_deref())
+    }
+
+    /// Returns the token for the node of [`Self::client`].
+    pub(crate) fn token(&self, settings: &Settings) -> Result<Option<String>, String> {
+        Ok(self.given_token()?.or_else(|| match &self.at[..] {
+            [] if default_url().is_none() => {
+                let token = local_token::read(&settings.data)?;
+                // Another process can have the port of the setting `listen`.
+                let url = client_address(&settings.data.to_string_lossy(), settings).ok()?;
+                url.ends_with(&format!(":{}", settings.listen.port())).then_some(token)
+            }
+            [data] => local_token::read(Path::new(data.trim())),
+            _ => None,
+        }))
     }
 
     /// Returns false for the token of `ONEBOX_TOKEN`, which is meant for all commands.
@@ -153,7 +170,7 @@ impl Target {
         let at = self.client_addresses(settings).remove(0)?;
         let url =
             if at.contains("://") { at } else { format!("{}://{at}", default_scheme(settings)) };
-        Ok(Target::new(url, self.token.clone()))
+        Ok(Target::new(url, self.token(settings)?))
     }
 
     /// Returns a target whose [`Self::client`] reaches the node of [`Self::admin_address`]. Their

@@ -15,6 +15,7 @@ pub use onebox_api::web_file::WebFile;
 pub use onebox_script::{ScriptError, Scripts};
 pub use onebox_service::calendar::{Calendar, Weekday};
 pub use onebox_service::compaction::{Compact, CompactionRule, Compactor, Group};
+pub use onebox_service::login::password::password_forms;
 pub use onebox_service::outside_call::EndpointRequest;
 pub use onebox_service::{
     Address, Apply, BadRequest, Caller, Canvas, CanvasProtected, CanvasWiped, CanvasWritten, Code,

@@ -2,7 +2,7 @@
 
 use argon2::{Config, Variant, Version};
 use constant_time_eq::constant_time_eq;
-use onebox::Entropy;
+use onebox::{Entropy, password_forms};
 
 use crate::{PasswordHash, Policy};
 
@@ -12,7 +12,7 @@ impl PasswordHash {
     pub(crate) fn new(password: &str, policy: Policy, entropy: &mut Entropy) -> PasswordHash {
         let salt = entropy.bytes::<SALT_BYTES>().to_vec();
         let salted = PasswordHash { salt, ..PasswordHash::of_nobody(policy) };
-        PasswordHash { hash: salted.compute(password), ..salted }
+        PasswordHash { hash: salted.compute(&password_forms(password)[0]), ..salted }
     }
 
     /// Returns a hash that matches no password, and takes as long to check as a real one.
@@ -22,7 +22,9 @@ impl PasswordHash {
     }
 
     pub(crate) fn matches(&self, password: &str) -> bool {
-        constant_time_eq(&self.compute(password), &self.hash)
+        password_forms(password)
+            .iter()
+            .any(|form| constant_time_eq(&self.compute(form), &self.hash))
     }
 
     fn compute(&self, password: &str) -> Vec<u8> {

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use onebox_harness::remove_settings;
 
-/// Returns the command of a binary with exactly these settings. `before` is a command prefix, for
-/// example one that runs the binary on another machine.
+/// Returns the command of a binary with these settings. By default, its requests need no token.
+/// `before` is a command prefix, for example one that runs the binary on another machine.
 pub fn command_of(before: &[String], binary: &str, settings: &[(&str, &str)]) -> Command {
     let words = before.iter().map(String::as_str).chain([binary]).collect::<Vec<_>>();
     let mut command = Command::new(words[0]);
     command.args(&words[1..]);
     remove_settings(&mut command);
+    command.env("ONEBOX_GATEWAY_AUTHENTICATION", "local");
     command.envs(settings.iter().copied());
     command
 }

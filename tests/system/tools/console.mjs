@@ -214,7 +214,7 @@ async function testTenants(send) {
 /** Uses the ledger, because the inventory has no timers. */
 async function testLoginAndTimers() {
   const ledger = join(dirname(binary), "ledger");
-  const words = ["serve", "--stop-at-end-of-input", "--listen", "127.0.0.1:0", "--data", data];
+  const words = ["serve", "--dev", "--stop-at-end-of-input", "--listen", "127.0.0.1:0", "--data", data];
   const settings = { ONEBOX_GATEWAY_AUTHENTICATION: "required", ONEBOX_TRACE_SLOW_MS: "0" };
   const origin = await start(ledger, words, /serving/, settings);
   const create = ["keys", "create", "ann", "--role", "admin", "--role", "events", "--at", data];

@@ -31,7 +31,7 @@ fn only_the_password_begins_a_session() {
     }
     let keyed = |password| post("/sessions", "ann", password).with("Idempotency-Key", "first");
     let session = connection.succeed(&keyed("correct horse"));
-    assert_eq!(connection.succeed(&keyed("guess"))["token"], "");
+    assert_eq!(connection.request(&keyed("guess")).code(), "ABORTED");
     let other = json!({ "session": "other", "token": session["token"] });
     assert_eq!(
         connection.request(&Request::post("/sessions:end", &other)).code(),

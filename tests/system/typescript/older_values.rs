@@ -68,8 +68,11 @@ impl Source {
         let mail = format!("uint32 id = 1 {person}; string mail = 2 {personal};");
         let fields = format!("{mail} repeated string aliases = 3 {personal};");
         let methods = String::from_iter(["Save", "Drop", "Find"].map(|name| {
-            let timer =
-                if name == "Find" { "option (onebox.method).timer.key = 'id';" } else { "" };
+            let timer = if name == "Find" {
+                "option (onebox.method) = { public: false timer: { key: 'id' } };"
+            } else {
+                ""
+            };
             format!(
                 "rpc {name}({name}Request) returns ({name}Response) {{
                    option (google.api.http) = {{ post: '/{}' body: '*' }}; {timer} }}",

@@ -27,7 +27,7 @@ service Shop {
   rpc Decide(DecideRequest) returns (Text) { option (google.api.http) = { post: "/decide" body: "*" }; }
   rpc Note(NoteRequest) returns (Text) {
     option (google.api.http) = { post: "/notes" body: "*" };
-    option (onebox.method) = { timer: { key: ["text"] } };
+    option (onebox.method) = { public: false timer: { key: ["text"] } };
   }
   rpc Pay(PayRequest) returns (Text) { option (google.api.http) = { post: "/pay" body: "*" }; }
   rpc Charged(ChargedRequest) returns (Text);

@@ -38,7 +38,7 @@ fn start(name: &str) -> Shop {
         service Shop {{ {METHOD}
           rpc Subscribe(SubscribeRequest) returns (Text) {{
             option (google.api.http) = {{ post: "/subscribe" body: "*" }};
-            option (onebox.method).timer.key = "customer";
+            option (onebox.method) = {{ public: false timer: {{ key: "customer" }} }};
           }}"#
     );
     shop.project.edit(PROTO, "service Shop {", &declarations);
@@ -137,7 +137,8 @@ fn a_timer_without_a_key_fails_the_types_and_its_request() {
     check_error(project.run("check"), "give the method option (onebox.method) = { timer:");
     check_error(project.run("spec"), "name the fields that identify a timer");
 
-    let key = "(AddItemResponse) { option (onebox.method).timer.key = 'name';";
+    let key =
+        "(AddItemResponse) { option (onebox.method) = { public: false timer: { key: 'name' } };";
     project.edit(PROTO, "(AddItemResponse) {", key);
     project.edit(SOURCE, "cancel(AddItem, { name })", "cancel(AddItem, {})");
     check_error(project.run("check"), "Property 'name' is missing");

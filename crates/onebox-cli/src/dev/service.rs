@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Sender};
@@ -52,8 +52,7 @@ impl Running {
             command.env("ONEBOX_CLOCK_LEAP_DAYS_MAX", (2 * clock::AHEAD_DAYS_MAX).to_string());
         }
         let mut service = command
-            .arg("serve")
-            .arg("--data")
+            .args(["serve", "--dev", "--data"])
             .arg(data)
             .arg("--stop-at-end-of-input")
             .env("ONEBOX_LOG_FORMAT", "json")
@@ -148,11 +147,7 @@ impl Running {
         call.args(["call", "--at", &self.address, "--file"]).arg(file).stdout(Stdio::null());
         // The settings of the project may require a token.
         call.envs(std::env::var_os("ONEBOX_TOKEN").map(|token| ("ONEBOX_TOKEN", token)));
-        // A service that is built with e124071 lacks the flag.
-        let help = Command::new(&self.binary).args(["call", "--help"]).output();
-        if help.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("--name")) {
-            call.args(["--name", "preset"]);
-        }
+        call.args(["--name", "preset"]);
         // The command has printed its error.
         call.status().map(drop).map_err(|error| format!("cannot send the requests: {error}"))
     }

@@ -167,6 +167,8 @@ pub(crate) const STREAM_STOP_CHECK_INTERVAL: Duration = Duration::from_millis(25
 pub(crate) const HEALTH_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of new client addresses after which those without a connection are forgotten.
 pub(crate) const ADDRESSES_MAX: usize = 8_192;
+/// The time without a leader for which a node still accepts API keys and logins.
+pub const CREDENTIAL_TRUST_TIME: Duration = Duration::from_secs(30);
 /// The pause after an error of `accept`, such as a lack of file descriptors.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The interval of pings on an idle HTTP/2 connection, and the timeout of each ping.
@@ -182,8 +184,8 @@ declare_settings! {
         tls_key: String = String::new(),
         /// true to accept requests from other machines without TLS, for example behind a proxy
         clear_text: bool = false,
-        /// required or none: whether requests need an API key or a JWT; empty for none if `listen`
-        /// is on loopback and cors_origins is empty or local, and otherwise required
+        /// required: requests need a token; local: requests from this machine need none, for
+        /// development; none: tokens are ignored, and each caller has all roles; empty for required
         authentication: String = String::new(),
         /// file with the public keys of JWTs, as a JWK set; read again when it changes
         jwt_keys: String = String::new(),
@@ -209,7 +211,7 @@ declare_settings! {
         jwt_admins: Vec<String> = Vec::new(),
         /// further issuers of JWTs, each a table with a name and the settings jwt_*
         issuers: Vec<IssuerSettings> = Vec::new(),
-        /// names under which an API key and a JWT are the same caller on purpose; * for all
+        /// names under which an API key, a login and a JWT are the same caller on purpose; * for all
         shared_callers: Vec<String> = Vec::new(),
         /// public client with which the console logs in at jwt_issuer
         oidc_client_id: String = String::new(),
@@ -226,9 +228,7 @@ declare_settings! {
         // The libraries of Stripe and of Standard Webhooks have the same default.
         webhook_tolerance_seconds: u64 = 300,
         /// origins whose web pages may call the service, separated by commas; * for all, none for
-        /// none; local for those on this machine, which also rejects requests that name another
-        /// host; empty for local if `listen` is on loopback; other values than local also turn
-        /// authentication on
+        /// none; local for those on this machine; empty for local if `listen` is on loopback
         // On other addresses, empty means `none`.
         cors_origins: String = String::new(),
         /// size of a request body
@@ -251,6 +251,9 @@ declare_settings! {
         /// header in which a proxy appends the address of its client, such as X-Forwarded-For; the
         /// limits of strangers and of failed logins then use that address
         client_address_header: String = String::new(),
+        /// number of entries that your proxies append to that header; 2 for the load balancer of
+        /// Google Cloud, or for nginx behind another proxy
+        client_address_hops: usize = 1,
         /// number of client connections; 0 for one per 512 KiB of memory, and at least 2048; the
         /// limit of open files applies, too
         connections_max: usize = 0,
@@ -289,6 +292,7 @@ impl GatewaySettings {
             ("responses_in_flight_bytes_max", self.responses_in_flight_bytes_max == 0),
             ("calls_in_flight_max", self.calls_in_flight_max == 0),
             ("public_requests_per_second", self.public_requests_per_second == 0),
+            ("client_address_hops", self.client_address_hops == 0),
             ("streams_per_connection_max", self.streams_per_connection_max == 0),
             ("request_timeout_default_ms", self.request_timeout_default_ms == 0),
             ("connection_idle_ms_max", self.connection_idle_ms_max == 0),
@@ -347,13 +351,18 @@ impl GatewaySettings {
             issuers[position].check_further(&issuers[..position])?;
         }
         issuers.iter().try_for_each(IssuerSettings::check)?;
-        if !["", "none", "required"].contains(&&self.authentication[..]) {
+        if !["", "local", "none", "required"].contains(&&self.authentication[..]) {
             return Err(format!(
-                "authentication is {:?}; it must be required or none",
+                "authentication is {:?}; it must be required, local or none",
                 self.authentication
             ));
         }
         check_origins(&self.cors_origins)
+    }
+
+    /// Returns true if some requests need no token, although their method is not public.
+    pub fn is_open(&self) -> bool {
+        ["local", "none"].contains(&&self.authentication[..])
     }
 
     /// Returns the issuer of the settings `jwt_*`, if they name one, and the further issuers.

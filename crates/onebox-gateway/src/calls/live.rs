@@ -98,6 +98,8 @@ pub(crate) fn stream_of_several(
             }
         }
     }
+    methods.sort_unstable_by_key(|method| method.0);
+    methods.dedup();
     let stream = Stream {
         gateway: Arc::clone(gateway),
         headers: parts.headers.clone(),
@@ -169,6 +171,7 @@ impl Stream {
                 update = timeout_at(check_at, updates.recv()) => update,
             };
             is_open = match update {
+                _ if !self.is_allowed() => false,
                 Ok(Some((Some(number), Some(message)))) => {
                     messages.send_shared(format!("id: {number}\n").into()).await
                         && messages.send_shared(message.text).await
@@ -180,11 +183,12 @@ impl Stream {
             if Instant::now() >= check_at {
                 check_at = Instant::now() + KEEP_ALIVE;
                 // A node without a leader has old data. The client connects to another one.
-                is_open &= self.is_allowed() && self.gateway.backend.health().ready;
+                is_open &= self.gateway.backend.health().ready;
             }
         }
     }
 
+    /// Checks the token again. A watch itself checks that its login has not ended.
     fn is_allowed(&self) -> bool {
         self.methods.iter().all(|method| {
             let headers = self.gateway.parse_call_headers(&self.headers, *method);

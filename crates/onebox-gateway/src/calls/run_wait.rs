@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use http::HeaderMap;
-use onebox_service::{ANONYMOUS, MethodId};
+use onebox_service::{ANONYMOUS, Caller, MethodId};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -18,6 +18,7 @@ use crate::backend::{Answer, Call, Consistency};
 use crate::bounds::limiter::Permit;
 use crate::request::headers::{RequestHeaders, has_timeout};
 use crate::state::gateway::Gateway;
+use crate::state::logins::confirm_login;
 
 /// The pause between two reads is a quarter of the wait so far, within these bounds.
 const READ_PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(500));
@@ -29,6 +30,9 @@ pub(crate) struct RunWait {
     /// The method with the option `get_run`.
     query: MethodId,
     tenant: String,
+    caller: Caller,
+    /// The method and the headers of the request, whose token can end during the wait.
+    request: (MethodId, HeaderMap),
     until: Instant,
 }
 
@@ -63,7 +67,13 @@ impl RunWait {
             false => gateway.settings.timeout_max(),
         };
         let until = started + preferred_wait(headers)?.min(max);
-        Some(RunWait { query, tenant: parsed.tenant.clone(), until })
+        Some(RunWait {
+            query,
+            tenant: parsed.tenant.clone(),
+            caller: parsed.caller.clone(),
+            request: (method, headers.clone()),
+            until,
+        })
     }
 
     /// Replaces the answer if the run ends in time. The request counts as a stream from now on, so
@@ -72,7 +82,10 @@ impl RunWait {
         let Some(Progress { run, done: false }) = self.progress(gateway, answer) else { return };
         let Some(stream) = gateway.streams.try_acquire(1) else { return };
         *permit = stream;
-        if let Ok(Some(ended)) = timeout_at(self.until, self.await_end(gateway, &run)).await {
+        if let Ok(Some(ended)) = timeout_at(self.until, self.await_end(gateway, &run)).await
+            && gateway.parse_call_headers(&self.request.1, self.request.0).is_ok()
+            && confirm_login(gateway, &self.tenant, self.query, &self.caller).await.is_ok()
+        {
             (answer.outcome, answer.position) = (ended.outcome, ended.position);
         }
     }

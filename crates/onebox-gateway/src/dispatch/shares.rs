@@ -15,17 +15,19 @@ use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use onebox_service::{Reason, login};
+use onebox_service::{Code, Reason, login};
 
 use crate::backend::Access;
 use crate::bounds::client_address::ClientAddress;
 use crate::bounds::limiter::{Limiter, Permit};
-use crate::bounds::limits::{self, PUBLIC_BYTES_MAX, PUBLIC_RESPONSES_MAX, SHARES_MAX};
+use crate::bounds::limits::{
+    self, GatewaySettings, PUBLIC_BYTES_MAX, PUBLIC_RESPONSES_MAX, SHARES_MAX,
+};
 use crate::dispatch::grpc_request;
 use crate::dispatch::request_steps::{handle, pass_on};
 use crate::platform_routes::metrics_page;
-use crate::request::cookie;
 use crate::request::targets::Target;
+use crate::request::{cookie, headers};
 use crate::state::gateway::Gateway;
 use crate::state::logins::{check_login, repeats_sign_up};
 
@@ -69,6 +71,12 @@ impl Shares {
             return self.limit_public(handle(&self.public, request).await, true);
         }
         let is_safe = request.method().is_safe();
+        // The signature of a webhook can be in this header.
+        if headers::is_for_proxy(request.headers(), self.whole.scheme())
+            && !self.is_open(request.method(), request.uri().path(), true)
+        {
+            request.headers_mut().remove(AUTHORIZATION);
+        }
         if !self.whole.conventions.dialect.login_cookie.is_empty()
             && !request.headers().contains_key(AUTHORIZATION)
         {
@@ -146,7 +154,11 @@ impl Shares {
             return false;
         };
         let share = self.of_token(access);
-        let Ok(headers) = share.parse_headers(&parts.headers) else { return false };
+        let headers = match share.parse_headers(&parts.headers) {
+            Ok(headers) => headers,
+            // The page of a user must not show the login form because one node is cut off.
+            Err(problem) => return problem.refusal.code == Code::Unavailable,
+        };
         if !self.is_open(&parts.method, parts.uri.path(), false) {
             return true;
         }
@@ -161,7 +173,7 @@ impl Shares {
             .is_err_and(|it| Reason::LoginEnded.explains(&it.refusal))
     }
 
-    fn of_token(&self, Access { caller, mut tenants }: Access) -> Arc<Gateway> {
+    fn of_token(&self, Access { caller, mut tenants, .. }: Access) -> Arc<Gateway> {
         tenants.sort_unstable();
         tenants.dedup();
         let user = login::number_of(&caller)
@@ -171,9 +183,10 @@ impl Shares {
     }
 
     fn address_of(&self, request: &Request<Body>) -> Option<ClientAddress> {
-        let header = &self.whole.settings.client_address_header;
-        let forwarded =
-            (!header.is_empty()).then(|| ClientAddress::in_header(request.headers(), header));
+        let GatewaySettings { client_address_header: header, client_address_hops: hops, .. } =
+            &self.whole.settings;
+        let forwarded = (!header.is_empty())
+            .then(|| ClientAddress::in_header(request.headers(), header, *hops));
         forwarded.flatten().or(request.extensions().get().copied())
     }
 

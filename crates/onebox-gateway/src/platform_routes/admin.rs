@@ -31,7 +31,10 @@ pub(crate) async fn handle(
         Some(IMPORT_ROLE) => check_import(&access.caller)?,
         Some(_) | None => check_admin(&access)?,
     }
-    let headers = gateway.parse_headers(&request.parts.headers)?;
+    let headers = match check_admin(&access) {
+        Ok(()) => gateway.parse_headers_with(&request.parts.headers, access)?.0,
+        Err(_) => gateway.parse_headers(&request.parts.headers)?,
+    };
     headers.reject_consistency(ADMIN_PATH)?;
     let parameters = if is_command {
         json::reject_query(&request)?;

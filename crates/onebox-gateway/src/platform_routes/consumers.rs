@@ -105,6 +105,12 @@ fn check_method(service: &dyn Service, name: &str, caller: &Caller) -> Result<()
     if let Some((_, kind)) = kinds.iter().find(|(applies, _)| *applies) {
         return Err(format!("{name} {kind}, so it cannot execute records"));
     }
+    if info.lacks_decision() {
+        return Err(format!(
+            "each client could call {name}; give it the option `allow: [\"service:kafka\"]`, or \
+             `public: false` if that is intended"
+        ));
+    }
     info.check_caller(caller)
         .map_err(|it| format!("{}; add service:kafka to its option `allow`", it.message))
 }

@@ -59,6 +59,8 @@ pub(crate) async fn page(
     let page = tokio::time::timeout(remaining, read(gateway, &headers.tenant, query)).await;
     let page =
         page.map_err(|_| Problem::new(Code::DeadlineExceeded, "no response before the deadline"))??;
+    // The token may have ended during the wait.
+    authorize(gateway, request.parts)?;
     let next = serde_json::Value::from(&page.next[..]);
     let mut fields = format!("\"next\":{next},\"isAtEnd\":{}", page.is_at_end);
     if !page.deleted_until.is_empty() {
@@ -145,6 +147,7 @@ async fn run_stream(
     let (mut checked_at, mut is_due) = (Instant::now(), true);
     loop {
         if is_due || !page.events.is_empty() {
+            authorize(gateway, parts)?;
             let bytes = match protocol {
                 Protocol::Json => text_of(&page),
                 Protocol::Grpc => grpc::frame(&page.encode_to_vec()).expect("pages are small"),
@@ -160,7 +163,6 @@ async fn run_stream(
         is_due = checked_at.elapsed() >= KEEP_ALIVE;
         if is_due {
             checked_at = Instant::now();
-            authorize(gateway, parts)?;
         }
         let query = EventsQuery { after: Some(page.next), wait: WAIT, ..query.clone() };
         page = read(gateway, tenant, query).await?;

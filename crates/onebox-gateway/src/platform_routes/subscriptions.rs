@@ -53,6 +53,7 @@ pub(crate) async fn handle(
     request: RoutedRequest<'_>,
     route: Subscriptions,
 ) -> Result<Reply, Box<Problem>> {
+    let sent = &request.parts.headers;
     let request = TenantRequest::of_operation(gateway, request, route.declaration()).await?;
     let action = match route {
         Subscriptions::ListSubscriptions => {
@@ -62,6 +63,8 @@ pub(crate) async fn handle(
         }
         Subscriptions::PullEvents => {
             let page = pull(&request).await?;
+            // The token may have ended during the wait.
+            gateway.parse_headers(sent)?;
             return Ok(request.reply(page));
         }
         Subscriptions::AcknowledgeEvents => {

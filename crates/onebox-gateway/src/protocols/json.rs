@@ -19,6 +19,7 @@ use crate::bounds::delivery::ResponseGuard;
 use crate::bounds::limiter::Permit;
 use crate::bounds::limits::QUERY_PARAMETERS_MAX;
 use crate::request::body::{BodyLimits, RequestBody};
+use crate::request::caching;
 use crate::request::dialect;
 use crate::request::headers::{self, PROTOBUF, header_value};
 use crate::request::problem::Problem;
@@ -226,7 +227,7 @@ pub(crate) fn response(
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
     }
     reply.headers.into_iter().for_each(|(name, value)| _ = headers.append(name, value));
-    request.inspect(|request| gateway.conventions.limit_caching(request, headers));
+    request.inspect(|request| caching::limit(&gateway.conventions, request, headers));
     set_standard_headers(headers, reply.request_id, reply.position);
     if head && status != StatusCode::NO_CONTENT {
         headers.insert(header::CONTENT_LENGTH, HeaderValue::from(length));

@@ -1,13 +1,37 @@
 //! The options of a schema that concern its routes: its dialect, and the fields of its logins.
 
-use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use http::{HeaderName, HeaderValue, StatusCode};
 use onebox_contract::dialect::{Dialect, header_fields, success_status};
-use onebox_contract::logins::MarkedField;
+use onebox_contract::logins::{MarkedField, has_logins, paths_with};
 use onebox_service::{MethodId, Schema};
 use prost_reflect::{DescriptorPool, FieldDescriptor, MessageDescriptor, MethodDescriptor};
 
-use super::cookie;
+/// The beginnings of the headers that clients, proxies and tracers set anew for each attempt.
+const ATTEMPT_HEADERS: [&str; 23] = [
+    "amzn-trace-id",
+    "appgw-trace-id",
+    "azure-ref",
+    "b3",
+    "baggage",
+    "cf-connecting-ip",
+    "cf-ray",
+    "client-request-id",
+    "cloud-trace-context",
+    "correlation-id",
+    "datadog-",
+    "envoy-",
+    "forwarded",
+    "real-ip",
+    "request-id",
+    "request-start",
+    "retry-",
+    "sentry-trace",
+    "span-id",
+    "trace-id",
+    "traceparent",
+    "tracestate",
+    "uber-trace-id",
+];
 
 #[derive(Default)]
 pub(crate) struct Conventions {
@@ -16,8 +40,10 @@ pub(crate) struct Conventions {
     methods: Vec<Option<MethodConventions>>,
     /// A method has a field with `login_account`.
     pub(crate) has_accounts: bool,
+    /// A method has a field with `login_token`.
+    pub(crate) has_logins: bool,
     /// The headers of requests on which responses depend.
-    vary: Option<HeaderValue>,
+    pub(super) vary: Option<HeaderValue>,
 }
 
 pub(crate) struct MethodConventions {
@@ -28,6 +54,9 @@ pub(crate) struct MethodConventions {
     pub(crate) response_headers: Vec<(FieldDescriptor, HeaderName)>,
     pub(crate) token: Option<MarkedField>,
     pub(crate) account: Option<MarkedField>,
+    pub(crate) has_secrets: bool,
+    /// The numbers of the request's fields whose header describes an attempt, and not the request.
+    pub(crate) attempt_fields: Vec<u32>,
 }
 
 impl Conventions {
@@ -40,8 +69,13 @@ impl Conventions {
         let methods = schema.methods.iter().map(|it| declared(it.name).map(MethodConventions::of));
         let methods = Vec::from_iter(methods);
         let has_accounts = methods.iter().flatten().any(|it| it.account.is_some());
-        let mut conventions =
-            Conventions { dialect: Dialect::of(&service), methods, has_accounts, vary: None };
+        let mut conventions = Conventions {
+            dialect: Dialect::of(&service),
+            methods,
+            has_accounts,
+            has_logins: has_logins(&service),
+            vary: None,
+        };
         conventions.vary = conventions.varying_headers();
         conventions
     }
@@ -55,18 +89,10 @@ impl Conventions {
             names.push("accept");
         }
         names.extend((!self.dialect.login_cookie.is_empty()).then_some("cookie"));
+        names.extend(["authorization", "onebox-tenant"]);
         names.sort_unstable();
         names.dedup();
-        HeaderValue::try_from(names.join(", ")).ok().filter(|it| !it.is_empty())
-    }
-
-    /// A cache knows that a response to `Authorization` is private, but not one to a cookie.
-    pub(crate) fn limit_caching(&self, request: &Parts, response: &mut HeaderMap) {
-        let Some(vary) = &self.vary else { return };
-        response.append(header::VARY, vary.clone());
-        if cookie::is_used(&request.headers) {
-            response.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        }
+        HeaderValue::try_from(names.join(", ")).ok()
     }
 
     pub(crate) fn of(&self, method: MethodId) -> Option<&MethodConventions> {
@@ -92,7 +118,14 @@ impl MethodConventions {
             fields.filter_map(|(field, name)| Some((field, name.parse().ok()?))).collect()
         };
         let status = success_status(&method).and_then(|it| StatusCode::from_u16(it).ok());
+        let of_attempt = header_fields(&request).into_iter().filter(|(_, name)| {
+            let name = name.to_ascii_lowercase();
+            let name = name.strip_prefix("x-").unwrap_or(&name);
+            ["date", "via"].contains(&name) || ATTEMPT_HEADERS.iter().any(|it| name.starts_with(it))
+        });
         MethodConventions {
+            attempt_fields: of_attempt.map(|(field, _)| field.number()).collect(),
+            has_secrets: !paths_with(&request, "secret").is_empty(),
             status: status.unwrap_or(StatusCode::OK),
             request_headers: headers(&request),
             response_headers: headers(&response),

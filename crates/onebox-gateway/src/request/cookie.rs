@@ -7,7 +7,7 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::request::Parts;
 
 use super::headers::COOKIE_SCHEME;
-use super::local::is_local_host;
+use super::local::{is_local_host, is_local_origin};
 
 /// Returns the value for `Authorization` that the cookie of a request stands for.
 pub(crate) fn authorization(name: &str, parts: &Parts) -> Option<HeaderValue> {
@@ -32,10 +32,14 @@ pub(crate) fn is_used(headers: &HeaderMap) -> bool {
 
 /// Returns the value of `Set-Cookie`.
 pub(crate) fn set(name: &str, (token, seconds): (&str, u64), parts: &Parts) -> Option<HeaderValue> {
-    // Safari keeps no secure cookie of `http://localhost`.
-    let is_local = host(parts).is_some_and(is_local_host) && !name.starts_with("__");
-    let secure =
-        if is_local && !parts.headers.contains_key("x-forwarded-proto") { "" } else { "; Secure" };
+    // Safari keeps no secure cookie of `http://localhost`. A proxy can name the node as the host, but
+    // leaves the origin of the page.
+    let is_local_page =
+        |origin: &HeaderValue| origin.as_bytes().starts_with(b"http://") && is_local_origin(origin);
+    let is_local = host(parts).is_some_and(is_local_host)
+        && parts.headers.get(header::ORIGIN).is_none_or(is_local_page)
+        && !parts.headers.contains_key("x-forwarded-proto");
+    let secure = if is_local && !name.starts_with("__") { "" } else { "; Secure" };
     let text =
         format!("{name}={token}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
     let mut value = HeaderValue::try_from(text).ok().filter(|_| is_same_origin(parts))?;

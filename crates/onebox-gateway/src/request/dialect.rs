@@ -5,8 +5,9 @@
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, header};
+use jiff::Timestamp;
 use jiff::fmt::rfc2822::{DateTimeParser, DateTimePrinter};
-use onebox_contract::dialect::STANDARD_MEDIA_TYPE;
+use onebox_contract::dialect::{HeaderForm, STANDARD_MEDIA_TYPE};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde::Deserializer;
@@ -20,16 +21,8 @@ use super::transcoding::Members;
 const DEPTH_MAX: usize = 128;
 /// A header has no line breaks. Bytes outside of ASCII are always encoded.
 const ENCODED_IN_HEADERS: &AsciiSet = CONTROLS;
-/// The headers whose times have the form of RFC 9110, 5.6.7.
-const DATE_HEADERS: [&str; 7] = [
-    "date",
-    "expires",
-    "if-modified-since",
-    "if-unmodified-since",
-    "last-modified",
-    "retry-after",
-    "sunset",
-];
+/// A server must ignore these headers if their date is invalid (RFC 9110, 13.1.3 and 13.1.4).
+const CONDITIONS: [HeaderName; 2] = [header::IF_MODIFIED_SINCE, header::IF_UNMODIFIED_SINCE];
 
 /// The change of the members of each message.
 #[derive(Clone, Copy)]
@@ -156,16 +149,38 @@ pub(crate) fn header_variables<'h>(
         let lines = Vec::from_iter(parts.headers.get_all(name).iter().map(HeaderValue::as_bytes));
         let text = String::from_utf8(lines.join(&b", "[..]))
             .map_err(|_| Problem::invalid(format!("header {name}: it is not UTF-8")))?;
-        let time = is_date(field, name).then(|| DateTimeParser::new().parse_timestamp(&text).ok());
-        variables.push((field.name(), time.flatten().map_or(text, |it| it.to_string())));
+        let text = match HeaderForm::of(field, name.as_str()) {
+            HeaderForm::Date => match parse_date(&text) {
+                Some(time) => time.to_string(),
+                None if CONDITIONS.contains(name) => continue,
+                None => text,
+            },
+            HeaderForm::Seconds if text.bytes().all(|it| it.is_ascii_digit()) => text + "s",
+            HeaderForm::Seconds | HeaderForm::AsInJson => text,
+        };
+        variables.push((field.name(), text));
     }
     Ok(variables)
 }
 
-/// Returns true for a time that HTTP writes like `Sun, 06 Nov 1994 08:49:37 GMT`.
-fn is_date(field: &FieldDescriptor, name: &HeaderName) -> bool {
-    DATE_HEADERS.contains(&name.as_str())
-        && field.kind().as_message().is_some_and(|it| it.full_name() == "google.protobuf.Timestamp")
+/// Accepts the three forms of RFC 9110, 5.6.7, and those of mail and of JSON.
+fn parse_date(text: &str) -> Option<Timestamp> {
+    let of_http = httpdate::parse_http_date(text).ok().and_then(|it| it.try_into().ok());
+    of_http.or_else(|| DateTimeParser::new().parse_timestamp(text).or_else(|_| text.parse()).ok())
+}
+
+/// Returns the value of a header for the JSON text of a field, unless both are equal.
+fn in_form(form: HeaderForm, text: &str) -> Option<String> {
+    match form {
+        HeaderForm::Date => {
+            DateTimePrinter::new().timestamp_to_rfc9110_string(&text.parse().ok()?).ok()
+        }
+        HeaderForm::Seconds => {
+            let seconds: f64 = text.strip_suffix('s')?.parse().ok()?;
+            Some((seconds.ceil() as u64).to_string())
+        }
+        HeaderForm::AsInJson => None,
+    }
 }
 
 /// Removes the fields with a header from the JSON of a response. An empty text gives no header.
@@ -183,9 +198,7 @@ pub(crate) fn take_headers(
         };
         let text = serde_json::from_str::<Option<String>>(value.get());
         let text = text.map_or_else(|_| value.get().to_owned(), Option::unwrap_or_default);
-        let date = text.parse().ok().filter(|_| is_date(field, header));
-        let date = date.and_then(|it| DateTimePrinter::new().timestamp_to_rfc9110_string(&it).ok());
-        let text = date.unwrap_or(text);
+        let text = in_form(HeaderForm::of(field, header.as_str()), &text).unwrap_or(text);
         let text = utf8_percent_encode(text.trim_ascii(), ENCODED_IN_HEADERS).to_string();
         let value = HeaderValue::try_from(text).ok().filter(|value| !value.is_empty());
         headers.extend(value.map(|value| (header.clone(), value)));

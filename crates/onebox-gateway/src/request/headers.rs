@@ -6,8 +6,8 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use onebox_service::Caller;
 use onebox_service::identifiers::check_tenant_name;
 
-use crate::backend::Consistency;
 use crate::backend::trace_context::TraceContext;
+use crate::backend::{CallerKind, Consistency};
 use crate::bounds::limits::{GatewaySettings, KEY_CHARS_MAX, SHOWN_BYTES_MAX, TOKEN_CHARS_MAX};
 use crate::request::problem::Problem;
 
@@ -16,6 +16,9 @@ pub const PROTOBUF: &str = "application/protobuf";
 
 /// The scheme under which the gateway passes on the token of a cookie.
 pub(crate) const COOKIE_SCHEME: &str = "Onebox-Cookie";
+
+/// The schemes that browsers send by themselves.
+const PROXY_SCHEMES: [&str; 4] = ["basic", "digest", "negotiate", "ntlm"];
 
 const TENANT_DEFAULT: &str = "default";
 
@@ -62,6 +65,7 @@ pub(crate) struct RequestHeaders {
     pub(crate) timeout: Duration,
     /// The sender, as its token states.
     pub(crate) caller: Caller,
+    pub(crate) kind: CallerKind,
     pub(crate) trace: Option<TraceContext>,
     /// The token of the caller's login, unless a cookie hides it from scripts.
     pub(crate) login_token: Option<String>,
@@ -108,8 +112,17 @@ impl RequestHeaders {
         };
         let timeout = parse_timeout(headers, settings)?;
         let trace = TraceContext::of(headers);
-        let (caller, login_token) = (Caller::default(), None);
-        Ok(RequestHeaders { tenant, key, consistency, timeout, caller, trace, login_token })
+        let (caller, kind) = (Caller::default(), CallerKind::Unnamed);
+        Ok(RequestHeaders {
+            tenant,
+            key,
+            consistency,
+            timeout,
+            caller,
+            kind,
+            trace,
+            login_token: None,
+        })
     }
 
     /// Rejects a consistency header on an operation that does not read the service's state.
@@ -175,10 +188,13 @@ pub(crate) fn shown(text: &str) -> &str {
     &text[..text.floor_char_boundary(SHOWN_BYTES_MAX)]
 }
 
-/// Returns the stored form of a stranger's idempotency key, which must not occupy that of a user. No
-/// header has a character outside of ASCII.
-pub(crate) fn key_of_stranger(key: &str) -> String {
-    format!("public\u{b7}{key}")
+/// Returns true if `Authorization` is meant for a proxy that asks browsers for a password.
+pub(crate) fn is_for_proxy(headers: &HeaderMap, own_scheme: &str) -> bool {
+    let value = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+    value.and_then(|value| value.split_once(' ')).is_some_and(|(scheme, _)| {
+        let is_scheme = |other: &str| scheme.eq_ignore_ascii_case(other);
+        PROXY_SCHEMES.into_iter().any(is_scheme) && !is_scheme(own_scheme)
+    })
 }
 
 /// Returns the token in the header `Authorization: Bearer TOKEN`, or after the service's own scheme.

@@ -1,6 +1,6 @@
 //! Decides whether a request comes from this machine.
 //!
-//! A node on loopback has no other protection. A web page of another origin could send requests to
+//! A node that needs no tokens has no other protection. A web page of another origin could send requests to
 //! it through the browser of a developer, and a DNS record that points to 127.0.0.1 would even let
 //! the page read the responses.
 
@@ -34,7 +34,7 @@ pub(crate) fn check(uri: &Uri, headers: &HeaderMap) -> Result<(), Box<Problem>> 
 
 fn deny(what: String) -> Box<Problem> {
     let message = format!(
-        "{what}, and this node only serves its own machine; behind a proxy, set \
+        "{what}, and this node only serves its own machine; behind a proxy, change \
          gateway.cors_origins and gateway.authentication"
     );
     Problem::new(Code::PermissionDenied, message)

@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use http::{StatusCode, Uri};
+use onebox_service::login::retry;
 use onebox_service::pushed::published_schema;
-use onebox_service::{Caller, Code, MethodId, Reason, Schema, Service, login};
+use onebox_service::{Caller, Code, MethodId, Reason, Schema, Service};
 use tokio::time::Instant;
 
 use crate::backend::spec_runner::SpecRunner;
-use crate::backend::{Access, Answer, Backend, Call, Consistency};
+use crate::backend::{Access, Answer, Backend, Call, CallerKind, Consistency};
 use crate::bounds::client_address::ClientAddress;
 use crate::bounds::delivery::{ResponseGuard, UnsentResponses};
 use crate::bounds::guesses::Guesses;
@@ -32,12 +33,13 @@ use crate::request::conventions::Conventions;
 use crate::request::headers::{self, RequestHeaders, header_value};
 use crate::request::problem::Problem;
 use crate::request::routes::Routes;
-use crate::request::{cookie, local, longest_text};
+use crate::request::{caller_names, cookie, local, longest_text};
 use crate::state::admission::{CallQueues, Place};
 use crate::state::index::index;
 use crate::state::live_queries::LiveQueries;
 use crate::state::logins::{Issued, LoginCall};
 use crate::state::metrics::Metrics;
+use crate::state::retries;
 use crate::state::webhook_senders::WebhookSenders;
 
 /// The prefix of the ids that the gateway assigns to requests that do not reach the node.
@@ -166,7 +168,7 @@ impl Gateway {
 
     /// Checks the origin of a request, and counts its head as in flight.
     pub(crate) fn admit(&self, uri: &Uri, headers: &HeaderMap) -> Result<Permit, Box<Problem>> {
-        if self.settings.cors_origins == LOCAL {
+        if self.settings.cors_origins == LOCAL && self.settings.is_open() {
             local::check(uri, headers)?;
         }
         if uri.path().starts_with("/health/") {
@@ -206,7 +208,7 @@ impl Gateway {
             return self.parse_headers(headers);
         }
         let parsed = RequestHeaders::parse(headers, &self.settings)?;
-        let key = parsed.key.as_deref().map(headers::key_of_stranger);
+        let key = parsed.key.as_deref().map(retry::key_of_stranger);
         Ok(RequestHeaders { caller: Caller::default(), key, ..parsed })
     }
 
@@ -237,12 +239,29 @@ impl Gateway {
         &self,
         headers: &HeaderMap,
     ) -> Result<(RequestHeaders, Vec<String>), Box<Problem>> {
-        let Access { caller, tenants } = self.authenticate(headers)?;
+        let access = self.authenticate(headers)?;
+        if matches!(access.kind, CallerKind::ApiKey | CallerKind::Login)
+            && self.backend.is_cut_off()
+        {
+            let message = "this node has no leader, and cannot confirm that the token is still valid; \
+                           the request had no effect; send it to another node";
+            return Err(Problem::new(Code::Unavailable, message));
+        }
+        self.parse_headers_with(headers, access)
+    }
+
+    /// Like [`parse_headers_and_tenants`](Self::parse_headers_and_tenants), also on a node that is cut
+    /// off. An administrator needs such a node to mend its cluster.
+    pub(crate) fn parse_headers_with(
+        &self,
+        headers: &HeaderMap,
+        Access { kind, caller, tenants }: Access,
+    ) -> Result<(RequestHeaders, Vec<String>), Box<Problem>> {
         let mut parsed = RequestHeaders::parse(headers, &self.settings)?;
-        if login::number_of(&caller).is_some() && !cookie::is_used(headers) {
+        if kind == CallerKind::Login && !cookie::is_used(headers) {
             parsed.login_token = self.token_of(headers).map(str::to_owned);
         }
-        parsed.caller = caller;
+        (parsed.caller, parsed.kind) = (caller, kind);
         match &tenants[..] {
             [] => {}
             [only] if !headers.contains_key("onebox-tenant") => parsed.tenant.clone_from(only),
@@ -255,7 +274,7 @@ impl Gateway {
     /// Determines the caller of a request.
     pub(crate) fn authenticate(&self, headers: &HeaderMap) -> Result<Access, Box<Problem>> {
         let token = self.token_of(headers);
-        self.backend.authenticate(token).map_err(|refusal| {
+        let access = self.backend.authenticate(token).map_err(|refusal| {
             // The scheme itself may be a misplaced secret.
             if refusal.code != Code::Unauthenticated || !token.is_some_and(|it| it.contains(' ')) {
                 return Problem::from_refusal(refusal, None);
@@ -265,7 +284,11 @@ impl Gateway {
                 self.scheme()
             );
             Problem::new(Code::Unauthenticated, message)
-        })
+        })?;
+        if self.conventions.has_logins {
+            caller_names::check(&access, &self.settings)?;
+        }
+        Ok(access)
     }
 
     pub(crate) fn token_of<'h>(&self, headers: &'h HeaderMap) -> Option<&'h str> {
@@ -405,9 +428,10 @@ impl Gateway {
         let key = headers.key.filter(|_| !self.schema().info(method).read_only);
         let consistency =
             headers.consistency.map_or(Consistency::Linearizable, |(consistency, _)| consistency);
-        let RequestHeaders { tenant, caller, trace, login_token, .. } = headers;
+        let RequestHeaders { tenant, caller, kind, trace, login_token, .. } = headers;
         let long_request = (body.len() >= LONG_REQUEST_BYTES).then(|| body.clone());
         let mut call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
+        retries::describe(self, &mut call, kind);
         let login = LoginCall::begin(self, &mut call, login_token)?;
         let mut answer = place.call(call).await;
         if let (Err(refusal), Some(request)) = (&mut answer.outcome, long_request) {

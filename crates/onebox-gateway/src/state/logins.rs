@@ -8,16 +8,19 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use onebox_service::login::retry;
 use onebox_service::login::token::Claims;
-use onebox_service::{Code, MethodId, Outcome, Reason, Refusal, Signer, login};
+use onebox_service::{Caller, Code, MethodId, Outcome, Reason, Refusal, Signer, login};
 use ring::digest::{SHA256, digest};
 use tokio::time::Instant;
+use unicode_normalization::UnicodeNormalization;
+use unicode_normalization::char::is_combining_mark;
 
 use super::gateway::Gateway;
 use crate::backend::{Answer, Call, Consistency};
 use crate::bounds::guesses::{Guess, Guesses};
-use crate::request::conventions::Conventions;
-use crate::request::headers::{self, RequestHeaders};
+use crate::request::conventions::{Conventions, MethodConventions};
+use crate::request::headers::RequestHeaders;
 use crate::request::problem::Problem;
 use crate::state::metrics::Metrics;
 
@@ -59,8 +62,7 @@ impl LoginCall {
             return Ok(None);
         };
         let guess = own.account.as_ref().map(|account| {
-            let account = account.read(&call.body).trim().to_lowercase();
-            let key = (&call.tenant, call.method, account);
+            let key = (&call.tenant, call.method, without_spelling(&account.read(&call.body)));
             gateway.guesses.begin(key, gateway.client, Instant::now()).map_err(|wait| {
                 gateway.metrics.count_login("limited");
                 // With `Retry-After`, a client would wait in silence, as for an overload.
@@ -73,7 +75,7 @@ impl LoginCall {
         });
         let is_write = !gateway.schema().info(call.method).read_only;
         let signer = gateway.backend.login_signer().filter(|_| is_write && own.token.is_some());
-        let proof = signer.map(|signer| proof_of(call, &signer)).unwrap_or_default();
+        let proof = signer.map(|signer| proof_of(call, own, &signer)).unwrap_or_default();
         if signer.is_some() {
             login::add_proof(&mut call.caller, &proof);
         }
@@ -129,12 +131,20 @@ impl LoginCall {
     }
 }
 
+/// Keeps only the letters and digits of a name, because a service may ignore anything else when it
+/// looks up the account. Equal results only share a limit.
+fn without_spelling(name: &str) -> String {
+    let folded = name.nfkd().flat_map(char::to_uppercase).flat_map(char::to_lowercase);
+    folded.filter(|it| it.is_alphanumeric() && !is_combining_mark(*it)).collect()
+}
+
 /// Returns a text that no caller can predict. A retry with the same secret fields has the same one.
-fn proof_of(call: &Call, signer: &Signer) -> String {
+fn proof_of(call: &Call, own: &MethodConventions, signer: &Signer) -> String {
     let key = call.key.clone().unwrap_or_else(|| RandomState::new().hash_one(0).to_string());
     // No claims begin with a zero.
     let head = format!("\0{:?}", (&call.tenant, &call.caller.name, key));
-    URL_SAFE_NO_PAD.encode(&signer.sign(&[head.as_bytes(), &call.body].concat())[..18])
+    let body = retry::without_fields(&call.body, &own.attempt_fields);
+    URL_SAFE_NO_PAD.encode(&signer.sign(&[head.as_bytes(), &body].concat())[..18])
 }
 
 fn hash_of_key(key: &str) -> u64 {
@@ -145,7 +155,7 @@ fn hash_of_key(key: &str) -> u64 {
 /// Returns true if a request repeats the call with which a stranger has received this token. Strangers
 /// have their own keys, so the user would execute the call again.
 pub(crate) fn repeats_sign_up(token: &str, key: &str) -> bool {
-    let hash = hash_of_key(&headers::key_of_stranger(key));
+    let hash = hash_of_key(&retry::key_of_stranger(key));
     Claims::of_token(token).is_some_and(|claims| claims.key_of_stranger == hash)
 }
 
@@ -175,6 +185,34 @@ pub(crate) async fn check_login(
         body: Vec::new(),
         trace: None,
     };
+    let Answer { outcome, retry_after, .. } = gateway.backend.call(call).await;
+    outcome.map(drop).map_err(|refusal| Problem::from_refusal(refusal, retry_after))
+}
+
+/// Checks the login of a caller who has waited for a result, in a state that is at least as new.
+/// `query` is any read-only method. Like the runs of a live query, the check needs no quota.
+pub(crate) async fn confirm_login(
+    gateway: &Gateway,
+    tenant: &str,
+    query: MethodId,
+    caller: &Caller,
+) -> Result<(), Box<Problem>> {
+    if login::number_of(caller).is_none() {
+        return Ok(());
+    }
+    let call = Call {
+        method: query,
+        tenant: tenant.to_owned(),
+        key: None,
+        caller: login::probe(caller),
+        consistency: Consistency::Rerun,
+        deadline: gateway.settings.timeout_default(),
+        // With an empty body, this run would replace the one that a watch follows.
+        body: vec![0],
+        trace: None,
+    };
+    let slots = gateway.live_queries.slots_of(tenant);
+    let _slot = slots.acquire().await;
     let Answer { outcome, retry_after, .. } = gateway.backend.call(call).await;
     outcome.map(drop).map_err(|refusal| Problem::from_refusal(refusal, retry_after))
 }

@@ -12,8 +12,8 @@ use onebox_gateway::{
 };
 use onebox_service::delivery::{CommittedEvent, EventsPage};
 use onebox_service::{
-    ANONYMOUS, BadRequest, Caller, Code, EventId, MethodId, MethodInfo, Outcome, Reader, Refusal,
-    RefusalInfo, Route, Rows, Schema, Service, Tx, Verb,
+    BadRequest, Caller, Code, EventId, MethodId, MethodInfo, Outcome, Reader, Refusal, RefusalInfo,
+    Route, Rows, Schema, Service, Tx, Verb,
 };
 use prost_types::{
     FileDescriptorProto, FileDescriptorSet, MethodDescriptorProto, ServiceDescriptorProto,
@@ -304,12 +304,16 @@ impl Backend for Node {
             if self.service.schema().methods.iter().any(|method| method.is_public) {
                 return Err(Refusal::platform(Code::Unauthenticated, "the request has no token"));
             }
-            return Ok(Access { caller: ANONYMOUS.clone(), tenants: Vec::new() });
+            return Ok(Access::of_operator());
         };
         let invalid = || Refusal::platform(Code::Unauthenticated, "the token is invalid");
         let (role, tenant) = token.split_once('@').ok_or_else(invalid)?;
         let caller = Caller { roles: vec![role.to_owned()], ..Caller::default() };
-        Ok(Access { caller, tenants: vec![tenant.to_owned()] })
+        Ok(Access {
+            kind: onebox_gateway::CallerKind::ApiKey,
+            caller,
+            tenants: vec![tenant.to_owned()],
+        })
     }
 
     fn specs(&self) -> Option<Arc<dyn SpecRunner>> {

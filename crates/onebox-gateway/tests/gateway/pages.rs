@@ -64,8 +64,11 @@ async fn a_call_without_an_origin_has_the_headers_of_one_from_a_foreign_origin()
 
 #[tokio::test]
 async fn a_node_on_loopback_serves_only_its_own_machine() {
-    let settings =
-        GatewaySettings { cors_origins: "local".to_owned(), ..GatewaySettings::default() };
+    let settings = GatewaySettings {
+        cors_origins: "local".to_owned(),
+        authentication: "local".to_owned(),
+        ..GatewaySettings::default()
+    };
     let gateway = gateway_with(settings).await;
     let own = gateway.request("GET /v1/shelves/a\norigin: http://localhost:5173").await;
     assert!(own.starts_with("200 OK\n"), "{own}");

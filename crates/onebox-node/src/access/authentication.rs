@@ -1,16 +1,17 @@
 //! Decides who sends a request: from an API key or a login that the cluster issued, or from a JWT of
 //! another issuer.
 
+use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use onebox_gateway::{Access, GatewaySettings, Page};
+use onebox_gateway::{Access, CallerKind, GatewaySettings, Page};
 use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_service::login::token::{Claims, is_of_login};
-use onebox_service::{ANONYMOUS, Caller, Code, Refusal, Signer};
+use onebox_service::{Caller, Code, Refusal, Signer};
 
 use crate::access::jwt::Issuers;
-use crate::access::oidc;
 use crate::access::shared_callers::SharedCallers;
+use crate::access::{local_token, oidc};
 
 /// The beginning of every API key.
 const API_KEY_PREFIX: &str = "ob_";
@@ -19,6 +20,8 @@ const API_KEY_PREFIX: &str = "ob_";
 pub struct Authentication {
     mode: Mode,
     jwt: Option<Issuers>,
+    /// The hash of the token in the data directory.
+    local_token: Option<blake3::Hash>,
     shared_callers: SharedCallers,
     login_pages: [Page; 2],
 }
@@ -34,26 +37,32 @@ enum Mode {
 }
 
 impl Authentication {
-    /// Reads the settings. `is_local` is true if only this machine can reach the node.
+    /// Reads the effective settings.
     ///
     /// # Errors
     /// A setting for JWTs is invalid, or a file with their keys cannot be used.
-    pub(crate) fn new(
-        settings: &GatewaySettings,
-        is_local: bool,
-    ) -> Result<Authentication, String> {
+    pub(crate) fn new(settings: &GatewaySettings) -> Result<Authentication, String> {
         let mode = match &settings.authentication[..] {
             "none" => Mode::None,
-            "" if is_local => Mode::Optional,
+            "local" => Mode::Optional,
             _ => Mode::Required,
         };
         let jwt = Issuers::new(settings.all_issuers())?;
         Ok(Authentication {
             mode,
             jwt,
+            local_token: None,
             shared_callers: SharedCallers::new(settings.shared_callers.clone()),
             login_pages: oidc::login_pages(settings),
         })
+    }
+
+    /// Also accepts the token in a data directory. A full disk must not prevent a start.
+    pub(crate) fn with_local_token(self, data: &Path) -> Authentication {
+        let token = local_token::read_or_create(data).inspect_err(|error| {
+            tracing::warn!(%error, "cannot write admin/token: some local commands need an API key");
+        });
+        Authentication { local_token: token.ok().map(|it| blake3::hash(it.as_bytes())), ..self }
     }
 
     /// Returns the public pages that the console needs for a login.
@@ -64,7 +73,7 @@ impl Authentication {
     /// Returns what a token allows.
     pub fn authenticate(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
         let access = self.check(token, keys)?;
-        if self.mode != Mode::None && token.is_some() && !is_api_key(token) {
+        if access.kind == CallerKind::Jwt {
             self.shared_callers.check(&access, keys)?;
         }
         Ok(access)
@@ -82,23 +91,32 @@ impl Authentication {
             return self.check(None, keys);
         }
         let claims = Claims::verify(token, signer, seconds_since_1970())?;
-        let access = Access { caller: claims.caller(), tenants: vec![claims.tenant] };
+        let access = Access {
+            kind: CallerKind::Login,
+            caller: claims.caller(),
+            tenants: vec![claims.tenant],
+        };
         self.shared_callers.check(&access, keys).map(|()| access)
     }
 
     fn check(&self, token: Option<&str>, keys: &[ApiKey]) -> Result<Access, Refusal> {
         let Some(token) = token.filter(|_| self.mode != Mode::None) else {
             return match self.mode {
-                Mode::None | Mode::Optional => {
-                    Ok(Access { caller: ANONYMOUS.clone(), tenants: Vec::new() })
-                }
+                Mode::None | Mode::Optional => Ok(Access::of_operator()),
                 Mode::Required => Err(refuse(
-                    "the request has no token; send the header `Authorization: Bearer TOKEN`",
+                    "the request has no token; send the header `Authorization: Bearer TOKEN`; \
+                     `keys create` prints a token, and `serve --dev` needs none",
                 )),
             };
         };
         match (token.strip_prefix(API_KEY_PREFIX), &self.jwt) {
             (Some(rest), _) => check_api_key(token, rest, keys),
+            // Hashes compare in constant time.
+            _ if token.starts_with(local_token::PREFIX) => {
+                let is_own = self.local_token == Some(blake3::hash(token.as_bytes()));
+                let other = "the token is from the data directory of another node; use an API key";
+                is_own.then(Access::of_operator).ok_or_else(|| refuse(other))
+            }
             _ if is_of_login(token) => {
                 Err(refuse("a second site accepts no login; use the cluster"))
             }
@@ -132,7 +150,7 @@ fn check_api_key(token: &str, rest: &str, keys: &[ApiKey]) -> Result<Access, Ref
         return Err(refuse("the API key has expired"));
     }
     let caller = Caller { name: name.clone(), roles: roles.clone(), has_all_roles: false };
-    Ok(Access { caller, tenants: tenants.clone() })
+    Ok(Access { kind: CallerKind::ApiKey, caller, tenants: tenants.clone() })
 }
 
 /// Returns the seconds since 1970.
@@ -162,26 +180,24 @@ mod tests {
 
     use super::*;
 
-    fn authentication(setting: &str, is_local: bool) -> Authentication {
+    fn authentication(setting: &str) -> Authentication {
         let authentication = setting.to_owned();
         let settings = GatewaySettings { authentication, ..GatewaySettings::default() };
-        Authentication::new(&settings, is_local).expect("the settings are valid")
+        Authentication::new(&settings).expect("the settings are valid")
     }
 
     #[test]
-    fn a_token_is_required_beyond_this_machine() {
-        let is_open =
-            |setting, is_local| authentication(setting, is_local).check(None, &[]).is_ok();
-        assert!(is_open("", true) && !is_open("", false));
-        assert!(is_open("none", false) && !is_open("required", true));
+    fn a_token_is_required_unless_a_setting_opens_the_node() {
+        let is_open = |setting| authentication(setting).check(None, &[]).is_ok();
+        assert_eq!(["", "required", "local", "none"].map(is_open), [false, false, true, true]);
         // A proxy that checks the callers may pass on their credentials.
-        assert!(authentication("none", false).check(Some("of a proxy"), &[]).is_ok());
-        assert!(authentication("", true).check(Some("of a proxy"), &[]).is_err());
+        assert!(authentication("none").check(Some("of a proxy"), &[]).is_ok());
+        assert!(authentication("local").check(Some("of a proxy"), &[]).is_err());
     }
 
     #[test]
     fn an_api_key_is_valid_until_it_expires_or_is_revoked() {
-        let authentication = authentication("required", false);
+        let authentication = authentication("required");
         let create = |expires_at| {
             let (tenants, roles) = (vec!["acme".to_owned()], vec!["clerk".to_owned()]);
             create_api_key("shop".to_owned(), tenants, roles, expires_at).expect("it is random")
@@ -220,7 +236,7 @@ mod tests {
             jwt_issuer: "https://login.example".to_owned(),
             ..GatewaySettings::default()
         };
-        let authentication = Authentication::new(&settings, false).expect("the file is valid");
+        let authentication = Authentication::new(&settings).expect("the file is valid");
         let check = |claims: &serde_json::Value, secret: &[u8]| {
             let header = jsonwebtoken::Header { kid: Some("one".to_owned()), ..Default::default() };
             let key = jsonwebtoken::EncodingKey::from_secret(secret).expect("it is not empty");

@@ -2,8 +2,9 @@
 //!
 //! Invariant: each error names the claim and the setting that disagree.
 
-use onebox_gateway::{Access, IssuerSettings};
+use onebox_gateway::{Access, CallerKind, IssuerSettings};
 use onebox_service::Caller;
+use onebox_service::login::is_own_role;
 use serde_json::Value;
 
 /// The roles that the console needs.
@@ -75,7 +76,9 @@ impl ClaimRules {
             self.check_caller(claims)?;
             self.tenants(claims)?
         };
-        Ok(Access { caller: Caller { name, roles, has_all_roles: false }, tenants })
+        roles.retain(|role| !is_own_role(role));
+        let caller = Caller { name, roles, has_all_roles: false };
+        Ok(Access { kind: CallerKind::Jwt, caller, tenants })
     }
 
     fn check_audience(&self, claims: &Value) -> Result<(), String> {
@@ -204,7 +207,7 @@ mod tests {
             claims.as_object_mut().unwrap().entry(claim).or_insert(default.into());
         }
         match ClaimRules::new(settings).and_then(|rules| rules.access(&claims)) {
-            Ok(Access { caller, tenants }) => {
+            Ok(Access { caller, tenants, .. }) => {
                 format!("{} {:?} {tenants:?}", caller.name, caller.roles)
             }
             Err(error) => error,

@@ -3,6 +3,7 @@
 //! Invariant: the claim `iss` selects one issuer, and only the keys and rules of that issuer apply.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -24,7 +25,9 @@ use crate::machine::mutex::lock;
 /// The interval at which the file with the keys for JWTs is read again.
 const JWT_KEYS_INTERVAL: Duration = Duration::from_secs(30);
 /// The number of JWTs whose verification is cached.
-const VERIFIED_TOKENS_MAX: usize = 4_096;
+const VERIFIED_TOKENS_MAX: usize = 65_536;
+/// The longest time for which a verification counts. It delays the effect of a withdrawn key.
+const VERIFIED_SECONDS_MAX: u64 = 20;
 /// Google documents that `iss` is this URL, or only its host.
 const GOOGLE: &str = "https://accounts.google.com";
 /// The characters of an error that repeats claims.
@@ -54,22 +57,26 @@ enum KeySource {
     Provider(Provider),
 }
 
-/// The JWTs that were valid in one second. A signature takes longer to verify than most requests
-/// take to execute.
+/// The JWTs that were valid recently. A signature takes longer to verify than most requests take to
+/// execute.
 #[derive(Default)]
-struct VerifiedTokens {
-    second: u64,
-    tokens: HashMap<blake3::Hash, Access>,
-}
+struct VerifiedTokens(HashMap<blake3::Hash, (Access, Range<u64>)>);
 
 impl VerifiedTokens {
-    fn at(&mut self, second: u64) -> &mut HashMap<blake3::Hash, Access> {
-        if std::mem::replace(&mut self.second, second) != second
-            || self.tokens.len() >= VERIFIED_TOKENS_MAX
-        {
-            self.tokens.clear();
+    fn get(&self, token: &blake3::Hash, second: u64) -> Option<Access> {
+        let (access, seconds) = self.0.get(token)?;
+        seconds.contains(&second).then(|| access.clone())
+    }
+
+    /// After `expires_at`, each second has its own verification, which applies the tolerance.
+    fn insert(&mut self, token: blake3::Hash, access: Access, second: u64, expires_at: u64) {
+        if self.0.len() >= VERIFIED_TOKENS_MAX {
+            self.0.clear();
         }
-        &mut self.tokens
+        // The tokens of one surge must not all return in the same second.
+        let age =
+            VERIFIED_SECONDS_MAX - u64::from(token.as_bytes()[0]) % (VERIFIED_SECONDS_MAX / 2);
+        self.0.insert(token, (access, second..expires_at.clamp(second + 1, second + age)));
     }
 }
 
@@ -90,17 +97,17 @@ impl Issuers {
     /// Returns what a token allows. `second` is the time since 1970.
     pub(super) fn check(&self, token: &str, second: u64) -> Result<Access, Refusal> {
         let hash = blake3::hash(token.as_bytes());
-        if let Some(access) = lock(&self.verified).at(second).get(&hash) {
-            return Ok(access.clone());
+        if let Some(access) = lock(&self.verified).get(&hash, second) {
+            return Ok(access);
         }
         let issuer = self.issuer_of(token)?;
-        let access = issuer.check(token)?;
+        let (access, expires_at) = issuer.check(token)?;
         let owns =
             |it: &Issuer| !it.prefix.is_empty() && access.caller.name.starts_with(&it.prefix);
         if issuer.prefix.is_empty() && self.issuers.iter().any(owns) {
             return Err(invalid("its claim sub begins with a name in gateway.issuers"));
         }
-        lock(&self.verified).at(second).insert(hash, access.clone());
+        lock(&self.verified).insert(hash, access.clone(), second, expires_at);
         Ok(access)
     }
 
@@ -130,6 +137,11 @@ impl Issuer {
     fn new(settings: IssuerSettings) -> Result<Issuer, String> {
         let failed = |setting, cause| format!("{}: {cause}", settings.name_of(setting));
         let (url, file) = (settings.jwt_issuer.clone(), settings.jwt_keys.clone());
+        if url == GOOGLE && settings.jwt_callers.is_empty() && !settings.jwt_tenant.is_empty() {
+            let cause = "anybody can get a token of Google; add a condition like hd=shop.example, or \
+                         iss=https://accounts.google.com to admit all of its users";
+            return Err(failed("jwt_callers", cause.to_owned()));
+        }
         let keys = if file.is_empty() {
             KeySource::Provider(Provider::start(&url).map_err(|it| failed("jwt_issuer", it))?)
         } else {
@@ -143,7 +155,8 @@ impl Issuer {
         Ok(Issuer { url, prefix, keys, rules: ClaimRules::new(settings)? })
     }
 
-    fn check(&self, token: &str) -> Result<Access, Refusal> {
+    /// Also returns the claim `exp`.
+    fn check(&self, token: &str) -> Result<(Access, u64), Refusal> {
         let header = decode_header(token).map_err(invalid)?;
         let keys = match &self.keys {
             KeySource::File(keys) => Arc::clone(&lock(keys)),
@@ -177,7 +190,8 @@ impl Issuer {
                 }
                 _ => invalid(error),
             })?;
-        self.rules.access(&decoded.claims).map_err(invalid)
+        let access = self.rules.access(&decoded.claims).map_err(invalid)?;
+        Ok((access, decoded.claims["exp"].as_u64().unwrap_or(0)))
     }
 }
 
@@ -225,7 +239,6 @@ fn read_regularly(file: String, keys: Weak<Mutex<Arc<JwkSet>>>) {
 #[cfg(test)]
 mod tests {
     use jsonwebtoken::{EncodingKey, Header};
-    use onebox_service::ANONYMOUS;
     use serde_json::json;
 
     use super::*;
@@ -290,12 +303,18 @@ mod tests {
     }
 
     #[test]
-    fn verified_tokens_are_bounded_and_expire_with_their_second() {
+    fn verified_tokens_are_bounded_and_expire() {
         let mut verified = VerifiedTokens::default();
         for number in 0..=VERIFIED_TOKENS_MAX {
-            let access = Access { caller: ANONYMOUS.clone(), tenants: Vec::new() };
-            verified.at(7).insert(blake3::hash(&number.to_le_bytes()), access);
+            verified.insert(blake3::hash(&number.to_le_bytes()), Access::of_operator(), 7, 99);
         }
-        assert_eq!((verified.at(7).len(), verified.at(8).len()), (1, 0));
+        assert_eq!(verified.0.len(), 1);
+        let mut valid_seconds = |expires_at| {
+            let token = blake3::hash(b"token");
+            verified.insert(token, Access::of_operator(), 7, expires_at);
+            (0..99).filter(|second| verified.get(&token, *second).is_some()).count() as u64
+        };
+        assert_eq!([5, 10].map(&mut valid_seconds), [1, 3]);
+        assert!((10..=VERIFIED_SECONDS_MAX).contains(&valid_seconds(99)));
     }
 }

@@ -20,7 +20,7 @@ impl SharedCallers {
     /// Checks the caller of a valid JWT. An expired key counts, because it still owns its rows.
     pub(super) fn check(
         &self,
-        Access { caller, tenants }: &Access,
+        Access { caller, tenants, .. }: &Access,
         keys: &[ApiKey],
     ) -> Result<(), Refusal> {
         let name = &caller.name;
@@ -66,7 +66,8 @@ mod tests {
             ("shop", "acme", "*", true),
         ] {
             let caller = Caller { name: name.to_owned(), roles: Vec::new(), has_all_roles: false };
-            let access = Access { caller, tenants: list(tenants) };
+            let access =
+                Access { kind: onebox_gateway::CallerKind::Jwt, caller, tenants: list(tenants) };
             let shared = SharedCallers::new(list(allowed));
             let result = shared.check(&access, &keys);
             assert_eq!(result.is_ok(), is_accepted, "{name} in {tenants:?} with {allowed:?}");

@@ -14,7 +14,9 @@ use std::fmt;
 
 use onebox_admin::{PersonDataItem, PersonDataPage, PersonDataQuery};
 use onebox_gateway::AdminRequest;
+use onebox_service::login::password::is_password_hash;
 use onebox_service::{Outcome, person};
+use serde_json::Value;
 
 use self::findings::Findings;
 use super::data::Page;
@@ -67,8 +69,19 @@ fn with_kind(read: &TenantRead, (id, kind): (String, Option<String>)) -> Outcome
 
 fn response(page: Page<PersonDataItem>, findings: Findings, next: Option<Place>) -> PersonDataPage {
     let next = next.map(|place| place.to_string());
-    let (items, searched) = (page.items, page.searched as u64);
+    let (mut items, searched) = (page.items, page.searched as u64);
+    items.iter_mut().for_each(|item| hide_password_hashes(&mut item.data));
     findings.add_to(PersonDataPage { items, searched, next, ..PersonDataPage::default() })
+}
+
+/// An export leaves the company, and its reader could guess the password from a hash.
+fn hide_password_hashes(value: &mut Value) {
+    match value {
+        Value::String(text) if is_password_hash(text) => "(password hash)".clone_into(text),
+        Value::Array(items) => items.iter_mut().for_each(hide_password_hashes),
+        Value::Object(members) => members.values_mut().for_each(hide_password_hashes),
+        _ => {}
+    }
 }
 
 impl Place {

@@ -55,6 +55,7 @@ impl AdminApi {
                     tenants: self.trial_tenants(&request.tenants).await?,
                     accepts_loss: request.accept_loss,
                     may_park_runs: request.unchecked,
+                    needs_decisions: !self.settings.gateway.all_issuers().is_empty(),
                 };
                 let check = self.check_and_switch(caller, &request.cursor, &registries, &switch);
                 if let Some(progress) = check.await? {

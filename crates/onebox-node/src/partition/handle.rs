@@ -159,6 +159,8 @@ pub(crate) struct PartitionHandle {
     /// 0 for none. See [`outage`] for this field and the next one.
     reachable_leader: AtomicU64,
     has_facts: AtomicBool,
+    /// The last uptime at which the node has reached a leader.
+    leader_reached_at: AtomicU64,
     /// In microseconds. See [`distance`].
     distance: AtomicU64,
     /// The last status of the leader lacks the layout of this build.
@@ -259,6 +261,7 @@ impl PartitionHandle {
             remote: Mutex::default(),
             reachable_leader: AtomicU64::new(0),
             has_facts: AtomicBool::new(false),
+            leader_reached_at: AtomicU64::new(0),
             distance: AtomicU64::new(0),
             has_other_build: AtomicBool::new(false),
             archive_url: OnceLock::new(),

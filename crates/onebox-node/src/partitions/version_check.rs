@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use super::Partitions;
 use super::leader_commands::send;
 use super::pushes::{FUNCTION_COMMAND_TIME_MAX, fetch, with_loader};
+use crate::access::open_methods;
 use crate::partition::handle::PartitionHandle;
 use crate::timer_keys::{Conflict, TimerKeys};
 
@@ -47,6 +48,8 @@ pub(crate) struct Switch {
     pub(crate) tenants: Vec<String>,
     pub(crate) accepts_loss: bool,
     pub(crate) may_park_runs: bool,
+    /// The node accepts JWTs, so the new version must state who may call each method.
+    pub(crate) needs_decisions: bool,
 }
 
 /// The position of a check that takes several requests.
@@ -213,6 +216,9 @@ impl Comparison {
             loader.service_of(&new)?.check_is_runnable().map_err(|refusal| {
                 format!("version {} cannot serve: {}", modules[1], refusal.message)
             })?;
+            if switch.needs_decisions && !switch.is_rollback {
+                open_methods::check(&*loader.service_of(&new)?).map_err(|it| it.message)?;
+            }
             // A rollback restores names and code on purpose, and has the marks of dependent data.
             let is_exempt = switch.accepts_loss || switch.is_rollback;
             let losses = if is_exempt { Vec::new() } else { loader.losses(&old, &new)? };

@@ -37,19 +37,28 @@ pub(crate) fn directory(address: &str) -> Option<&str> {
     Path::new(address.strip_prefix(SCHEME)?).parent()?.parent()?.to_str()
 }
 
+/// Returns the folder of the socket in a data directory.
+pub(crate) fn folder(data: &Path) -> PathBuf {
+    data.join(FOLDER)
+}
+
+/// Creates that folder if necessary, and closes it to other users.
+pub(crate) fn create_folder(data: &Path) -> io::Result<PathBuf> {
+    let folder = folder(data);
+    match DirBuilder::new().mode(OWNER_ONLY).create(&folder) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+        Ok(()) | Err(_) => {}
+    }
+    fs::set_permissions(&folder, Permissions::from_mode(OWNER_ONLY)).map(|()| folder)
+}
+
 /// Listens on the admin socket. Replaces the socket of an earlier process. The caller has locked
 /// the data directory, so that process has ended.
 ///
 /// # Errors
 /// The folder or the socket cannot be created. Except on Linux, its path has at most 103 bytes.
 pub(crate) fn listen(data: &Path) -> io::Result<AdminListener> {
-    let folder = data.join(FOLDER);
-    match DirBuilder::new().mode(OWNER_ONLY).create(&folder) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        Ok(()) | Err(_) => {}
-    }
-    fs::set_permissions(&folder, Permissions::from_mode(OWNER_ONLY))?;
-    let socket = folder.join(SOCKET);
+    let socket = create_folder(data)?.join(SOCKET);
     match fs::remove_file(&socket) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}

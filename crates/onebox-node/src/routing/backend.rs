@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onebox_gateway::{
-    Access, AdminRequest, Answer, Backend, BatchAnswer, Call, Consistency, EventsQuery, Health,
-    Page, Pending, Rejection, RequestOutcome, SpecRunner,
+    Access, AdminRequest, Answer, Backend, BatchAnswer, CREDENTIAL_TRUST_TIME, Call, Consistency,
+    EventsQuery, Health, Page, Pending, Rejection, RequestOutcome, SpecRunner,
 };
 use onebox_replica::request_ids::RequestOwner;
 use onebox_service::attempt::WatchId;
@@ -115,6 +115,11 @@ impl Backend for NodeBackend {
             }
             refusal
         })
+    }
+
+    /// A node that reaches any leader also gets the API keys, from the peers if necessary.
+    fn is_cut_off(&self) -> bool {
+        self.partitions.all().all(|handle| handle.time_without_leader() > CREDENTIAL_TRUST_TIME)
     }
 
     fn login_signer(&self) -> Option<Signer> {

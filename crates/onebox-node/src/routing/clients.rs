@@ -15,6 +15,8 @@ use tokio::task::JoinHandle;
 
 use crate::StartError;
 use crate::access::authentication::Authentication;
+use crate::access::open_methods;
+use crate::directory::identity;
 use crate::machine::memory_limit::usable_memory;
 use crate::settings::Settings;
 
@@ -151,12 +153,18 @@ pub fn client_access(
     // If a node on loopback allows other origins, it is probably behind a proxy. Its callers can
     // then be on other machines, and need a token.
     let is_local = settings.listen.ip().is_loopback() && gateway.cors_origins == "local";
-    if settings.listen.ip().is_loopback() && !is_local && gateway.authentication.is_empty() {
+    if gateway.authentication == "local" && !is_local {
         tracing::warn!(
-            "requests need a token, because gateway.cors_origins is set; gateway.authentication \
-             overrides this"
+            "requests need a token, because `listen` or gateway.cors_origins admits other machines"
         );
+        "required".clone_into(&mut gateway.authentication);
     }
-    let authentication = Authentication::new(&settings.gateway, is_local)?;
+    let authentication = Authentication::new(&gateway)?;
+    // A cluster may have stored a bundle already, which must still load.
+    let is_new_code = service.pushed().is_none()
+        || (settings.peers.is_empty() && identity::is_initialized(&settings.data) == Ok(false));
+    if is_new_code && !gateway.all_issuers().is_empty() {
+        open_methods::check(service).map_err(|refusal| refusal.message)?;
+    }
     Ok((gateway, authentication))
 }

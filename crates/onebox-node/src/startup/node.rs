@@ -199,8 +199,8 @@ pub fn serve(
         prepare_threads: PrepareThreads::new(settings.prepare_threads),
         reads,
         sources: Sources { port: port.clone(), http: Some(Arc::clone(&http)) },
+        authentication: authentication.with_local_token(&data),
         replicas: Replicas::Local { event_format: formats.event, data, admin },
-        authentication,
     });
     partitions.forwarded_requests.set_backend(&backend, runtime.handle().clone());
     if let Some(port) = &port {

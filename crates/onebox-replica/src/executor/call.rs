@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::login;
+use onebox_service::login::retry::Retry;
 use onebox_service::mutant::mutant;
 use onebox_service::personal::{Opener, Sealer, Stored};
 use onebox_service::pushed::{check_again, with_active};
@@ -16,6 +17,7 @@ use onebox_store::state::Savepoint;
 use prost::Message;
 
 use super::Executor;
+use super::retries::{Identity, KeyedCall};
 use crate::capabilities::imports::AdoptedRow;
 use crate::capabilities::migrations::steps::compare_versions;
 use crate::capabilities::quotas;
@@ -56,32 +58,54 @@ impl Executor {
             with_active(&*self.writer.service, &self.writer.state, method, |service, method| {
                 (service.redact_request(method, body), service.request_rules(method))
             })?;
+        let (retry, caller) = Retry::detach(caller);
+        let (caller, service, state) = (&*caller, &*self.writer.service, &self.writer.state);
+        // An ended login receives no stored response either.
+        if let Err(refusal) = login::check(service, state, (tenant, self.writer.open.time), caller)?
+        {
+            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
+        }
         let is_webhook = key.is_some_and(webhook::is_key);
-        // The id alone identifies a webhook, because a redelivery can have another body.
-        let (fingerprint, unmarked) = match key.filter(|_| !is_webhook) {
-            Some(_) => self.fingerprints(caller, method, body, &logged_request)?,
-            None => (0, None),
-        };
         let row = key.and_then(ImportRow::decode);
-        let mut check = |fingerprint| match (row, key) {
-            (Some(row), _) => {
-                let mark = Mark { tenant, row, caller: &caller.name, fingerprint };
-                self.check_mark(mark, tenant_name, (attempt, room != Room::Enough))
-            }
-            (None, Some(key)) if is_webhook => self.check_webhook((tenant, tenant_name), key),
-            (None, Some(key)) => {
-                self.check_key((tenant, tenant_name), key, (fingerprint, unmarked))
-            }
-            (None, None) => Ok(None),
+        let keyed = |key| KeyedCall {
+            tenant,
+            key,
+            caller,
+            retry: &retry,
+            method,
+            body,
+            without_secrets: &logged_request,
         };
-        let known = match (check(fingerprint)?, unmarked) {
-            (Some(ExecutionOutcome::NoEffect(Reply::Refused(refusal))), Some(unmarked))
-                if refusal.code == Code::Aborted =>
-            {
-                check(unmarked)?
+        let (identity, known) = match (key, row) {
+            (None, _) => (Identity::default(), None),
+            // The id alone identifies a webhook, because a redelivery can have another body.
+            (Some(key), _) if is_webhook => (
+                Identity { key: key.into(), ..Identity::default() },
+                self.check_webhook((tenant, tenant_name), key)?,
+            ),
+            (Some(key), Some(row)) => {
+                let identity = self.identity_as_sent(&keyed(key))?;
+                let mut check = |fingerprint| {
+                    let mark = Mark { tenant, row, caller: &caller.name, fingerprint };
+                    self.check_mark(mark, tenant_name, (attempt, room != Room::Enough))
+                };
+                let known = match (check(identity.fingerprint)?, identity.whole) {
+                    (Some(ExecutionOutcome::NoEffect(Reply::Refused(refusal))), Some(whole))
+                        if refusal.code == Code::Aborted =>
+                    {
+                        check(whole)?
+                    }
+                    (known, _) => known,
+                };
+                (identity, known)
             }
-            (known, _) => known,
+            (Some(key), None) => {
+                let (identity, known) = self.recognize(&keyed(key))?;
+                (identity, self.outcome_of_key(known, tenant_name))
+            }
         };
+        let key = key.map(|_| &identity.key[..]);
+        let (fingerprint, unmarked) = (identity.fingerprint, identity.whole);
         if let Some(mut outcome) = known {
             self.hide_older_values(tenant, method, &mut outcome)?;
             return Ok(outcome);
@@ -94,11 +118,6 @@ impl Executor {
         }
         if let Err(refusal) =
             check_again(&*self.writer.service, &self.writer.state, method, (caller, body))?
-        {
-            return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
-        }
-        let (service, state) = (&*self.writer.service, &self.writer.state);
-        if let Err(refusal) = login::check(service, state, (tenant, self.writer.open.time), caller)?
         {
             return Ok(ExecutionOutcome::NoEffect(Reply::Refused(refusal)));
         }
@@ -313,29 +332,6 @@ impl Executor {
         Ok(())
     }
 
-    /// Returns the fingerprint to store. It omits personal fields, because it would confirm a guess
-    /// after an erasure. The second one has them. It is stored sealed, and also recognizes a request
-    /// from before these fields were marked.
-    fn fingerprints(
-        &self,
-        caller: &Caller,
-        method: MethodId,
-        body: &[u8],
-        without_secrets: &[u8],
-    ) -> Result<(u128, Option<u128>), Fault> {
-        let service = &*self.writer.service;
-        let prepared = service.preparation(method).map(|steps| steps.public_part(service, body));
-        let request = prepared.as_deref().unwrap_or(without_secrets);
-        let hash =
-            |request: &[u8]| fingerprint(caller, service.schema().info(method).name, request);
-        let blank = with_active(service, &self.writer.state, method, |service, method| {
-            let fields = service.personal_fields()?;
-            let name = service.schema().info(method).request;
-            fields.has(name).then(|| fields.blank(name, request))
-        })?;
-        Ok(blank.map_or_else(|| (hash(request), None), |blank| (hash(&blank), Some(hash(request)))))
-    }
-
     /// Stores the refusal of a call under its idempotency key. Otherwise another attempt with the
     /// same key could succeed after its caller has received the refusal.
     fn refuse_key(
@@ -406,6 +402,7 @@ impl Executor {
                     KnownKey::New
                     | KnownKey::Refused(_)
                     | KnownKey::DifferentRequest
+                    | KnownKey::OtherCaller
                     | KnownKey::TableFull(_) => {}
                 }
             }
@@ -454,42 +451,38 @@ impl Executor {
         key: &str,
         fingerprints: (u128, Option<u128>),
     ) -> Result<Option<ExecutionOutcome>, Fault> {
-        let now = self.writer.open.time;
-        let tenant = match mutant("tenants share idempotency keys") {
-            true => TenantId::DEFAULT,
-            false => tenant,
-        };
-        Ok(
-            match self.writer.requests.known_key(
-                &self.writer.state,
-                tenant,
-                key,
-                fingerprints,
-                now,
-            )? {
-                KnownKey::New => None,
-                KnownKey::Answered(response) => {
-                    Some(ExecutionOutcome::NoEffect(done(response, true)))
-                }
-                KnownKey::Refused(refusal) => Some(ExecutionOutcome::NoEffect(
-                    Reply::RefusedEarlier(self.stored_refusal(&refusal)),
-                )),
-                KnownKey::Unconfirmed => Some(ExecutionOutcome::NoEffect(unconfirmed_reply())),
-                KnownKey::DifferentRequest => Some(refuse(
-                    Code::Aborted,
-                    "this Idempotency-Key was used for a different request; use a new key for each \
+        let known = self.look_up_key(tenant, key, fingerprints)?;
+        Ok(self.outcome_of_key(known, name))
+    }
+
+    /// Returns `None` if the call can execute. `name` is that of its tenant.
+    fn outcome_of_key(&mut self, known: KnownKey, name: &str) -> Option<ExecutionOutcome> {
+        Some(match known {
+            KnownKey::New => return None,
+            KnownKey::Answered(response) => ExecutionOutcome::NoEffect(done(response, true)),
+            KnownKey::Refused(refusal) => {
+                ExecutionOutcome::NoEffect(Reply::RefusedEarlier(self.stored_refusal(&refusal)))
+            }
+            KnownKey::Unconfirmed => ExecutionOutcome::NoEffect(unconfirmed_reply()),
+            KnownKey::DifferentRequest => refuse(
+                Code::Aborted,
+                "this Idempotency-Key was used for a different request; use a new key for each \
                  request",
-                )),
-                KnownKey::TableFull(max) => {
-                    self.writer.activity.count_rejection(name);
-                    let message = format!(
-                        "tenant {name:?} has too many idempotency keys: its quota is {max}; retry \
-                     when some have expired"
-                    );
-                    Some(refuse_for(Reason::BacklogFull, message))
-                }
-            },
-        )
+            ),
+            KnownKey::OtherCaller => refuse(
+                Code::Aborted,
+                "this request has taken effect under the same Idempotency-Key, before a login or a \
+                 logout; read its result instead of sending it again",
+            ),
+            KnownKey::TableFull(max) => {
+                self.writer.activity.count_rejection(name);
+                let message = format!(
+                    "tenant {name:?} has too many idempotency keys: its quota is {max}; retry when \
+                     some have expired"
+                );
+                refuse_for(Reason::BacklogFull, message)
+            }
+        })
     }
 
     /// Adds a successful call to the open entry, unless it recorded no events or its response is

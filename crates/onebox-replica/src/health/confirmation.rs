@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use onebox_service::attempt::{Attempt, Command};
+use onebox_service::login::retry;
 use onebox_service::mutant::mutant;
 use onebox_service::{Fault, Keyspace};
 use onebox_store::LogIndex;
@@ -221,13 +222,16 @@ impl Confirmations {
         if self.unconfirmed.is_empty() || mutant("disputed response repeated") {
             return Ok(false);
         }
-        let key = if let Command::Call { tenant, key: Some(key), .. } = &attempt.command {
-            directory::tenant(state, tenant)?.map(|tenant| (tenant, &key[..]))
-        } else {
-            None
+        let is_disputed = |key| {
+            let hashes = RequestHashes::new(attempt.id.session.0, attempt.id.sequence.0, key);
+            hashes.0.iter().flatten().any(|hash| self.unconfirmed.contains(hash))
         };
-        let hashes = RequestHashes::new(attempt.id.session.0, attempt.id.sequence.0, key);
-        Ok(hashes.0.iter().flatten().any(|hash| self.unconfirmed.contains(hash)))
+        let Command::Call { tenant, key: Some(key), caller, .. } = &attempt.command else {
+            return Ok(is_disputed(None));
+        };
+        let tenant = directory::tenant(state, tenant)?;
+        let of_person = retry::key_of_person(key, &caller.name);
+        Ok([key, &of_person].iter().any(|key| is_disputed(tenant.map(|it| (it, &key[..])))))
     }
 }
 

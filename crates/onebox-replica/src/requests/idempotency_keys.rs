@@ -1,12 +1,14 @@
 //! The idempotency keys of the request table: their lookup, their rows and their expiry.
 
+use std::ops::{ControlFlow, Range};
+
 use onebox_service::mutant::mutant;
 use onebox_service::personal::{Opener, open_fingerprint};
 use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
 use onebox_service::{Fault, Keyspace, KeyspaceMut, Sealed, TenantId, Time, row_numbers};
 
 use super::{Expired, RequestTable, expired};
-use crate::limits::{EXPIRED_PER_ENTRY_MAX, TIME_RESET_KEYS_MAX};
+use crate::limits::{EXPIRED_PER_ENTRY_MAX, PERSONS_PER_KEY_MAX, TIME_RESET_KEYS_MAX};
 use crate::log::entry::Retention;
 use crate::log::rows::{IdempotencyRow, TenantRow, delete, key, put, unpack};
 use crate::tenants::quotas;
@@ -23,6 +25,8 @@ pub(crate) enum KnownKey {
     Unconfirmed,
     /// The key was used for a different request.
     DifferentRequest,
+    /// The key is new for this caller, but the same request has taken effect for a stranger or a person.
+    OtherCaller,
     /// The key is new, but the tenant has this maximum of keys.
     TableFull(u64),
 }
@@ -160,6 +164,27 @@ impl RequestTable {
         }
         Ok(next)
     }
+}
+
+/// Returns true if a request has taken effect under one of these keys, or if too many are in use to
+/// tell.
+pub(crate) fn has_taken_effect(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    keys: &Range<String>,
+    fingerprint: u128,
+    now: Time,
+) -> Result<bool, Fault> {
+    let [from, to] = [&keys.start, &keys.end].map(|it| key(tenant, row_numbers::KEY, it));
+    let (mut count, mut is_found) = (0, false);
+    space.scan(&from, &to, &mut |_, value| {
+        let row = IdempotencyRow::decode(value);
+        let has_effect = row.expires > now && (!row.is_refused || row.response.is_empty());
+        count += 1;
+        is_found = count > PERSONS_PER_KEY_MAX || (has_effect && row.fingerprint == fingerprint);
+        if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    Ok(is_found)
 }
 
 /// Returns how many keys of a tenant can be removed at log time `now`.

@@ -6,8 +6,9 @@
 use std::cell::RefCell;
 use std::ops::Range;
 
-use onebox_service::keyspace::{EachRow, end_of_prefix};
+use onebox_service::keyspace::{self, EachRow, PLATFORM_TABLE, end_of_prefix};
 use onebox_service::mutant::mutant;
+use onebox_service::row_numbers::TENANT_ROW;
 use onebox_service::token_map::TokenSource;
 use onebox_service::{Bytes, Fault, Keyspace, PersonKeys};
 
@@ -94,7 +95,12 @@ impl Keyspace for RecordingReads<'_> {
         if mutant("a watch ignores missing rows") && self.below.get(key)?.is_none() {
             return Ok(None);
         }
-        self.add(key.to_vec()..key_after(key));
+        // Each event changes the row of its tenant, but not the key that a query reads from it.
+        if !keyspace::split(key)
+            .is_some_and(|it| (it.table, it.index) == (PLATFORM_TABLE, TENANT_ROW))
+        {
+            self.add(key.to_vec()..key_after(key));
+        }
         self.below.get(key)
     }
 

@@ -4,9 +4,10 @@
 //! release. Code generation relies on the checks, and does not validate again.
 
 use super::{
-    Model, Packages, backfills, calls, contract_rules, declared, dialect, events, functions, hooks,
-    imports, key_fields, logins, messages, methods, migrations, owners, personal, prepared,
-    refusals, retired, routes, rules, secrets, services, tables, timers, webhooks, workflows,
+    Model, Packages, backfills, callers, calls, contract_rules, declared, dialect, events,
+    functions, hooks, imports, key_fields, logins, messages, methods, migrations, owners, personal,
+    prepared, refusals, retired, routes, rules, secrets, services, tables, timers, webhooks,
+    workflows,
 };
 use crate::SchemaError;
 use crate::legacy::older_projects;
@@ -40,7 +41,7 @@ const EACH_PACKAGE: &[Check] = &[
 ];
 
 /// The checks that an imported service is spared, because they concern only its own nodes.
-const OWN_PACKAGE: &[Check] = &[owners::check];
+const OWN_PACKAGE: &[Check] = &[owners::check, callers::check, logins::check_hashes];
 
 /// The checks of each package that need valid tables.
 const WITH_VALID_TABLES: &[Check] = &[key_fields::check];

@@ -1,9 +1,10 @@
-//! Validates the options `login_token` and `login_account`.
+//! Validates the options `login_token` and `login_account`, and the fields with password hashes.
 //!
-//! Invariant: a stranger cannot try passwords without a limit.
+//! Invariants: a stranger cannot try passwords without a limit. An erasure removes the hash of its
+//! person.
 
 use onebox_contract::logins::paths_with;
-use prost_reflect::{Kind, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use super::{Method, Model, contains_secret, is_singular};
 use crate::SchemaError;
@@ -29,6 +30,30 @@ pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
             method.descriptor.error(format!("method {}: {problem}", method.descriptor.name()))
         }));
     }
+}
+
+/// Demands the mark `personal` for a password hash that an event or a row stores beside its person.
+/// Such a field has the name of a hash in the `prepared` field of a request with a secret.
+pub(crate) fn check_hashes(model: &Model, errors: &mut Vec<SchemaError>) {
+    let with_secrets = model.methods.iter().filter(|it| contains_secret(&it.descriptor.input()));
+    let prepared = Vec::from_iter(with_secrets.filter_map(|it| Some(it.prepared()?.1)));
+    let is_hash = |field: &FieldDescriptor| {
+        let name = field.name();
+        let is_prepared = prepared.iter().any(|it| it.get_field_by_name(name).is_some());
+        let is_text = matches!(field.kind(), Kind::String | Kind::Bytes);
+        is_text && name.ends_with("hash") && (is_prepared || name.contains("password"))
+    };
+    let events = model.events.iter().map(|event| &event.message);
+    let stored = events.chain(model.tables.iter().map(|table| &table.row));
+    let of_persons = stored.filter(|it| it.fields().any(|field| options::field(&field).person));
+    let hashes = of_persons.flat_map(MessageDescriptor::fields).filter(is_hash);
+    errors.extend(hashes.filter(|field| !options::field(field).personal).map(|field| {
+        field.error(format!(
+            "the password hash `{}` would survive the erasure of its person; mark it with \
+             `(onebox.field).personal = true`",
+            field.name()
+        ))
+    }));
 }
 
 fn problem(method: &Method) -> Option<String> {

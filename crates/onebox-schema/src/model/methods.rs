@@ -2,14 +2,14 @@
 
 use prost_reflect::MethodDescriptor;
 
-use super::{Method, Model, imports, routes, well_known};
+use super::{Method, Model, callers, imports, routes, well_known};
 use crate::declaration::Declaration;
 use crate::options::{self, MethodOptions};
 use crate::{SchemaError, keep};
 
 pub(super) fn read(method: MethodDescriptor) -> Result<Method, SchemaError> {
-    let MethodOptions { read_only, allow, function, limits, public: is_public, .. } =
-        options::method(&method);
+    let MethodOptions { read_only, function, limits, public, .. } = options::method(&method);
+    let (allow, is_public) = (callers::roles(&method), public == Some(true));
     let follows = imports::followed_service(&method);
     Ok(Method {
         routes: routes::read(&method)?,

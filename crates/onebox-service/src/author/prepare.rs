@@ -35,7 +35,7 @@ pub trait Prepare: Feature + PreparedMethod {
     /// on a network thread, and must take only microseconds.
     ///
     /// After a repeated idempotency key, `response` belongs to the first request, and `output` to
-    /// the repetition. The two requests can have different secret fields.
+    /// the repetition. Until format 7 is active, the two requests can have different secret fields.
     fn finish(_response: &mut Self::Response, _output: Self::Output, _signer: &Signer) {}
 }
 

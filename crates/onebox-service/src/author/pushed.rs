@@ -269,7 +269,8 @@ pub fn check_again(
 /// roles describe the permission that the gateway has checked.
 pub fn shared_caller(method: &MethodInfo) -> Caller {
     let token = if method.is_public { "(public)" } else { "(token)" };
-    let roles = method.allow.iter().chain([&token]).map(|role| (*role).to_owned()).collect();
+    let roles =
+        method.required_roles().iter().chain([&token]).map(|role| (*role).to_owned()).collect();
     Caller { roles, ..Caller::withheld() }
 }
 
@@ -285,7 +286,7 @@ fn authorize(service: &dyn Service, method: MethodId, caller: &Caller) -> Outcom
         } else {
             refuse(Code::PermissionDenied, "a signature")
         }
-    } else if !info.is_public && *caller == Caller::default() {
+    } else if !info.is_public && caller.is_stranger() {
         refuse(Code::Unauthenticated, "a token")
     } else {
         info.check_caller(caller)

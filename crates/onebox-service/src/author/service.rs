@@ -400,7 +400,8 @@ pub struct MethodInfo {
     pub name: &'static str,
     /// True for a query, false for a feature.
     pub read_only: bool,
-    /// The roles that may call the method. Empty for all callers.
+    /// The roles that may call the method, or only [`Self::ANY_TOKEN`] or [`Self::NO_CLIENT`]. Empty
+    /// for all callers.
     pub allow: &'static [&'static str],
     /// True if callers need no token.
     pub is_public: bool,
@@ -417,17 +418,38 @@ pub struct MethodInfo {
 }
 
 impl MethodInfo {
+    /// Stands for every caller with a token, in a method whose schema has decided so.
+    pub const ANY_TOKEN: &str = "(token)";
+    /// Stands for timers, messages and consumers.
+    pub const NO_CLIENT: &str = "(platform)";
+
     /// Checks that a caller may call the method.
     ///
     /// # Errors
     /// The refusal, which names the roles.
     pub fn check_caller(&self, caller: &Caller) -> Result<(), Refusal> {
-        if self.allow.is_empty() || self.allow.iter().any(|role| caller.has_role(role)) {
-            return Ok(());
-        }
-        let roles = self.allow.join(" or ");
-        let message = format!("{} requires the role {roles}", self.name);
-        Err(Refusal::platform(Code::PermissionDenied, message))
+        let problem = match self.allow {
+            [] | [Self::ANY_TOKEN] => return Ok(()),
+            [Self::NO_CLIENT] if caller.has_all_roles || caller.service().is_some() => {
+                return Ok(());
+            }
+            [Self::NO_CLIENT] => "executes timers, and accepts no client unless it has the option \
+                                  `allow`"
+                .to_owned(),
+            roles if roles.iter().any(|role| caller.has_role(role)) => return Ok(()),
+            roles => format!("requires the role {}", roles.join(" or ")),
+        };
+        Err(Refusal::platform(Code::PermissionDenied, format!("{} {problem}", self.name)))
+    }
+
+    /// Returns the roles of which a caller with a token needs one.
+    pub fn required_roles(&self) -> &'static [&'static str] {
+        if self.allow == [Self::ANY_TOKEN] { &[] } else { self.allow }
+    }
+
+    /// Returns true if the schema does not state who may call the method. That includes webhooks.
+    pub fn lacks_decision(&self) -> bool {
+        self.allow.is_empty() && !self.is_public
     }
 }
 

@@ -25,6 +25,7 @@ pub(crate) use self::items::each_entry;
 use self::legacy::FormerTimes;
 pub use self::older_entries::OlderEntries;
 pub use self::page::{PAGE_BYTES, PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, Page, PageTokens};
+pub use self::page_key::{PageKey, PageRules};
 use self::spellings::Spellings;
 pub use self::spellings::{INDEX_LOADING, PERSONS_PER_VALUE_MAX};
 pub use self::totals::{NumberEncoding, Total};
@@ -41,6 +42,7 @@ mod items;
 pub(crate) mod legacy;
 mod older_entries;
 mod page;
+mod page_key;
 mod spellings;
 mod totals;
 

@@ -89,6 +89,11 @@ pub trait Read {
     /// Tells a replay that the code of a script sees rows of a table.
     #[doc(hidden)]
     fn note_table(&self, _table: u32) {}
+    /// Returns the rules for page tokens.
+    #[doc(hidden)]
+    fn lend_page_rules(&self) -> table::PageRules {
+        table::PageRules::default()
+    }
 }
 
 /// A page of rows that a scan reads ahead.
@@ -827,6 +832,14 @@ macro_rules! read_through {
             fn note_table(&self, table: u32) {
                 if let Some(noted) = &self.access.noted_tables {
                     noted.borrow_mut().push(table);
+                }
+            }
+            fn lend_page_rules(&$self) -> table::PageRules {
+                let key = or_abort(table::PageKey::of($keyspace, $self.access.tenant));
+                table::PageRules {
+                    refuses_clear: key.is_some() && RowUser::$user == RowUser::Query,
+                    issues_clear: RowUser::$user == RowUser::Apply,
+                    key,
                 }
             }
             fn lend_keyspace(&$self) -> Option<&dyn Keyspace> {

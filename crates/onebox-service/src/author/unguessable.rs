@@ -7,7 +7,7 @@
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
 use crate::storage::row_numbers::{RANDOM_KEY, TENANT_ROW};
 use crate::values::failure::or_abort;
-use crate::{Entropy, Read, TenantId, Tx};
+use crate::{Entropy, Fault, Keyspace, Read, TenantId, Tx};
 
 /// The row of a tenant begins with its hash key.
 const HASH_KEY_BYTES: usize = 32;
@@ -27,16 +27,18 @@ pub fn draw_entropy(tx: &mut Tx<'_>) -> Entropy {
 }
 
 pub(crate) fn seed(tx: &Tx<'_>, drawn: &[u8]) -> [u8; 32] {
-    let read = |tenant: TenantId, number: u32| {
-        or_abort(tx.keyspace().get(&keyspace::key(tenant, PLATFORM_TABLE, number, &())))
-    };
-    let row = read(tx.tenant(), TENANT_ROW);
+    let [of_partition, of_tenant] = or_abort(keys(tx.keyspace(), tx.tenant()));
+    let material = [&of_partition, &of_tenant, drawn].concat();
+    blake3::derive_key("onebox entropy of a request, version 1", &material)
+}
+
+/// Returns the keys of the partition and of the tenant. A missing one is empty.
+pub(crate) fn keys(space: &dyn Keyspace, tenant: TenantId) -> Result<[Vec<u8>; 2], Fault> {
+    let read = |tenant, number| space.get(&keyspace::key(tenant, PLATFORM_TABLE, number, &()));
+    let row = read(tenant, TENANT_ROW)?;
     let key = row.as_ref().map(|row| &row[..HASH_KEY_BYTES]);
     // A spec must have the same result in each tenant.
-    let key =
-        key.filter(|it| **it != derive_hash_key(SECRET_OF_SPECS, tx.tenant())).unwrap_or_default();
-    let of_partition = read(TenantId::PLATFORM, RANDOM_KEY);
-    let of_partition: &[u8] = of_partition.as_deref().unwrap_or_default();
-    let material = [of_partition, key, drawn].concat();
-    blake3::derive_key("onebox entropy of a request, version 1", &material)
+    let of_tenant = key.filter(|it| **it != derive_hash_key(SECRET_OF_SPECS, tenant));
+    let of_partition = read(TenantId::PLATFORM, RANDOM_KEY)?;
+    Ok([of_partition.as_deref(), of_tenant].map(|key| key.unwrap_or_default().to_vec()))
 }

@@ -144,6 +144,8 @@ row_numbers! {
     LOGIN_EXPIRY = 105 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
     /// The number of the newest login.
     LAST_LOGIN = 106 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
+    /// The key of the page tokens of a tenant that has moved.
+    PAGE_KEY = 107 => Moves, Deleted, Impersonal, Skipped, Free, Dropped;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 

@@ -62,11 +62,24 @@ impl Caller {
         Address::of_caller(&self.name).filter(|address| self.has_role(&address.role()))
     }
 
+    /// Returns true for the caller of a public method who has sent no token. The gateway may have
+    /// added roles that only carry data to the leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stranger(&self) -> bool {
+        self.name.is_empty() && !self.has_all_roles && self.roles.iter().all(|it| is_own_role(it))
+    }
+
     /// Returns true if the caller has a role.
     #[must_use]
     pub fn has_role(&self, role: &str) -> bool {
         self.has_all_roles || self.roles.iter().any(|own| own == role)
     }
+}
+
+/// Returns true for a role that only carries data from the gateway to the leader.
+pub fn is_own_role(role: &str) -> bool {
+    role.starts_with("onebox-login")
 }
 
 /// The beginning of the name and the role of a caller that is a service.

@@ -1,17 +1,18 @@
-//! Hashes passwords with Argon2id, and signs with the key of the tenant.
+//! Hashes passwords with Argon2id, verifies those of bcrypt, too, and signs with the key of the tenant.
 //!
 //! Invariant: only the step `prepare` spends the time of a hash, and no hash exceeds the limits.
 
 use argon2::{Config, Variant, Version};
 use constant_time_eq::constant_time_eq;
 use onebox_quickjs::{Stopped, Value as Js};
+use onebox_service::login::password::{is_bcrypt, password_forms};
 
 use super::host::{Arguments, Scope};
 use super::session::Session;
-use crate::limits::{PASSWORD_MEMORY_KIB_MAX, PASSWORD_PASSES_MAX};
+use crate::limits::{BCRYPT_COST_MAX, PASSWORD_MEMORY_KIB_MAX, PASSWORD_PASSES_MAX};
 
 const SALT_BYTES: usize = 16;
-const NO_HASH: &str = "the second argument of verifyPassword() is no result of hashPassword()";
+const NO_HASH: &str = "the second argument of verifyPassword() is no hash of Argon2 or bcrypt";
 
 impl Session {
     /// Takes the name of a function, and its arguments.
@@ -24,10 +25,14 @@ impl Session {
         let (name, text) = (self.text(name)?, self.text(first)?);
         let result =
             match (&name[..], scope) {
-                ("hashPassword", Scope::Prepare(_, entropy)) => {
+                ("hashPassword" | "missPassword", Scope::Prepare(_, entropy)) => {
                     let cost =
                         Cost { memory_kib: self.unsigned(second)?, passes: self.unsigned(third)? };
-                    hash(&text, entropy.bytes(), cost).map(|it| machine.string(&it))
+                    let (salt, forms) = (entropy.bytes(), password_forms(&text));
+                    // An unknown user must take as long as a wrong password, which tries each form.
+                    let count = if name == "missPassword" { forms.len() } else { 1 };
+                    let hashes = forms[..count].iter().map(|form| hash(form, salt, cost));
+                    hashes.collect::<Result<Vec<_>, _>>().map(|it| machine.string(&it[0]))
                 }
                 ("verifyPassword", Scope::Prepare(..)) => {
                     verify(&text, &self.text(second)?).map(|it| Ok(machine.boolean(it)))
@@ -87,6 +92,25 @@ fn hash(password: &str, salt: [u8; SALT_BYTES], cost: Cost) -> Result<String, St
 }
 
 fn verify(password: &str, hash: &str) -> Result<bool, String> {
-    Cost::of_hash(hash).ok_or(NO_HASH)?.check()?;
-    argon2::verify_encoded(hash, password.as_bytes()).map_err(|error| format!("{NO_HASH}: {error}"))
+    let invalid = |error: &dyn std::fmt::Display| format!("{NO_HASH}: {error}");
+    if is_bcrypt(hash) {
+        let cost = hash.parse::<bcrypt::HashParts>().map_err(|_| NO_HASH)?.get_cost();
+        if cost > BCRYPT_COST_MAX {
+            return Err(format!(
+                "the hash has the cost {cost}, and the limit is {BCRYPT_COST_MAX}"
+            ));
+        }
+    } else {
+        Cost::of_hash(hash).ok_or(NO_HASH)?.check()?;
+    }
+    for form in password_forms(password) {
+        let is_equal = match is_bcrypt(hash) {
+            true => bcrypt::verify(&form, hash).map_err(|_| NO_HASH)?,
+            false => argon2::verify_encoded(hash, form.as_bytes()).map_err(|it| invalid(&it))?,
+        };
+        if is_equal {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

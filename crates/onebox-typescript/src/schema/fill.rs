@@ -232,8 +232,7 @@ fn gains_versioned_index(was: &LoadedSchema, fate: Fate<'_>) -> Option<&'static 
 
 /// Returns true if a node of format 6 would not load `now`, or would derive no fill for it.
 pub(crate) fn needs_format_7(was: &LoadedSchema, now: &LoadedSchema) -> bool {
-    now.has_unversioned_changes
-        || (is_versioned(was, now) && matches!(between(was, now), Ok(Some(_))))
+    now.needs_format_7 || (is_versioned(was, now) && matches!(between(was, now), Ok(Some(_))))
 }
 
 /// Returns true if a node of format 6 derives no fill between two schemas, in either direction.

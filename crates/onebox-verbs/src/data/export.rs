@@ -16,6 +16,7 @@ use onebox_spec::sandbox::tenant_rows;
 use onebox_tools::archive::{RestoreOptions, Target};
 use onebox_tools::backup::{self, Inconsistency, RestoredService};
 use onebox_tools::mirror::LogIndex;
+use prost_reflect::Kind;
 
 use super::archive;
 use super::backup::describe_progress;
@@ -97,17 +98,19 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         })
     };
     let written = copied.and_then(|ends| {
-        let marks = PersonalFields::of(service.schema());
-        let (service, schema) = &match &arguments.dropped {
-            Some(table) => dropped_table(service, settings, (data, tenant), table)
-                .map_err(|it| it.to_string())?,
-            None => {
-                active_code(service, settings, data).map(|it| (Arc::clone(&it), it.schema()))?
+        let active = active_code(service, settings, data)?;
+        let (latest, (service, schema)) = match &arguments.dropped {
+            Some(table) => {
+                let dropped = dropped_table(service, settings, (data, tenant), table);
+                (active.schema(), dropped.map_err(|it| it.to_string())?)
             }
+            None => (service.schema(), (Arc::clone(&active), active.schema())),
         };
-        // A former moment can precede a mark, whose erased values must not show.
-        let service =
-            (service, *schema, marks.filter(|it| it.adds_marks_to(service.schema().descriptors)));
+        let marks = later_marks(latest, schema);
+        if marks.is_some() && arguments.dropped.is_some() {
+            check_marks_apply(latest, schema)?;
+        }
+        let service = (&service, schema, marks);
         #[cfg(feature = "parquet")]
         if is_parquet {
             let tenant = (!arguments.all_tenants).then_some(&tenant[..]);
@@ -119,6 +122,41 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     print(&format!("wrote {}: {}\n", out.display(), written?))?;
     removed.map_err(|error| format!("cannot remove {}: {error}", data.display()))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the marks of the latest schema for the tables of a former one, if it has further marks.
+/// Former rows can precede a mark, whose erased values must not show. A conversion changes the id
+/// of a table, and keeps its message.
+fn later_marks(latest: &Schema, former: &'static Schema) -> Option<&'static PersonalFields> {
+    PersonalFields::of(latest).filter(|it| it.adds_marks_to(former.descriptors))?;
+    // The address of the descriptors identifies a schema.
+    let descriptors = latest.descriptors.to_vec().leak();
+    PersonalFields::of(&Schema { tables: former.tables, descriptors, ..*latest })
+}
+
+/// Refuses a dropped table with a text that the latest schema lacks, and could therefore not mark.
+fn check_marks_apply(latest: &'static Schema, dropped: &'static Schema) -> Result<(), Unmarked> {
+    let row = |schema| Catalogue::new(schema).pool().get_message_by_name(dropped.tables[0].row);
+    let (now, was) = (row(latest), row(dropped).expect("the version has its table"));
+    let marks = PersonalFields::of(dropped);
+    let mut unknown = was.fields().filter(|field| {
+        matches!(field.kind(), Kind::String | Kind::Bytes | Kind::Message(_))
+            && !marks.is_some_and(|it| it.is_personal(was.full_name(), field.number()))
+            && now.as_ref().and_then(|now| now.get_field(field.number())).is_none()
+    });
+    unknown.next().map_or(Ok(()), |field| Err(Unmarked(field.full_name().to_owned())))
+}
+
+/// The full name of a field that can have the values of erased persons.
+struct Unmarked(String);
+
+impl From<Unmarked> for String {
+    fn from(Unmarked(field): Unmarked) -> String {
+        format!(
+            "cannot export the dropped table: a later push has marked fields as personal, and {field} \
+             could still have the values of erased persons; export such a table before that push"
+        )
+    }
 }
 
 /// Returns the version of a pushed service that has the tables of the copy.

@@ -83,8 +83,12 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let ignored = [("--separator", arguments.separator.is_some() && !may_print_csv)];
     refuse_ignored(&ignored, "without --csv")?;
     let (node, runtime) = (&arguments.target.node, runtime()?);
-    let mut session =
-        Session { arguments, client: node.client(context)?, token: node.token()?, format };
+    let mut session = Session {
+        arguments,
+        client: node.client(context)?,
+        token: node.token(context.settings()?)?,
+        format,
+    };
     match &script {
         Some(script) => erased::block_on(&runtime, session.run_script(script)),
         None => erased::block_on(&runtime, prompt::run(&mut session, context.schema().name)),

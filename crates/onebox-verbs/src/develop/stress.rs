@@ -87,7 +87,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
     let tenants = Tenant::all(seed, arguments.tenants as usize, workload);
     let urls = urls(settings, arguments)?;
-    let connection = Connection::new(service.schema(), arguments.target.token()?);
+    let connection = Connection::new(service.schema(), arguments.target.token(settings)?);
     let runtime = crate::process::runtime()?;
     for tenant in &tenants {
         erased::block_on(&runtime, connection.create_tenant(&urls[0], tenant.name()))?;

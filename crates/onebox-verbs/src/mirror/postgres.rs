@@ -7,12 +7,14 @@ mod tls;
 
 use std::error::Error as _;
 use std::fmt::Write as _;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use onebox_sql::columns::{Cell, ColumnType, quoted};
 use onebox_tools::mirror::Target;
 use serde_json::Value;
 use tokio::runtime::Runtime;
+use tokio_postgres::config::Host;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Error, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -53,6 +55,15 @@ struct ConnectError {
     is_permanent: bool,
 }
 
+fn is_on_this_machine(host: &Host) -> bool {
+    match host {
+        Host::Tcp(name) => {
+            name == "localhost" || name.parse().is_ok_and(|it: IpAddr| it.is_loopback())
+        }
+        Host::Unix(_) => true,
+    }
+}
+
 impl Postgres {
     /// Checks the URL. No error contains a part of it.
     pub(super) fn new(url: &str, schema: &str) -> Result<Postgres, String> {
@@ -60,11 +71,16 @@ impl Postgres {
         if url.matches('@').count() > 1 {
             return Err("the URL in --to has several @; write %40 in a name or password".to_owned());
         }
-        let (url, tls) = tls::split_options(url)?;
-        let mut config: Config = url.parse().map_err(|_| {
+        let (plain, tls) = tls::split_options(url)?;
+        let mut config: Config = plain.parse().map_err(|_| {
             "the URL in --to is invalid, or has an unknown option \
                  (see docs/operate/mirror.md#connect)"
         })?;
+        // The rows and the password must not go to any server that answers.
+        if !plain.contains("sslmode=") && !config.get_hosts().iter().all(is_on_this_machine) {
+            let separator = if plain.ends_with('?') && !url.ends_with('?') { '?' } else { '&' };
+            return Postgres::new(&format!("{url}{separator}sslmode=verify-full"), schema);
+        }
         if let (None, Ok(password)) = (config.get_password(), std::env::var("PGPASSWORD")) {
             config.password(password);
         }

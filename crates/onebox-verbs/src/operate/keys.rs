@@ -24,7 +24,7 @@ enum Action {
     Create {
         /// Name of the caller, which the log contains
         name: String,
-        /// Tenant that the key is valid for [default: all]
+        /// Tenant that the key is valid for, or * for all [default: all, for the role admin or while there is only one]
         #[arg(long, value_delimiter = ',', value_parser = values::item())]
         tenant: Vec<String>,
         /// Role of the caller; `admin` for all tenants may copy, erase and change everything

@@ -69,7 +69,7 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
 /// Returns the traces of a node, oldest first.
 fn fetch(settings: &Settings, arguments: &Args, node: &str) -> Result<Vec<Value>, String> {
     let slow_ms = arguments.slow;
-    let api = AdminApi::with_client(client_at(settings, node)?, arguments.target.token()?)?;
+    let api = AdminApi::with_client(client_at(settings, node)?, arguments.target.token(settings)?)?;
     let TraceList { mut traces, slow_ms: kept_ms, .. } =
         api.call(ListTraces, &TraceQuery { slow_ms: slow_ms.unwrap_or(0) })?;
     if slow_ms.is_some_and(|wanted| wanted < kept_ms) {

@@ -82,10 +82,16 @@ pub(super) struct Listen {
     /// Address for clients [default: 127.0.0.1:8080]
     #[arg(long, value_name = "ADDR")]
     listen: Option<String>,
+    /// For development: requests from this machine need no token, unless gateway.authentication is set
+    #[arg(long)]
+    dev: bool,
 }
 
 impl Listen {
-    pub(super) fn apply(&self, settings: Settings) -> Result<Settings, String> {
+    pub(super) fn apply(&self, mut settings: Settings) -> Result<Settings, String> {
+        if self.dev && settings.gateway.authentication.is_empty() {
+            "local".clone_into(&mut settings.gateway.authentication);
+        }
         let Some(listen) = &self.listen else { return Ok(settings) };
         let invalid = |_| format!("--listen {listen:?} is not an address like 127.0.0.1:8080");
         Ok(Settings { listen: listen.parse().map_err(invalid)?, ..settings })

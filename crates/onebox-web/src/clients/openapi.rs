@@ -181,7 +181,7 @@ impl Describer<'_> {
                 "headers": response_headers(),
                 "securitySchemes": schemes,
             },
-            // Public methods and nodes on loopback need no token.
+            // Public methods and nodes for development need no token.
             "security": Vec::from_iter(security),
         })
     }
@@ -230,7 +230,7 @@ impl Describer<'_> {
             "responses": self.responses(method, &specs),
             "x-read-only": method.info.read_only,
             "x-public": method.info.is_public,
-            "x-allow": method.info.allow,
+            "x-allow": method.info.required_roles(),
             "x-specs": specs.iter().map(|spec| self.spec(spec)).collect::<Vec<_>>(),
         });
         if route.declared.body {

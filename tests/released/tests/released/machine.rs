@@ -204,7 +204,12 @@ impl Machine {
         let archive = format!("file://{}", self.path("archive").display());
         let expand = |word: &str| if word == "ARCHIVE" { archive.clone() } else { word.to_owned() };
         command.args(line.split_whitespace().map(expand)).current_dir(self.path(""));
-        command.env_clear().envs(self.variables.iter().map(|(name, value)| (name, expand(value))));
+        command.env_clear();
+        // Earlier releases need no token on loopback by default, and lack this value.
+        if self.binaries == this_build() {
+            command.env("ONEBOX_GATEWAY_AUTHENTICATION", "local");
+        }
+        command.envs(self.variables.iter().map(|(name, value)| (name, expand(value))));
         command
     }
 

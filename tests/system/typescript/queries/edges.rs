@@ -223,6 +223,7 @@ fn equal_ids_of_two_kinds_are_different_callers() {
     let messages = "message EnterRequest { string user = 1; bool is_bare = 2; }
         message Entered { string token = 1 [(onebox.field).login_token = true]; string caller = 2; }
         message Done";
+    project.edit("office.proto", "edition: 2027", "edition: 2027 public: false");
     project.edit("office.proto", "rpc SignUp", method);
     project.edit("office.proto", "message Done", messages);
     let code = r##"import { feature } from "#onebox"; import { Enter } from "#schema";

@@ -92,3 +92,24 @@ fn a_unique_index_compares_the_values_of_different_persons() {
     let taken = server.connect().send(&write(9, 0, "first2")).unwrap();
     assert_eq!(taken.status, 409, "{taken}");
 }
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn an_erasure_reaches_the_rows_that_were_dropped_before_a_mark() {
+    let (_turn, project) = (turn(), notes("marked-after-drop"));
+    let server = project.serve(&[], &[("ONEBOX_WITHOUT_KEYRING", "true")]);
+    let run = |words: &str| project.run_at(&server, words);
+    server.connect().succeed(&write(1, 1, "first"));
+    project.edit(PROTO, NOTES, &format!(r#"{NOTES} from_rows: "notes""#));
+    let conversion = r##"import { convert } from "#onebox"; import { Note } from "#schema";
+        convert(Note, (old) => ({ ...old }) as never);"##;
+    project.write("src/conversion.ts", conversion);
+    run("push --unchecked --accept-loss").unwrap();
+    mark_titles(&project);
+    run("push --unchecked").unwrap();
+    run("person erase 1 --yes").unwrap();
+    run("export --dropped notes --out former.sqlite").unwrap();
+    let database = rusqlite::Connection::open(project.path("former.sqlite")).unwrap();
+    let titles = "SELECT group_concat(id || ' ' || coalesce(title, '')) FROM notes";
+    assert_eq!(database.query_row(titles, [], |it| it.get::<_, String>(0)).unwrap(), "1 ,2 first2");
+}

@@ -21,6 +21,7 @@ use crate::request::problem::Problem;
 use crate::state::call_traces::reject_streamed;
 use crate::state::gateway::{Gateway, Protocol, forbidden_tenant};
 use crate::state::logins::LoginCall;
+use crate::state::retries;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -294,7 +295,7 @@ fn call_of(
         Protocol::Json => gateway.service.request_from_json(method, request, &[]),
     };
     let consistency = headers.consistency.as_ref().filter(|_| info.read_only);
-    Ok(Call {
+    let mut call = Call {
         method,
         tenant,
         key: (!key.is_empty() && !info.read_only).then(|| key.into_owned()),
@@ -303,5 +304,7 @@ fn call_of(
         deadline: headers.timeout,
         trace: headers.trace,
         body: body.map_err(Problem::bad_request)?,
-    })
+    };
+    retries::describe(gateway, &mut call, headers.kind);
+    Ok(call)
 }

@@ -6,7 +6,8 @@
 //! and each caller gets separate runs.
 //!
 //! A shared run cannot check a login. The watch of a user therefore also follows a *probe*: a query
-//! that reads only the rows of that login, and fails when it ends.
+//! that reads only the rows of that login, and fails when it ends. The probe can lag behind a result,
+//! so the watch also checks the login before it passes on a shared result.
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ use crate::request::problem::Problem;
 use crate::request::routes::RouteMatch;
 use crate::state::gateway::Gateway;
 use crate::state::live_queries::{Latest, Message, Query};
+use crate::state::logins::confirm_login;
 
 pub(super) struct Watch {
     gateway: Arc<Gateway>,
@@ -100,6 +102,19 @@ impl Watch {
                     message = self.next_result() => message,
                 };
                 self.probe = probe;
+                if message.as_ref().is_some_and(|it| self.last != Some(it.hash))
+                    && self.results.as_ref().is_some_and(|it| it.is_shared)
+                {
+                    let Query { tenant, method, caller, .. } = &self.query;
+                    match Box::pin(confirm_login(&self.gateway, tenant, *method, caller)).await {
+                        Ok(()) => {}
+                        Err(problem) if is_temporary(&problem) => {
+                            self.results = None;
+                            continue;
+                        }
+                        Err(problem) => return Err(problem),
+                    }
+                }
                 message
             } else {
                 if self.last.is_some() {

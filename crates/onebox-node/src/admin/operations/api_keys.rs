@@ -3,21 +3,23 @@
 use onebox_admin::{
     ApiKeyId, ApiKeyList, CreateApiKey, Empty, ListApiKeys, NewApiKey, RevokeApiKey, Token,
 };
-use onebox_gateway::check_tenant_name;
+use onebox_gateway::{check_tenant_name, name_of_new_key};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
+use onebox_service::usage::{UsageQuery, UsageReport};
 use onebox_service::{Code, Timestamp};
 
 use super::{Execute, Operator, Route};
 use crate::access::authentication::{create_api_key, seconds_since_1970};
 use crate::admin::Address;
-use crate::admin::client::{STATUS_INTERVAL, complete};
+use crate::admin::client::{STATUS_INTERVAL, complete, decode};
 use crate::admin::error::{OperationError, refuse};
 use crate::peers::wire::{ReplyMessage, RequestBody};
 
 pub(super) const ROUTES: &[Route] =
     &[Route::of(ListApiKeys), Route::of(CreateApiKey), Route::of(RevokeApiKey)];
 
+const ALL_TENANTS: &str = "*";
 const DAY_SECONDS: u64 = 24 * 3_600;
 /// The queries for a committed key. A node that lags for longer gets the key later.
 const KEY_QUERIES_MAX: usize = 40;
@@ -33,15 +35,30 @@ impl Execute for ListApiKeys {
 
 impl Execute for CreateApiKey {
     fn check(new: &NewApiKey) -> Result<(), String> {
-        new.tenants.iter().try_for_each(|tenant| check_tenant_name(tenant))
+        new.tenants.iter().filter(|it| *it != ALL_TENANTS).try_for_each(|it| check_tenant_name(it))
     }
 
-    fn execute(operator: &Operator<'_>, new: NewApiKey) -> Result<Token, OperationError> {
+    fn execute(operator: &Operator<'_>, mut new: NewApiKey) -> Result<Token, OperationError> {
+        let is_admin = new.roles.iter().any(|role| role == "admin");
+        if new.tenants.is_empty() && !is_admin && has_further_tenants(operator)? {
+            return refuse(
+                Code::InvalidArgument,
+                "the cluster has several tenants; name those of the key with --tenant, or `*` for all"
+                    .to_owned(),
+            );
+        }
+        if new.tenants.iter().any(|tenant| tenant == ALL_TENANTS) {
+            new.tenants.clear();
+        }
         let expires_at =
             new.days.map_or(0, |days| seconds_since_1970() + u64::from(days) * DAY_SECONDS);
-        let (key, token) = create_api_key(new.name, new.tenants, new.roles, expires_at)
+        let keys = ListApiKeys::execute(operator, Empty {})?.keys;
+        let is_taken = keys.iter().any(|key| key.name == new.name);
+        let name =
+            name_of_new_key(&new.name, is_taken, operator.schema, &operator.settings.gateway);
+        let (key, token) = create_api_key(name, new.tenants, new.roles, expires_at)
             .or_else(|error| refuse(Code::InvalidArgument, error))?;
-        if ListApiKeys::execute(operator, Empty {})?.keys.len() >= API_KEYS_MAX {
+        if keys.len() >= API_KEYS_MAX {
             return refuse(
                 Code::ResourceExhausted,
                 format!("there are {API_KEYS_MAX} API keys already; revoke unused ones"),
@@ -64,6 +81,19 @@ impl Execute for RevokeApiKey {
         }
         set(operator, ApiKey { id, ..ApiKey::default() })
     }
+}
+
+/// Returns true if the cluster has another tenant than `default`.
+fn has_further_tenants(operator: &Operator<'_>) -> Result<bool, OperationError> {
+    let query = UsageQuery { after: Some(String::new()), has_default_tenant: false };
+    let body = PartitionCommand::Usage(query).into();
+    for partition in 0..complete(operator.client().status(&operator.at))?.partitions {
+        let response = complete(operator.client_of(partition).response_of_leader(&operator.at, &body));
+        if decode::<UsageReport>(&response?)?.tenants.iter().any(|it| it.name != "default") {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn keys_at(operator: &Operator<'_>, at: &Address) -> Result<Vec<ApiKey>, OperationError> {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_admin::{PersonDataPage, UnprotectedReason, UnprotectedValues};
+use onebox_service::login::password::is_password_hash;
 use onebox_service::personal::{Opener, Stored, Unprotected};
 use onebox_service::{Fault, Sealed};
 
@@ -96,6 +97,7 @@ impl Findings {
         fields.visit(name, own, &mut |it| {
             if self.examples.len() < EXAMPLES_MAX
                 && let Ok(text) = str::from_utf8(it.value)
+                && !is_password_hash(text)
             {
                 self.examples.insert(text.chars().take(EXAMPLE_CHARS_MAX).collect());
             }

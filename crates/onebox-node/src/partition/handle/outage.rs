@@ -40,6 +40,15 @@ impl PartitionHandle {
 
     pub(crate) fn set_reachable_leader(&self, leader: Option<u64>) {
         self.reachable_leader.store(leader.unwrap_or(0), Ordering::Release);
+        if leader.is_some() {
+            self.leader_reached_at.store(self.uptime(), Ordering::Release);
+        }
+    }
+
+    /// Returns the time since the node has last reached a leader, or since its start.
+    pub(crate) fn time_without_leader(&self) -> Duration {
+        let reached_at = self.leader_reached_at.load(Ordering::Acquire);
+        Duration::from_micros(self.uptime().saturating_sub(reached_at))
     }
 
     /// Returns true if the node has received the API keys and the added partitions since its start.

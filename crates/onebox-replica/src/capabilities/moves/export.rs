@@ -11,6 +11,7 @@ use std::ops::ControlFlow;
 use onebox_service::keyspace::PLATFORM_TABLE;
 use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::mutant::mutant;
+use onebox_service::table::PageKey;
 use onebox_service::{Fault, Keyspace, TenantId, keyspace, row_numbers, row_treatment, usage};
 use onebox_store::state::State;
 
@@ -119,10 +120,17 @@ impl Export {
         (last_event, tenant_bytes): (u64, u64),
         bytes_max: usize,
     ) -> Result<(), Fault> {
-        let rows = match self.cursor.take() {
+        let mut rows = match self.cursor.take() {
             Some(cursor) => self.read_range(space, &cursor, bytes_max)?,
             None => self.read_changed(space, bytes_max)?,
         };
+        // The destination gives the tenant another hash key, from which another key would follow.
+        if state.batches == 0
+            && let Some(key) = PageKey::of(space, state.source.id())?
+        {
+            let row_key = PageKey::row_key(state.source.id()).split_off(self.prefix.len());
+            rows.push(RowChange { key: row_key, value: Some(key.to_row()) });
+        }
         state.batches += 1;
         state.rows += rows.len() as u64;
         state.percent = match self.cursor {

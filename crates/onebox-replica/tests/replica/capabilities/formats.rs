@@ -3,12 +3,13 @@
 use onebox_replica::capabilities::timelines::{PauseOutgoing, ResumeOutgoing};
 use onebox_replica::capabilities::versions::ActivateFormat;
 use onebox_replica::{Input, Limits, Origin, PartitionCommand, Token};
-use onebox_service::attempt::Reply;
-use onebox_service::{Code, FaultKind, Format, format};
+use onebox_service::attempt::{Command, Reply};
+use onebox_service::login::retry::Retry;
+use onebox_service::{Caller, Code, FaultKind, Format, format};
 use onebox_store::format_file;
 
 use crate::capabilities::timers::{pass, schedule};
-use crate::harness::{Harness, Member, SECOND, was_repeated};
+use crate::harness::{Harness, Member, SECOND, set, was_repeated, with_key};
 use crate::service::Replay;
 
 /// Returns a partition that a build with this newest format has created, with a timer.
@@ -78,6 +79,26 @@ fn an_activation_needs_a_build_with_the_format_and_can_be_repeated() {
     assert_eq!(was_repeated(&activate(&mut harness, Format::V7)), Ok(false));
     assert_eq!(harness.replica.status().format, Format::V7);
     assert_eq!(was_repeated(&activate(&mut harness, Format::V7)), Ok(true));
+}
+
+#[test]
+fn the_keys_of_format_6_still_match_when_each_person_has_their_own() {
+    let send = |harness: &mut Harness, name: &str, key: &str| {
+        let (session, sequence) = (harness.session(), harness.next());
+        let mut attempt = with_key(key, set(session, sequence, "cell", b"value"));
+        let Command::Call { caller, .. } = &mut attempt.command else { unreachable!() };
+        *caller = Caller::user(name, &[]);
+        Retry { is_of_person: true, secrets: vec![7], ..Retry::default() }.attach(caller);
+        was_repeated(&harness.execute(attempt))
+    };
+    let mut harness = with_build(of_build(Format::V6), Format::V7);
+    assert_eq!(send(&mut harness, "ann", "old"), Ok(false));
+    // A leader of release 0.4.0 must find the same rows.
+    assert_eq!(send(&mut harness, "bob", "old"), Err(Code::Aborted));
+    activate(&mut harness, Format::V7);
+    for (name, is_repeated) in [("ann", true), ("bob", false), ("bob", true), ("ann", true)] {
+        assert_eq!(send(&mut harness, name, "old"), Ok(is_repeated), "{name}");
+    }
 }
 
 #[test]

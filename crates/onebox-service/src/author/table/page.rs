@@ -1,8 +1,9 @@
 //! Divides a scan into pages with tokens, as in Google's AIP-158.
 //!
-//! A token is base64url of a checksum (8 bytes, little endian) and the key of the last row, without
-//! the prefix of the scan. The checksum covers table, index, prefix, direction and key. It omits
-//! the id of the tenant, which a move changes.
+//! A token is base64url of the key of the last row, without the prefix of the scan. It is
+//! [encrypted](super::page_key) together with table, index, prefix and direction. It omits the id of
+//! the tenant, which a move changes. A *clear* token begins with a checksum of all these instead (8
+//! bytes, little endian).
 //!
 //! Invariant: a token only narrows a scan. Even a forged token leads to no row outside of it.
 
@@ -12,7 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Cursor, Entry, Index, Row, Scan, decode, row_of_entry};
+use super::{Cursor, Entry, Index, PageRules, Row, Scan, decode, row_of_entry};
 use crate::storage::keyspace::{self, Bytes};
 use crate::{Code, Outcome, Read, Refusal};
 
@@ -103,7 +104,7 @@ impl<R: Row> Scan<'_, R> {
     /// Returns the token of the page that follows a row of this scan.
     #[must_use]
     pub fn token_after(&self, row: &R) -> String {
-        self.cursor.token_after(&self.key_of(row), self.prefix_bytes)
+        self.cursor.token_after(self.read, &self.key_of(row), self.prefix_bytes)
     }
 
     /// Returns the key of a row in the scanned index.
@@ -165,15 +166,21 @@ impl Cursor {
             }
         };
         if !page_token.is_empty() {
-            self.skip_past(self.key_of_token(page_token, prefix_bytes)?);
+            self.skip_past(self.key_of_token(read, page_token, prefix_bytes)?);
         }
         let (rows, last_key) = self.first_rows(read, rows_max, decode);
-        let token = last_key.map(|key| self.token_after(&key, prefix_bytes));
+        let token = last_key.map(|key| self.token_after(read, &key, prefix_bytes));
         Ok(Page { rows, next_page_token: token.unwrap_or_default() })
     }
 
-    fn token_after(&self, key: &[u8], prefix_bytes: usize) -> String {
-        seal(self.checksum(key), key.get(prefix_bytes..).unwrap_or_default())
+    fn token_after(&self, read: &dyn Read, key: &[u8], prefix_bytes: usize) -> String {
+        let (prefix, position) = key.split_at(prefix_bytes.min(key.len()));
+        match read.lend_page_rules() {
+            PageRules { key: Some(secret), issues_clear: false, .. } => {
+                URL_SAFE_NO_PAD.encode(secret.encrypt(&self.identity(prefix), position))
+            }
+            _ => seal(self.checksum(key), position),
+        }
     }
 
     /// Also returns the key of the last row, if more rows follow.
@@ -212,15 +219,26 @@ impl Cursor {
         (rows, has_more.then(|| keys[last_key].to_vec()))
     }
 
-    fn key_of_token(&self, token: &str, prefix_bytes: usize) -> Outcome<Vec<u8>> {
-        let key = |position: &[u8]| [&self.from[..prefix_bytes], position].concat();
-        Ok(key(&unseal(token, |position| self.checksum(&key(position)))?))
+    fn key_of_token(&self, read: &dyn Read, token: &str, prefix_bytes: usize) -> Outcome<Vec<u8>> {
+        let prefix = &self.from[..prefix_bytes];
+        let key = |position: &[u8]| [prefix, position].concat();
+        let rules = read.lend_page_rules();
+        let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
+        match rules.key.and_then(|secret| secret.decrypt(&self.identity(prefix), &bytes)) {
+            Some(position) => Ok(key(&position)),
+            None if rules.refuses_clear => Err(invalid(FOREIGN_TOKEN)),
+            None => Ok(key(&unseal(token, |position| self.checksum(&key(position)))?)),
+        }
     }
 
     fn checksum(&self, key: &[u8]) -> [u8; 8] {
+        xxh3_64(&self.identity(key)).to_le_bytes()
+    }
+
+    /// Returns the direction of the scan, and a key or a prefix without its tenant.
+    fn identity(&self, key: &[u8]) -> Vec<u8> {
         let key = keyspace::split(key).expect("the key has a head");
-        let covered = (key.table, key.index, self.direction as u32, key.fields);
-        xxh3_64(&foundationdb_tuple::pack(&covered)).to_le_bytes()
+        foundationdb_tuple::pack(&(key.table, key.index, self.direction as u32, key.fields))
     }
 }
 

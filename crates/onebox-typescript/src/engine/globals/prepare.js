@@ -8,15 +8,18 @@ const signer = {
     host.Secrets("equal", signer.sign(text), `${signature}`.toWellFormed()),
 };
 
+/** @type {Code} */
+const hashWith = (name, password, cost) =>
+  host.Secrets(name, password, cost?.memoryKib ?? 19_456, cost?.passes ?? 2);
+
 /** @type {Record<string, Code>} */
 const secrets = {
   ...signer,
-  hashPassword: (password, cost) =>
-    host.Secrets("hashPassword", password, cost?.memoryKib ?? 19_456, cost?.passes ?? 2),
+  hashPassword: (password, cost) => hashWith("hashPassword", password, cost),
   verifyPassword(password, hash, cost) {
     if (hash) return host.Secrets("verifyPassword", password, hash);
     // A fast response would reveal that the user is unknown.
-    secrets.hashPassword(password, cost);
+    hashWith("missPassword", password, cost);
     return false;
   },
 };

@@ -125,7 +125,11 @@ pub(super) fn prepare(
     let tenants = fills.tenants()?;
     let connect = || {
         let node = target.of_same_node(context).ok()?;
-        AdminApi::with_client(node.client(context).ok()?, node.token().ok()?).ok()
+        AdminApi::with_client(
+            node.client(context).ok()?,
+            node.token(context.settings().ok()?).ok()?,
+        )
+        .ok()
     };
     flags.accept(plan(&change, version, &mut Survey::new(connect, || Some(tenants.clone()))))?;
     if flags.dry_run {

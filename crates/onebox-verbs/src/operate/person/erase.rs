@@ -80,10 +80,9 @@ pub(super) fn run(context: &Context<'_>, arguments: &Args) -> Result<(), String>
 
 /// A failed search must not prevent an erasure, so the survey only notes the failure.
 fn survey(context: &Context<'_>, arguments: &Args, extent: Extent) -> Survey {
-    let api = arguments
-        .target
-        .of_same_node(context)
-        .and_then(|target| AdminApi::with_client(target.client(context)?, target.token()?));
+    let api = arguments.target.of_same_node(context).and_then(|target| {
+        AdminApi::with_client(target.client(context)?, target.token(context.settings()?)?)
+    });
     api.map_or_else(Survey::failed, |api| {
         Survey::take(&api.for_tenant(&arguments.tenant), &arguments.person, extent)
     })

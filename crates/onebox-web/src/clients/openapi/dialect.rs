@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use onebox_contract::dialect::{Dialect, fill, header_fields, success_status};
+use onebox_contract::dialect::{Dialect, HeaderForm, fill, header_fields, success_status};
 use onebox_service::MethodInfo;
 use onebox_spec::Catalogue;
 use prost_reflect::{FieldDescriptor, MethodDescriptor, ServiceDescriptor};
@@ -77,15 +77,37 @@ fn add_headers(
     method: &MethodDescriptor,
     describe: impl Fn(&FieldDescriptor) -> Value,
 ) {
+    let describe = |field: &FieldDescriptor, name: &str| {
+        let mut parameter = describe(field);
+        match HeaderForm::of(field, name) {
+            HeaderForm::Date => {
+                let examples = ["Sun, 06 Nov 1994 08:49:37 GMT"];
+                parameter["schema"] =
+                    json!({ "type": "string", "format": "http-date", "examples": examples });
+            }
+            HeaderForm::Seconds => parameter["schema"] = json!({ "type": "integer", "minimum": 0 }),
+            HeaderForm::AsInJson => {}
+        }
+        parameter
+    };
     for (field, name) in header_fields(&method.output()) {
-        let Value::Object(mut header) = describe(&field) else { continue };
+        let Value::Object(mut header) = describe(&field, &name) else { continue };
         header.retain(|member, _| member == "description" || member == "schema");
         operation["responses"]["200"]["headers"][name] = header.into();
     }
     let Some(parameters) = operation["parameters"].as_array_mut() else { return };
     for (field, name) in header_fields(&method.input()) {
         parameters.retain(|it| it["in"] != "query" || it["name"] != field.name());
-        let mut parameter = describe(&field);
+        // A parameter must be unique, and the field replaces the one that onebox itself reads.
+        let is_same = |other: &Value| match other["name"].as_str() {
+            Some(other_name) => other["in"] == "header" && name.eq_ignore_ascii_case(other_name),
+            None => {
+                other["$ref"] == "#/components/parameters/IdempotencyKey"
+                    && name.eq_ignore_ascii_case("idempotency-key")
+            }
+        };
+        parameters.retain(|it| !is_same(it));
+        let mut parameter = describe(&field, &name);
         (parameter["in"], parameter["name"]) = (json!("header"), json!(name));
         parameters.push(parameter);
     }

@@ -18,7 +18,7 @@ export type LiveArguments<Name extends keyof ClientMethods> = {} extends ClientM
   : [request: ClientMethods[Name]["request"] | null];
 
 /** Passes a client to the hooks. They drop their data and connections when `client` or `user` changes. */
-export function ClientProvider(properties: { client: SERVICE_CLASSClient; user?: string | number | null; children?: ReactNode }): ReactElement;
+export function ClientProvider(properties: { client: SERVICE_CLASSClient; user: string | number | null; children?: ReactNode }): ReactElement;
 
 /** Returns the client of the provider. */
 export function useClient(): SERVICE_CLASSClient;

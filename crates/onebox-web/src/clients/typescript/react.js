@@ -19,8 +19,10 @@ const SKIPPED = { isLoading: false, isConnected: false };
 const EMPTY_LIST = { items: [], hasMore: false };
 const ScopeContext = createContext(/** @type {Scope | undefined} */ (undefined));
 
-/** @param {{ client: Client, user?: string | number | null, children?: import("react").ReactNode }} properties */
+/** @param {{ client: Client, user: string | number | null, children?: import("react").ReactNode }} properties */
 export function ClientProvider({ client, user, children }) {
+  // An open stream would keep showing the data of the previous person.
+  if (user === undefined) throw new Error("ClientProvider needs the property `user`: the id of the person who is logged in, or null");
   const value = useMemo(() => ({ client, user, watches: new Map() }), [client, user]);
   return createElement(ScopeContext.Provider, { value }, children);
 }

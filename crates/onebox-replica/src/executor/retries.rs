@@ -1,0 +1,157 @@
+//! Recognizes the retry of a call by its idempotency key, and selects the key that a new call stores.
+//!
+//! Invariants: a retry executes at most once, also after a login or a logout. No caller receives the
+//! response to another one. Until format 7 is active, the keys are those of release 0.4.0, whose
+//! leader may receive the next retry.
+
+use std::borrow::Cow;
+
+use onebox_service::login::retry::{self, Retry};
+use onebox_service::mutant::mutant;
+use onebox_service::pushed::with_active;
+use onebox_service::{Caller, Fault, Format, MethodId, TenantId};
+
+use super::Executor;
+use super::call::fingerprint;
+use crate::requests::idempotency_keys::{KnownKey, has_taken_effect};
+
+/// A call with an idempotency key. `'k` is the lifetime of the key.
+pub(super) struct KeyedCall<'k, 'c> {
+    pub(super) tenant: TenantId,
+    pub(super) key: &'k str,
+    pub(super) caller: &'c Caller,
+    pub(super) retry: &'c Retry,
+    pub(super) method: MethodId,
+    pub(super) body: &'c [u8],
+    pub(super) without_secrets: &'c [u8],
+}
+
+/// The stored form of a key, and the hashes of its request.
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct Identity<'k> {
+    pub(super) key: Cow<'k, str>,
+    /// Omits personal fields, because it would confirm a guess after an erasure.
+    pub(super) fingerprint: u128,
+    /// Also covers these fields. It is stored sealed, and also recognizes a request from before they
+    /// were marked.
+    pub(super) whole: Option<u128>,
+}
+
+impl Executor {
+    /// Returns the identity under which a new call is stored, and the earlier use of its key.
+    pub(super) fn recognize<'k>(
+        &mut self,
+        call: &KeyedCall<'k, '_>,
+    ) -> Result<(Identity<'k>, KnownKey), Fault> {
+        let KeyedCall { tenant, key, caller, retry, .. } = *call;
+        let is_active = self.writer.active_format()? >= Format::V7;
+        let identity = match (is_active, retry.is_of_person) {
+            (false, _) => self.identity_as_sent(call)?,
+            (true, false) => self.identity(call, key.into(), caller, retry)?,
+            // The key names the person, so the hashes can equal those of a stranger.
+            (true, true) => {
+                let own = retry::key_of_person(key, &caller.name);
+                self.identity(call, own.into(), &Caller::default(), retry)?
+            }
+        };
+        let mut known = self.look_up_identity(tenant, &identity)?;
+        let is_unused = |known: &KnownKey| matches!(known, KnownKey::New | KnownKey::TableFull(_));
+        let may_be_older = match retry.is_of_person {
+            true => is_unused(&known),
+            false => known == KnownKey::DifferentRequest && *retry != Retry::default(),
+        };
+        if is_active && may_be_older {
+            let older = self.identity_as_sent(call)?;
+            match self.look_up_identity(tenant, &older)? {
+                // An API key has this key, unless the hash of format 6 has covered a tracing header.
+                KnownKey::DifferentRequest if retry.attempt_fields.is_empty() => {}
+                older if is_unused(&older) => {}
+                older => known = older,
+            }
+        }
+        if is_active && is_unused(&known) && self.was_sent_by_other_caller(call, &identity)? {
+            known = KnownKey::OtherCaller;
+        }
+        Ok((identity, known))
+    }
+
+    /// Returns the identity of format 6, which the rows of imports have, too.
+    pub(super) fn identity_as_sent<'k>(
+        &self,
+        call: &KeyedCall<'k, '_>,
+    ) -> Result<Identity<'k>, Fault> {
+        self.identity(call, call.key.into(), call.caller, &Retry::default())
+    }
+
+    fn identity<'k>(
+        &self,
+        call: &KeyedCall<'_, '_>,
+        key: Cow<'k, str>,
+        caller: &Caller,
+        retry: &Retry,
+    ) -> Result<Identity<'k>, Fault> {
+        let (service, method) = (&*self.writer.service, call.method);
+        let prepared = service.preparation(method).map(|it| it.public_part(service, call.body));
+        let request = prepared.as_deref().unwrap_or(call.without_secrets);
+        let request = retry::without_fields(request, &retry.attempt_fields);
+        let name = service.schema().info(method).name;
+        let hash = |request: &[u8]| match &retry.secrets[..] {
+            [] => fingerprint(caller, name, request),
+            secrets => fingerprint(caller, name, &[request, secrets].concat()),
+        };
+        let blank = with_active(service, &self.writer.state, method, |service, method| {
+            let fields = service.personal_fields()?;
+            let name = service.schema().info(method).request;
+            fields.has(name).then(|| fields.blank(name, &request))
+        })?;
+        Ok(match blank {
+            None => Identity { key, fingerprint: hash(&request), whole: None },
+            Some(blank) => Identity { key, fingerprint: hash(&blank), whole: Some(hash(&request)) },
+        })
+    }
+
+    /// Returns true if a person repeats the effective request of a stranger, or the reverse.
+    fn was_sent_by_other_caller(
+        &self,
+        call: &KeyedCall<'_, '_>,
+        identity: &Identity<'_>,
+    ) -> Result<bool, Fault> {
+        let keys = match retry::sent_by_stranger(call.key) {
+            Some(key) => retry::keys_of_persons(key),
+            None if call.retry.is_of_person => {
+                let key = retry::key_of_stranger(call.key);
+                key.clone()..key + "\u{1}"
+            }
+            None => return Ok(false),
+        };
+        let (state, now) = (&self.writer.state, self.writer.open.time);
+        has_taken_effect(state, call.tenant, &keys, identity.fingerprint, now)
+    }
+
+    fn look_up_identity(
+        &mut self,
+        tenant: TenantId,
+        Identity { key, fingerprint, whole }: &Identity<'_>,
+    ) -> Result<KnownKey, Fault> {
+        match (self.look_up_key(tenant, key, (*fingerprint, *whole))?, whole) {
+            (KnownKey::DifferentRequest, Some(unmarked)) => {
+                self.look_up_key(tenant, key, (*unmarked, *whole))
+            }
+            (known, _) => Ok(known),
+        }
+    }
+
+    pub(super) fn look_up_key(
+        &mut self,
+        tenant: TenantId,
+        key: &str,
+        fingerprints: (u128, Option<u128>),
+    ) -> Result<KnownKey, Fault> {
+        let tenant = match mutant("tenants share idempotency keys") {
+            true => TenantId::DEFAULT,
+            false => tenant,
+        };
+        let now = self.writer.open.time;
+        self.writer.requests.known_key(&self.writer.state, tenant, key, fingerprints, now)
+    }
+}
