@@ -185,7 +185,11 @@ impl Connection {
             }
             let (name, value) =
                 line.split_once(':').ok_or_else(|| malformed(&format!("header {line:?}")))?;
-            headers.insert(name.to_ascii_lowercase(), value.trim().to_owned());
+            // Several lines with one name are one list.
+            headers
+                .entry(name.to_ascii_lowercase())
+                .and_modify(|list: &mut String| list.extend([", ", value.trim()]))
+                .or_insert_with(|| value.trim().to_owned());
         }
         let length = headers.get("content-length").and_then(|text: &String| text.parse().ok());
         let length = if matches!(status, 204 | 304) { Some(0) } else { length };

@@ -236,8 +236,8 @@ impl Tx<'_> {
 
     /// Ends all logins of a user, for example after a change of the password or of the roles.
     ///
-    /// The user `7` of the kind `customer` can have logins as `7` and as `customer:7`. Without a
-    /// login as `7`, that name stands for the user 7 of each kind.
+    /// The user `7` of the kind `customer` can have logins as `7` and as `customer:7`. Unless a
+    /// login as `7` states its kind, that name stands for the user 7 of each kind.
     pub fn end_logins(&mut self, user: impl Display) {
         let user = user.to_string();
         let others = self.other_spellings(&user);
@@ -260,8 +260,16 @@ impl Tx<'_> {
                 };
                 logins(id.to_owned()).filter(is_of_kind).collect()
             }
-            None if kinds.len() > 1 && !logins_of(self, user).is_empty() => Vec::new(),
-            None => kinds.iter().flat_map(|kind| logins(format!("{kind}:{user}"))).collect(),
+            None => {
+                let bare =
+                    logins_of(self, user).into_iter().filter_map(|it| stored(self, user, it));
+                let named = Vec::from_iter(bare.map(|login| login.kind));
+                let is_meant = |kind: &&String| {
+                    named.is_empty() || named.iter().any(|it| it.is_empty() || it == *kind)
+                };
+                let meant = kinds.iter().filter(is_meant);
+                meant.flat_map(|kind| logins(format!("{kind}:{user}"))).collect()
+            }
         }
     }
 

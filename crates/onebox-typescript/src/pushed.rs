@@ -205,6 +205,13 @@ impl Pushed for PushedService {
         Ok(last.insert((ids, ServiceChange { base, ..change })).1.clone())
     }
 
+    fn judge(&self, old: &[u8], new: &[u8]) -> Outcome<()> {
+        let refuse = |problem| Refusal::platform(Code::FailedPrecondition, problem);
+        let old = if old.is_empty() { self.first_module() } else { old };
+        let [old, new] = [old, new].map(|code| Bundle::from_code(code).map_err(refuse));
+        change::judge(&old?.schema, &new?.schema).map_err(change::refusal).map_err(refuse)
+    }
+
     fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
         let (old, new) = (self.load(old)?, self.load(new)?);
         let mut losses = meaning::renamed(old.loaded, new.loaded);

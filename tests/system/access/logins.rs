@@ -104,16 +104,15 @@ fn attacks_through_a_gateway_node_get_no_token() {
     .map(|(method, request)| format!("{}\n", json!({ "method": method, "request": request })));
     assert!(responses(&stream(&gateway, &calls.concat(), "stale"))[3]["tokens"].is_object());
 
-    // A repeated key reveals nothing about a guess. It repeats tokens only for a refresh token.
+    // Another secret under a key is refused. A key repeats tokens only for a refresh token.
     let tokens = &succeed(log_in("ann", PASSWORD).keyed("login"))["tokens"];
-    for password in ["guess", PASSWORD] {
-        assert_eq!(succeed(log_in("ann", password).keyed("login")), json!({ "needsNewKey": true }));
-    }
+    assert_eq!(send(log_in("ann", "guess").keyed("login")).status, 409);
+    assert_eq!(succeed(log_in("ann", PASSWORD).keyed("login")), json!({ "needsNewKey": true }));
     let refresh = |token| Request::post("/v1/sessions:refresh", &json!({ "refreshToken": token }));
     let right = refresh(text(&tokens["refreshToken"]));
     let refreshed = succeed(right.clone().keyed("refresh"));
     assert_eq!(node.connect().succeed(&right.clone().keyed("refresh")), refreshed);
-    assert_eq!(succeed(refresh("guess").keyed("refresh")), json!({}));
+    assert_eq!(send(refresh("guess").keyed("refresh")).status, 409);
     let verify = |response: &Value| {
         let body = json!({ "accessToken": text(&response["tokens"]["accessToken"]) });
         send(Request::post("/v1/sessions:verify", &body)).status

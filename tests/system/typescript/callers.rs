@@ -1,5 +1,6 @@
 //! With the default settings, a caller does and sees only what the schema gives that caller.
 
+mod browser;
 mod responses;
 mod retries;
 
@@ -53,6 +54,12 @@ impl Shop {
         self.send(token, Request::get("/name")).json()["name"].clone()
     }
 
+    /// The tenant begins in the first partition.
+    fn create_tenant(&self, name: &str) {
+        let request = Request::post("/onebox/v1/tenants", &json!({ "name": name, "partition": 0 }));
+        assert_eq!(self.send(&self.key("root --role admin"), request).code(), "");
+    }
+
     /// Runs a verb that proves itself by the data directory.
     fn run(&self, words: &str) -> String {
         self.project.run(&format!("{words} --at data")).unwrap()
@@ -84,15 +91,20 @@ fn each_method_admits_the_callers_of_its_schema() {
         let is_admitted = |method: &&str| {
             let words = format!("call {method} {{}} --token {token}");
             let result = shop.project.run_at(&shop.node, &words);
-            assert!(result.as_ref().err().is_none_or(|it| it.contains("PERMISSION_DENIED")), "{result:?}");
+            assert!(
+                result.as_ref().err().is_none_or(|it| it.contains("PERMISSION_DENIED")),
+                "{result:?}"
+            );
             result.is_ok()
         };
-        Vec::from_iter(["ListOrders", "GetName", "Ban", "Remind", "Charged"].into_iter().filter(is_admitted))
+        Vec::from_iter(
+            ["ListOrders", "GetName", "Ban", "Remind", "Charged"].into_iter().filter(is_admitted),
+        )
     };
     assert_eq!(admitted(&ann), ["ListOrders", "GetName"]);
     assert_eq!(admitted(&staff), ["GetName", "Ban"]);
 
-    shop.run("tenant create acme");
+    shop.create_tenant("acme");
     check_error(shop.project.run("keys create bob"), "the cluster has several tenants");
     let bob = shop.key("bob --tenant *");
     assert_eq!(shop.send(&bob, Request::get("/name").with("Onebox-Tenant", "acme")).status, 200);
@@ -129,6 +141,22 @@ fn a_node_with_jwts_demands_the_decisions_of_new_code() {
     check_error(project.run_at(&node, "push --unchecked"), demand);
     project.edit("starter.proto", "edition: 2027", "edition: 2027 public: false");
     project.run_at(&node, "push --unchecked").unwrap();
+    let token = "message AddItemResponse { string token = 9 [(onebox.field).login_token = true];";
+    project.edit("starter.proto", "message AddItemResponse {", token);
+    check_error(project.run_at(&node, "push --unchecked"), "only administrators keep their JWTs");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_key_from_before_the_logins_keeps_its_name_also_after_its_revocation() {
+    let (_turn, shop) = (turn(), Shop::start("older-key"));
+    let mut create = shop.project.command(&[("ONEBOX_GATEWAY_SHARED_CALLERS", "*")]);
+    let key = super::run(create.args(["keys", "create", "customer:ann"])).unwrap();
+    shop.run(&format!("keys revoke {}", key.split('_').nth(1).unwrap()));
+    assert_eq!(shop.send(key.trim(), Request::get("/name")).status, 401);
+    assert!(!shop.run("keys list").contains("ann"));
+    assert_eq!(shop.send(&shop.sign_up("ann"), Request::get("/name")).status, 401);
+    assert_eq!(shop.name_of(&shop.key("customer:ann")), "customer:ann");
 }
 
 #[test]
@@ -144,7 +172,8 @@ fn a_node_that_is_cut_off_stops_trusting_keys_and_logins() {
     let other = Server::serve(command(&first.peer_address().to_string()), project.path("other"));
     other.await_voter();
     let shop = Shop { node: first.until_ready(), project };
-    let [login, key, admin] = [shop.sign_up("ann"), shop.key("till"), shop.key("root --role admin")];
+    let [login, key, admin] =
+        [shop.sign_up("ann"), shop.key("till"), shop.key("root --role admin")];
     let read = |token| shop.send(token, Request::get("/name").with("Onebox-Read", "stale")).status;
     other.kill();
     assert_eq!([read(&login), read(&key)], [200, 200]);
@@ -164,8 +193,8 @@ fn the_users_of_an_older_system_log_in_with_each_form_of_their_password() {
         let body = json!({ "name": name, "password": password });
         shop.send("", Request::post("/logins", &body)).status
     };
-    // A test vector of Openwall's crypt_blowfish.
-    let imported = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyoeW";
+    // The result of crypt(3) for the password `U*U`.
+    let imported = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
     shop.send("", Request::post("/users", &json!({ "name": "old", "imported": imported })));
     assert_eq!(["U*U", "U*V"].map(|it| log_in("old", it)), [200, 401]);
     let forms = ["Caf\u{e9} 1", "Cafe\u{301} 1", "Caf\u{e9} \u{ff11}"];

@@ -33,6 +33,10 @@ pub(crate) fn mount(router: Router, gateway: &Arc<Gateway>, metrics: &Metrics) -
                 let mut response =
                     Response::new(Body::from(format!("{}\n", problem.refusal.message)));
                 *response.status_mut() = problem.status;
+                if problem.status == StatusCode::UNAUTHORIZED {
+                    let scheme = HeaderValue::from_static("Bearer");
+                    response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
+                }
                 return response;
             }
             // The node reads file sizes.
@@ -48,6 +52,9 @@ pub(crate) fn mount(router: Router, gateway: &Arc<Gateway>, metrics: &Metrics) -
             let mut response = Response::new(Body::from(text));
             let media_type = HeaderValue::from_static(MEDIA_TYPE);
             response.headers_mut().insert(header::CONTENT_TYPE, media_type);
+            response
+                .headers_mut()
+                .insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
             response
         }
     };

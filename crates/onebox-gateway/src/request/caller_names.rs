@@ -12,10 +12,11 @@ use super::problem::Problem;
 use crate::backend::{Access, CallerKind};
 use crate::bounds::limits::GatewaySettings;
 
-const KEY_PREFIX: &str = "key:";
+/// The beginning of the name of a new API key in a service with logins.
+pub const KEY_PREFIX: &str = "key:";
 
-/// Returns the name of the caller with a new API key. `is_taken` is true if a key has the given name
-/// already, as before a rotation.
+/// Returns the name of the caller with a new API key. `is_taken` is true if a valid or revoked key has
+/// the given name already.
 pub fn name_of_new_key(
     name: &str,
     is_taken: bool,
@@ -25,8 +26,13 @@ pub fn name_of_new_key(
     let stays = is_taken
         || name.starts_with(KEY_PREFIX)
         || is_shared(settings, name)
-        || !Conventions::new(schema).has_logins;
+        || !has_logins(schema);
     if stays { name.to_owned() } else { format!("{KEY_PREFIX}{name}") }
+}
+
+/// Returns true if a method of a service can return the token of a login.
+pub fn has_logins(schema: &Schema) -> bool {
+    Conventions::new(schema).has_logins
 }
 
 /// Refuses a token of a service with logins, if a caller of another kind could have its name.

@@ -6,32 +6,13 @@ use onebox_contract::logins::{MarkedField, has_logins, paths_with};
 use onebox_service::{MethodId, Schema};
 use prost_reflect::{DescriptorPool, FieldDescriptor, MessageDescriptor, MethodDescriptor};
 
-/// The beginnings of the headers that clients, proxies and tracers set anew for each attempt.
-const ATTEMPT_HEADERS: [&str; 23] = [
-    "amzn-trace-id",
-    "appgw-trace-id",
-    "azure-ref",
-    "b3",
-    "baggage",
-    "cf-connecting-ip",
-    "cf-ray",
-    "client-request-id",
-    "cloud-trace-context",
-    "correlation-id",
-    "datadog-",
-    "envoy-",
-    "forwarded",
-    "real-ip",
-    "request-id",
-    "request-start",
-    "retry-",
-    "sentry-trace",
-    "span-id",
-    "trace-id",
-    "traceparent",
-    "tracestate",
-    "uber-trace-id",
-];
+/// The headers that clients, proxies and tracers set anew for each attempt, without a leading `x-`.
+const ATTEMPT_HEADERS: &str = "amz-cf-id amz-date amzn-trace-id appgw-trace-id azure-ref b3 baggage \
+    cf-connecting-ip cf-ray client-request-id cloud-trace-context correlation-id date fly-request-id \
+    forwarded forwarded-for real-ip request-id request-start retry-attempt retry-count sentry-trace \
+    span-id trace-id traceparent tracestate true-client-ip uber-trace-id via";
+/// The beginnings of further such headers.
+const ATTEMPT_PREFIXES: [&str; 2] = ["b3-", "datadog-"];
 
 #[derive(Default)]
 pub(crate) struct Conventions {
@@ -121,7 +102,8 @@ impl MethodConventions {
         let of_attempt = header_fields(&request).into_iter().filter(|(_, name)| {
             let name = name.to_ascii_lowercase();
             let name = name.strip_prefix("x-").unwrap_or(&name);
-            ["date", "via"].contains(&name) || ATTEMPT_HEADERS.iter().any(|it| name.starts_with(it))
+            ATTEMPT_HEADERS.split(' ').any(|it| it == name)
+                || ATTEMPT_PREFIXES.iter().any(|it| name.starts_with(it))
         });
         MethodConventions {
             attempt_fields: of_attempt.map(|(field, _)| field.number()).collect(),

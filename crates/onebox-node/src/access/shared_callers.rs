@@ -3,7 +3,7 @@
 //! Rows, runs and idempotency keys store only the name of a caller. A user who signs up as `shop`
 //! would therefore own the data of the key `shop`.
 
-use onebox_gateway::Access;
+use onebox_gateway::{Access, CallerKind};
 use onebox_replica::capabilities::api_keys::ApiKey;
 use onebox_service::{Code, Refusal};
 
@@ -20,7 +20,7 @@ impl SharedCallers {
     /// Checks the caller of a valid JWT. An expired key counts, because it still owns its rows.
     pub(super) fn check(
         &self,
-        Access { caller, tenants, .. }: &Access,
+        Access { kind, caller, tenants }: &Access,
         keys: &[ApiKey],
     ) -> Result<(), Refusal> {
         let name = &caller.name;
@@ -29,8 +29,10 @@ impl SharedCallers {
                 || key.tenants.is_empty()
                 || key.tenants.iter().any(|it| tenants.contains(it))
         };
+        // Anybody can sign up under the name of a revoked key. A provider chooses the names of JWTs.
+        let counts = |key: &ApiKey| *kind == CallerKind::Login || !key.is_revoked();
         if self.allowed.iter().any(|it| it == name || it == "*")
-            || !keys.iter().any(|key| key.name == *name && shares_tenant(key))
+            || !keys.iter().any(|key| key.name == *name && shares_tenant(key) && counts(key))
         {
             return Ok(());
         }
@@ -66,8 +68,7 @@ mod tests {
             ("shop", "acme", "*", true),
         ] {
             let caller = Caller { name: name.to_owned(), roles: Vec::new(), has_all_roles: false };
-            let access =
-                Access { kind: onebox_gateway::CallerKind::Jwt, caller, tenants: list(tenants) };
+            let access = Access { kind: CallerKind::Jwt, caller, tenants: list(tenants) };
             let shared = SharedCallers::new(list(allowed));
             let result = shared.check(&access, &keys);
             assert_eq!(result.is_ok(), is_accepted, "{name} in {tenants:?} with {allowed:?}");

@@ -102,6 +102,7 @@ impl AdminApi {
         let Some(module) = module.filter(|_| first.filling == fill.module) else { return Ok(()) };
         let switch = Switch {
             needs_decisions: false,
+            has_bare_jwts: false,
             module: module.id(),
             is_rollback: fill.is_rollback,
             tenants: Vec::new(),

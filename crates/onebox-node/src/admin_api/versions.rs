@@ -49,13 +49,16 @@ impl AdminApi {
             }
             Action::Activate | Action::Rollback => {
                 let module = self.prepare_switch(request, &mut registries).await?;
+                let issuers = self.settings.gateway.all_issuers();
                 let switch = Switch {
                     module,
                     is_rollback: request.action == Action::Rollback,
                     tenants: self.trial_tenants(&request.tenants).await?,
                     accepts_loss: request.accept_loss,
                     may_park_runs: request.unchecked,
-                    needs_decisions: !self.settings.gateway.all_issuers().is_empty(),
+                    needs_decisions: !issuers.is_empty(),
+                    has_bare_jwts: issuers.iter().any(|it| it.name.is_empty())
+                        && self.settings.gateway.shared_callers.is_empty(),
                 };
                 let check = self.check_and_switch(caller, &request.cursor, &registries, &switch);
                 if let Some(progress) = check.await? {

@@ -82,8 +82,13 @@ pub(crate) async fn store(
     (name, caller): (&str, &str),
 ) -> Outcome<ModuleId> {
     let registry = command(partitions.first(), FunctionCommand::default()).await?;
-    change(partitions, (partitions.first(), &registry), code.clone()).await?;
-    let code = with_loader(partitions, |loader| loader.prepare(&code).map(|()| code)).await?;
+    let old = serving_code(partitions.first(), &registry).await?;
+    let code = with_loader(partitions, move |loader| {
+        loader.change(&old, &code)?;
+        loader.judge(&old, &code).map_err(|refusal| refusal.message)?;
+        loader.prepare(&code).map(|()| code)
+    })
+    .await?;
     let mut store = FunctionCommand::store(name, Vec::new(), code);
     (store.module.caller, store.module.service) =
         (caller.to_owned(), Some(ServiceChange::default()));
@@ -204,11 +209,16 @@ async fn change(
     (handle, registry): (&PartitionHandle, &Registry),
     new: Vec<u8>,
 ) -> Outcome<ServiceChange> {
-    let old = match registry.serving_module() {
-        Some(module) => fetch(handle, module.id()).await?,
-        None => Vec::new(),
-    };
+    let old = serving_code(handle, registry).await?;
     with_loader(partitions, move |loader| loader.change(&old, &new)).await
+}
+
+/// Returns no bytes before the first push.
+async fn serving_code(handle: &PartitionHandle, registry: &Registry) -> Outcome<Vec<u8>> {
+    match registry.serving_module() {
+        Some(module) => fetch(handle, module.id()).await,
+        None => Ok(Vec::new()),
+    }
 }
 
 fn of_service(

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onebox_gateway::has_logins;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::workflows::{
     HOLD_MICROS_MAX, Journal, JournalCursor, JournalPage, RunOperation, WaitingMessage,
@@ -29,6 +30,9 @@ use crate::access::open_methods;
 use crate::partition::handle::PartitionHandle;
 use crate::timer_keys::{Conflict, TimerKeys};
 
+const FIRST_LOGINS: &str = "with these first logins, only administrators keep their JWTs, and a login \
+    under the name of another JWT would own its rows; to keep both, log users in as KIND:ID, and set \
+    gateway.shared_callers to *";
 const FOR_NEW_FIELDS: &str = "make the field `optional` and handle its absence";
 
 /// With more unfinished runs, a hold would delay requests for too long.
@@ -50,6 +54,8 @@ pub(crate) struct Switch {
     pub(crate) may_park_runs: bool,
     /// The node accepts JWTs, so the new version must state who may call each method.
     pub(crate) needs_decisions: bool,
+    /// The callers of some JWTs have names without a prefix, which a login could have, too.
+    pub(crate) has_bare_jwts: bool,
 }
 
 /// The position of a check that takes several requests.
@@ -221,7 +227,11 @@ impl Comparison {
             }
             // A rollback restores names and code on purpose, and has the marks of dependent data.
             let is_exempt = switch.accepts_loss || switch.is_rollback;
-            let losses = if is_exempt { Vec::new() } else { loader.losses(&old, &new)? };
+            let mut losses = if is_exempt { Vec::new() } else { loader.losses(&old, &new)? };
+            let has_logins = |code| loader.service_of(code).map(|it| has_logins(it.schema()));
+            if switch.has_bare_jwts && !is_exempt && !has_logins(&old)? && has_logins(&new)? {
+                losses.push(FIRST_LOGINS.to_owned());
+            }
             if !losses.is_empty() {
                 return Err(format!(
                     "version {} would lose stored data or running code:\n  {}\nTo accept this, add --accept-loss.",

@@ -43,12 +43,29 @@ pub struct ApiKey {
     pub expires_at: u64,
 }
 
+impl ApiKey {
+    /// No token has this hash.
+    const REVOKED_HASH: [u8; 1] = [0];
+
+    /// Returns the row that remains of a revoked key, so that no login can get its name and its rows.
+    #[must_use]
+    pub fn revoked(self) -> ApiKey {
+        ApiKey { hash: ApiKey::REVOKED_HASH.to_vec(), roles: Vec::new(), expires_at: 1, ..self }
+    }
+
+    /// Returns true for the result of [`ApiKey::revoked`].
+    #[must_use]
+    pub fn is_revoked(&self) -> bool {
+        self.hash == ApiKey::REVOKED_HASH
+    }
+}
+
 impl Command for ApiKey {
     fn policy(&self) -> Policy {
         Policy {
             runs_on: RunsOn::Writer,
             // A fenced cluster still serves stale reads and events, so it accepts a revocation.
-            is_refused_if_fenced: !self.hash.is_empty(),
+            is_refused_if_fenced: !self.hash.is_empty() && !self.is_revoked(),
             needs_disk_space: false,
             needs_room: Room::None,
             after_fault: AfterFault::Report,
@@ -114,7 +131,9 @@ pub fn describe_valid(space: &dyn Keyspace) -> Result<String, Fault> {
         names => names.join(","),
     };
     let mut text = String::new();
-    for ApiKey { id, name, tenants, roles, expires_at, .. } in read(space)? {
+    for ApiKey { id, name, tenants, roles, expires_at, .. } in
+        read(space)?.into_iter().filter(|key| !key.is_revoked())
+    {
         let tenants = list(&tenants, "all");
         let roles = list(&roles, "none");
         let expiry = if expires_at > 0 { ", unless it has expired" } else { "" };

@@ -467,11 +467,11 @@ impl Executor {
             KnownKey::DifferentRequest => refuse(
                 Code::Aborted,
                 "this Idempotency-Key was used for a different request; use a new key for each \
-                 request",
+                 request. If this is a retry, the first attempt may have taken effect",
             ),
             KnownKey::OtherCaller => refuse(
                 Code::Aborted,
-                "this request has taken effect under the same Idempotency-Key, before a login or a \
+                "this request has probably taken effect under the same Idempotency-Key, before a login or a \
                  logout; read its result instead of sending it again",
             ),
             KnownKey::TableFull(max) => {

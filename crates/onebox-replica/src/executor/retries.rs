@@ -45,8 +45,11 @@ impl Executor {
     ) -> Result<(Identity<'k>, KnownKey), Fault> {
         let KeyedCall { tenant, key, caller, retry, .. } = *call;
         let is_active = self.writer.active_format()? >= Format::V7;
+        // A leader of 0.4.0 refuses the retry of a request with a tracing header, and never executes it.
+        let of_format_6 =
+            Retry { attempt_fields: retry.attempt_fields.clone(), ..Retry::default() };
         let identity = match (is_active, retry.is_of_person) {
-            (false, _) => self.identity_as_sent(call)?,
+            (false, _) => self.identity(call, key.into(), caller, &of_format_6)?,
             (true, false) => self.identity(call, key.into(), caller, retry)?,
             // The key names the person, so the hashes can equal those of a stranger.
             (true, true) => {
@@ -56,17 +59,17 @@ impl Executor {
         };
         let mut known = self.look_up_identity(tenant, &identity)?;
         let is_unused = |known: &KnownKey| matches!(known, KnownKey::New | KnownKey::TableFull(_));
-        let may_be_older = match retry.is_of_person {
+        let may_be_older = match is_active && retry.is_of_person {
             true => is_unused(&known),
-            false => known == KnownKey::DifferentRequest && *retry != Retry::default(),
+            false => known == KnownKey::DifferentRequest,
         };
-        if is_active && may_be_older {
-            let older = self.identity_as_sent(call)?;
-            match self.look_up_identity(tenant, &older)? {
-                // An API key has this key, unless the hash of format 6 has covered a tracing header.
-                KnownKey::DifferentRequest if retry.attempt_fields.is_empty() => {}
-                older if is_unused(&older) => {}
-                older => known = older,
+        let older_forms = [&of_format_6, &Retry::default()];
+        let count = if retry.attempt_fields.is_empty() { 1 } else { 2 };
+        for form in older_forms.into_iter().take(count).filter(|_| may_be_older) {
+            let older =
+                self.look_up_identity(tenant, &self.identity(call, key.into(), caller, form)?)?;
+            if !is_unused(&older) && older != KnownKey::DifferentRequest {
+                return Ok((identity, older));
             }
         }
         if is_active && is_unused(&known) && self.was_sent_by_other_caller(call, &identity)? {
@@ -75,7 +78,7 @@ impl Executor {
         Ok((identity, known))
     }
 
-    /// Returns the identity of format 6, which the rows of imports have, too.
+    /// Returns the identity of a row of an import.
     pub(super) fn identity_as_sent<'k>(
         &self,
         call: &KeyedCall<'k, '_>,
@@ -116,16 +119,17 @@ impl Executor {
         call: &KeyedCall<'_, '_>,
         identity: &Identity<'_>,
     ) -> Result<bool, Fault> {
-        let keys = match retry::sent_by_stranger(call.key) {
-            Some(key) => retry::keys_of_persons(key),
+        let (state, now) = (&self.writer.state, self.writer.open.time);
+        let finds = |keys| has_taken_effect(state, call.tenant, &keys, identity.fingerprint, now);
+        let finds_one = |key: String| finds(key.clone()..key + "\u{1}");
+        match retry::sent_by_stranger(call.key) {
+            Some(key) => finds(retry::keys_of_persons(key)),
             None if call.retry.is_of_person => {
                 let key = retry::key_of_stranger(call.key);
-                key.clone()..key + "\u{1}"
+                Ok(finds_one(retry::with_other_quotes(&key))? || finds_one(key)?)
             }
-            None => return Ok(false),
-        };
-        let (state, now) = (&self.writer.state, self.writer.open.time);
-        has_taken_effect(state, call.tenant, &keys, identity.fingerprint, now)
+            None => Ok(false),
+        }
     }
 
     fn look_up_identity(

@@ -2,6 +2,7 @@
 
 use std::ops::{ControlFlow, Range};
 
+use onebox_service::login::retry;
 use onebox_service::mutant::mutant;
 use onebox_service::personal::{Opener, open_fingerprint};
 use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
@@ -180,7 +181,7 @@ pub(crate) fn has_taken_effect(
     space.scan(&from, &to, &mut |_, value| {
         let row = IdempotencyRow::decode(value);
         let has_effect = row.expires > now && (!row.is_refused || row.response.is_empty());
-        count += 1;
+        count += usize::from(row.expires > now);
         is_found = count > PERSONS_PER_KEY_MAX || (has_effect && row.fingerprint == fingerprint);
         if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
@@ -210,8 +211,7 @@ fn expired_keys(
     expired(space, (tenant, row_numbers::KEY_EXPIRY), times, max, |fields| unpack(fields))
 }
 
-/// Adds or removes quotes. The IETF draft of the header has them, and most clients omit them. A key
-/// is stored as it was sent, so that nodes of earlier releases find it.
+/// Adds or removes quotes. A key is stored as it was sent, so that nodes of earlier releases find it.
 ///
 /// `call --file` of e124071 sent its keys without the name of the file, which follows the `@`.
 fn other_spelling(key: &str) -> String {
@@ -222,10 +222,7 @@ fn other_spelling(key: &str) -> String {
     {
         return former.to_owned();
     }
-    match key.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-        Some(bare) => bare.to_owned(),
-        None => ["\"", key, "\""].concat(),
-    }
+    retry::with_other_quotes(key)
 }
 
 fn read_key(

@@ -40,7 +40,11 @@ pub(super) fn roles(method: &MethodDescriptor) -> Vec<String> {
     let role = match Purpose::of(method).filter(|_| options::http(method).is_none()) {
         Some(Purpose::Timer) => NO_CLIENT.to_owned(),
         Some(Purpose::Reply) => own_role(method),
-        None if own.public.or(service.public).is_none() => return service.allow,
+        None if own.public.or(service.public).is_none() => {
+            // A default for clients must not stop the messages that a service sends to itself.
+            let itself = (!service.allow.is_empty()).then(|| own_role(method));
+            return service.allow.into_iter().chain(itself).collect();
+        }
         None => ANY_TOKEN.to_owned(),
     };
     vec![role]

@@ -33,21 +33,28 @@ pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
 }
 
 /// Demands the mark `personal` for a password hash that an event or a row stores beside its person.
-/// Such a field has the name of a hash in the `prepared` field of a request with a secret.
+/// Only the name of a field shows that: it mentions a password, or a step `prepare` with a secret has
+/// a hash of that name.
 pub(crate) fn check_hashes(model: &Model, errors: &mut Vec<SchemaError>) {
     let with_secrets = model.methods.iter().filter(|it| contains_secret(&it.descriptor.input()));
     let prepared = Vec::from_iter(with_secrets.filter_map(|it| Some(it.prepared()?.1)));
     let is_hash = |field: &FieldDescriptor| {
         let name = field.name();
         let is_prepared = prepared.iter().any(|it| it.get_field_by_name(name).is_some());
-        let is_text = matches!(field.kind(), Kind::String | Kind::Bytes);
-        is_text && name.ends_with("hash") && (is_prepared || name.contains("password"))
+        let is_password = name.split('_').any(|word| ["password", "passwd", "pw"].contains(&word));
+        matches!(field.kind(), Kind::String | Kind::Bytes)
+            && (is_password || (is_prepared && name.contains("hash")))
     };
     let events = model.events.iter().map(|event| &event.message);
     let stored = events.chain(model.tables.iter().map(|table| &table.row));
     let of_persons = stored.filter(|it| it.fields().any(|field| options::field(&field).person));
-    let hashes = of_persons.flat_map(MessageDescriptor::fields).filter(is_hash);
-    errors.extend(hashes.filter(|field| !options::field(field).personal).map(|field| {
+    let with_inner = of_persons.flat_map(MessageDescriptor::fields).flat_map(|field| {
+        let inner = field.kind().as_message().map(|it| Vec::from_iter(it.fields()));
+        inner.unwrap_or_else(|| vec![field])
+    });
+    let mut hashes = Vec::from_iter(with_inner.filter(is_hash));
+    hashes.dedup();
+    errors.extend(hashes.iter().filter(|field| !options::field(field).personal).map(|field| {
         field.error(format!(
             "the password hash `{}` would survive the erasure of its person; mark it with \
              `(onebox.field).personal = true`",

@@ -32,6 +32,10 @@ pub trait Pushed: Send + Sync {
     /// Checks that a module can replace another one. `old` is empty for the first module.
     fn change(&self, old: &[u8], new: &[u8]) -> Result<ServiceChange, String>;
 
+    /// Judges the schema of a push. A stored module is never judged again, so that a fill which an
+    /// earlier release has begun still ends.
+    fn judge(&self, old: &[u8], new: &[u8]) -> Outcome<()>;
+
     /// Lists the data and the code that a compatible module would lose, or give another meaning.
     fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
 

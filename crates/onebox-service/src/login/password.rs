@@ -15,9 +15,10 @@ pub fn password_forms(password: &str) -> Vec<String> {
     forms
 }
 
-/// Returns true for a text that looks like a hash of Argon2 or of bcrypt.
+/// Returns true for a text with a hash of Argon2 or of bcrypt. Some frameworks add a prefix.
 pub fn is_password_hash(text: &str) -> bool {
-    text.starts_with("$argon2") || is_bcrypt(text)
+    let beginnings = ["$2a$", "$2b$", "$2x$", "$2y$", "$argon2d$", "$argon2i$", "$argon2id$"];
+    beginnings.iter().any(|it| text.contains(it))
 }
 
 /// Returns true for a text that begins like a hash of bcrypt.

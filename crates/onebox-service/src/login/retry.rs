@@ -59,6 +59,18 @@ pub fn key_of_stranger(key: &str) -> String {
     format!("{STRANGER_PREFIX}{key}")
 }
 
+/// Adds or removes the quotes of a key, which may be that of a stranger. The IETF draft of the header
+/// has them, and most clients omit them.
+pub fn with_other_quotes(key: &str) -> String {
+    if let Some(sent) = sent_by_stranger(key) {
+        return key_of_stranger(&with_other_quotes(sent));
+    }
+    match key.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(bare) => bare.to_owned(),
+        None => ["\"", key, "\""].concat(),
+    }
+}
+
 /// Reverses [`key_of_stranger`].
 pub fn sent_by_stranger(stored: &str) -> Option<&str> {
     stored.strip_prefix(STRANGER_PREFIX)

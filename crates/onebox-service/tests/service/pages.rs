@@ -3,7 +3,12 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use onebox_service::execute::with_reader;
-use onebox_service::{Budget, Code, Context, Failure, Reader, Scan, Table, TenantId, Tx, keyspace};
+use onebox_service::keyspace::PLATFORM_TABLE;
+use onebox_service::row_numbers::TENANT_ROW;
+use onebox_service::{
+    Budget, Code, Context, Failure, Format, KeyspaceMut, Reader, Scan, Table, TenantId, Tx, format,
+    keyspace,
+};
 use proptest::prelude::*;
 
 use crate::fixture::{
@@ -178,6 +183,25 @@ fn a_token_outlives_its_row_and_the_id_of_its_tenant() {
     assert_eq!(read(&space, rest), numbered(5)[2..]);
     let moved = Context { tenant: TenantId(70_000), ..context(UNLIMITED) };
     assert_eq!(read_as(&moved, &stored(&moved, numbered(5)), rest), numbered(5)[2..]);
+}
+
+#[test]
+fn format_7_encrypts_tokens_and_only_features_accept_the_stored_ones() {
+    let (mut space, tenant) = (filled(5), context(UNLIMITED).tenant);
+    space.put(&keyspace::key(tenant, PLATFORM_TABLE, TENANT_ROW, &()), &[7; 64]).unwrap();
+    let [clear, encrypted] = [Format::V6, Format::V7].map(|active| {
+        format::set_active(&mut space, active).unwrap();
+        read(&space, |table| table.all().page(2, "").unwrap().next_page_token)
+    });
+    let rest = |token: &str| read(&space, |table| table.all().page(0, token).ok());
+    assert_eq!(rest(&encrypted).unwrap().rows, numbered(5)[2..]);
+    assert_eq!(rest(&clear), None);
+    assert!(read(&space, |table| table.all().rev().page(0, &encrypted).is_err()));
+    for token in [clear, encrypted] {
+        run_ok(&mut space, move |tx| {
+            assert_eq!(items(tx).all().page(0, &token).unwrap().rows, numbered(5)[2..]);
+        });
+    }
 }
 
 #[test]

@@ -32,6 +32,7 @@ impl Plan {
         let (loader, was, now) =
             (PushedService::new(Arc::clone(active)), active.loaded, next.loaded);
         let change = loader.change(&active.code, &next.code)?;
+        loader.judge(&active.code, &next.code).map_err(|refusal| refusal.message)?;
         let mut survey = cluster.survey(Arc::clone(active) as _);
         let fill = fill::between(was, now).ok().flatten().filter(|_| change.needs_fill);
         let mut tables = plan::changes(was, now, &mut survey);

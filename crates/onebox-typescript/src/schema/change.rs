@@ -1,6 +1,7 @@
 //! Compares the schema of a push with the running one.
 
 use onebox_input::error_tags::OTHER_SCHEMA;
+use onebox_schema::SchemaErrors;
 use onebox_service::pushed::{EventField, NewData, ServiceChange};
 use onebox_service::{Event, PersonErased};
 
@@ -10,6 +11,19 @@ use super::way_back::{self, Fit};
 use crate::bundle::SchemaSource;
 use crate::legacy;
 use crate::message::shape::{Field, Kind, Shape};
+
+/// Judges the schema of a push by the rules of this release, unless it is the running one.
+pub(crate) fn judge(old: &SchemaSource, new: &SchemaSource) -> Result<(), SchemaErrors> {
+    if (&old.main, &old.files) == (&new.main, &new.files) {
+        return Ok(());
+    }
+    new.check().map(drop)
+}
+
+pub(crate) fn refusal(errors: SchemaErrors) -> String {
+    let advice = "After a merge, first take schema.lock from the deployed commit.";
+    format!("the schema cannot replace the running one:\n{errors}\n{advice} {OTHER_SCHEMA}")
+}
 
 /// Checks that `new` can replace `old`, and lists the data that only `new` understands.
 pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceChange, String> {
@@ -29,11 +43,7 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
     if (&old.main, &old.files, ids(was)) == (&new.main, &new.files, ids(now)) {
         return Ok(change);
     }
-    let checked = new.check().and_then(|new| new.check_replaces(&old.read()?));
-    let advice = "After a merge, first take schema.lock from the deployed commit.";
-    checked.map_err(|errors| {
-        format!("the schema cannot replace the running one:\n{errors}\n{advice} {OTHER_SCHEMA}")
-    })?;
+    new.read().and_then(|new| new.check_replaces(&old.read()?)).map_err(refusal)?;
     (change.changes_schema, change.new_data) = (true, new_data(was, now));
     if way_back::is_possible(was, now) {
         separate_extensions(was, now, &mut change);

@@ -77,8 +77,12 @@ impl Postgres {
                  (see docs/operate/mirror.md#connect)"
         })?;
         // The rows and the password must not go to any server that answers.
-        if !plain.contains("sslmode=") && !config.get_hosts().iter().all(is_on_this_machine) {
-            let separator = if plain.ends_with('?') && !url.ends_with('?') { '?' } else { '&' };
+        let options = plain.rsplit_once('?').map_or("", |(_, options)| options);
+        let is_local = config.get_hosts().iter().all(is_on_this_machine)
+            && config.get_hostaddrs().iter().all(IpAddr::is_loopback);
+        if !is_local && !options.split('&').any(|option| option.starts_with("sslmode=")) {
+            let separator =
+                if options.is_empty() && !url.ends_with(['?', '&']) { '?' } else { '&' };
             return Postgres::new(&format!("{url}{separator}sslmode=verify-full"), schema);
         }
         if let (None, Ok(password)) = (config.get_password(), std::env::var("PGPASSWORD")) {
@@ -281,5 +285,26 @@ fn json_without_nul(value: Value) -> Value {
             members.into_iter().map(|(key, it)| (without_nul(key), json_without_nul(it))).collect()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => value,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio_postgres::config::SslMode;
+
+    use super::*;
+
+    #[test]
+    fn a_server_on_another_machine_needs_tls_unless_the_url_names_a_mode() {
+        for (address, mode) in [
+            ("127.0.0.1/shop", SslMode::Prefer),
+            ("db.example/shop", SslMode::Require),
+            ("db.example/shop?application_name=sslmode%3D", SslMode::Require),
+            ("localhost/shop?hostaddr=192.0.2.1", SslMode::Require),
+            ("db.example/shop?sslmode=disable", SslMode::Disable),
+        ] {
+            let mirror = Postgres::new(&format!("postgres://ann@{address}"), "shop");
+            assert_eq!(mirror.map(|it| it.config.get_ssl_mode()), Ok(mode), "{address}");
+        }
     }
 }

@@ -33,7 +33,9 @@ impl Remote {
     fn own(arguments: &[&str]) -> Remote {
         let data = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_inventory"));
-        command.args(["serve", "--dev", "--listen", "127.0.0.1:0", "--data"]).arg(data.path().join("data"));
+        command
+            .args(["serve", "--dev", "--listen", "127.0.0.1:0", "--data"])
+            .arg(data.path().join("data"));
         command.args(arguments).env("ONEBOX_SEGMENT_BYTES", "67108864");
         let node = Server::run(command);
         Remote { address: node.address(), _python: None, _node: Some((node, data)) }

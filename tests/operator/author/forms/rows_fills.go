@@ -103,10 +103,12 @@ func removeIndex(a *author, t *table) bool {
 	return x != nil
 }
 
-// reverseKey exchanges the two fields of a key. No index may then begin like the key.
-func reverseKey(_ *author, t *table) bool {
+// reverseKey exchanges the two fields of a key. No index may then begin like the key. The
+// requests of the scans change with it, which a release forbids.
+func reverseKey(a *author, t *table) bool {
 	key := t.Indexes[0].Fields
-	if len(key) < 2 || slices.ContainsFunc(t.Indexes, func(x *index) bool { return x.Fields[0] == key[1] }) {
+	if len(key) < 2 || !a.has(unreleased) ||
+		slices.ContainsFunc(t.Indexes, func(x *index) bool { return x.Fields[0] == key[1] }) {
 		return false
 	}
 	slices.Reverse(key)

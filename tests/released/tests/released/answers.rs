@@ -10,6 +10,8 @@ use crate::machine::{Machine, eventually};
 /// The fields that change without a request. Each start extends the log, which moves `next` and the
 /// positions in `sources`. A delivery has an `error` while the other service is starting.
 const CHANGING: [&str; 3] = ["next", "sources", "error"];
+/// The base64 of one padded block and its tag.
+const ENCRYPTED_TOKEN_CHARS_MIN: usize = 64;
 
 /// The relation between the node that responds now and the one that wrote the fixture.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +58,7 @@ pub(crate) fn compare_answers_below(
         if !key.is_empty() {
             client = client.with("Idempotency-Key", key);
         }
-        let request = format!("{method} {path}");
+        let request = format!("{method} {}", with_current_token(&client, path));
         let response = eventually(|| match client.send(&request, body)? {
             response if response.status == 503 => Err(format!("{request}: {}", response.body)),
             response => Ok(response),
@@ -69,6 +71,20 @@ pub(crate) fn compare_answers_below(
         let is_repeated = response.header("onebox-repeated").is_some();
         assert!(key.is_empty() || response.status != 200 || is_repeated, "{context}: it ran again");
     }
+}
+
+/// Returns the path of a read. With format 7, a query refuses the clear page token of a release, and
+/// the token that follows the first row replaces it.
+fn with_current_token(client: &Client, path: &str) -> String {
+    let Some((list, recorded)) = path.split_once("pageToken=") else { return path.to_owned() };
+    let size = if list.contains("pageSize=") { "" } else { "pageSize=1" };
+    let first = eventually(|| client.try_get(&format!("{list}{size}")));
+    let token = first["nextPageToken"].as_str().expect("the list has a second row");
+    if token != recorded {
+        assert!(token.len() >= ENCRYPTED_TOKEN_CHARS_MIN, "{path}: the clear token is now {token}");
+        assert_eq!(eventually(|| client.send(&format!("GET {path}"), "")).status, 400, "{path}");
+    }
+    format!("{list}pageToken={token}")
 }
 
 /// Repeats the commands in `outputs.jsonl`, which print JSON.
@@ -132,7 +148,14 @@ pub(crate) fn compare(recorded: &Value, found: &Value, origin: Origin) -> Result
     match (recorded, found) {
         (Value::Object(fields), Value::Object(_)) => {
             let mut compared = fields.iter().filter(|(name, _)| !CHANGING.contains(&&name[..]));
-            compared.try_for_each(|(name, value)| below(name, value, &found[name]))
+            let is_encrypted = |name: &str, value: &Value| {
+                let length = found[name].as_str().map_or(0, str::len);
+                name == "nextPageToken" && value != "" && length >= ENCRYPTED_TOKEN_CHARS_MIN
+            };
+            compared.try_for_each(|(name, value)| match is_encrypted(name, value) {
+                true => Ok(()),
+                false => below(name, value, &found[name]),
+            })
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
             (0..old.len()).try_for_each(|at| below(&at, &old[at], &new[at]))

@@ -18,7 +18,10 @@ fn headers_are_right_behind_a_proxy_and_a_cache() {
     let (_turn, shop) = (turn(), Shop::start("headers"));
     let behind_proxy = |request: Request| {
         let request = request.with("Origin", "https://shop.example");
-        shop.send("", request.with("Sec-Fetch-Site", "same-origin").with("Authorization", "Basic YTpi"))
+        shop.send(
+            "",
+            request.with("Sec-Fetch-Site", "same-origin").with("Authorization", "Basic YTpi"),
+        )
     };
     let login = behind_proxy(Request::post("/users", &json!({ "name": "ann", "password": "a" })));
     let cookie = login.header("set-cookie").unwrap();
@@ -29,7 +32,10 @@ fn headers_are_right_behind_a_proxy_and_a_cache() {
     assert_eq!(behind_proxy(Request::get("/name")).status, 401);
 
     let token = text(&login.json()["token"]).to_owned();
-    assert_eq!(shop.send(&token, Request::get("/orders")).header("cache-control"), Some("no-store"));
+    assert_eq!(
+        shop.send(&token, Request::get("/orders")).header("cache-control"),
+        Some("no-store")
+    );
     let time = json!("1994-11-06T08:49:37Z");
     for (date, since) in [
         ("Sun, 06 Nov 1994 08:49:37 GMT", &time),
@@ -46,14 +52,17 @@ fn headers_are_right_behind_a_proxy_and_a_cache() {
     let api = shop.send("", Request::get("/openapi.json")).json();
     let get = &api["paths"]["/name"]["get"];
     assert_eq!(get["responses"]["200"]["headers"]["Retry-After"]["schema"]["type"], "integer");
-    assert_eq!(get["parameters"].as_array().unwrap().last().unwrap()["schema"]["format"], "http-date");
+    assert_eq!(
+        get["parameters"].as_array().unwrap().last().unwrap()["schema"]["format"],
+        "http-date"
+    );
 }
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_page_token_hides_its_position_and_survives_moves_a_push_and_a_restore() {
     let (_turn, mut shop) = (turn(), Shop::start("pages"));
-    shop.run("tenant create acme --partition 0");
+    shop.create_tenant("acme");
     let key = shop.key("till --role customer --tenant acme");
     for item in ["tea", "milk"] {
         shop.send(&key, Request::post("/orders", &json!({ "item": item })));

@@ -17,7 +17,7 @@ fn a_retry_acts_once_and_never_gets_the_response_to_another_caller() {
     let [ann, bob] = ["ann", "bob"].map(|name| shop.sign_up(name));
     let [old, rotated, renamed] = ["till", "till", "till-2"].map(|name| shop.key(name));
     let traced = |trace: &str| order("tea", "4").with("X-Request-Id", trace);
-    let of_account = |account: &str| order("tea", "5").with("X-Account", account);
+    let of_account = |account: &str| order("tea", "5").with("X-Forwarded-User", account);
     let steps = [
         (&ann[..], order("tea", "1"), "1 for customer:ann"),
         (&bob, order("tea", "1"), "2 for customer:bob"),
@@ -38,6 +38,8 @@ fn a_retry_acts_once_and_never_gets_the_response_to_another_caller() {
         (&old, traced("second"), "8 for key:till"),
         (&ann, of_account("home"), "9 for customer:ann"),
         (&ann, of_account("work"), "ABORTED"),
+        ("", order("tea", "\"2\""), "4 for "),
+        (&ann, order("tea", "\"2\""), "ABORTED"),
     ];
     for (step, (token, request, expected)) in steps.into_iter().enumerate() {
         let reply = shop.send(token, request);

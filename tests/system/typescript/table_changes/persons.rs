@@ -107,7 +107,7 @@ fn an_erasure_reaches_the_rows_that_were_dropped_before_a_mark() {
     run("push --unchecked --accept-loss").unwrap();
     mark_titles(&project);
     run("push --unchecked").unwrap();
-    run("person erase 1 --yes").unwrap();
+    run("person erase 1 --yes --rows-only").unwrap();
     run("export --dropped notes --out former.sqlite").unwrap();
     let database = rusqlite::Connection::open(project.path("former.sqlite")).unwrap();
     let titles = "SELECT group_concat(id || ' ' || coalesce(title, '')) FROM notes";

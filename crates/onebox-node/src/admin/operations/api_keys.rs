@@ -3,7 +3,7 @@
 use onebox_admin::{
     ApiKeyId, ApiKeyList, CreateApiKey, Empty, ListApiKeys, NewApiKey, RevokeApiKey, Token,
 };
-use onebox_gateway::{check_tenant_name, name_of_new_key};
+use onebox_gateway::{KEY_PREFIX, check_tenant_name, name_of_new_key};
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::api_keys::{API_KEYS_MAX, ApiKey};
 use onebox_service::usage::{UsageQuery, UsageReport};
@@ -20,16 +20,16 @@ pub(super) const ROUTES: &[Route] =
     &[Route::of(ListApiKeys), Route::of(CreateApiKey), Route::of(RevokeApiKey)];
 
 const ALL_TENANTS: &str = "*";
+/// With more rows, a revoked key leaves none, so that there is room for new keys.
+const REVOKED_NAMES_MAX: usize = API_KEYS_MAX / 2;
 const DAY_SECONDS: u64 = 24 * 3_600;
 /// The queries for a committed key. A node that lags for longer gets the key later.
 const KEY_QUERIES_MAX: usize = 40;
 
 impl Execute for ListApiKeys {
     fn execute(operator: &Operator<'_>, _: Empty) -> Result<ApiKeyList, OperationError> {
-        // Another node may lack the newest key, but can still list the others without a leader.
-        let leader = complete(operator.client().leader(&operator.at))?;
-        let keys = keys_at(operator, leader.as_ref().map_or(&operator.at, |it| &it.address))?;
-        Ok(ApiKeyList { keys: keys.into_iter().map(describe).collect() })
+        let valid = newest_keys(operator)?.into_iter().filter(|key| !key.is_revoked());
+        Ok(ApiKeyList { keys: valid.map(describe).collect() })
     }
 }
 
@@ -52,7 +52,7 @@ impl Execute for CreateApiKey {
         }
         let expires_at =
             new.days.map_or(0, |days| seconds_since_1970() + u64::from(days) * DAY_SECONDS);
-        let keys = ListApiKeys::execute(operator, Empty {})?.keys;
+        let keys = newest_keys(operator)?;
         let is_taken = keys.iter().any(|key| key.name == new.name);
         let name =
             name_of_new_key(&new.name, is_taken, operator.schema, &operator.settings.gateway);
@@ -73,13 +73,22 @@ impl Execute for RevokeApiKey {
         operator: &Operator<'_>,
         ApiKeyId { id }: ApiKeyId,
     ) -> Result<Empty, OperationError> {
-        if !ListApiKeys::execute(operator, Empty {})?.keys.iter().any(|key| key.id == id) {
+        let keys = newest_keys(operator)?;
+        let Some(key) = keys.iter().find(|key| key.id == id && !key.is_revoked()) else {
             return refuse(
                 Code::NotFound,
                 format!("there is no API key {id}; `keys list` prints all"),
             );
-        }
-        set(operator, ApiKey { id, ..ApiKey::default() })
+        };
+        let has_twin = keys
+            .iter()
+            .any(|it| it.id != id && (&it.name, &it.tenants) == (&key.name, &key.tenants));
+        let keeps_name =
+            !has_twin && !key.name.starts_with(KEY_PREFIX) && keys.len() < REVOKED_NAMES_MAX;
+        set(
+            operator,
+            if keeps_name { key.clone().revoked() } else { ApiKey { id, ..ApiKey::default() } },
+        )
     }
 }
 
@@ -88,12 +97,19 @@ fn has_further_tenants(operator: &Operator<'_>) -> Result<bool, OperationError> 
     let query = UsageQuery { after: Some(String::new()), has_default_tenant: false };
     let body = PartitionCommand::Usage(query).into();
     for partition in 0..complete(operator.client().status(&operator.at))?.partitions {
-        let response = complete(operator.client_of(partition).response_of_leader(&operator.at, &body));
+        let response =
+            complete(operator.client_of(partition).response_of_leader(&operator.at, &body));
         if decode::<UsageReport>(&response?)?.tenants.iter().any(|it| it.name != "default") {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+/// Another node may lack the newest key, but can still list the others without a leader.
+fn newest_keys(operator: &Operator<'_>) -> Result<Vec<ApiKey>, OperationError> {
+    let leader = complete(operator.client().leader(&operator.at))?;
+    keys_at(operator, leader.as_ref().map_or(&operator.at, |it| &it.address))
 }
 
 fn keys_at(operator: &Operator<'_>, at: &Address) -> Result<Vec<ApiKey>, OperationError> {
@@ -112,8 +128,9 @@ fn set(operator: &Operator<'_>, key: ApiKey) -> Result<Empty, OperationError> {
     let body = PartitionCommand::SetApiKey(key.clone()).into();
     complete(operator.client().response_of_leader(&operator.at, &body))?;
     // A node reads the keys at its next heartbeat, and the caller may use the token at once.
-    let is_outdated =
-        |keys: Vec<ApiKey>| keys.iter().any(|it| it.id == key.id) == (key.created_at == 0);
+    let is_outdated = |keys: Vec<ApiKey>| {
+        keys.iter().find(|it| it.id == key.id).map_or(&[][..], |it| &it.hash) != key.hash
+    };
     for _ in 0..KEY_QUERIES_MAX {
         if !keys_at(operator, &operator.at).is_ok_and(is_outdated) {
             break;

@@ -1,7 +1,9 @@
 // Customers sign up, log in and order.
 
-import { apply, feature, prepare, query, refuse, seconds } from "#onebox";
-import { Ban, Charged, GetName, LogIn, Order, Ordered, Password, Remind, SignedUp, SignUp } from "#schema";
+import { apply, feature, prepare, query, refuse, seconds, time } from "#onebox";
+import {
+  Ban, Charged, GetName, GetNotice, LogIn, LogOut, Notified, Notify, Order, Ordered, Password, Remind, SignedUp, SignUp,
+} from "#schema";
 
 const cost = { memoryKib: 8, passes: 1 };
 const terms = { roles: ["customer"] };
@@ -42,6 +44,24 @@ query(GetName, (reader, { since }) => ({
   since,
   caching: "public, s-maxage=60, max-age=5",
   wait: seconds(30),
+}));
+
+feature(LogOut, (tx) => {
+  tx.logOut();
+  return {};
+});
+
+feature(Notify, (tx, { reader, text }) => {
+  tx.record(Notified, { reader, text });
+  return {};
+});
+apply(Notified, (rows, notice) => rows.notices.put(notice));
+
+// The older a response is, the longer a browser keeps it without `Cache-Control`.
+query(GetNotice, (reader, { caching }) => ({
+  text: reader.notices.get(reader.caller().name)?.text ?? "no notice",
+  modified: time("2000-01-01T00:00:00Z"),
+  caching,
 }));
 
 feature(Remind, () => ({}));
