@@ -569,7 +569,9 @@ fn a_released_event_keeps_its_version() {
 fn the_fields_of_a_reply_are_found_by_their_public_names() {
     let reply = "Part response = 5; string refusal = 6;
         string why = 7 [(onebox.field) = { public_name: 'reason' }];";
-    let rust = compile_text(&edited(SHOP, &[("/* request */", reply)]), None).unwrap().rust;
+    let route = "option (google.api.http) = { post: '/v1/buy' body: '*' };";
+    let schema = edited(SHOP, &[("/* request */", reply), (route, "")]);
+    let rust = compile_text(&schema, None).unwrap().rust;
     assert!(rust.contains("(5, 6, 7)"), "{rust}");
 }
 

@@ -129,7 +129,8 @@ fn the_last_page_costs_no_more_than_the_first() {
                 (space.steps.get() - steps, space.gets.get() - gets)
             };
             let last = scan().page(990, "").unwrap().next_page_token;
-            assert_eq!([cost(""), cost(&last)], [(11, 10), (10, 10)]);
+            // One get reads the format, which decides whether tokens are encrypted.
+            assert_eq!([cost(""), cost(&last)], [(11, 11), (10, 11)]);
         }
     });
 }

@@ -4,12 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use onebox_harness::http::Request;
-use test_harness::Server;
+use test_harness::{Server, command_of};
 
 pub(crate) fn command(build: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kiosk"));
-    command.env("KIOSK_BUILD", build);
-    command
+    command_of(&[], env!("CARGO_BIN_EXE_kiosk"), &[("KIOSK_BUILD", build)])
 }
 
 /// A running node. Dropping it stops the node.
