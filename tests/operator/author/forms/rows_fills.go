@@ -14,11 +14,11 @@ const (
 )
 
 func init() {
-	register("put", form{name: fills}, form{name: unreleased, percent: 50})
+	register("put", form{name: fills})
 	register(fills,
+		form{name: unreleased, percent: 50},
 		form{name: "fill-index", edit: planned(fillIndex), weight: 2},
 		form{name: "remove-index", edit: planned(removeIndex)},
-		form{name: "reverse-key", edit: planned(reverseKey), weight: 2},
 		form{name: "backfill", edit: planned(backfill), weight: 2},
 		form{name: "count-history", edit: planned(countHistory), audit: auditCounts,
 			write: perTable(writeCounts), isBasic: true},
@@ -38,6 +38,8 @@ func init() {
 		form{name: RestoreFill, percent: 50},
 		form{name: MoveInFill, percent: 50},
 	)
+	// The requests of the scans change with the key, which a release forbids.
+	register(unreleased, form{name: "reverse-key", edit: planned(reverseKey), weight: 2})
 }
 
 // parts is a table with two rows for each row that its source had at the push.
@@ -103,12 +105,10 @@ func removeIndex(a *author, t *table) bool {
 	return x != nil
 }
 
-// reverseKey exchanges the two fields of a key. No index may then begin like the key. The
-// requests of the scans change with it, which a release forbids.
-func reverseKey(a *author, t *table) bool {
+// reverseKey exchanges the two fields of a key. No index may then begin like the key.
+func reverseKey(_ *author, t *table) bool {
 	key := t.Indexes[0].Fields
-	if len(key) < 2 || !a.has(unreleased) ||
-		slices.ContainsFunc(t.Indexes, func(x *index) bool { return x.Fields[0] == key[1] }) {
+	if len(key) < 2 || slices.ContainsFunc(t.Indexes, func(x *index) bool { return x.Fields[0] == key[1] }) {
 		return false
 	}
 	slices.Reverse(key)
