@@ -93,7 +93,7 @@ impl<'a> Operator<'a> {
 
 /// Starts three nodes that require tokens. The first one leads.
 fn start_cluster(folder: &TestFolder) -> Vec<Server> {
-    Cluster::new(folder, command(&[])).with_settings(&[REQUIRED]).start().take_all().into()
+    Cluster::new(folder, command(&[REQUIRED])).start().take_all().into()
 }
 
 /// Passes each connection to the next node, until the tests end. The `hidden` routes respond with 404.
@@ -147,7 +147,7 @@ fn check_verbs(operator: &Operator<'_>, name: &str) {
     operator.check(&format!("backup --to {name}.backup"), "wrote");
     operator.succeed(&format!("restore --from {name}.backup --verify-only"));
 
-    let token = operator.succeed(&format!("keys create {name}"));
+    let token = operator.succeed(&format!("keys create {name} --tenant default"));
     let id = token.split('_').nth(1).expect("a token contains its id");
     await_condition("the key is revoked", || operator.run(&format!("keys revoke {id}")).is_ok());
 

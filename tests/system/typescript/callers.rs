@@ -20,6 +20,8 @@ const SETTINGS: [(&str, &str); 3] = [
     ("ONEBOX_PARTITIONS", "2"),
 ];
 
+const DENIALS: [&str; 2] = ["requires the role", "accepts no client"];
+
 struct Shop {
     node: Server,
     project: Project,
@@ -91,10 +93,8 @@ fn each_method_admits_the_callers_of_its_schema() {
         let is_admitted = |method: &&str| {
             let words = format!("call {method} {{}} --token {token}");
             let result = shop.project.run_at(&shop.node, &words);
-            assert!(
-                result.as_ref().err().is_none_or(|it| it.contains("PERMISSION_DENIED")),
-                "{result:?}"
-            );
+            let is_denied = |error: &String| DENIALS.iter().any(|words| error.contains(words));
+            assert!(result.as_ref().err().is_none_or(is_denied), "{result:?}");
             result.is_ok()
         };
         Vec::from_iter(
@@ -120,6 +120,7 @@ fn the_build_demands_each_decision() {
         (r#"allow: ["customer"]"#, "public: true", "write `public: true` at each method"),
         ("(Text);", &format!("(Text) {route}"), "Charged receives replies, and has a route"),
         ("hash = 2 [(onebox.field).personal = true]", "hash = 2", "would survive the erasure"),
+        ("hash = 1 [(onebox.field).personal = true]", "hash = 1", "would survive the erasure"),
     ] {
         let project = Project::of(FOLDER, "callers-build");
         project.edit(PROTO, old, new);

@@ -52,7 +52,7 @@ impl Site {
         Site::start(project)
     }
 
-    /// Opens a fixture of release 0.4.0, whose project must build without any change.
+    /// Opens a fixture of release 0.4.0, whose project must build after the upgrade step for callers.
     fn of_fixture(fixture: &str) -> Site {
         let project = project_without_sources(fixture);
         let file =
@@ -62,6 +62,7 @@ impl Site {
             .args(["-xzf", file, "--strip-components=1", fixture])
             .current_dir(project.path("")))
         .unwrap();
+        project.edit(PROTO, "{ timer:", "{ public: false timer:");
         run(project.command(&[]).arg("check").env("CI", "true")).unwrap();
         Site::start(project)
     }

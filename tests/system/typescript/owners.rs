@@ -147,8 +147,10 @@ fn check_erasures(test: &str, binary: &'static str) {
         assert_eq!(export.contains("Dan-Qux"), is_living, "{export}");
     }
 
+    // The base64 of a sealed value can contain the three letters by chance.
     let mut grep = Command::new("grep");
-    assert!(run(grep.args(["-rqF", "Qux"]).arg(office.project.path("data"))).is_err());
+    grep.env("LC_ALL", "C").args(["-rqP", r"(?<![\w-]{8})Qux"]);
+    assert!(run(grep.arg(office.project.path("data"))).is_err());
 }
 
 fn check_runs(test: &str, binary: &'static str) {

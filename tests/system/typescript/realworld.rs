@@ -24,8 +24,8 @@ fn example(test: &str) -> Project {
 
 fn three_nodes(project: &Project) -> Cluster {
     project.run("build --out first.onebox").unwrap();
-    let binary = project.command(&[("ONEBOX_SERVICE", "first.onebox")]);
-    Cluster::new(&project.0, binary).with_settings(&SETTINGS).start()
+    let binary = project.command(&[&SETTINGS[..], &[("ONEBOX_SERVICE", "first.onebox")]].concat());
+    Cluster::new(&project.0, binary).start()
 }
 
 fn request(method: &'static str, path: &str, body: Value) -> Request {
@@ -130,9 +130,7 @@ fn statuses_and_errors_are_those_of_the_existing_api() {
 fn a_login_holds_on_every_node_until_it_ends() {
     let (_turn, project) = (turn(), example("realworld-logins"));
     let cluster = three_nodes(&project);
-    let mut command = cluster.command();
-    command.env(SETTINGS[0].0, SETTINGS[0].1);
-    let gateway = Server::gateway(command, cluster.server(0)).until_ready();
+    let gateway = Server::gateway(cluster.command(), cluster.server(0)).until_ready();
     let nodes = Vec::from_iter(cluster.servers().chain([&gateway]));
     let statuses = |token: &str| Vec::from_iter(nodes.iter().map(|node| status_of(node, token)));
     let first = token_of(&gateway, register("ann").keyed("sign-up"));
@@ -141,7 +139,7 @@ fn a_login_holds_on_every_node_until_it_ends() {
 
     // A known key repeats the token only with the same password.
     assert_eq!(token_of(nodes[2], log_in("ann", "right").keyed("login")), second);
-    assert_eq!(token_of(nodes[2], log_in("ann", "guess").keyed("login")), "");
+    assert_eq!(send(nodes[2], "", log_in("ann", "guess").keyed("login")).status, 409);
 
     let admin = cluster.operate(&["keys", "create", "operator", "--role", "admin"]).unwrap();
     let create = Request::post("/onebox/v1/tenants", &json!({ "name": "other" }));
@@ -176,7 +174,8 @@ fn a_login_holds_on_every_node_until_it_ends() {
         let copy = project.serve(&["--data", data], &SETTINGS);
         assert_eq!(status_of(&copy, &second), 401, "{data}");
         let again = send(&copy, "", register("ann").keyed("sign-up"));
-        assert_eq!(again.repeated(), flag.is_empty(), "{again}");
+        // A restore keeps the key, but not the secret that covers the password.
+        assert_eq!(again.to_string().contains("Idempotency-Key"), flag.is_empty(), "{again}");
     }
 
     let mut stream = watch(&second, "/api/tags");

@@ -13,7 +13,7 @@ use onebox_service::{Caller, Fault, Format, MethodId, TenantId};
 
 use super::Executor;
 use super::call::fingerprint;
-use crate::requests::idempotency_keys::{KnownKey, has_taken_effect};
+use crate::requests::idempotency_keys::{FORMAT_7_ZEROS, KnownKey, has_taken_effect};
 
 /// A call with an idempotency key. `'k` is the lifetime of the key.
 pub(super) struct KeyedCall<'k, 'c> {
@@ -37,6 +37,13 @@ pub(super) struct Identity<'k> {
     pub(super) whole: Option<u128>,
 }
 
+impl Identity<'_> {
+    fn of_format_7(self) -> Self {
+        let mark = |hash: u128| hash & !FORMAT_7_ZEROS;
+        Identity { fingerprint: mark(self.fingerprint), whole: self.whole.map(mark), ..self }
+    }
+}
+
 impl Executor {
     /// Returns the identity under which a new call is stored, and the earlier use of its key.
     pub(super) fn recognize<'k>(
@@ -50,11 +57,11 @@ impl Executor {
             Retry { attempt_fields: retry.attempt_fields.clone(), ..Retry::default() };
         let identity = match (is_active, retry.is_of_person) {
             (false, _) => self.identity(call, key.into(), caller, &of_format_6)?,
-            (true, false) => self.identity(call, key.into(), caller, retry)?,
+            (true, false) => self.identity(call, key.into(), caller, retry)?.of_format_7(),
             // The key names the person, so the hashes can equal those of a stranger.
             (true, true) => {
                 let own = retry::key_of_person(key, &caller.name);
-                self.identity(call, own.into(), &Caller::default(), retry)?
+                self.identity(call, own.into(), &Caller::default(), retry)?.of_format_7()
             }
         };
         let mut known = self.look_up_identity(tenant, &identity)?;
@@ -113,7 +120,7 @@ impl Executor {
         })
     }
 
-    /// Returns true if a person repeats the effective request of a stranger, or the reverse.
+    /// Returns true if a person may repeat the effective request of a stranger, or the reverse.
     fn was_sent_by_other_caller(
         &self,
         call: &KeyedCall<'_, '_>,
@@ -122,11 +129,14 @@ impl Executor {
         let (state, now) = (&self.writer.state, self.writer.open.time);
         let finds = |keys| has_taken_effect(state, call.tenant, &keys, identity.fingerprint, now);
         let finds_one = |key: String| finds(key.clone()..key + "\u{1}");
+        let finds_key = |key: &str| -> Result<bool, Fault> {
+            Ok(finds_one(retry::with_other_quotes(key))? || finds_one(key.to_owned())?)
+        };
+        // Before format 7, the key of a person had no prefix.
         match retry::sent_by_stranger(call.key) {
-            Some(key) => finds(retry::keys_of_persons(key)),
+            Some(key) => Ok(finds(retry::keys_of_persons(key))? || finds_key(key)?),
             None if call.retry.is_of_person => {
-                let key = retry::key_of_stranger(call.key);
-                Ok(finds_one(retry::with_other_quotes(&key))? || finds_one(key)?)
+                Ok(finds_key(&retry::key_of_stranger(call.key))? || finds_key(call.key)?)
             }
             None => Ok(false),
         }

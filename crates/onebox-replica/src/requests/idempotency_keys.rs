@@ -14,6 +14,10 @@ use crate::log::entry::Retention;
 use crate::log::rows::{IdempotencyRow, TenantRow, delete, key, put, unpack};
 use crate::tenants::quotas;
 
+/// The bits that are zero in each fingerprint from format 7 on. An earlier fingerprint also covers
+/// tracing headers and the name of a person, so it cannot show that a request is no retry.
+pub(crate) const FORMAT_7_ZEROS: u128 = u32::MAX as u128;
+
 /// The result of looking up an idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum KnownKey {
@@ -167,8 +171,8 @@ impl RequestTable {
     }
 }
 
-/// Returns true if a request has taken effect under one of these keys, or if too many are in use to
-/// tell.
+/// Returns true if a request may have taken effect under one of these keys: one has its fingerprint
+/// or is from before format 7, or too many are in use to tell.
 pub(crate) fn has_taken_effect(
     space: &dyn Keyspace,
     tenant: TenantId,
@@ -182,7 +186,8 @@ pub(crate) fn has_taken_effect(
         let row = IdempotencyRow::decode(value);
         let has_effect = row.expires > now && (!row.is_refused || row.response.is_empty());
         count += usize::from(row.expires > now);
-        is_found = count > PERSONS_PER_KEY_MAX || (has_effect && row.fingerprint == fingerprint);
+        let may_be_same = row.fingerprint == fingerprint || row.fingerprint & FORMAT_7_ZEROS != 0;
+        is_found = count > PERSONS_PER_KEY_MAX || (has_effect && may_be_same);
         if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     Ok(is_found)

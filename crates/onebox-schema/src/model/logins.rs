@@ -3,6 +3,8 @@
 //! Invariants: a stranger cannot try passwords without a limit. An erasure removes the hash of its
 //! person.
 
+use std::collections::BTreeSet;
+
 use onebox_contract::logins::paths_with;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
@@ -32,9 +34,9 @@ pub(crate) fn check(model: &Model, errors: &mut Vec<SchemaError>) {
     }
 }
 
-/// Demands the mark `personal` for a password hash that an event or a row stores beside its person.
-/// Only the name of a field shows that: it mentions a password, or a step `prepare` with a secret has
-/// a hash of that name.
+/// Demands the mark `personal` for a password hash that an event or a row stores beside its person,
+/// and for its copy in a prepared field. Only the name of a field shows that: it mentions a password,
+/// or a step `prepare` with a secret has a hash of that name.
 pub(crate) fn check_hashes(model: &Model, errors: &mut Vec<SchemaError>) {
     let with_secrets = model.methods.iter().filter(|it| contains_secret(&it.descriptor.input()));
     let prepared = Vec::from_iter(with_secrets.filter_map(|it| Some(it.prepared()?.1)));
@@ -53,7 +55,12 @@ pub(crate) fn check_hashes(model: &Model, errors: &mut Vec<SchemaError>) {
         inner.unwrap_or_else(|| vec![field])
     });
     let mut hashes = Vec::from_iter(with_inner.filter(is_hash));
-    hashes.dedup();
+    // The log stores the prepared field with its request.
+    let is_stored = !hashes.is_empty();
+    let fields = prepared.iter().flat_map(MessageDescriptor::fields);
+    hashes.extend(fields.filter(|field| is_stored && is_hash(field)));
+    let mut seen = BTreeSet::new();
+    hashes.retain(|field| seen.insert(field.full_name().to_owned()));
     errors.extend(hashes.iter().filter(|field| !options::field(field).personal).map(|field| {
         field.error(format!(
             "the password hash `{}` would survive the erasure of its person; mark it with \

@@ -200,6 +200,7 @@ impl AddedIndex {
                 personal: 0,
                 added: None,
                 info: self.info,
+                declared: None,
             };
             let key = |entry: Entry| keyspace::join(tenant, self.table, self.number, &entry.fields);
             let mut entries = Vec::new();

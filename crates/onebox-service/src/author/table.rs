@@ -255,6 +255,8 @@ impl<R: Row> Iterator for Scan<'_, R> {
 pub(crate) struct Cursor {
     table: u32,
     index: u32,
+    /// Names the list in a page token.
+    list: Index,
     from: Vec<u8>,
     to: Vec<u8>,
     direction: Direction,
@@ -294,6 +296,7 @@ impl Cursor {
         Cursor {
             table: index.table,
             index: index.number,
+            list: index,
             spellings,
             from,
             to,

@@ -74,12 +74,12 @@ pub(crate) fn compare_answers_below(
 }
 
 /// Returns the path of a read. With format 7, a query refuses the clear page token of a release, and
-/// the token that follows the first row replaces it.
+/// the token of the same first page replaces it. The fixtures of payments have pages of two rows.
 fn with_current_token(client: &Client, path: &str) -> String {
     let Some((list, recorded)) = path.split_once("pageToken=") else { return path.to_owned() };
-    let size = if list.contains("pageSize=") { "" } else { "pageSize=1" };
+    let size = if list.contains("pageSize=") { "" } else { "pageSize=2" };
     let first = eventually(|| client.try_get(&format!("{list}{size}")));
-    let token = first["nextPageToken"].as_str().expect("the list has a second row");
+    let token = first["nextPageToken"].as_str().expect("the list has a second page");
     if token != recorded {
         assert!(token.len() >= ENCRYPTED_TOKEN_CHARS_MIN, "{path}: the clear token is now {token}");
         assert_eq!(eventually(|| client.send(&format!("GET {path}"), "")).status, 400, "{path}");
@@ -164,6 +164,10 @@ pub(crate) fn compare(recorded: &Value, found: &Value, origin: Origin) -> Result
         (Value::String(old), Value::String(new))
             if origin == Origin::Restored && without_timeline(old) == without_timeline(new) =>
         {
+            Ok(())
+        }
+        // The export of a person hides the hash.
+        (Value::String(old), _) if old.starts_with("$argon2") && found == "(password hash)" => {
             Ok(())
         }
         _ if recorded == found => Ok(()),

@@ -93,6 +93,14 @@ fn a_page_token_hides_its_position_and_survives_moves_a_push_and_a_restore() {
     shop.project.edit("src/callers.ts", "seconds(30)", "seconds(31)");
     shop.run("push --unchecked");
     check(&shop);
+    // An index before the scanned one changes its number, and copies the table.
+    shop.project.edit(
+        super::PROTO,
+        r#"index: [{ fields"#,
+        r#"index: [{ fields: ["item"] }, { fields"#,
+    );
+    shop.run("push --unchecked --yes");
+    check(&shop);
 }
 
 #[test]

@@ -165,7 +165,7 @@ fn only_the_digits_of_an_id_name_its_caller() {
     let server = project.serve(&[], &[]);
     save(&server, json!([{ "id": 7 }]));
     for (name, ids) in [("7", json!([7])), ("007", json!([])), ("7e0", json!([]))] {
-        let key = project.run(&format!("keys create {name}")).unwrap();
+        let key = key_of_user(&project, name);
         let request = |number| {
             let bearer = format!("Bearer {}", key.trim());
             Request::post(format!("/Case{number}"), &json!({})).with("Authorization", bearer)
@@ -176,6 +176,12 @@ fn only_the_digits_of_an_id_name_its_caller() {
             assert_eq!(found["ids"], ids, "{name}: {condition}");
         }
     }
+}
+
+/// Creates an API key whose caller is the user with this name.
+fn key_of_user(project: &Project, name: &str) -> String {
+    let mut command = project.command(&[("ONEBOX_GATEWAY_SHARED_CALLERS", name)]);
+    crate::typescript::run(command.args(["keys", "create", name])).unwrap()
 }
 
 #[test]
@@ -202,8 +208,7 @@ fn an_id_of_64_bits_names_its_caller() {
     let owners =
         (1..).zip(&ids).map(|(level, id)| json!({ "owner": id, "level": level, "id": id }));
     server.connect().succeed(&Request::post("/save", &json!({ "owners": Vec::from_iter(owners) })));
-    let bearer =
-        format!("Bearer {}", project.run(&format!("keys create {}", ids[1])).unwrap().trim());
+    let bearer = format!("Bearer {}", key_of_user(&project, &ids[1]).trim());
     let request =
         |number| Request::post(format!("/Case{number}"), &json!({})).with("Authorization", &bearer);
     await_condition("the key is valid", || server.connect().request(&request(0)).status == 200);

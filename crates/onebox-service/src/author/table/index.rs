@@ -15,7 +15,7 @@ use super::spellings::Speller;
 use super::{Absence, Cursor, Entry, Row};
 use crate::storage::key_fields::{elements, has_null};
 use crate::storage::keyspace::{self, Bytes};
-use crate::{AddedIndex, IndexInfo, Read, Rows, TableInfo};
+use crate::{AddedIndex, FieldInfo, IndexInfo, Read, Rows, TableInfo};
 
 /// An index, or the primary key with the number 0.
 #[derive(Clone, Copy)]
@@ -27,6 +27,8 @@ pub(crate) struct Index {
     pub(crate) added: Option<&'static AddedIndex>,
     /// `None` for the primary key, and for a [`Row`] that is not generated.
     pub(crate) info: Option<&'static IndexInfo>,
+    /// The name and the primary key of a table whose id a push can change.
+    pub(crate) declared: Option<(&'static str, &'static [FieldInfo])>,
 }
 
 impl Index {
@@ -35,14 +37,16 @@ impl Index {
         let personal = R::PERSONAL_INDEXES.iter().find(|it| it.0 == number).map_or(0, |it| it.1);
         let added = R::ADDED_INDEXES.iter().find(|added| added.number == number);
         let info = number.checked_sub(1).and_then(|at| R::INDEXES.get(at as usize));
-        Index { table: R::TABLE, number, personal, added, info }
+        Index { table: R::TABLE, number, personal, added, info, declared: None }
     }
 
     #[inline]
     pub(crate) fn of(table: &TableInfo, number: u32) -> Index {
         let info = number.checked_sub(1).and_then(|at| table.indexes.get(at as usize));
         let added = table.added_indexes.iter().find(|added| added.number == number);
-        Index { table: table.id, number, personal: info.map_or(0, |it| it.personal), added, info }
+        let (personal, declared) =
+            (info.map_or(0, |it| it.personal), Some((table.name, table.key)));
+        Index { table: table.id, number, personal, added, info, declared }
     }
 
     #[inline]

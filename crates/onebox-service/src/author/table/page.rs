@@ -177,7 +177,7 @@ impl Cursor {
         let (prefix, position) = key.split_at(prefix_bytes.min(key.len()));
         match read.lend_page_rules() {
             PageRules { key: Some(secret), issues_clear: false, .. } => {
-                URL_SAFE_NO_PAD.encode(secret.encrypt(&self.identity(prefix), position))
+                URL_SAFE_NO_PAD.encode(secret.encrypt(&self.lasting_identity(prefix), position))
             }
             _ => seal(self.checksum(key), position),
         }
@@ -224,7 +224,7 @@ impl Cursor {
         let key = |position: &[u8]| [prefix, position].concat();
         let rules = read.lend_page_rules();
         let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        match rules.key.and_then(|secret| secret.decrypt(&self.identity(prefix), &bytes)) {
+        match rules.key.and_then(|secret| secret.decrypt(&self.lasting_identity(prefix), &bytes)) {
             Some(position) => Ok(key(&position)),
             None if rules.refuses_clear => Err(invalid(FOREIGN_TOKEN)),
             None => Ok(key(&unseal(token, |position| self.checksum(&key(position)))?)),
@@ -233,6 +233,17 @@ impl Cursor {
 
     fn checksum(&self, key: &[u8]) -> [u8; 8] {
         xxh3_64(&self.identity(key)).to_le_bytes()
+    }
+
+    /// Like [`Cursor::identity`], with names instead of numbers: the change of one index copies its
+    /// table to a new id.
+    fn lasting_identity(&self, prefix: &[u8]) -> Vec<u8> {
+        let Some((table, key)) = self.list.declared else { return self.identity(prefix) };
+        let order = [self.list.info.map_or(&[][..], |info| info.fields), key]
+            .map(|fields| Vec::from_iter(fields.iter().map(|field| field.name)).join(","))
+            .join(";");
+        let prefix = keyspace::split(prefix).expect("the prefix has a head");
+        foundationdb_tuple::pack(&(table, order, self.direction as u32, prefix.fields))
     }
 
     /// Returns the direction of the scan, and a key or a prefix without its tenant.

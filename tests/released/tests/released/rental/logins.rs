@@ -27,6 +27,24 @@ fn the_logins_continue_after_the_activation() {
     continue_logins(Format::Activated);
 }
 
+#[test]
+fn a_retry_across_the_activation_and_a_login_or_a_logout_is_refused() {
+    let machine = unpack("logins");
+    let node = machine.serve("serve");
+    let logins = read_lines(&machine, "logins.jsonl");
+    let ann = logins.iter().find(|login| login["email"] == ANN).expect("Ann has a login");
+    let stranger = node.client().of(&text(&ann["tenant"]));
+    let person = as_user(&stranger, &text(&ann["token"]));
+    let log_in = |client: &Client, key| {
+        send(&client.with("Idempotency-Key", key), "POST /v1/logins", &credentials(ann)).status
+    };
+    assert_eq!([log_in(&person, "first"), log_in(&stranger, "second")], [200, 200]);
+    select_format(&machine, "data", Format::Activated);
+    assert_eq!([log_in(&stranger, "first"), log_in(&person, "second")], [409, 409]);
+    assert_eq!([log_in(&person, "first"), log_in(&stranger, "second")], [200, 200]);
+    assert_eq!(log_in(&person, "third"), 200);
+}
+
 fn continue_logins(format: Format) {
     let mut machine = unpack("logins");
     let node = machine.serve("serve");
