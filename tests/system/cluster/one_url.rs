@@ -284,10 +284,8 @@ fn check_route(admin: &Operator<'_>, entrance: &Server) {
     assert_eq!(code(relay("1", status)), "FAILED_PRECONDITION");
     assert_eq!(code(relay(&entrance.address().to_string(), status)), "INVALID_ARGUMENT");
     assert_eq!(code(relay("", "not base64")), "INVALID_ARGUMENT");
-    assert_eq!(
-        code(relay("", status).with("Origin", "https://other.example")),
-        "PERMISSION_DENIED"
-    );
+    let foreign = relay("", status).with("Origin", "https://other.example");
+    assert_eq!(entrance.connect().request(&foreign).header("access-control-allow-origin"), None);
     assert_eq!(entrance.connect().request(&relay("", &"A".repeat(1 << 20))).status, 413);
     let get = Request { method: "GET", body: None, ..relay("", status) };
     assert_eq!(code(get), "NOT_FOUND");

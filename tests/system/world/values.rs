@@ -86,7 +86,7 @@ fn a_token_is_trimmed_or_refused_at_once() {
     let data = folder.join("data").display().to_string();
     let server =
         Server::start(data.as_ref(), &[("ONEBOX_GATEWAY_CORS_ORIGINS", "https://a.example")]);
-    server.await_line("requests need a token, because gateway.cors_origins is set");
+    server.await_line("requests need a token, because `listen` or gateway.cors_origins");
     let key = run(&[], &["keys", "create", "ann", "--role", "admin", "--at", &data]).unwrap();
     let with = |token: String, verb: &[&str]| {
         run(&[("ONEBOX_TOKEN", &token), ("ONEBOX_URL", &server.url())], verb)
