@@ -35,7 +35,7 @@ pub(crate) struct Target {
     pub(crate) at: Vec<String>,
     /// API key or JWT, for requests to the port for clients
     #[arg(long, env = "ONEBOX_TOKEN", hide_env_values = true, global = true)]
-    token: Option<String>,
+    pub(crate) token: Option<String>,
     /// The settings of the process, with the keyring beside the directory in `--at`.
     #[arg(skip)]
     settings: OnceCell<Box<Settings>>,
@@ -81,14 +81,9 @@ impl Target {
         Target { at: vec![at], token, settings: OnceCell::new() }
     }
 
-    /// Returns the token that the user has given.
-    pub(crate) fn given_token(&self) -> Result<Option<String>, String> {
-        values::token(self.token.as_deref())
-    }
-
     /// Returns the token for the node of [`Self::client`].
     pub(crate) fn token(&self, settings: &Settings) -> Result<Option<String>, String> {
-        Ok(self.given_token()?.or_else(|| match &self.at[..] {
+        Ok(values::token(self.token.as_deref())?.or_else(|| match &self.at[..] {
             [] if default_url().is_none() => {
                 let token = local_token::read(&settings.data)?;
                 // Another process can have the port of the setting `listen`.

@@ -86,7 +86,8 @@ fn addresses(members: &[Member<'_>], target: &target::Target) -> Result<Vec<Addr
     let named = target.named()?.map(resolve).transpose()?;
     let address = |(position, (service, settings)): (usize, &Member<'_>)| {
         let name = service.schema().name;
-        let access = UrlAccess { token: target.given_token()?, service: Some(name.to_owned()) };
+        let token = crate::values::token(target.token.as_deref())?;
+        let access = UrlAccess { token, service: Some(name.to_owned()) };
         let at = match &named {
             None => settings.data.clone(),
             Some(at) if Address::is_url(at) => at.into(),

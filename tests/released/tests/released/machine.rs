@@ -130,9 +130,14 @@ impl Machine {
         self.set("PATH", &format!("{}:{}", tools.display(), env::var("PATH").unwrap_or_default()));
     }
 
-    /// Copies a frozen file or folder.
+    /// Copies a frozen file or folder. A project also gets the upgrade steps of the changelog.
     pub(crate) fn copy_frozen(&self, name: &str, to: &str) {
         self.copy(&self.release.frozen(name), to);
+        let steps = self.release.frozen(&format!("../upgrade/{name}.patch"));
+        if steps.exists() {
+            let mut patch = Command::new("patch");
+            output_of(patch.arg("-i").arg(steps).current_dir(self.path(to))).expect("it applies");
+        }
     }
 
     /// Makes a copy of `typescript/NAME` the service of all later processes.
