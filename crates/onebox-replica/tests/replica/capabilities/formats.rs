@@ -96,8 +96,11 @@ fn the_keys_of_format_6_still_match_when_each_person_has_their_own() {
     // A leader of release 0.4.0 must find the same rows.
     assert_eq!(send(&mut harness, "bob", "old"), Err(Code::Aborted));
     activate(&mut harness, Format::V7);
-    for (name, is_repeated) in [("ann", true), ("bob", false), ("bob", true), ("ann", true)] {
-        assert_eq!(send(&mut harness, name, "old"), Ok(is_repeated), "{name}");
+    assert_eq!(send(&mut harness, "ann", "old"), Ok(true));
+    // The old row cannot show that another request is no retry.
+    assert_eq!(send(&mut harness, "bob", "old"), Err(Code::Aborted));
+    for (name, is_repeated) in [("ann", false), ("bob", false), ("bob", true), ("ann", true)] {
+        assert_eq!(send(&mut harness, name, "new"), Ok(is_repeated), "{name}");
     }
 }
 
