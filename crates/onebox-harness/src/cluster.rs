@@ -13,8 +13,8 @@ use onebox_service::Schema;
 use crate::{LocalNode, Process, Signal, WAIT_MAX, http, retry};
 
 /// The ports of nodes. They are below the ephemeral range, so that no outgoing connection takes the
-/// port of a node that is down.
-const PORTS: Range<usize> = 10_000..20_000;
+/// port of a node that is down. Browsers and `fetch` refuse port 10080.
+const PORTS: Range<usize> = 10_100..20_000;
 /// The number of its latest ports that a process keeps claimed. Each takes a file descriptor.
 const CLAIMS_MAX: usize = 64;
 
