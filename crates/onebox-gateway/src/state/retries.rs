@@ -10,9 +10,12 @@ use crate::backend::{Call, CallerKind};
 /// The bytes of the MAC that the leader receives.
 const MAC_BYTES: usize = 16;
 
-/// Adds these facts to a call. A webhook and a row of an import have their own identities.
+/// Adds these facts to a call. A webhook has its own identity, and so has a row of an import
+/// without a former key.
 pub(crate) fn describe(gateway: &Gateway, call: &mut Call, kind: CallerKind) {
-    let is_of_client = |key: &&str| !webhook::is_key(key) && ImportRow::decode(key).is_none();
+    let is_of_client = |key: &&str| {
+        !webhook::is_key(key) && ImportRow::decode(key).is_none_or(|it| !it.former_key.is_empty())
+    };
     if call.key.as_deref().filter(is_of_client).is_none() {
         return;
     }

@@ -85,9 +85,10 @@ impl Executor {
             ),
             (Some(key), Some(row)) => {
                 let identity = self.identity_as_sent(&keyed(key))?;
+                let former = keyed(row.former_key);
                 let mut check = |fingerprint| {
                     let mark = Mark { tenant, row, caller: &caller.name, fingerprint };
-                    self.check_mark(mark, tenant_name, (attempt, room != Room::Enough))
+                    self.check_mark((mark, &former), tenant_name, (attempt, room != Room::Enough))
                 };
                 let known = match (check(identity.fingerprint)?, identity.whole) {
                     (Some(ExecutionOutcome::NoEffect(Reply::Refused(refusal))), Some(whole))
@@ -372,31 +373,35 @@ impl Executor {
         refusal.refusal(self.writer.service.schema())
     }
 
-    /// Returns the outcome if the row of an import must not execute.
+    /// Returns the outcome if the row of an import must not execute. `former` is the call under the
+    /// former key of the row.
     fn check_mark(
         &mut self,
-        mark: Mark<'_>,
+        (mark, former): (Mark<'_>, &KeyedCall<'_, '_>),
         tenant_name: &str,
         (attempt, disk_is_low): (&Attempt, bool),
     ) -> Result<Option<ExecutionOutcome>, Fault> {
         let reply = match mark.look_up(&self.writer.state, self.writer.limits.import_rows_max)? {
             KnownRow::New if mark.row.former_key.is_empty() => return Ok(None),
             KnownRow::New => {
-                return self.check_former_key(mark, tenant_name, (attempt, disk_is_low));
+                return self.check_former_key((mark, former), tenant_name, (attempt, disk_is_low));
             }
             KnownRow::Refused(refusal) => Reply::Refused(refusal),
-            KnownRow::Imported => self.reply_to_imported_row(mark)?,
+            KnownRow::Imported => self.reply_to_imported_row(mark, former)?,
         };
         Ok(Some(ExecutionOutcome::NoEffect(reply)))
     }
 
     /// Returns the first response to a row, if it is still stored.
-    fn reply_to_imported_row(&mut self, mark: Mark<'_>) -> Result<Reply, Fault> {
+    fn reply_to_imported_row(
+        &mut self,
+        mark: Mark<'_>,
+        former: &KeyedCall<'_, '_>,
+    ) -> Result<Reply, Fault> {
         if let Some(own_key) = mark.response_key() {
-            let (state, now) = (&self.writer.state, self.writer.open.time);
-            for key in [&own_key[..], mark.row.former_key] {
-                let requests = &mut self.writer.requests;
-                match requests.known_key(state, mark.tenant, key, (mark.fingerprint, None), now)? {
+            let own = self.look_up_key(mark.tenant, &own_key, (mark.fingerprint, None))?;
+            for known in [own, self.recognize(former)?.1] {
+                match known {
                     KnownKey::Answered(response) => return Ok(done(response, true)),
                     KnownKey::Unconfirmed => return Ok(unconfirmed_reply()),
                     KnownKey::New
@@ -410,18 +415,15 @@ impl Executor {
         Ok(Reply::Refused(ImportRow::imported_earlier()))
     }
 
-    /// Like [`Self::check_key`]. A row that took effect under its former key gets its mark now.
+    /// Like [`Self::check_mark`]. A row that took effect under its former key gets its mark now.
     fn check_former_key(
         &mut self,
-        mark: Mark<'_>,
+        (mark, former): (Mark<'_>, &KeyedCall<'_, '_>),
         tenant_name: &str,
         (attempt, disk_is_low): (&Attempt, bool),
     ) -> Result<Option<ExecutionOutcome>, Fault> {
-        match self.check_key(
-            (mark.tenant, tenant_name),
-            mark.row.former_key,
-            (mark.fingerprint, None),
-        )? {
+        let (_, known) = self.recognize(former)?;
+        match self.outcome_of_key(known, tenant_name) {
             Some(ExecutionOutcome::NoEffect(reply @ Reply::Done { .. }))
                 if self.entry().check_admission(attempt, disk_is_low).is_none() =>
             {
@@ -435,23 +437,13 @@ impl Executor {
     /// Returns the outcome if a webhook must not execute.
     fn check_webhook(
         &mut self,
-        tenant: (TenantId, &str),
+        (tenant, name): (TenantId, &str),
         key: &str,
     ) -> Result<Option<ExecutionOutcome>, Fault> {
         if mutant("webhook id ignored") {
             return Ok(None);
         }
-        self.check_key(tenant, key, (0, None))
-    }
-
-    /// Returns the outcome if the idempotency key decides it.
-    fn check_key(
-        &mut self,
-        (tenant, name): (TenantId, &str),
-        key: &str,
-        fingerprints: (u128, Option<u128>),
-    ) -> Result<Option<ExecutionOutcome>, Fault> {
-        let known = self.look_up_key(tenant, key, fingerprints)?;
+        let known = self.look_up_key(tenant, key, (0, None))?;
         Ok(self.outcome_of_key(known, name))
     }
 
