@@ -14,7 +14,7 @@ use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 use http::{HeaderMap, Method, Response};
-use onebox_service::MethodId;
+use onebox_service::{Code, MethodId};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
@@ -56,6 +56,7 @@ pub(crate) async fn stream(
         gateway: Arc::clone(gateway),
         headers: parts.headers.clone(),
         methods: vec![method],
+        is_of_several: false,
         _permits: vec![head],
     };
     erased::spawn(stream.run(messages, received));
@@ -104,6 +105,7 @@ pub(crate) fn stream_of_several(
         gateway: Arc::clone(gateway),
         headers: parts.headers.clone(),
         methods,
+        is_of_several: true,
         _permits: vec![head, further],
     };
     erased::spawn(stream.run(messages, received));
@@ -158,6 +160,7 @@ struct Stream {
     gateway: Arc<Gateway>,
     headers: HeaderMap,
     methods: Vec<MethodId>,
+    is_of_several: bool,
     _permits: Vec<Permit>,
 }
 
@@ -171,7 +174,14 @@ impl Stream {
                 update = timeout_at(check_at, updates.recv()) => update,
             };
             is_open = match update {
-                _ if !self.is_allowed() => false,
+                _ if let Err(problem) = self.check_caller() => {
+                    // Otherwise the client connects again: with a new token, or for its other watches.
+                    if problem.refusal.code == Code::PermissionDenied && !self.is_of_several {
+                        let message = Message::of_problem(&self.gateway, "problem", &problem);
+                        messages.send_shared(message.text).await;
+                    }
+                    false
+                }
                 Ok(Some((Some(number), Some(message)))) => {
                     messages.send_shared(format!("id: {number}\n").into()).await
                         && messages.send_shared(message.text).await
@@ -189,12 +199,10 @@ impl Stream {
     }
 
     /// Checks the token again. A watch itself checks that its login has not ended.
-    fn is_allowed(&self) -> bool {
-        self.methods.iter().all(|method| {
-            let headers = self.gateway.parse_call_headers(&self.headers, *method);
-            headers.is_ok_and(|it| {
-                self.gateway.schema().info(*method).check_caller(&it.caller).is_ok()
-            })
+    fn check_caller(&self) -> Result<(), Box<Problem>> {
+        self.methods.iter().try_for_each(|method| {
+            let headers = self.gateway.parse_call_headers(&self.headers, *method)?;
+            self.gateway.authorize(*method, &headers.caller)
         })
     }
 }
