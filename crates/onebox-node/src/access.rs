@@ -11,3 +11,5 @@ pub(crate) mod oidc;
 pub(crate) mod open_methods;
 pub(crate) mod sender_certificates;
 mod shared_callers;
+mod signatures;
+mod verified_tokens;

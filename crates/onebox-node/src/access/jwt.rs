@@ -2,14 +2,11 @@
 //!
 //! Invariant: the claim `iss` selects one issuer, and only the keys and rules of that issuer apply.
 
-use std::collections::HashMap;
-use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::crypto::rust_crypto;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet};
@@ -20,14 +17,12 @@ use serde_json::Value;
 
 use crate::access::claims::ClaimRules;
 use crate::access::oidc::{Provider, parse_keys};
+use crate::access::signatures;
+use crate::access::verified_tokens::VerifiedTokens;
 use crate::machine::mutex::lock;
 
 /// The interval at which the file with the keys for JWTs is read again.
 const JWT_KEYS_INTERVAL: Duration = Duration::from_secs(30);
-/// The number of JWTs whose verification is cached.
-const VERIFIED_TOKENS_MAX: usize = 65_536;
-/// The longest time for which a verification counts. It delays the effect of a withdrawn key.
-const VERIFIED_SECONDS_MAX: u64 = 20;
 /// Google documents that `iss` is this URL, or only its host.
 const GOOGLE: &str = "https://accounts.google.com";
 /// The characters of an error that repeats claims.
@@ -40,7 +35,6 @@ const ED25519_KEY_BYTES: usize = 32;
 /// The issuers whose JWTs a node accepts.
 pub(super) struct Issuers {
     issuers: Vec<Issuer>,
-    verified: Mutex<VerifiedTokens>,
 }
 
 struct Issuer {
@@ -50,34 +44,12 @@ struct Issuer {
     prefix: String,
     keys: KeySource,
     rules: ClaimRules,
+    verified: Mutex<VerifiedTokens>,
 }
 
 enum KeySource {
     File(Arc<Mutex<Arc<JwkSet>>>),
     Provider(Provider),
-}
-
-/// The JWTs that were valid recently. A signature takes longer to verify than most requests take to
-/// execute.
-#[derive(Default)]
-struct VerifiedTokens(HashMap<blake3::Hash, (Access, Range<u64>)>);
-
-impl VerifiedTokens {
-    fn get(&self, token: &blake3::Hash, second: u64) -> Option<Access> {
-        let (access, seconds) = self.0.get(token)?;
-        seconds.contains(&second).then(|| access.clone())
-    }
-
-    /// After `expires_at`, each second has its own verification, which applies the tolerance.
-    fn insert(&mut self, token: blake3::Hash, access: Access, second: u64, expires_at: u64) {
-        if self.0.len() >= VERIFIED_TOKENS_MAX {
-            self.0.clear();
-        }
-        // The tokens of one surge must not all return in the same second.
-        let age =
-            VERIFIED_SECONDS_MAX - u64::from(token.as_bytes()[0]) % (VERIFIED_SECONDS_MAX / 2);
-        self.0.insert(token, (access, second..expires_at.clamp(second + 1, second + age)));
-    }
 }
 
 impl Issuers {
@@ -86,28 +58,30 @@ impl Issuers {
     /// # Errors
     /// A setting is invalid, or a file with keys cannot be used.
     pub(super) fn new(settings: Vec<IssuerSettings>) -> Result<Option<Issuers>, String> {
-        // Without a provider, the library panics if a service enables its other one, too. An error
-        // means that the process has one already.
-        let _ = rust_crypto::DEFAULT_PROVIDER.install_default();
+        signatures::install();
         let mut issuers = settings.into_iter().map(Issuer::new).collect::<Result<Vec<_>, _>>()?;
         issuers.sort_by_key(|issuer| issuer.url.is_empty());
-        Ok((!issuers.is_empty()).then(|| Issuers { issuers, verified: Mutex::default() }))
+        Ok((!issuers.is_empty()).then_some(Issuers { issuers }))
     }
 
     /// Returns what a token allows. `second` is the time since 1970.
     pub(super) fn check(&self, token: &str, second: u64) -> Result<Access, Refusal> {
         let hash = blake3::hash(token.as_bytes());
-        if let Some(access) = lock(&self.verified).get(&hash, second) {
+        let recall = |issuer: &Issuer| {
+            let keys = issuer.keys_for(None).ok()?;
+            lock(&issuer.verified).get(keys, &hash, second)
+        };
+        if let Some(access) = self.issuers.iter().find_map(recall) {
             return Ok(access);
         }
         let issuer = self.issuer_of(token)?;
-        let (access, expires_at) = issuer.check(token)?;
+        let (access, expires_at, keys) = issuer.check(token)?;
         let owns =
             |it: &Issuer| !it.prefix.is_empty() && access.caller.name.starts_with(&it.prefix);
         if issuer.prefix.is_empty() && self.issuers.iter().any(owns) {
             return Err(invalid("its claim sub begins with a name in gateway.issuers"));
         }
-        lock(&self.verified).insert(hash, access.clone(), second, expires_at);
+        lock(&issuer.verified).insert(&keys, hash, access.clone(), second..expires_at);
         Ok(access)
     }
 
@@ -152,16 +126,21 @@ impl Issuer {
         };
         let prefix =
             if settings.name.is_empty() { String::new() } else { format!("{}:", settings.name) };
-        Ok(Issuer { url, prefix, keys, rules: ClaimRules::new(settings)? })
+        let rules = ClaimRules::new(settings)?;
+        Ok(Issuer { url, prefix, keys, rules, verified: Mutex::default() })
     }
 
-    /// Also returns the claim `exp`.
-    fn check(&self, token: &str) -> Result<(Access, u64), Refusal> {
+    fn keys_for(&self, id: Option<&str>) -> Result<Arc<JwkSet>, Refusal> {
+        match &self.keys {
+            KeySource::File(keys) => Ok(Arc::clone(&lock(keys))),
+            KeySource::Provider(provider) => provider.keys_for(id),
+        }
+    }
+
+    /// Also returns the claim `exp`, and the keys that have decided.
+    fn check(&self, token: &str) -> Result<(Access, u64, Arc<JwkSet>), Refusal> {
         let header = decode_header(token).map_err(invalid)?;
-        let keys = match &self.keys {
-            KeySource::File(keys) => Arc::clone(&lock(keys)),
-            KeySource::Provider(provider) => provider.keys_for(header.kid.as_deref())?,
-        };
+        let keys = self.keys_for(header.kid.as_deref())?;
         let key = match &header.kid {
             Some(id) => keys.find(id),
             None => keys.keys.first(),
@@ -191,7 +170,7 @@ impl Issuer {
                 _ => invalid(error),
             })?;
         let access = self.rules.access(&decoded.claims).map_err(invalid)?;
-        Ok((access, decoded.claims["exp"].as_u64().unwrap_or(0)))
+        Ok((access, decoded.claims["exp"].as_u64().unwrap_or(0), keys))
     }
 }
 
@@ -249,6 +228,7 @@ mod tests {
 
     /// Returns an issuer whose first usable key is `key`.
     fn issuer_with(key: Value) -> Issuer {
+        signatures::install();
         let set = json!({ "keys": [{ "kty": "AKP", "pub": "AA" }, key] });
         let keys = parse_keys(set.to_string().as_bytes()).expect("one key is supported");
         let settings = IssuerSettings { jwt_audience: "shop".into(), ..IssuerSettings::default() };
@@ -257,6 +237,7 @@ mod tests {
             prefix: String::new(),
             keys: KeySource::File(Arc::new(Mutex::new(Arc::new(keys)))),
             rules: ClaimRules::new(settings).expect("the settings are valid"),
+            verified: Mutex::default(),
         }
     }
 
@@ -303,18 +284,16 @@ mod tests {
     }
 
     #[test]
-    fn verified_tokens_are_bounded_and_expire() {
-        let mut verified = VerifiedTokens::default();
-        for number in 0..=VERIFIED_TOKENS_MAX {
-            verified.insert(blake3::hash(&number.to_le_bytes()), Access::of_operator(), 7, 99);
-        }
-        assert_eq!(verified.0.len(), 1);
-        let mut valid_seconds = |expires_at| {
-            let token = blake3::hash(b"token");
-            verified.insert(token, Access::of_operator(), 7, expires_at);
-            (0..99).filter(|second| verified.get(&token, *second).is_some()).count() as u64
-        };
-        assert_eq!([5, 10].map(&mut valid_seconds), [1, 3]);
-        assert!((10..=VERIFIED_SECONDS_MAX).contains(&valid_seconds(99)));
+    fn a_verified_token_fails_as_soon_as_its_key_is_withdrawn() {
+        let secret = [7; 32];
+        let issuers =
+            Issuers { issuers: vec![issuer_with(json!({ "kty": "oct", "k": encode(secret) }))] };
+        let claims = json!({ "sub": "ann", "aud": "shop", "tenant": "*", "exp": 1_u64 << 40 });
+        let key = EncodingKey::from_secret(&secret).expect("the secret is not empty");
+        let token = jsonwebtoken::encode(&Header::default(), &claims, &key).expect("the key fits");
+        assert!(issuers.check(&token, 7).is_ok() && issuers.check(&token, 7).is_ok());
+        let KeySource::File(keys) = &issuers.issuers[0].keys else { panic!("it has a file") };
+        *lock(keys) = Arc::default();
+        assert!(issuers.check(&token, 7).is_err());
     }
 }
