@@ -295,6 +295,9 @@ pub fn first_uses(
         };
         let dependent_data = match used {
             Use::Event(PersonErased::ID) => "the erasure of a person".to_owned(),
+            Use::Event(id) if id.0 >= PLATFORM_EVENT_ID_MIN => {
+                "a login or another event of the platform".to_owned()
+            }
             Use::Event(id) => format!("an event {}", schema.event_name(id)),
             Use::Table(id) => {
                 format!("a row of table {}", schema.tables.iter().find(|it| it.id == id)?.name)
