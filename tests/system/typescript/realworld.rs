@@ -237,6 +237,15 @@ fn guesses_are_limited_and_other_sites_cannot_use_the_cookie() {
         [from("", "é, 10.0.0.1", "right"), from(text(&bob), "10.0.0.2", "right")],
         [429, 200]
     );
+
+    // Under a known key, 409 tells a wrong password from the right one.
+    let again = |password| {
+        let request = log_in("bob", password).keyed("known").with("X-Forwarded-For", "10.0.0.3");
+        send(&server, "", request).status
+    };
+    assert_eq!(again("right"), 200);
+    assert_eq!([(); 10].map(|()| again("guess")), [409; 10]);
+    assert_eq!(again("right"), 429);
 }
 
 #[test]
