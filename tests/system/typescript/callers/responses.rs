@@ -93,6 +93,15 @@ fn a_page_token_hides_its_position_and_survives_moves_a_push_and_a_restore() {
     shop.project.edit("src/callers.ts", "seconds(30)", "seconds(31)");
     shop.run("push --unchecked");
     check(&shop);
+    let rename = |old, new| {
+        shop.project.edit(super::PROTO, &format!("name: {old:?}"), &format!("name: {new:?}"));
+        shop.project.edit(super::PROTO, &format!("table: {old:?}"), &format!("table: {new:?}"));
+        shop.project.edit("src/callers.ts", &format!("rows.{old}"), &format!("rows.{new}"));
+        shop.run("push --unchecked");
+    };
+    rename("orders", "sales");
+    assert_eq!(page(&shop, &token)["orders"][0]["item"], "milk");
+    rename("sales", "orders");
     // An index before the scanned one changes its number, and copies the table.
     shop.project.edit(
         super::PROTO,
@@ -100,7 +109,7 @@ fn a_page_token_hides_its_position_and_survives_moves_a_push_and_a_restore() {
         r#"index: [{ fields: ["item"] }, { fields"#,
     );
     shop.run("push --unchecked --yes");
-    check(&shop);
+    assert_eq!(page(&shop, &token)["orders"][0]["item"], "milk");
 }
 
 #[test]

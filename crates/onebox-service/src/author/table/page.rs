@@ -13,6 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::page_key::ListMarks;
 use super::{Cursor, Entry, Index, PageRules, Row, Scan, decode, row_of_entry};
 use crate::storage::keyspace::{self, Bytes};
 use crate::{Code, Outcome, Read, Refusal};
@@ -177,7 +178,7 @@ impl Cursor {
         let (prefix, position) = key.split_at(prefix_bytes.min(key.len()));
         match read.lend_page_rules() {
             PageRules { key: Some(secret), issues_clear: false, .. } => {
-                URL_SAFE_NO_PAD.encode(secret.encrypt(&self.lasting_identity(prefix), position))
+                URL_SAFE_NO_PAD.encode(secret.encrypt(self.marks(prefix), position))
             }
             _ => seal(self.checksum(key), position),
         }
@@ -224,7 +225,7 @@ impl Cursor {
         let key = |position: &[u8]| [prefix, position].concat();
         let rules = read.lend_page_rules();
         let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        match rules.key.and_then(|secret| secret.decrypt(&self.lasting_identity(prefix), &bytes)) {
+        match rules.key.and_then(|secret| secret.decrypt(self.marks(prefix), &bytes)) {
             Some(position) => Ok(key(&position)),
             None if rules.refuses_clear => Err(invalid(FOREIGN_TOKEN)),
             None => Ok(key(&unseal(token, |position| self.checksum(&key(position)))?)),
@@ -235,9 +236,16 @@ impl Cursor {
         xxh3_64(&self.identity(key)).to_le_bytes()
     }
 
-    /// Like [`Cursor::identity`], with names instead of numbers: the change of one index copies its
-    /// table to a new id.
-    fn lasting_identity(&self, prefix: &[u8]) -> Vec<u8> {
+    /// Identifies the list twice. A rename keeps its numbers, and the change of another index keeps
+    /// its names, but copies the table to a new id.
+    fn marks(&self, prefix: &[u8]) -> ListMarks {
+        [self.identity(prefix), self.identity_by_names(prefix)].map(|identity| {
+            *blake3::hash(&identity).as_bytes().first_chunk().expect("a hash has 32 bytes")
+        })
+    }
+
+    /// Like [`Cursor::identity`], with names instead of numbers.
+    fn identity_by_names(&self, prefix: &[u8]) -> Vec<u8> {
         let Some((table, key)) = self.list.declared else { return self.identity(prefix) };
         let order = [self.list.info.map_or(&[][..], |info| info.fields), key]
             .map(|fields| Vec::from_iter(fields.iter().map(|field| field.name)).join(","))

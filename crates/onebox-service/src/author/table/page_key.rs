@@ -5,7 +5,7 @@
 //! Invariant: the key of a tenant never changes. It follows from rows that a restore keeps, and a
 //! move passes it on as a row of its own.
 
-use aes_gcm_siv::aead::{Aead, Payload};
+use aes_gcm_siv::aead::Aead;
 use aes_gcm_siv::{Aes256GcmSiv, KeyInit};
 
 use crate::author::unguessable;
@@ -19,6 +19,9 @@ const BLOCK_BYTES: usize = 32;
 const PADDING_MARK: u8 = 0x80;
 /// With AES-GCM-SIV, a repeated nonce reveals only that two messages are equal (RFC 8452).
 const NONCE: [u8; 12] = [0; 12];
+
+/// Two hashes of a list. A token is valid for a list with one of them.
+pub(super) type ListMarks = [[u8; 8]; 2];
 
 /// The key of the page tokens of one tenant.
 pub struct PageKey([u8; 32]);
@@ -55,19 +58,18 @@ impl PageKey {
         self.0.to_vec()
     }
 
-    /// `scan` identifies the list. The token is valid for no other one.
-    pub(super) fn encrypt(&self, scan: &[u8], position: &[u8]) -> Vec<u8> {
-        let mut padded = [position, &[PADDING_MARK]].concat();
+    pub(super) fn encrypt(&self, list: ListMarks, position: &[u8]) -> Vec<u8> {
+        let mut padded = [list.as_flattened(), position, &[PADDING_MARK]].concat();
         padded.resize(padded.len().next_multiple_of(BLOCK_BYTES), 0);
-        let encrypted = self.cipher().encrypt(&NONCE.into(), Payload { msg: &padded, aad: scan });
-        encrypted.expect("keys are below 64 GiB")
+        self.cipher().encrypt(&NONCE.into(), &padded[..]).expect("keys are below 64 GiB")
     }
 
-    pub(super) fn decrypt(&self, scan: &[u8], token: &[u8]) -> Option<Vec<u8>> {
-        let mut padded =
-            self.cipher().decrypt(&NONCE.into(), Payload { msg: token, aad: scan }).ok()?;
-        padded.truncate(padded.iter().rposition(|byte| *byte == PADDING_MARK)?);
-        Some(padded)
+    pub(super) fn decrypt(&self, list: ListMarks, token: &[u8]) -> Option<Vec<u8>> {
+        let padded = self.cipher().decrypt(&NONCE.into(), token).ok()?;
+        let (marks, rest) = padded.split_at_checked(size_of::<ListMarks>())?;
+        let position = &rest[..rest.iter().rposition(|byte| *byte == PADDING_MARK)?];
+        let mut pairs = marks.as_chunks().0.iter().zip(&list);
+        pairs.any(|(found, expected)| found == expected).then(|| position.to_vec())
     }
 
     fn cipher(&self) -> Aes256GcmSiv {
