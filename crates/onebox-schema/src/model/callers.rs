@@ -11,6 +11,8 @@ use crate::{SchemaError, options, public_names};
 /// These entries of a list of roles equal the constants of `MethodInfo` in `onebox-service`.
 const ANY_TOKEN: &str = "(token)";
 const NO_CLIENT: &str = "(platform)";
+/// The role of the records of a consumer, which only an administrator can create.
+const CONSUMERS: &str = "service:kafka";
 
 /// The work of the platform that a method's schema shows.
 #[derive(Clone, Copy)]
@@ -35,10 +37,15 @@ impl Purpose {
 pub(super) fn roles(method: &MethodDescriptor) -> Vec<String> {
     let (own, service) = (options::method(method), options::service(method.parent_service()));
     if !own.allow.is_empty() || own.public == Some(true) || own.webhook.is_some() {
-        return own.allow;
+        // Roles for clients must not lock out the replies themselves.
+        let is_reply = !own.allow.is_empty() && ReplyFields::of(&method.input()).is_some();
+        let itself = is_reply.then(|| own_role(method)).filter(|it| !own.allow.contains(it));
+        return own.allow.into_iter().chain(itself).collect();
     }
     let role = match Purpose::of(method).filter(|_| options::http(method).is_none()) {
-        Some(Purpose::Timer) => NO_CLIENT.to_owned(),
+        Some(Purpose::Timer) => {
+            return vec![NO_CLIENT.to_owned(), own_role(method), CONSUMERS.to_owned()];
+        }
         Some(Purpose::Reply) => own_role(method),
         None if own.public.or(service.public).is_none() => {
             // A default for clients must not stop the messages that a service sends to itself.

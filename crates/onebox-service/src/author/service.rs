@@ -400,8 +400,7 @@ pub struct MethodInfo {
     pub name: &'static str,
     /// True for a query, false for a feature.
     pub read_only: bool,
-    /// The roles that may call the method, or only [`Self::ANY_TOKEN`] or [`Self::NO_CLIENT`]. Empty
-    /// for all callers.
+    /// The roles that may call the method, or only [`Self::ANY_TOKEN`]. Empty for all callers.
     pub allow: &'static [&'static str],
     /// True if callers need no token.
     pub is_public: bool,
@@ -420,7 +419,7 @@ pub struct MethodInfo {
 impl MethodInfo {
     /// Stands for every caller with a token, in a method whose schema has decided so.
     pub const ANY_TOKEN: &str = "(token)";
-    /// Stands for timers, messages and consumers.
+    /// Begins the roles of a method for timers. Those of its other senders follow.
     pub const NO_CLIENT: &str = "(platform)";
 
     /// Checks that a caller may call the method.
@@ -430,12 +429,12 @@ impl MethodInfo {
     pub fn check_caller(&self, caller: &Caller) -> Result<(), Refusal> {
         let problem = match self.allow {
             [] | [Self::ANY_TOKEN] => return Ok(()),
-            [Self::NO_CLIENT] if caller.has_all_roles || caller.service().is_some() => {
+            [Self::NO_CLIENT, senders @ ..] if senders.iter().any(|it| caller.has_role(it)) => {
                 return Ok(());
             }
-            [Self::NO_CLIENT] => "executes timers, and accepts no client unless it has the option \
-                                  `allow`"
-                .to_owned(),
+            [Self::NO_CLIENT, ..] => {
+                "executes timers, and accepts no client unless it has the option `allow`".to_owned()
+            }
             roles if roles.iter().any(|role| caller.has_role(role)) => return Ok(()),
             roles => format!("requires the role {}", roles.join(" or ")),
         };
