@@ -261,6 +261,13 @@ pub enum CallerKind {
     Jwt,
 }
 
+impl CallerKind {
+    /// Returns true for a caller with its own idempotency keys.
+    pub(crate) fn is_person(self) -> bool {
+        matches!(self, CallerKind::Login | CallerKind::Jwt)
+    }
+}
+
 /// A validated request for a method of the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {

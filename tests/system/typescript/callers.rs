@@ -4,6 +4,9 @@ mod browser;
 mod responses;
 mod retries;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::hmac;
 use serde_json::{Value, json};
 use test_harness::{Server, await_condition};
 
@@ -103,6 +106,15 @@ fn each_method_admits_the_callers_of_its_schema() {
     };
     assert_eq!(admitted(&ann), ["ListOrders", "GetName"]);
     assert_eq!(admitted(&staff), ["GetName", "Ban"]);
+    let of_service = |name| shop.key(&format!("service:{name} --role service:{name}"));
+    assert_eq!(admitted(&of_service("mail")), ["GetName"]);
+    let itself = of_service("callers");
+    assert_eq!(admitted(&itself), ["ListOrders", "GetName", "Remind", "Charged"]);
+    let opened = r#"(Text) { option (onebox.method) = { allow: ["staff"] }; }"#;
+    shop.project.edit(PROTO, "(Text);", opened);
+    shop.run("push --unchecked");
+    assert_eq!(admitted(&staff), ["GetName", "Ban", "Charged"]);
+    assert_eq!(admitted(&itself), ["ListOrders", "GetName", "Remind", "Charged"]);
 
     shop.create_tenant("acme");
     check_error(shop.project.run("keys create bob"), "the cluster has several tenants");
@@ -134,14 +146,26 @@ fn a_node_with_jwts_demands_the_decisions_of_new_code() {
     let (_turn, project) = (turn(), Project::of("services/starter", "callers-provider"));
     project.write("jwks.json", r#"{"keys": [{"kty": "oct", "alg": "HS256", "k": "c2VjcmV0"}]}"#);
     let settings = [("ONEBOX_GATEWAY_JWT_KEYS", "jwks.json"), ("ONEBOX_GATEWAY_JWT_AUDIENCE", "a")];
-    let demand = "each user of the identity provider could call methods such as AddItem";
+    let demand = "does not state who may call methods such as AddItem";
     check_error(super::run(project.command(&settings).args(["serve", "--check"])), demand);
     project.serve(&[], &[]).stop();
     let node = project.serve(&[], &settings);
+    let list = |role: &str| {
+        let claims =
+            json!({ "sub": "ann", "aud": "a", "tenant": "*", "roles": [role], "exp": 1_u64 << 40 });
+        let [header, claims] =
+            [json!({ "alg": "HS256" }), claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string()));
+        let signed = format!("{header}.{claims}");
+        let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, b"secret"), signed.as_bytes());
+        let token = format!("Bearer {signed}.{}", URL_SAFE_NO_PAD.encode(mac));
+        node.connect().request(&Request::get("/v1/items").with("Authorization", token)).status
+    };
+    assert_eq!(["clerk", "admin"].map(list), [403, 200]);
     project.edit("starter.proto", "service Starter {", "// Changed.\nservice Starter {");
     check_error(project.run_at(&node, "push --unchecked"), demand);
     project.edit("starter.proto", "edition: 2027", "edition: 2027 public: false");
     project.run_at(&node, "push --unchecked").unwrap();
+    assert_eq!(list("clerk"), 200);
     let token = "message AddItemResponse { string token = 9 [(onebox.field).login_token = true];";
     project.edit("starter.proto", "message AddItemResponse {", token);
     check_error(project.run_at(&node, "push --unchecked"), "only administrators keep their JWTs");

@@ -202,7 +202,7 @@ impl Stream {
     fn check_caller(&self) -> Result<(), Box<Problem>> {
         self.methods.iter().try_for_each(|method| {
             let headers = self.gateway.parse_call_headers(&self.headers, *method)?;
-            self.gateway.authorize(*method, &headers.caller)
+            self.gateway.authorize(*method, &headers)
         })
     }
 }

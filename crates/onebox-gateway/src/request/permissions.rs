@@ -6,7 +6,7 @@ use crate::backend::Access;
 use crate::request::problem::Problem;
 
 /// The role that may create tenants and read metrics.
-const ADMIN_ROLE: &str = "admin";
+pub(crate) const ADMIN_ROLE: &str = "admin";
 /// The role that may send the rows of an import.
 pub(crate) const IMPORT_ROLE: &str = "import";
 

@@ -31,6 +31,7 @@ use crate::bounds::streamed_writes::StreamedWrites;
 use crate::bounds::window::Window;
 use crate::request::conventions::Conventions;
 use crate::request::headers::{self, RequestHeaders, header_value};
+use crate::request::permissions::ADMIN_ROLE;
 use crate::request::problem::Problem;
 use crate::request::routes::Routes;
 use crate::request::{caller_names, cookie, local, longest_text};
@@ -380,10 +381,24 @@ impl Gateway {
     }
 
     /// Checks that a caller may call a method. No role replaces the signature of a webhook.
-    pub(crate) fn authorize(&self, method: MethodId, caller: &Caller) -> Result<(), Box<Problem>> {
-        let info = self.schema().info(method);
+    pub(crate) fn authorize(
+        &self,
+        method: MethodId,
+        headers: &RequestHeaders,
+    ) -> Result<(), Box<Problem>> {
+        let (info, caller) = (self.schema().info(method), &headers.caller);
         if self.service.webhook(method).is_some() {
             let message = format!("{} is a webhook; post a signed request to its route", info.name);
+            return Err(Problem::new(Code::PermissionDenied, message));
+        }
+        // The settings can be newer than the code, and differ between nodes.
+        if headers.kind == CallerKind::Jwt && info.lacks_decision() && !caller.has_role(ADMIN_ROLE)
+        {
+            let message = format!(
+                "{} accepts no JWT, because its schema does not state who may call it; add the option \
+                 `allow` or `public: false` (see docs/build/callers.md)",
+                info.name
+            );
             return Err(Problem::new(Code::PermissionDenied, message));
         }
         info.check_caller(caller).map_err(|refusal| Problem::from_refusal(refusal, None))
@@ -422,7 +437,7 @@ impl Gateway {
         deadline: Instant,
         body: Vec<u8>,
     ) -> Result<(Answer, Option<Issued>), Box<Problem>> {
-        self.authorize(method, &headers.caller)?;
+        self.authorize(method, &headers)?;
         let deadline = time_until(deadline)?;
         // Repeating a read is harmless, so the node need not store its idempotency key.
         let key = headers.key.filter(|_| !self.schema().info(method).read_only);
@@ -432,7 +447,7 @@ impl Gateway {
         let long_request = (body.len() >= LONG_REQUEST_BYTES).then(|| body.clone());
         let mut call = Call { method, tenant, key, caller, consistency, deadline, body, trace };
         retries::describe(self, &mut call, kind);
-        let login = LoginCall::begin(self, &mut call, login_token)?;
+        let login = LoginCall::begin(self, &mut call, (kind.is_person(), login_token))?;
         let mut answer = place.call(call).await;
         if let (Err(refusal), Some(request)) = (&mut answer.outcome, long_request) {
             longest_text::add_field(refusal, self.schema(), method, &request);

@@ -32,6 +32,8 @@ pub(crate) struct LoginCall {
     signer: Option<Signer>,
     proof: String,
     key_of_stranger: u64,
+    /// The caller, unless it is a stranger or an API key.
+    person: Option<Caller>,
     /// The token that a response without a new login repeats.
     current: Option<String>,
     guess: Option<(Arc<Guesses>, Guess)>,
@@ -53,7 +55,7 @@ impl LoginCall {
     pub(crate) fn begin(
         gateway: &Gateway,
         call: &mut Call,
-        current: Option<String>,
+        (is_person, current): (bool, Option<String>),
     ) -> Result<Option<Box<LoginCall>>, Box<Problem>> {
         let conventions = &gateway.conventions;
         let Some(own) =
@@ -87,6 +89,7 @@ impl LoginCall {
             signer,
             proof,
             key_of_stranger: key_of_stranger.map_or(0, |key| hash_of_key(key)),
+            person: is_person.then(|| call.caller.clone()),
             current,
             guess: guess.transpose()?.map(|guess| (Arc::clone(&gateway.guesses), guess)),
             metrics: gateway.metrics.clone(),
@@ -103,10 +106,12 @@ impl LoginCall {
             let is_ticket = ticket.is_some();
             issued = ticket.filter(|it| it.proof == self.proof).zip(self.signer).map(
                 |(ticket, signer)| {
+                    let former = self.person.and_then(|it| former_person(&it, &ticket.user));
                     let claims = Claims {
                         tenant: self.tenant,
                         proof: String::new(),
                         key_of_stranger: self.key_of_stranger,
+                        former_person: former.unwrap_or_default(),
                         ..ticket
                     };
                     Issued { token: claims.sign(&signer), expires_at: claims.expires_at }
@@ -128,6 +133,14 @@ impl LoginCall {
             None => {}
         }
         issued.inspect(|_| self.metrics.count_login("issued"))
+    }
+}
+
+/// Returns the hash of the last other person that a caller was, if it logs in as `user`.
+fn former_person(caller: &Caller, user: &str) -> Option<String> {
+    match caller.name == user {
+        true => retry::former_person(caller).map(str::to_owned),
+        false => Some(retry::hash_of_person(&caller.name)),
     }
 }
 

@@ -28,7 +28,7 @@ pub(crate) fn describe(gateway: &Gateway, call: &mut Call, kind: CallerKind) {
         let body = without_fields(&call.body, &attempt_fields);
         signer.sign(&[head.as_bytes(), &body].concat())[..MAC_BYTES].to_vec()
     });
-    let is_of_person = matches!(kind, CallerKind::Login | CallerKind::Jwt);
+    let is_of_person = kind.is_person();
     Retry { is_of_person, attempt_fields, secrets: secrets.unwrap_or_default() }
         .attach(&mut call.caller);
 }

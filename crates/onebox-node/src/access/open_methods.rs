@@ -1,4 +1,4 @@
-//! Keeps new code from offering undecided methods to all users of an identity provider.
+//! Refuses new code with methods for which the gateway would refuse each JWT.
 //!
 //! A build cannot know whether its cluster accepts JWTs, so the start and the push check this.
 
@@ -16,8 +16,8 @@ pub(crate) fn check(service: &dyn Service) -> Outcome<()> {
         return Ok(());
     }
     let message = format!(
-        "the settings accept JWTs, so each user of the identity provider could call methods such as \
-         {}; add the option `allow: [\"ROLE\"]`, or `public: false` for every caller with a token, \
+        "the settings accept JWTs, but the schema does not state who may call methods such as {}; \
+         add the option `allow: [\"ROLE\"]`, or `public: false` for every caller with a token, \
          to these methods or to the service (see docs/build/callers.md)",
         names.join(", ")
     );

@@ -120,7 +120,8 @@ impl Executor {
         })
     }
 
-    /// Returns true if a person may repeat the effective request of a stranger, or the reverse.
+    /// Returns true if a person may repeat the effective request of a stranger or of their former
+    /// login, or a stranger that of a person.
     fn was_sent_by_other_caller(
         &self,
         call: &KeyedCall<'_, '_>,
@@ -136,7 +137,10 @@ impl Executor {
         match retry::sent_by_stranger(call.key) {
             Some(key) => Ok(finds(retry::keys_of_persons(key))? || finds_key(key)?),
             None if call.retry.is_of_person => {
-                Ok(finds_key(&retry::key_of_stranger(call.key))? || finds_key(call.key)?)
+                let of_former = |hash| finds_one(retry::keys_of_persons(call.key).start + hash);
+                Ok(finds_key(&retry::key_of_stranger(call.key))?
+                    || finds_key(call.key)?
+                    || retry::former_person(call.caller).map_or(Ok(false), of_former)?)
             }
             None => Ok(false),
         }

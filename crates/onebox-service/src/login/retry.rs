@@ -17,6 +17,7 @@ use prost::encoding::{DecodeContext, decode_key, skip_field};
 use crate::Caller;
 
 const ROLE_PREFIX: &str = "onebox-login-retry:";
+const FORMER_PREFIX: &str = "onebox-login-former:";
 const STRANGER_PREFIX: &str = "public\u{b7}";
 
 /// See the module's documentation.
@@ -78,7 +79,22 @@ pub fn sent_by_stranger(stored: &str) -> Option<&str> {
 
 /// Returns the stored form of a person's key, from format 7 on.
 pub fn key_of_person(key: &str, name: &str) -> String {
-    keys_of_persons(key).start + &blake3::hash(name.as_bytes()).to_hex()[..32]
+    keys_of_persons(key).start + &hash_of_person(name)
+}
+
+/// Returns the end of a person's keys.
+pub fn hash_of_person(name: &str) -> String {
+    blake3::hash(name.as_bytes()).to_hex()[..32].to_owned()
+}
+
+/// Returns the role of a login that has replaced the person with this hash, such as a guest.
+pub(super) fn role_of_former(hash: &str) -> String {
+    format!("{FORMER_PREFIX}{hash}")
+}
+
+/// Returns the hash of the person whom a caller's login has replaced.
+pub fn former_person(caller: &Caller) -> Option<&str> {
+    caller.roles.iter().find_map(|role| role.strip_prefix(FORMER_PREFIX))
 }
 
 /// Returns the range of the stored forms that a key has for all persons. A key in quotes is the same key.

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message;
 
-use super::{ROLE_PREFIX, ended};
+use super::{ROLE_PREFIX, ended, retry};
 use crate::{Caller, Code, Outcome, Refusal, Signer};
 
 /// The beginning of every token.
@@ -44,6 +44,9 @@ pub struct Claims {
     /// Only in a token: a hash of the idempotency key, if a stranger has begun the login.
     #[prost(fixed64, tag = "7")]
     pub key_of_stranger: u64,
+    /// Only in a token: a hash of the caller's name, if another person has begun the login.
+    #[prost(string, tag = "8")]
+    pub former_person: String,
 }
 
 /// Returns the signer of all tokens of a cluster. No tenant has this name, so no service can sign.
@@ -105,7 +108,9 @@ impl Claims {
 
     /// Returns the caller of the requests with this token. Its last role names the login.
     pub fn caller(&self) -> Caller {
-        let roles = self.roles.iter().cloned().chain([format!("{ROLE_PREFIX}{}", self.login)]);
+        let former = Some(&self.former_person[..]).filter(|it| !it.is_empty());
+        let roles = self.roles.iter().cloned().chain(former.map(retry::role_of_former));
+        let roles = roles.chain([format!("{ROLE_PREFIX}{}", self.login)]);
         Caller { name: self.user.clone(), roles: roles.collect(), has_all_roles: false }
     }
 }

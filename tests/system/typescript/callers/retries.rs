@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Shop;
-use crate::setup::client::Request;
+use crate::setup::client::{Request, text};
 use crate::turn;
 
 fn order(item: &str, key: &str) -> Request {
@@ -49,6 +49,24 @@ fn a_retry_acts_once_and_never_gets_the_response_to_another_caller() {
     shop.run(r#"call Ban {"name":"ann"}"#);
     assert_eq!(shop.send(&ann, order("tea", "1")).status, 401);
     assert_eq!(shop.name_of(&bob), "customer:bob");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_guest_who_logs_in_does_not_order_again() {
+    let (_turn, shop) = (turn(), Shop::start("guests"));
+    let [guest, ann] = ["guest", "ann"].map(|name| shop.sign_up(name));
+    let log_in = |token: &str| {
+        let request = Request::post("/logins", &json!({ "name": "ann", "password": "secret" }));
+        text(&shop.send(token, request).json()["token"]).to_owned()
+    };
+    assert_eq!(shop.send(&guest, order("tea", "1")).status, 200);
+    let former_guest = log_in(&guest);
+    for token in [&former_guest, &log_in(&former_guest)] {
+        assert_eq!(shop.send(token, order("tea", "1")).code(), "ABORTED");
+    }
+    assert_eq!(shop.send(&former_guest, order("tea", "2")).json()["text"], "2 for customer:ann");
+    assert_eq!(shop.send(&ann, order("tea", "1")).json()["text"], "3 for customer:ann");
 }
 
 #[test]

@@ -58,6 +58,7 @@ pub(super) struct Batch {
     _memory: Option<Permit>,
     /// The token of the caller's login.
     login_token: Option<String>,
+    is_of_person: bool,
 }
 
 impl Batch {
@@ -104,7 +105,8 @@ impl Batch {
         let mut memory = gateway.empty_response_permit();
         bytes += batch.long_requests.iter().map(|(_, _, copy)| copy.len()).sum::<usize>();
         memory.grow_past_limit(bytes + batch.messages.len() * CALL_OVERHEAD_BYTES);
-        Ok(Batch { _memory: Some(memory), login_token: headers.login_token, ..batch })
+        let (login_token, is_of_person) = (headers.login_token, headers.kind.is_person());
+        Ok(Batch { _memory: Some(memory), login_token, is_of_person, ..batch })
     }
 
     /// Returns false, and adds nothing, if the call needs another batch.
@@ -173,7 +175,7 @@ impl Batch {
     pub(super) fn start(&mut self, gateway: &Gateway) -> Pending<Vec<BatchAnswer>> {
         let mut calls = std::mem::take(&mut self.calls);
         if let (Some(Kind::Prepared), [call]) = (self.kind, &mut calls[..]) {
-            match LoginCall::begin(gateway, call, self.login_token.take()) {
+            match LoginCall::begin(gateway, call, (self.is_of_person, self.login_token.take())) {
                 Ok(None) => {}
                 Ok(Some(login)) => {
                     let answers = call_each(&*gateway.backend, calls);
@@ -264,7 +266,7 @@ fn call_of(
         Problem::new(Code::Unimplemented, message)
     })?;
     let info = gateway.schema().info(method);
-    gateway.authorize(method, &headers.caller)?;
+    gateway.authorize(method, headers)?;
     let tenant = if tenant.is_empty() { headers.tenant.clone() } else { tenant.into_owned() };
     check_tenant_name(&tenant).map_err(Problem::invalid)?;
     if !tenants.is_empty() && !tenants.contains(&tenant) {

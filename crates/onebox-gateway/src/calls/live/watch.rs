@@ -57,7 +57,7 @@ impl Watch {
         method: MethodId,
     ) -> Result<Watch, Box<Problem>> {
         let headers = gateway.admit_call(headers, method)?;
-        gateway.authorize(method, &headers.caller)?;
+        gateway.authorize(method, &headers)?;
         let body = request_without_body(gateway, parameters, route, method)?;
         let query =
             Query { tenant: headers.tenant.clone(), method, body, caller: headers.caller.clone() };
