@@ -5,9 +5,11 @@
 //!
 //! The writer sorts only small runs. The first reader of a larger run sorts it, or a merge job. The
 //! rows of the platform are sorted apart, because the node's own threads read them from each view.
-//! A filter spares most lookups of other rows the search, and the sort.
+//! A filter spares most lookups of other rows the search, and the sort. The rows of the platform get a
+//! filter only if many requests look them up, as for their logins.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use onebox_service::keyspace::{is_of_platform, table_prefix};
@@ -30,6 +32,7 @@ pub(crate) struct Run {
     parts: [OnceLock<Vec<Place>>; 2],
     /// The keys of the service, from the first lookup on.
     filter: OnceLock<Filter>,
+    platform_filter: PlatformFilter,
     /// The [head](head_of) of every few keys of the service, from the first search on. Each step of a
     /// search in the rows themselves misses the processor's cache.
     samples: OnceLock<Vec<u128>>,
@@ -43,6 +46,18 @@ struct Filter {
     /// The [tag](FilterKey::tag) of each key in order, unless the rows were unsorted.
     tags: Vec<u8>,
 }
+
+#[derive(Debug, Default)]
+struct PlatformFilter {
+    words: OnceLock<Vec<u64>>,
+    /// The searches without the filter.
+    searches: AtomicUsize,
+}
+
+/// A search takes about as long as adding this many keys to a filter.
+const ROWS_PER_SEARCH: usize = 4;
+/// Most runs are merged before they have this many lookups.
+const SEARCHES_BEFORE_FILTER_MIN: usize = 64;
 
 /// A search in a smaller run is about as fast as a test of a filter.
 const FILTERED_ROWS_MIN: usize = 64;
@@ -68,8 +83,8 @@ impl Run {
     pub(crate) fn unsorted(id: RunId, writes: Vec<EntryWrites>) -> Run {
         let rows = writes.iter().map(|writes| writes.rows).sum();
         let row_bytes = writes.iter().map(|writes| writes.encoded.len()).sum();
-        let (parts, filter, samples) = Default::default();
-        Run { id, writes, parts, filter, samples, rows, row_bytes }
+        let (parts, filter, platform_filter, samples) = Default::default();
+        Run { id, writes, parts, filter, platform_filter, samples, rows, row_bytes }
     }
 
     /// Like [`Run::merged`], but leaves the sort of the service's rows to their first reader.
@@ -110,6 +125,7 @@ impl Run {
             rows: parts.iter().map(Vec::len).sum(),
             parts: parts.map(OnceLock::from),
             filter: OnceLock::new(),
+            platform_filter: PlatformFilter::default(),
             samples: OnceLock::new(),
             row_bytes: bytes,
         }
@@ -134,6 +150,9 @@ impl Run {
     /// key.
     pub(crate) fn get(&self, key: &[u8], filter_key: FilterKey) -> Option<Option<&[u8]>> {
         let part = part_of(key);
+        if part == PLATFORM && !self.may_have_platform_key(filter_key) {
+            return None;
+        }
         if part == SERVICE && self.rows >= FILTERED_ROWS_MIN {
             let Filter { words, tags } = self.filter();
             if !filter_key.may_be_in(words) {
@@ -247,6 +266,25 @@ impl Run {
         })
     }
 
+    /// Builds the filter once the searches without it have cost as much.
+    fn may_have_platform_key(&self, key: FilterKey) -> bool {
+        let PlatformFilter { words, searches } = &self.platform_filter;
+        if let Some(words) = words.get() {
+            return key.may_be_in(words);
+        }
+        let places = self.part(PLATFORM);
+        if places.is_empty() {
+            return false;
+        }
+        let searches_max = SEARCHES_BEFORE_FILTER_MIN.max(places.len() / ROWS_PER_SEARCH);
+        if searches.fetch_add(1, Ordering::Relaxed) == searches_max {
+            let mut filter = empty_filter(places.len());
+            places.iter().for_each(|place| FilterKey::of(self.row(*place).0).add_to(&mut filter));
+            _ = words.set(filter);
+        }
+        true
+    }
+
     fn part(&self, part: usize) -> &[Place] {
         self.parts[part].get_or_init(|| {
             let (mut rows, mut places) = (Vec::new(), Vec::new());
@@ -296,4 +334,30 @@ fn keep_used(entries: &[&EntryWrites], parts: &mut [Vec<Place>]) -> Vec<EntryWri
         place.entry = numbers[place.entry as usize].expect("its entry is used");
     }
     used
+}
+
+#[cfg(test)]
+mod tests {
+    use onebox_service::TenantId;
+    use onebox_service::keyspace::{self, PLATFORM_TABLE};
+
+    use super::*;
+    use crate::state::row_buffer::encode_row;
+
+    #[test]
+    fn rows_of_the_platform_are_found_before_and_after_they_get_a_filter() {
+        let key = |number: u64| keyspace::key(TenantId::DEFAULT, PLATFORM_TABLE, 1, &number);
+        // Every third row is missing, and every third one is deleted.
+        let slot = |number: u64| [None, Some(None), Some(Some(&b"row"[..]))][number as usize % 3];
+        let mut encoded = Vec::new();
+        for (number, value) in (0..900).filter_map(|it| Some((it, slot(it)?))) {
+            encode_row((&key(number), value), &mut encoded);
+        }
+        let writes = EntryWrites { encoded: Arc::new(encoded), rows: 600, platform_from: Some(0) };
+        let run = Run::unsorted(RunId(1), vec![writes]);
+        for number in (0..900).chain(0..900) {
+            assert_eq!(run.get(&key(number), FilterKey::of(&key(number))), slot(number));
+        }
+        assert!(run.platform_filter.words.get().is_some());
+    }
 }
