@@ -1,7 +1,7 @@
 //! Handles a unary gRPC call of any method in the schema, without generated code.
 
 use http::StatusCode;
-use http::header::HeaderMap;
+use http::request::Parts;
 use onebox_service::MethodId;
 use tokio::time::Instant;
 
@@ -13,13 +13,13 @@ use crate::state::gateway::{Content, Gateway, Reply};
 
 pub(crate) async fn call(
     gateway: &Gateway,
-    metadata: &HeaderMap,
+    parts: &Parts,
     mut body: RequestBody,
     method: MethodId,
     started: Instant,
 ) -> Result<Reply, Box<Problem>> {
     let info = gateway.schema().info(method);
-    let headers = gateway.admit_call(metadata, method)?;
+    let headers = gateway.admit_call((&parts.headers, parts.extensions.get()), method)?;
     if !info.read_only {
         headers.reject_consistency(info.name)?;
     }
@@ -30,7 +30,7 @@ pub(crate) async fn call(
         gateway.service.request_from_binary(method, &body).map_err(Problem::bad_request)?;
     drop(body);
     gateway.service.check_times(method, &request).map_err(Problem::bad_request)?;
-    let wait = RunWait::of(gateway, method, (metadata, &headers), started);
+    let wait = RunWait::of(gateway, method, (&parts.headers, &headers), started);
     let mut permit = gateway.acquire_call()?;
     let mut answer = gateway.call(place, method, headers, deadline, request).await?;
     drop(bytes_permit);

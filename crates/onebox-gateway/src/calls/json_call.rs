@@ -32,7 +32,8 @@ pub(crate) async fn call(
     has_body: bool,
 ) -> Result<Reply, Box<Problem>> {
     let info = gateway.schema().info(method);
-    let headers = gateway.admit_call(&request.parts.headers, method)?;
+    let headers =
+        gateway.admit_call((&request.parts.headers, request.parts.extensions.get()), method)?;
     if !info.read_only {
         headers.reject_consistency(info.name)?;
     }

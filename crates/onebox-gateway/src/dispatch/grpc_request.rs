@@ -32,7 +32,7 @@ pub(crate) async fn handle(
         return gateway.local_reply("unmatched", Err(problem));
     };
     let body = RequestBody::new(parts, body);
-    let result = grpc_call::call(gateway, &parts.headers, body, method, started).await;
+    let result = grpc_call::call(gateway, parts, body, method, started).await;
     result.unwrap_or_else(|problem| {
         gateway.local_reply(gateway.schema().info(method).name, Err(problem))
     })

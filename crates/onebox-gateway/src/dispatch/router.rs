@@ -32,7 +32,7 @@ pub fn router(
     metrics: &Metrics,
 ) -> HttpRouter {
     settings.check().expect("the caller has checked the settings");
-    let gateway = Gateway::new(backend, settings, metrics.clone());
+    let gateway = Gateway::new(backend, settings.into(), metrics.clone());
     match gateway.service.pushed() {
         Some(_) => pushed_routes::follow(gateway, with_routes),
         None => with_routes(gateway, Vec::new()),

@@ -15,9 +15,9 @@ use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use onebox_service::{Code, Reason, login};
+use onebox_service::{Code, Reason};
 
-use crate::backend::Access;
+use crate::backend::{Access, CallerKind};
 use crate::bounds::client_address::ClientAddress;
 use crate::bounds::limiter::{Limiter, Permit};
 use crate::bounds::limits::{
@@ -66,6 +66,7 @@ impl Shares {
     }
 
     /// Handles a request within the limits of its sender. Each route checks the permissions itself.
+    /// A call finds the [`Access`] of its token in the extensions, and need not verify it again.
     pub(crate) async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         if request.uri().path().starts_with("/health/") {
             return self.limit_public(handle(&self.public, request).await, true);
@@ -77,18 +78,23 @@ impl Shares {
         {
             request.headers_mut().remove(AUTHORIZATION);
         }
+        let mut of_cookie = None;
         if !self.whole.conventions.dialect.login_cookie.is_empty()
             && !request.headers().contains_key(AUTHORIZATION)
         {
-            request = Box::pin(self.with_token_of_cookie(request)).await;
+            (request, of_cookie) = Box::pin(self.with_token_of_cookie(request)).await;
         }
-        match self.whole.authenticate(request.headers()) {
+        match of_cookie.map_or_else(|| self.whole.authenticate(request.headers()), Ok) {
             Ok(access) if access.tenants.is_empty() => {
                 let own = self.for_guesses(&self.whole, &request);
+                if access.kind != CallerKind::Unnamed {
+                    request.extensions_mut().insert(access);
+                }
                 handle(own.as_ref().unwrap_or(&self.whole), request).await
             }
             Ok(access) => {
-                let share = self.of_token(access);
+                let share = self.of_token(&access);
+                request.extensions_mut().insert(access);
                 handle_in_share(&self.for_guesses(&share, &request).unwrap_or(share), request).await
             }
             Err(_) if self.calls_public_method(&request) => {
@@ -136,30 +142,37 @@ impl Shares {
     /// another tenant, and for a public method also if its login has ended.
     ///
     /// No response deletes the cookie, because it could overtake the one with the next login.
-    async fn with_token_of_cookie(&self, request: Request<Body>) -> Request<Body> {
+    async fn with_token_of_cookie(
+        &self,
+        request: Request<Body>,
+    ) -> (Request<Body>, Option<Access>) {
         let (mut parts, body) = request.into_parts();
-        let name = &self.whole.conventions.dialect.login_cookie;
+        let (name, mut access) = (&self.whole.conventions.dialect.login_cookie, None);
         if let Some(token) = cookie::authorization(name, &parts) {
             parts.headers.insert(AUTHORIZATION, token);
-            if !self.accepts_cookie(&parts).await {
-                parts.headers.remove(AUTHORIZATION);
+            match self.whole.authenticate(&parts.headers) {
+                Ok(found) if self.accepts_cookie(&parts, &found).await => access = Some(found),
+                Ok(_) | Err(_) => _ = parts.headers.remove(AUTHORIZATION),
             }
         }
-        Request::from_parts(parts, body)
+        (Request::from_parts(parts, body), access)
     }
 
-    async fn accepts_cookie(&self, parts: &Parts) -> bool {
-        let access = self.whole.authenticate(&parts.headers);
-        let Some(access) = access.ok().filter(|it| login::number_of(&it.caller).is_some()) else {
+    async fn accepts_cookie(&self, parts: &Parts, access: &Access) -> bool {
+        if access.kind != CallerKind::Login {
             return false;
-        };
+        }
+        let is_open = self.is_open(&parts.method, parts.uri.path(), false);
+        if !is_open && !headers::names_tenant(&parts.headers) {
+            return true;
+        }
         let share = self.of_token(access);
-        let headers = match share.parse_headers(&parts.headers) {
-            Ok(headers) => headers,
+        let headers = match share.parse_headers_of(&parts.headers, access.clone()) {
+            Ok((headers, _)) => headers,
             // The page of a user must not show the login form because one node is cut off.
             Err(problem) => return problem.refusal.code == Code::Unavailable,
         };
-        if !self.is_open(&parts.method, parts.uri.path(), false) {
+        if !is_open {
             return true;
         }
         let token = share.token_of(&parts.headers).unwrap_or_default();
@@ -168,23 +181,33 @@ impl Shares {
         }
         // The request itself meets any other failure again.
         let Ok(_permit) = share.acquire_call() else { return true };
-        !check_login(&share, &headers)
+        !Box::pin(check_login(&share, &headers))
             .await
             .is_err_and(|it| Reason::LoginEnded.explains(&it.refusal))
     }
 
-    fn of_token(&self, Access { caller, mut tenants, .. }: Access) -> Arc<Gateway> {
+    fn of_token(&self, Access { kind, caller, tenants }: &Access) -> Arc<Gateway> {
+        let mut tenants = tenants.clone();
         tenants.sort_unstable();
         tenants.dedup();
-        let user = login::number_of(&caller)
-            .map(|_| Client::User { tenants: tenants.clone(), name: caller.name });
-        let shared = self.of_client(Client::Tenants(tenants), || part(&self.whole, Limiter::half));
-        user.map(|user| self.of_client(user, || part(&shared, Limiter::half))).unwrap_or(shared)
+        let of_tenants =
+            |tenants| self.of_client(Client::Tenants(tenants), || part(&self.whole, Limiter::half));
+        if *kind != CallerKind::Login {
+            return of_tenants(tenants);
+        }
+        let user = Client::User { tenants, name: caller.name.clone() };
+        let known =
+            self.by_client.lock().unwrap_or_else(PoisonError::into_inner).get(&user).cloned();
+        known.unwrap_or_else(|| {
+            let Client::User { tenants, .. } = &user else { unreachable!("it is a user") };
+            let shared = of_tenants(tenants.clone());
+            self.of_client(user, || part(&shared, Limiter::half))
+        })
     }
 
     fn address_of(&self, request: &Request<Body>) -> Option<ClientAddress> {
         let GatewaySettings { client_address_header: header, client_address_hops: hops, .. } =
-            &self.whole.settings;
+            &*self.whole.settings;
         let forwarded = (!header.is_empty())
             .then(|| ClientAddress::in_header(request.headers(), header, *hops));
         forwarded.flatten().or(request.extensions().get().copied())

@@ -209,6 +209,11 @@ pub(crate) fn bearer_token<'h>(headers: &'h HeaderMap, own_scheme: &str) -> Opti
     Some(if is_known { token.trim() } else { value })
 }
 
+/// Returns true if a request has the header `Onebox-Tenant`.
+pub(crate) fn names_tenant(headers: &HeaderMap) -> bool {
+    headers.keys().any(|name| *name == TENANT.name)
+}
+
 /// Converts text that the gateway or the node created to a header value.
 pub(crate) fn header_value(text: String) -> HeaderValue {
     HeaderValue::from_maybe_shared(bytes::Bytes::from(text))

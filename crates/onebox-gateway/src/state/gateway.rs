@@ -54,7 +54,7 @@ pub(crate) struct Gateway {
     pub(crate) streamed_writes: Arc<StreamedWrites>,
     /// The window of streamed reads. A client can make a read wait, so tenants do not share it.
     pub(crate) read_window: Arc<Window>,
-    pub(crate) settings: GatewaySettings,
+    pub(crate) settings: Arc<GatewaySettings>,
     pub(crate) routes: Arc<Routes>,
     pub(crate) conventions: Arc<Conventions>,
     /// The address of the client, if this copy belongs to a stranger or may receive a password.
@@ -120,7 +120,7 @@ pub(crate) enum Protocol {
 impl Gateway {
     pub(crate) fn new(
         backend: Arc<dyn Backend>,
-        settings: GatewaySettings,
+        settings: Arc<GatewaySettings>,
         metrics: Metrics,
     ) -> Gateway {
         let service = backend.service().clone();
@@ -213,12 +213,16 @@ impl Gateway {
         Ok(RequestHeaders { caller: Caller::default(), key, ..parsed })
     }
 
-    /// Parses the headers of a new call, and counts a call without a token towards its rate.
+    /// Parses the headers of a new call, and counts a call without a token towards its rate. `access`
+    /// is what the token of these headers has just allowed, if that is known.
     pub(crate) fn admit_call(
         &self,
-        headers: &HeaderMap,
+        (headers, access): (&HeaderMap, Option<&Access>),
         method: MethodId,
     ) -> Result<RequestHeaders, Box<Problem>> {
+        if let Some(access) = access {
+            return Ok(self.parse_headers_of(headers, access.clone())?.0);
+        }
         let parsed = self.parse_call_headers(headers, method)?;
         let rate = self.settings.public_requests_per_second;
         if !self.is_public_call(headers, method)
@@ -240,7 +244,15 @@ impl Gateway {
         &self,
         headers: &HeaderMap,
     ) -> Result<(RequestHeaders, Vec<String>), Box<Problem>> {
-        let access = self.authenticate(headers)?;
+        self.parse_headers_of(headers, self.authenticate(headers)?)
+    }
+
+    /// Like [`parse_headers_and_tenants`](Self::parse_headers_and_tenants), for a checked token.
+    pub(crate) fn parse_headers_of(
+        &self,
+        headers: &HeaderMap,
+        access: Access,
+    ) -> Result<(RequestHeaders, Vec<String>), Box<Problem>> {
         if matches!(access.kind, CallerKind::ApiKey | CallerKind::Login)
             && self.backend.is_cut_off()
         {
@@ -265,7 +277,7 @@ impl Gateway {
         (parsed.caller, parsed.kind) = (caller, kind);
         match &tenants[..] {
             [] => {}
-            [only] if !headers.contains_key("onebox-tenant") => parsed.tenant.clone_from(only),
+            [only] if !headers::names_tenant(headers) => parsed.tenant.clone_from(only),
             allowed if allowed.contains(&parsed.tenant) => {}
             _ => return Err(forbidden_tenant(&parsed.tenant)),
         }

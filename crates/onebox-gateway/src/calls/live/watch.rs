@@ -56,7 +56,7 @@ impl Watch {
         parameters: &str,
         method: MethodId,
     ) -> Result<Watch, Box<Problem>> {
-        let headers = gateway.admit_call(headers, method)?;
+        let headers = gateway.admit_call((headers, None), method)?;
         gateway.authorize(method, &headers)?;
         let body = request_without_body(gateway, parameters, route, method)?;
         let query =
