@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"onebox/operator/author/losses"
 	"onebox/operator/cluster"
 	"onebox/operator/load"
 	"onebox/operator/plan"
@@ -89,25 +90,65 @@ func (w *world) changeEntries(layout service.Layout) {
 func (w *world) pushEntries(layout service.Layout) {
 	old, next := w.version.Entries, w.version
 	next.Entries = layout
-	w.disturbPush(w.checkout(next))
-	w.insistOn(next, "--accept-loss")
+	push := &losingPush{world: w, place: w.checkout(next), tables: old.Names()}
+	w.disturbPush(push)
+	push.insist()
+	w.version = next
 	w.expectVersion(next, load.Tenants...)
 	w.await(w.wipeDroppedTables)
 	for _, name := range old.Names() {
 		if !slices.Contains(layout.Names(), name) {
+			w.require(report.Expect(slices.Contains(push.accepted, name),
+				"the push has dropped %s, and no refusal has named it", name))
 			w.expect(w.answers(sqlRequest(lab, "select * from "+name), http.StatusBadRequest))
 		}
 	}
 	w.expectEntries(layout)
 }
 
+// losingPush may lose some tables, or their fields.
+type losingPush struct {
+	world  *world
+	place  cluster.Place
+	tables []string
+	// accepted has the names of the losses that refusals have listed.
+	accepted []string
+}
+
+// run pushes without a flag. If the refusal lists only intended losses, it pushes with its flag.
+func (p *losingPush) run() error {
+	result := p.world.RunAt(p.place, "push")
+	refusal := losses.Read(result.Text)
+	if result.Err == nil || len(refusal.Losses) == 0 {
+		return result.Err
+	}
+	for _, loss := range refusal.Losses {
+		if table, _, _ := strings.Cut(loss.Name, "."); !slices.Contains(p.tables, table) {
+			return result.Err
+		}
+		p.accepted = append(p.accepted, loss.Name)
+	}
+	return p.world.RunAt(p.place, "push", refusal.Flag).Err
+}
+
+// insist heals the cluster, and then lets open runs end, if the push needs that.
+func (p *losingPush) insist() {
+	if p.run() == nil {
+		return
+	}
+	if p.world.heal(); p.run() != nil {
+		p.world.audit()
+		p.world.await(p.run)
+	}
+}
+
 // disturbPush moves a tenant, restores a backup, or begins a fault during a push, which may fail.
-func (w *world) disturbPush(place cluster.Place) {
+func (w *world) disturbPush(push *losingPush) {
 	w.heal()
-	var push sync.WaitGroup
-	defer push.Wait()
-	push.Go(func() {
-		if w.RunAt(place, "push", "--accept-loss").Err == nil {
+	var command sync.WaitGroup
+	defer command.Wait()
+	command.Go(func() {
+		if push.run() == nil {
 			w.wipeDroppedTables()
 		}
 	})
