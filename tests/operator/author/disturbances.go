@@ -24,6 +24,9 @@ func (e *execution) versionList() (list versionList, err error) {
 // attemptDisturbed runs a verb. If that is killed, the cluster must end the fill without it.
 func (e *execution) attemptDisturbed(folder, verb string) (refusal string, err error) {
 	disturbance, place := e.circumstances.Disturbance, inProject(folder)
+	if disturbance == forms.TightFill {
+		return e.attemptOnTightDisk(folder, verb)
+	}
 	until, kill := context.WithCancel(context.Background())
 	defer kill()
 	place.Until = until

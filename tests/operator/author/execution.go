@@ -29,7 +29,7 @@ type execution struct {
 	provider *outside.Provider
 	node     *cluster.Machine
 	journal  *os.File
-	history  strings.Builder
+	history  *strings.Builder
 	// deployed has the folders of the versions that no rollback has undone, the active one last.
 	deployed           []string
 	versions, requests int
@@ -42,6 +42,9 @@ type execution struct {
 	circumstances      forms.Circumstances
 	mirror             *cluster.Machine
 	hasSecondPartition bool
+	// diskFreeMin is 0 for the default of that setting.
+	diskFreeMin int64
+	lagging     *execution
 	// client and methods serve the curious users.
 	client  *http.Client
 	methods protoreflect.MethodDescriptors
@@ -63,11 +66,17 @@ func (o options) newExecution(name string) (*execution, error) {
 		return nil, err
 	}
 	return &execution{Cluster: c, bank: newBank(), provider: outside.NewProvider(), journal: journal,
-		tenant: "default", client: newHTTP2Client()}, nil
+		history: &strings.Builder{}, tenant: "default", client: newHTTP2Client()}, nil
 }
 
 func (e *execution) close() {
 	e.Cluster.Close()
+	if e.lagging != nil {
+		e.lagging.Cluster.Close()
+		if e.lagging.node != nil {
+			os.RemoveAll(e.lagging.node.Data())
+		}
+	}
 	e.client.CloseIdleConnections()
 	e.bank.Close()
 	e.provider.Close()
@@ -102,5 +111,5 @@ func (e *execution) finding() *report.Finding {
 }
 
 func (e *execution) narrate(format string, values ...any) {
-	fmt.Fprintf(&e.history, format+"\n", values...)
+	fmt.Fprintf(e.history, format+"\n", values...)
 }

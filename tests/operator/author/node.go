@@ -37,7 +37,8 @@ func (e *execution) Restart(now time.Time) error {
 	return e.Crash()
 }
 
-func (e *execution) Crash() error {
+// relaunch kills the node, and starts it without waiting for it.
+func (e *execution) relaunch() error {
 	e.narrate("start the node")
 	e.node.Kill()
 	e.node.Settings = []string{
@@ -47,7 +48,14 @@ func (e *execution) Crash() error {
 		// The plan decides whether and when the node gets a keyring.
 		"ONEBOX_WITHOUT_KEYRING=true",
 	}
-	if err := e.Start(e.node); err != nil {
+	if e.diskFreeMin != 0 {
+		e.node.Settings = append(e.node.Settings, fmt.Sprint("ONEBOX_DISK_FREE_MIN=", e.diskFreeMin))
+	}
+	return e.Start(e.node)
+}
+
+func (e *execution) Crash() error {
+	if err := e.relaunch(); err != nil {
 		return err
 	}
 	report.Await(e.Report.Patience, func() error {
@@ -57,9 +65,15 @@ func (e *execution) Crash() error {
 }
 
 func (e *execution) Call(x forms.Exchange) (forms.Object, error) {
+	if x.IsLagging && e.lagging != nil {
+		return e.lagging.Call(x)
+	}
 	e.requests++
-	request := cluster.Request{Tenant: e.tenant, Path: "/v1/" + x.Method, Body: x.Request,
-		Key: cmp.Or(x.Key, fmt.Sprint(e.requests)), Headers: x.Headers}
+	request := cluster.Request{Tenant: cmp.Or(x.Tenant, e.tenant),
+		Path: cmp.Or(x.Path, "/v1/"+x.Method), Body: x.Request, Headers: x.Headers}
+	if x.Path == "" {
+		request.Key = cmp.Or(x.Key, fmt.Sprint(e.requests))
+	}
 	var reply cluster.Reply
 	report.Await(e.Report.Patience, func() error {
 		reply = e.Send(request)

@@ -1,4 +1,5 @@
-// Deploys the versions of a project with the commands of the manual, and without their flags.
+// Deploys the versions of a project with the commands of the manual, and only with the flags that
+// their refusals name.
 
 package main
 
@@ -9,9 +10,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"onebox/operator/author/forms"
+	"onebox/operator/author/losses"
 	"onebox/operator/cluster"
 )
 
@@ -61,10 +64,10 @@ func (e *execution) Deploy(files forms.Files, releases bool) error {
 	return e.found()
 }
 
-func (e *execution) Push(edit string, files forms.Files) (refusal string, err error) {
+func (e *execution) Push(edit string, files forms.Files) (forms.Outcome, error) {
 	folder, err := e.writeProject(files)
 	if err != nil {
-		return "", err
+		return forms.Outcome{}, err
 	}
 	diff := exec.Command("diff", "-rN", "-U1", "-x", "generated", "-x", "schema.lock",
 		filepath.Base(e.active()), filepath.Base(folder))
@@ -72,27 +75,44 @@ func (e *execution) Push(edit string, files forms.Files) (refusal string, err er
 	changes, _ := diff.Output()
 	e.narrate("\npush %s (%s)\n%s", filepath.Base(folder), edit, indent(string(changes)))
 	verb := "push"
-	if e.circumstances.AcceptsLoss {
-		verb += " --accept-loss"
+	if tenant := e.circumstances.Tenant; tenant != "" {
+		verb += " --tenants " + tenant
+		e.narrate("only to %s", tenant)
 	}
-	refusal, err = e.attemptDisturbed(folder, verb)
-	if e.circumstances = (forms.Circumstances{}); refusal != "" || err != nil {
-		return refusal, err
+	outcome, err := e.change(folder, verb)
+	if outcome.Refusal != "" || err != nil {
+		return outcome, err
 	}
-	return "", e.release(folder)
+	return outcome, e.release(folder)
 }
 
-func (e *execution) Rollback() (refusal string, err error) {
+func (e *execution) Rollback() (forms.Outcome, error) {
 	e.narrate("\nrollback of %s", filepath.Base(e.active()))
-	refusal, err = e.attemptDisturbed(e.active(), "rollback")
-	if strings.Contains(refusal, "would delete the values") {
-		refusal, err = e.attemptDisturbed(e.active(), "rollback --accept-loss")
-	}
-	e.circumstances = forms.Circumstances{}
-	if refusal == "" && err == nil {
+	outcome, err := e.change(e.active(), "rollback")
+	if outcome.Refusal == "" && err == nil {
 		e.deployed = e.deployed[:len(e.deployed)-1]
 	}
-	return refusal, err
+	return outcome, err
+}
+
+// change runs a verb without a flag. If its refusal lists only intended losses, it repeats the verb
+// with the flag of that refusal.
+func (e *execution) change(folder, verb string) (forms.Outcome, error) {
+	defer e.Arrange(forms.Circumstances{})
+	refusal, err := e.attemptDisturbed(folder, verb)
+	listed := losses.Read(refusal)
+	if slices.ContainsFunc(listed.Losses, func(l losses.Loss) bool { return l.Text == "" }) {
+		err = cmp.Or(err, fmt.Errorf("the flag names a loss that the refusal lacks: %s", refusal))
+	}
+	if err != nil || !e.circumstances.Intends(listed.Losses) {
+		return forms.Outcome{Refusal: refusal}, err
+	}
+	e.narrate("again with %s", listed.Flag)
+	refusal, err = e.attemptDisturbed(folder, verb+" "+listed.Flag)
+	if losses.Read(refusal).Flag != "" {
+		err = cmp.Or(err, fmt.Errorf("%s leaves further losses: %s", listed.Flag, refusal))
+	}
+	return forms.Outcome{Refusal: refusal, Accepted: listed.Losses}, err
 }
 
 // judge tells a refusal with a reason from a panic, a timeout and a silent failure.

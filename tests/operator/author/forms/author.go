@@ -22,6 +22,7 @@ type program struct {
 	Actions        []action
 	Labels         []*label
 	Persons        personCode
+	Parcels        *parcelCode
 	// Grants has the access to each method for curious users.
 	Grants map[string]grant
 	// AssignsOuterVariable is a mistake, because the replay of a run skips the assignment.
@@ -45,6 +46,7 @@ type data struct {
 	logins []*login
 	personData
 	curiousData
+	storedData
 }
 
 type author struct {
@@ -55,6 +57,8 @@ type author struct {
 	// version is the active version of apply, which a rollback does not lower.
 	version    int
 	lastNumber int
+	// unnamedLoss is the failure of an edit that has lost more than its refusal has listed.
+	unnamedLoss error
 
 	plan     Plan
 	random   *rand.Rand
@@ -95,7 +99,7 @@ func Execute(p Plan, platform Platform, r *report.Report) {
 			panic(cause)
 		}
 	}()
-	a.require(platform.Deploy(a.files(a.program), !a.has(unreleased)))
+	a.require(platform.Deploy(a.files(a.program), a.releases()))
 	for _, f := range a.forms() {
 		if f.prepare != nil {
 			f.prepare(a)
@@ -113,7 +117,11 @@ func Execute(p Plan, platform Platform, r *report.Report) {
 		}
 	}
 	a.audit()
+	a.requireNamedLosses()
 }
+
+// releases reports whether each version is released. That would refuse most edits of stored values.
+func (a *author) releases() bool { return !a.has(unreleased) && !a.has(storedValues) }
 
 func (a *author) has(name string) bool { return slices.Contains(a.plan.Forms, find(name).name) }
 

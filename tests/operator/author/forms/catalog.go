@@ -32,6 +32,11 @@ type form struct {
 	// auditsLast makes the audit follow the others, which wait for due timers, calls and runs.
 	auditsLast bool
 
+	// loses returns the losses of a push or a rollback. The author accepts only these.
+	loses func(a *author, next *program) []Intent
+	// adopt brings the model to a version that has taken effect.
+	adopt func(a *author, next *program, o Outcome)
+
 	// request is a step that calls the service, and updates the model.
 	request func(*author)
 	// edit is a step that changes a copy of the program. It returns false if it does not apply.
@@ -39,8 +44,10 @@ type form struct {
 	// weight is the relative frequency of the step, by default 1.
 	weight int
 
-	// losesData gives the push the flag --accept-loss.
-	losesData bool
+	// deploy replaces the single push of the edit.
+	deploy func(a *author, f *form, next *program)
+	// disturbance replaces the one that is drawn for the push.
+	disturbance string
 	// isRisky allows onebox to refuse the edit.
 	isRisky bool
 	// refusal matches the reason with which onebox must refuse the edit.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"onebox/operator/author/losses"
 	"onebox/operator/report"
 )
 
@@ -15,10 +16,13 @@ import (
 type recorder struct {
 	lines                  []string
 	refusesAll, acceptsAll bool
+	// namesNothing hides the losses of an accepted edit.
+	namesNothing bool
+	intents      []Intent
 }
 
 func (r *recorder) Deploy(Files, bool) error            { return nil }
-func (r *recorder) Rollback() (string, error)           { return "refused", nil }
+func (r *recorder) Rollback() (Outcome, error)          { return Outcome{Refusal: "refused"}, nil }
 func (r *recorder) Restart(time.Time) error             { return nil }
 func (r *recorder) ExpectEffects(map[string]int) error  { return nil }
 func (r *recorder) Settle(condition func() error) error { return condition() }
@@ -26,7 +30,7 @@ func (r *recorder) Settle(condition func() error) error { return condition() }
 func (r *recorder) Await(func() error) error      { return nil }
 func (r *recorder) Erase(_, _ string) error       { return nil }
 func (r *recorder) ActivateKeyring() error        { return nil }
-func (r *recorder) Arrange(Circumstances)         {}
+func (r *recorder) Arrange(c Circumstances)       { r.intents = c.Intents }
 func (r *recorder) Crash() error                  { return nil }
 func (r *recorder) Backup() error                 { return nil }
 func (r *recorder) Restore() error                { return nil }
@@ -49,17 +53,33 @@ func (r *recorder) Follow(Visit) Feed                                 { return r
 func (r *recorder) Next() Reception                                   { return Reception{} }
 func (r *recorder) Close()                                            {}
 
+func (r *recorder) StartLagging() error           { return nil }
+func (r *recorder) PushLagging() (Outcome, error) { return r.accept(), nil }
+func (r *recorder) ExhaustDisk() error            { return nil }
+func (r *recorder) Watch(_, _ string) LiveQuery   { return r }
+func (r *recorder) Results() ([]Object, bool)     { return nil, false }
+func (r *recorder) Forget()                       {}
+
 func (r *recorder) Visit(v Visit) (Reception, error) {
 	r.lines = append(r.lines, v.String())
 	return Reception{}, nil
 }
 
-func (r *recorder) Push(edit string, files Files) (string, error) {
+func (r *recorder) Push(edit string, files Files) (Outcome, error) {
 	r.lines = append(r.lines, toJSON(files))
 	f := find(edit)
 	refuses := r.refusesAll || f != nil && (f.isRisky || f.refusal != "")
 	const refusal = "src/shop.ts(1,1): `hidden`, person_kind, `reason`, " + lacksOwner
-	return when(refuses && !r.acceptsAll, refusal), nil
+	return either(refuses && !r.acceptsAll, Outcome{Refusal: refusal}, r.accept()), nil
+}
+
+func (r *recorder) accept() (o Outcome) {
+	for _, i := range r.intents {
+		if i.isCertain && !r.namesNothing {
+			o.Accepted = append(o.Accepted, losses.Loss{Name: i.names[0]})
+		}
+	}
+	return o
 }
 
 func (r *recorder) CompareMirror() error {

@@ -3,8 +3,10 @@
 package forms
 
 import (
+	"cmp"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"time"
 
 	"onebox/operator/plan"
@@ -48,12 +50,26 @@ func advance(a *author) {
 	a.audit()
 }
 
+func (a *author) clone(p *program) *program {
+	cloned := &program{}
+	a.require(json.Unmarshal([]byte(toJSON(p)), cloned))
+	return cloned
+}
+
 func (a *author) push(f *form) {
-	next := &program{}
-	a.require(json.Unmarshal([]byte(toJSON(a.program)), next))
+	a.requireNamedLosses()
+	next := a.clone(a.program)
 	if !f.edit(a, next) {
 		return
 	}
+	if f.deploy != nil {
+		f.deploy(a, f, next)
+	} else {
+		a.deploy(f, next)
+	}
+}
+
+func (a *author) deploy(f *form, next *program) {
 	isRisky, isAllowed := a.assess(next)
 	if !isAllowed {
 		return
@@ -65,17 +81,21 @@ func (a *author) push(f *form) {
 		name += " (risky)"
 	}
 	a.check = "edits"
-	a.platform.Arrange(Circumstances{f.losesData, a.drawDisturbance()})
-	refusal, err := a.platform.Push(f.name, a.files(next))
+	intents := a.intents(next)
+	a.platform.Arrange(
+		Circumstances{Intents: intents, Disturbance: cmp.Or(f.disturbance, a.drawDisturbance())})
+	o, err := a.platform.Push(f.name, a.files(next))
 	a.require(err)
-	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(refusal),
-		"the edit %s needs a refusal that matches %s, and has got %q", f.name, f.refusal, refusal))
-	if a.countEdit(name, refusal) {
-		a.earlier = append(a.earlier, a.program)
-		a.program = next
+	a.require(report.Expect(regexp.MustCompile(f.refusal).MatchString(o.Refusal),
+		"the edit %s needs a refusal that matches %s, and has got %q", f.name, f.refusal, o.Refusal))
+	if a.countEdit(name, o) {
+		a.noteUnnamed("the edit "+f.name, intents, o)
+		old := a.program
+		a.adopt(next, o)
+		a.earlier = append(a.earlier, old)
 		a.version = max(a.version, next.Version)
 	} else if f.refusal == "" {
-		a.require(report.Expect(isRisky, "the compatible edit %s is refused: %s", name, refusal))
+		a.require(report.Expect(isRisky, "the compatible edit %s is refused: %s", name, o.Refusal))
 	}
 	a.audit()
 }
@@ -88,14 +108,27 @@ func rollback(a *author) {
 	if _, isAllowed := a.assess(a.earlier[last]); !isAllowed {
 		return
 	}
-	a.platform.Arrange(Circumstances{Disturbance: a.drawDisturbance()})
-	refusal, err := a.platform.Rollback()
+	intents := a.intents(a.earlier[last])
+	a.platform.Arrange(Circumstances{Intents: intents, Disturbance: a.drawDisturbance()})
+	o, err := a.platform.Rollback()
 	a.require(err)
-	if a.countEdit("rollback (risky)", refusal) {
-		a.program = a.earlier[last]
+	if a.countEdit("rollback (risky)", o) {
+		a.noteUnnamed("a rollback", intents, o)
+		a.adopt(a.earlier[last], o)
 		a.earlier = a.earlier[:last]
 	}
 	a.audit()
+}
+
+func (a *author) isRollback(next *program) bool { return slices.Contains(a.earlier, next) }
+
+func (a *author) adopt(next *program, o Outcome) {
+	for _, f := range a.forms() {
+		if f.adopt != nil {
+			f.adopt(a, next, o)
+		}
+	}
+	a.program = next
 }
 
 // assess reports whether a change has a hazard, and whether the plan has the forms of its hazards.
@@ -111,9 +144,12 @@ func (a *author) assess(next *program) (isRisky, isAllowed bool) {
 	return isRisky, true
 }
 
-func (a *author) countEdit(name, refusal string) (isAccepted bool) {
-	a.report.Count(either(refusal == "", "accepted ", "refused ") + name)
-	return refusal == ""
+func (a *author) countEdit(name string, o Outcome) (isAccepted bool) {
+	a.report.Count(either(o.Refusal == "", "accepted ", "refused ") + name)
+	if o.Refusal == "" && len(o.Accepted) > 0 {
+		a.report.Count("consents to losses")
+	}
+	return o.Refusal == ""
 }
 
 // raiseVersion gives a program the next version of apply, and returns it.

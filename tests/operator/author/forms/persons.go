@@ -24,7 +24,8 @@ const (
 )
 
 func init() {
-	register("", form{name: persons, draw: drawPersons, write: writePersons, audit: auditPersons})
+	register("", form{name: persons, draw: drawPersons, write: writePersons, audit: auditPersons,
+		loses: customerLosses})
 	register(persons,
 		// Without this form, a project has no marks.
 		form{name: personKind, isBasic: true},

@@ -19,13 +19,20 @@ type customerTable struct {
 func (t *customerTable) change(a *author) {
 	switch a.random.IntN(4) {
 	case 0:
-		// A replay over converted rows would need --accept-loss.
+		// A table has one source, and keeps that of a conversion.
 		t.ReplayID = either(t.ConversionID == 0, a.newNumber(), 0)
 	case 1:
 		t.ReplayID, t.ConversionID = 0, a.newNumber()
 	case 2:
 		t.SwapsIndexes = !t.SwapsIndexes
 	}
+}
+
+// customerLosses is never certain, because the new rows equal those that they replace.
+func customerLosses(a *author, next *program) []Intent {
+	was, now := a.program.Persons, next.Persons
+	isReplaced := was.ReplayID != now.ReplayID || was.ConversionID != now.ConversionID
+	return either(isReplaced, []Intent{lossOf("customers")}, nil)
 }
 
 func (p *program) writeCustomers(s *source, fields []string) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"onebox/operator/author/losses"
 	"onebox/operator/report"
 )
 
@@ -24,14 +25,22 @@ type Files map[string]string
 type Platform interface {
 	// Deploy starts the first version at the time Origin. It selects whether each version is released.
 	Deploy(files Files, releases bool) error
-	// Push and Rollback return an empty refusal if they take effect.
-	Push(edit string, files Files) (refusal string, err error)
-	Rollback() (refusal string, err error)
+	// Push and Rollback repeat the command with the flag of a refusal whose losses are intended.
+	Push(edit string, files Files) (Outcome, error)
+	Rollback() (Outcome, error)
+	// StartLagging founds a second cluster with the first version.
+	StartLagging() error
+	// PushLagging pushes the version of the last accepted push to that cluster.
+	PushLagging() (Outcome, error)
 	// Arrange applies to the next push or rollback.
 	Arrange(Circumstances)
 	// CompareMirror waits until a mirror has the stored tables.
 	CompareMirror() error
 	Restart(now time.Time) error
+	// ExhaustDisk checks the health while writes are refused, and then gives the space back.
+	ExhaustDisk() error
+	// Watch opens a live query. An empty tenant is that of all parts.
+	Watch(tenant, path string) LiveQuery
 	// Call returns the response, and the result of Judge.
 	Call(Exchange) (Object, error)
 	// ExpectEffects compares the charges and refunds of the provider.
@@ -48,17 +57,38 @@ type Platform interface {
 
 // Circumstances describes a push or a rollback.
 type Circumstances struct {
-	AcceptsLoss bool
+	Intents []Intent
+	// Tenant makes the push a trial, unless it is empty.
+	Tenant string
 	// Disturbance happens during the fill, if there is one. It can be empty.
 	Disturbance string
 }
 
-// The disturbances of a fill. All but the move also end its command.
+// Outcome is the end of a push or a rollback.
+type Outcome struct {
+	// Refusal is empty if the command has taken effect.
+	Refusal string
+	// Accepted has the losses that a first refusal has listed.
+	Accepted []losses.Loss
+}
+
+// LiveQuery stays open until the node ends it.
+type LiveQuery interface {
+	Results() (results []Object, hasEnded bool)
+	// Forget keeps only the last result.
+	Forget()
+}
+
+// Tick is a method without fields that writes. The forms with a tight disk declare it.
+const Tick = "Tick"
+
+// The disturbances of a fill. The kills and the restore also end its command.
 const (
 	KillCommand = "kill-command"
 	KillNode    = "kill-node"
 	RestoreFill = "restore-fill"
 	MoveInFill  = "move-in-fill"
+	TightFill   = "tight-fill"
 )
 
 // Operator runs the commands of the manual on the service.
@@ -116,8 +146,14 @@ func (d Debit) IsDeclined() bool { return strings.HasSuffix(d.Reference, decline
 
 // Exchange is a request with its right response.
 type Exchange struct {
-	Method  string
+	Method string
+	// Path replaces the route of a method. Without a request, it is a GET.
+	Path    string
 	Request Object
+	// Tenant is by default that of all parts.
+	Tenant string
+	// IsLagging selects the second cluster.
+	IsLagging bool
 	// Key is the idempotency key, by default a new one.
 	Key string
 	// Headers replace the usual ones, such as the API key.
@@ -133,7 +169,10 @@ type Exchange struct {
 	judge func(status int, body Object) error
 }
 
-func (x Exchange) String() string { return x.Method + " " + toJSON(x.Request) }
+func (x Exchange) String() string {
+	return x.Method + x.Path + when(x.Request != nil, " "+toJSON(x.Request)) +
+		when(x.Tenant != "", " in "+x.Tenant) + when(x.IsLagging, " in the lagging cluster")
+}
 
 // Judge returns an error unless the response is right.
 func (x Exchange) Judge(status int, body Object) error {

@@ -11,7 +11,8 @@ import (
 )
 
 func init() {
-	register("", form{name: "rows", draw: drawTables, write: perTable(writeTable), audit: auditRows})
+	register("", form{name: "rows", draw: drawTables, write: perTable(writeTable), audit: auditRows,
+		loses: tableLosses})
 	register("rows",
 		form{name: "second-table"},
 		form{name: "compound-key"},

@@ -11,7 +11,7 @@ func init() {
 		form{name: "add-row-field", edit: addField(inRow)},
 		form{name: "retire-request-field", edit: retireField(inRequest)},
 		form{name: "retire-event-field", edit: retireField(inEvent), isRisky: true},
-		form{name: "retire-row-field", edit: retireField(inRow), losesData: true},
+		form{name: "retire-row-field", edit: retireField(inRow)},
 		form{name: "rename-request-field", edit: renameField(inRequest)},
 		form{name: "rename-event-field", edit: renameField(inEvent)},
 		form{name: "rename-row-field", edit: renameField(inRow), weight: 2},
@@ -30,7 +30,7 @@ func addField(messages ...int) func(*author, *program) bool {
 		t := pick(a, next.Tables)
 		f := newField(a.newNumber(), a.drawType(), messages...)
 		f.Listing = a.drawListing()
-		if f.Names[inEvent].exists() && !a.has(unreleased) {
+		if f.Names[inEvent].exists() && a.releases() {
 			f.Since = a.raiseVersion(next)
 		}
 		t.Fields = append(t.Fields, f)

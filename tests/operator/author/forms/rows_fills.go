@@ -24,15 +24,16 @@ func init() {
 			write: perTable(writeCounts), isBasic: true},
 		form{name: "convert-rows", edit: planned(convertRows), write: perTable(writeConversion), weight: 2},
 		form{name: "several-fills", edit: planned(severalFills), weight: 2},
-		form{name: "widen-field", edit: planned(widenField), losesData: true},
+		form{name: "widen-field", edit: planned(widenField)},
 		form{name: "split-table", edit: planned(splitTable), write: perTable(writeParts), audit: auditParts},
-		form{name: "drop-table", edit: planned(dropTable), losesData: true},
+		form{name: "drop-table", edit: planned(dropTable)},
 		form{name: "mirror", excludes: []string{persons}, percent: 50, auditsLast: true,
 			audit: func(a *author) { a.require(a.platform.CompareMirror()) }},
 		form{name: "replay-of-copies", isBasic: true, hazard: func(a *author, next *program) bool {
 			return a.refusesEarlierCopies() && a.has(fills) &&
 				!slices.Equal(a.program.replayedIDs(), next.replayedIDs())
 		}},
+		form{name: "second-conversion", isBasic: true, hazard: convertsAgain},
 		form{name: KillCommand},
 		form{name: KillNode},
 		form{name: RestoreFill, percent: 50},

@@ -44,7 +44,10 @@ service Shop {
 %s}
 %s`
 
-const readOnly = "read_only: true"
+const (
+	readOnly   = "read_only: true"
+	schemaPath = "shop.proto"
+)
 
 var (
 	api = strings.Fields(
@@ -151,7 +154,7 @@ func (a *author) files(p *program) Files {
 	return Files{
 		"package.json":  packageFile,
 		"tsconfig.json": compilerFile,
-		"shop.proto": fmt.Sprintf(schemaFile,
+		schemaPath: fmt.Sprintf(schemaFile,
 			s.options, p.Version, quoted(p.RetiredMethods), s.methods, s.messages),
 		"src/shop.ts": imports("#onebox", api) + imports("#schema", s.names) + s.code,
 	}

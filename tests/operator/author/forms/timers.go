@@ -12,7 +12,8 @@ import (
 
 func init() {
 	register("",
-		form{name: "timers", draw: drawJobs, write: writeJobs, elapse: fireTimers, audit: auditNotes})
+		form{name: "timers", draw: drawJobs, write: writeJobs, elapse: fireTimers, audit: auditNotes,
+			loses: timerLosses})
 	register("timers",
 		form{name: "schedule", request: schedule, weight: 4, isBasic: true},
 		form{name: "cancel-timer", request: cancelTimer},

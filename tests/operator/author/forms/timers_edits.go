@@ -7,7 +7,7 @@ import "slices"
 func init() {
 	register("timers",
 		form{name: "add-timer-field", edit: editJob(addJobField), weight: 2},
-		form{name: "retire-timer-field", edit: editJob(retireJobField)},
+		form{name: "retire-timer-field", edit: editJob(retireJobField), isRisky: true},
 		form{name: "rename-timer-field", edit: editJob(renameJobField)},
 		form{name: "change-timer-key", edit: editJob(changeKey), isRisky: true},
 		form{name: "change-timer-code", edit: editJob(changeJobCode)},
@@ -23,6 +23,27 @@ func orphansTimer(a *author, next *program) bool {
 		j := next.jobOf(t)
 		return j == nil || !slices.Equal(j.Key, t.job.Key)
 	})
+}
+
+// timerLosses accepts the loss of a field, but not that of a key or of a method with timers.
+func timerLosses(a *author, next *program) (all []Intent) {
+	for _, t := range a.timers {
+		old, j := a.program.jobOf(t), next.jobOf(t)
+		if old == nil || j == nil || orphansTimer(a, next) {
+			continue
+		}
+		for _, number := range old.numbers() {
+			if !j.Fields[number].exists() {
+				all = append(all, lossOf("timers:"+j.name()).certainIf(t.values[number] != ""))
+			}
+		}
+	}
+	for _, j := range next.Jobs {
+		if j.IsRetired && !slices.Contains(a.program.RetiredMethods, j.name()) {
+			all = append(all, lossOf("responses:Schedule"+j.name(), "responses:Cancel"+j.name()))
+		}
+	}
+	return all
 }
 
 func editJob(edit func(*author, *job) bool) func(*author, *program) bool {
