@@ -11,15 +11,17 @@
 //! moved to the number of another name is rejected, even if the types are equal: the author
 //! probably swapped two numbers, and stored values would change their meaning.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use onebox_difference::{Effect, Types};
 use prost_reflect::{EnumDescriptor, MessageDescriptor};
 
 use crate::declaration::Declaration;
-use crate::lock::{Lock, LockedField, LockedMessage, LockedMethod, LockedTable, map_kinds};
+use crate::lock::{Lock, LockedMessage, LockedMethod, LockedTable};
 use crate::model::{Event, Model, Retirable};
 use crate::{SchemaError, keep, options};
 
+mod messages;
 pub(crate) mod personal;
 mod planned;
 mod public;
@@ -53,8 +55,7 @@ fn check_stored(
     model: &Model,
     rules: Rules,
 ) -> Vec<SchemaError> {
-    let mut comparison =
-        Comparison { rules, ..Comparison::new(old, new, model, "stored messages") };
+    let comparison = Comparison { rules, ..Comparison::new(old, new, model, "stored messages") };
     // Moved ids would cause misleading errors in the other checks.
     if let Err(error) = comparison.check_moved_ids() {
         return vec![error];
@@ -104,11 +105,7 @@ fn check_stored(
         // A push replaces the code of all nodes at once.
         for (id, old_name) in old.events.iter().filter(|_| rules != Rules::Planned) {
             let Some(new_name) = new.events.get(id) else { continue };
-            let mut seen = BTreeSet::new();
-            keep(
-                comparison.check_new_event_fields(old_name, new_name, released, &mut seen),
-                &mut errors,
-            );
+            keep(comparison.check_new_event_fields(old_name, new_name, released), &mut errors);
         }
     }
     errors
@@ -120,14 +117,14 @@ struct Comparison<'c> {
     model: &'c Model,
     /// The messages that the old schema has encoded, for the text of errors.
     subject: &'static str,
-    /// Pairs of old and new message names that were compared already.
-    seen: BTreeSet<(String, String)>,
+    types: [Types; 2],
     rules: Rules,
 }
 
 impl<'c> Comparison<'c> {
     fn new(old: &'c Lock, new: &'c Lock, model: &'c Model, subject: &'static str) -> Self {
-        Comparison { old, new, model, subject, seen: BTreeSet::new(), rules: Rules::Versioned }
+        let types = [old, new].map(Lock::types);
+        Comparison { old, new, model, subject, types, rules: Rules::Versioned }
     }
 
     /// A node does not open data whose active version is outside of the range of its build.
@@ -210,39 +207,23 @@ impl<'c> Comparison<'c> {
         old_name: &str,
         new_name: &str,
         released: u32,
-        seen: &mut BTreeSet<String>,
     ) -> Result<(), SchemaError> {
-        let (Some(old), Some(new)) =
-            (self.old.messages.get(old_name), self.new.messages.get(new_name))
-        else {
-            return Ok(());
-        };
-        if !seen.insert(new_name.to_owned()) {
-            return Ok(());
-        }
-        for (number, field) in &new.fields {
-            let Some(old_field) = old.fields.get(number) else {
-                let declared = self.field(new_name, *number);
-                // While two layouts exist, each follower copies the rows of its leader.
-                let is_copied = self.old.layouts != self.new.layouts && !field.personal;
-                if is_copied || options::field(&declared).since_version > released {
-                    continue;
-                }
-                let next = released + 1;
+        let changes = self.difference(old_name, new_name).changes;
+        for change in changes.iter().filter(|it| it.effect == Effect::Added) {
+            let (message, next) = (change.messages[1], released + 1);
+            let declared = self.field(message, change.number);
+            let options = options::field(&declared);
+            // While two layouts exist, each follower copies the rows of its leader.
+            let is_copied = self.old.layouts != self.new.layouts && !options.personal;
+            if !is_copied && options.since_version <= released {
                 return Err(declared.error(format!(
-                    "field `{}` of {new_name} is newer than the released version {released} of \
+                    "field `{}` of {message} is newer than the released version {released} of \
                      apply, so nodes of that release would ignore it during an upgrade, and write \
                      other rows; add `since_version: {next}` to the field, set newest_version of the \
                      service to {next}, and set the field only if `tx.version() >= {next}`",
-                    field.name
+                    declared.name()
                 )));
-            };
-            self.check_new_event_fields(
-                old_field.value_kind(),
-                field.value_kind(),
-                released,
-                seen,
-            )?;
+            }
         }
         Ok(())
     }
@@ -286,7 +267,7 @@ impl<'c> Comparison<'c> {
 
     /// Compares the request and response of a method that writes. The log and the kept responses
     /// refer to methods by name.
-    fn check_method(&mut self, old: &LockedMethod) -> Result<(), SchemaError> {
+    fn check_method(&self, old: &LockedMethod) -> Result<(), SchemaError> {
         let Some(old_stored) = old.stored() else { return Ok(()) };
         match self.new.method(&old.name).and_then(LockedMethod::stored) {
             Some(new_stored) => {
@@ -299,7 +280,7 @@ impl<'c> Comparison<'c> {
     }
 
     /// Compares the messages of an outside call. The log and the journals contain both.
-    fn check_call(&mut self, request: &str, response: &str) -> Result<(), SchemaError> {
+    fn check_call(&self, request: &str, response: &str) -> Result<(), SchemaError> {
         if self.new.calls.get(request).is_some_and(|now| now != response) {
             let message = format!(
                 "call {request} returns another message, but waiting calls expect {response}; \
@@ -325,207 +306,6 @@ impl<'c> Comparison<'c> {
                 public::remedy(Retirable::Method, name)
             )),
         }
-    }
-
-    /// Checks that the message `new_name` can decode stored messages of type `old_name`.
-    fn check_message(&mut self, old_name: &str, new_name: &str) -> Result<(), SchemaError> {
-        let subject = self.subject;
-        if !self.seen.insert((old_name.to_owned(), new_name.to_owned())) {
-            return Ok(());
-        }
-        let (Some(old), Some(new)) =
-            (self.old.messages.get(old_name), self.new.messages.get(new_name))
-        else {
-            return Err(incomplete_lock(old_name));
-        };
-        if let Some(Moved { name, was, now }) = moved(&old.fields, &new.fields, |it| &it.name) {
-            return Err(self.field(new_name, now).error(format!(
-                "field `{name}` of {old_name} changed its number from {was} to {now}, so \
-                 {subject} would be misread; restore number {was}, or choose another name for a \
-                 new field"
-            )));
-        }
-        for (number, old_field) in &old.fields {
-            match new.fields.get(number) {
-                Some(new_field) => self.check_field(new_name, *number, old_field, new_field)?,
-                None if old_field.new_id => {
-                    return Err(self.removed_new_id(new_name, *number, &old_field.name));
-                }
-                None if new.reserves(*number) => {}
-                None => return Err(self.removed_field(new_name, *number, &old_field.name, new)),
-            }
-        }
-        self.check_reserved(new_name, old, new)
-    }
-
-    fn removed_field(
-        &self,
-        message: &str,
-        number: u32,
-        name: &str,
-        new: &LockedMessage,
-    ) -> SchemaError {
-        let subject = self.subject;
-        match new.fields.iter().find(|(_, field)| field.name == name) {
-            Some((now, _)) => self.field(message, *now).error(format!(
-                "field `{name}` of {message} changed its number from {number} to {now}, but \
-                 {subject} contain number {number}; restore number {number}, or add `reserved \
-                 {number};`"
-            )),
-            None => self.message(message).error(format!(
-                "field `{name}` (number {number}) of {message} was removed, but {subject} \
-                 can contain it; restore it, or add `reserved {number};`"
-            )),
-        }
-    }
-
-    /// Reserving the number is not enough here: replay needs the field to restore the id counter.
-    fn removed_new_id(&self, message: &str, number: u32, name: &str) -> SchemaError {
-        self.message(message).error(format!(
-            "field `{name}` (number {number}) of {message} is marked new_id and was removed, so \
-             replaying stored \
-             events would not restore the id counter, and ids would be assigned twice; restore the \
-             field"
-        ))
-    }
-
-    /// Reserved numbers must stay reserved, since stored messages can still contain the removed
-    /// field.
-    fn check_reserved(
-        &self,
-        new_name: &str,
-        old: &LockedMessage,
-        new: &LockedMessage,
-    ) -> Result<(), SchemaError> {
-        let subject = self.subject;
-        for (number, field) in &new.fields {
-            if old.reserves(*number) {
-                return Err(self.field(new_name, *number).error(format!(
-                    "field `{}` of {new_name} uses number {number}, which was reserved for a \
-                     removed field; choose a new number and restore `reserved {number};`",
-                    field.name
-                )));
-            }
-        }
-        for range in &old.reserved {
-            if let Some(number) = first_unreserved(*range, &new.reserved) {
-                return Err(self.message(new_name).error(format!(
-                    "{new_name} no longer reserves number {number}, but {subject} can \
-                     contain a removed field with this number; restore `reserved {number};`"
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    fn check_field(
-        &mut self,
-        message: &str,
-        number: u32,
-        old: &LockedField,
-        new: &LockedField,
-    ) -> Result<(), SchemaError> {
-        let subject = self.subject;
-        let remedy = format!(
-            "restore it, or declare a new field with a new number and add `reserved {number};`"
-        );
-        if !self.is_readable_as(&old.kind, &new.kind)? {
-            return Err(self.field(message, number).error(format!(
-                "field {number} of {message} changed from `{} {}` to `{} {}`, so {subject} \
-                 would be misread; {remedy}",
-                old.kind, old.name, new.kind, new.name
-            )));
-        }
-        let one = |label: &str| label == "single" || label == "optional";
-        if old.label != new.label && !(one(&old.label) && one(&new.label)) {
-            return Err(self.field(message, number).error(format!(
-                "field `{}` of {message} changed from {} to {}, so {subject} would be \
-                 misread; {remedy}",
-                new.name,
-                label_text(&old.label),
-                label_text(&new.label)
-            )));
-        }
-        self.check_kept_mark(message, number, [old, new])?;
-        if old.new_id != new.new_id {
-            let (change, undo) = if old.new_id {
-                ("is no longer", "mark it again")
-            } else {
-                ("is now", "remove the mark")
-            };
-            return Err(self.field(message, number).error(format!(
-                "field `{}` of {message} {change} marked new_id, so replaying stored events would \
-                 change the id counter; {undo}, or declare a new event",
-                new.name
-            )));
-        }
-        Ok(())
-    }
-
-    /// Returns true if stored values of the old type can be decoded as the new type.
-    fn is_readable_as(&mut self, old: &str, new: &str) -> Result<bool, SchemaError> {
-        if let (Some((old_key, old_value)), Some((new_key, new_value))) =
-            (map_kinds(old), map_kinds(new))
-        {
-            return Ok(old_key == new_key && self.is_readable_as(old_value, new_value)?);
-        }
-        if self.old.messages.contains_key(old) && self.new.messages.contains_key(new) {
-            let read = self.check_message(old, new);
-            // If the old type still exists, the field changed its type. Otherwise the type was
-            // renamed, and an incompatibility is reported at the field inside it.
-            let exchanged = old != new && self.new.messages.contains_key(old);
-            return if exchanged { Ok(read.is_ok()) } else { read.map(|()| true) };
-        }
-        if self.old.enums.contains_key(old) && self.new.enums.contains_key(new) {
-            // If the old enum still exists, the field changed to an enum with another meaning.
-            let exchanged = old != new && self.new_enum(old).is_some();
-            return if exchanged { Ok(false) } else { self.check_enum(old, new).map(|()| true) };
-        }
-        Ok(old == new || (self.rules.has_fills() && planned::is_wider(old, new)))
-    }
-
-    fn check_enum(&mut self, old_name: &str, new_name: &str) -> Result<(), SchemaError> {
-        let subject = self.subject;
-        let (old, new) = (&self.old.enums[old_name], &self.new.enums[new_name]);
-        let file = self.model.service.parent_file();
-        let found = self.new_enum(new_name);
-        let fail = |message: String| {
-            found
-                .as_ref()
-                .map_or_else(|| file.error(message.clone()), |found| found.error(message.clone()))
-        };
-        if let Some(Moved { name, was, now }) = moved(&old.values, &new.values, String::as_str) {
-            return Err(fail(format!(
-                "value {name} of enum {old_name} changed its number from {was} to {now}, so \
-                 {subject} would be misread; restore number {was}, or choose another name for a \
-                 new value"
-            )));
-        }
-        for (number, name) in &old.values {
-            if !new.values.contains_key(number) && !new.reserves(*number) {
-                return Err(fail(format!(
-                    "value {name} (number {number}) of enum {new_name} was removed, but {subject} \
-                     can contain it; restore it, or add `reserved {number};`"
-                )));
-            }
-        }
-        for (number, name) in &new.values {
-            if old.reserves(*number) {
-                return Err(fail(format!(
-                    "value {name} of enum {new_name} uses number {number}, which was reserved for \
-                     a removed value; choose a new number and restore `reserved {number};`"
-                )));
-            }
-        }
-        for range in &old.reserved {
-            if let Some(number) = first_unreserved(*range, &new.reserved) {
-                return Err(fail(format!(
-                    "enum {new_name} no longer reserves number {number}, but {subject} can \
-                     contain a removed value with this number; restore `reserved {number};`"
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// Checks that the key and all old indexes are unchanged. Compares field numbers, so that
@@ -699,28 +479,9 @@ fn incomplete_lock(name: &str) -> SchemaError {
     SchemaError::of_file("schema.lock", message)
 }
 
-/// Returns the first number of `range` that is not in any of the ranges `now`.
-fn first_unreserved<N: Into<i64> + Copy>(range: (N, N), now: &BTreeSet<(N, N)>) -> Option<i64> {
-    let (mut number, last) = (range.0.into(), range.1.into());
-    // In ascending order, so that one pass is enough.
-    for &(first, last) in now {
-        if (first.into()..=last.into()).contains(&number) {
-            number = last.into() + 1;
-        }
-    }
-    (number <= last).then_some(number)
-}
-
 fn numbers(row: &LockedMessage, names: &[String]) -> Vec<Option<u32>> {
     let number = |name: &String| {
         row.fields.iter().find(|(_, field)| field.name == *name).map(|(number, _)| *number)
     };
     names.iter().map(number).collect()
-}
-
-fn label_text(label: &str) -> String {
-    match label.strip_prefix("oneof:") {
-        Some(oneof) => format!("a member of oneof `{oneof}`"),
-        None => label.to_owned(),
-    }
 }

@@ -195,6 +195,7 @@ fn next_lock(
     storage::assign(public, &ids);
     let mut next = old.after_build(Lock::from_model(public));
     storage::keep_past(&old.built, &mut next.built, rules);
+    storage::note_sources(&old.built, &mut next.built, model);
     if rules == Rules::Prepared {
         layouts::advance(old, &mut next.built);
     } else {

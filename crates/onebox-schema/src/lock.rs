@@ -60,6 +60,7 @@ pub(crate) mod file;
 pub(crate) mod layouts;
 pub(crate) mod storage;
 mod text;
+mod types;
 pub(crate) mod witness;
 
 pub(crate) use file::LockFile;
@@ -205,18 +206,6 @@ pub(crate) struct LockedEnum {
     pub(crate) reserved: BTreeSet<(i32, i32)>,
 }
 
-impl LockedMessage {
-    pub(crate) fn reserves(&self, number: u32) -> bool {
-        self.reserved.iter().any(|(first, last)| (*first..=*last).contains(&number))
-    }
-}
-
-impl LockedEnum {
-    pub(crate) fn reserves(&self, number: i32) -> bool {
-        self.reserved.iter().any(|(first, last)| (*first..=*last).contains(&number))
-    }
-}
-
 impl LockedMethod {
     /// Returns the messages of a method that writes.
     pub(crate) fn stored(&self) -> Option<&Call> {
@@ -297,6 +286,7 @@ impl Lock {
                 past: TablePast {
                     replayed_as: table.is_from_events.then_some(table.id),
                     converted_as: table.from_rows.is_some().then_some(table.id),
+                    source_lineage: None,
                     backfilled: backfilled_fields(&table.row),
                     former_names: BTreeSet::new(),
                 },

@@ -67,15 +67,10 @@ pub(crate) fn check_no_new_migration(
     Ok(())
 }
 
-/// Returns true if the new type has all values of the old one, in the same encoding.
-pub(super) fn is_wider(old: &str, new: &str) -> bool {
-    matches!((old, new), ("uint32", "uint64" | "int64") | ("int32", "int64") | ("sint32", "sint64"))
-}
-
 impl Comparison<'_> {
     /// Checks a table that the push copies to another id, fills again, or drops.
     pub(super) fn check_planned_removal(
-        &mut self,
+        &self,
         id: u32,
         old: &LockedTable,
     ) -> Result<(), SchemaError> {

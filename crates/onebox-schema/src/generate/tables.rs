@@ -178,7 +178,8 @@ pub struct Lookup<'m> {
 }
 
 /// Returns the lookups of a table: one for each index, and one for each proper prefix of the
-/// primary key's and the indexes' fields. Skips a prefix if its name is taken.
+/// primary key's and the indexes' fields. Skips a prefix if its name is taken, or if it ends before
+/// a list, because it would return a row once for each item.
 pub fn lookups<'m>(table: &'m Table) -> Vec<Lookup<'m>> {
     let declared = |(position, index): (usize, &'m Index)| Lookup {
         name: lookup_name(table, index),
@@ -189,7 +190,8 @@ pub fn lookups<'m>(table: &'m Table) -> Vec<Lookup<'m>> {
     let mut lookups: Vec<Lookup<'m>> = table.indexes.iter().enumerate().map(declared).collect();
     let keys = std::iter::once(&table.key).chain(table.indexes.iter().map(|index| &index.fields));
     for (number, fields) in keys.enumerate() {
-        for length in 1..fields.len() {
+        let first = fields.iter().position(|it| it.is_list).map_or(1, |list| list + 1);
+        for length in first..fields.len() {
             let prefix = &fields[..length];
             let words: Vec<&str> = prefix.iter().map(|field| field.name.as_str()).collect();
             let name = names::snake(&format!("by_{}", words.join("_")));

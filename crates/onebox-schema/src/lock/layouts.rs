@@ -3,12 +3,13 @@
 //! A node starts only on data that has its layout, so no edit reaches a cluster without the plan of
 //! `migrate prepare`. The lock keeps the earlier layouts, which tell a successor from another branch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use onebox_difference::{Change, Difference, Effect};
 use prost::Message;
 
-use super::{Lock, LockFile, LockedField, LockedTable};
+use super::{Lock, LockFile, LockedTable};
 use crate::model::Model;
 
 /// The types between which a field can change.
@@ -97,14 +98,14 @@ pub(crate) fn advance(old: &LockFile, now: &mut Lock) {
     // With an unreleased layout, the build accepts new fields of events and another `apply`.
     let is_open = old.protected().layouts != was.layouts;
     let changes_event = was.events.iter().any(|(id, name)| {
-        let is_added = |old: Option<&LockedField>, _: &LockedField| is_open && old.is_none();
-        now.events.get(id).is_some_and(|new| has_field([was, now], [name, new], &is_added))
+        let is_added = |new| has_change([was, now], [name, new], |it| it.effect == Effect::Added);
+        is_open && now.events.get(id).is_some_and(is_added)
     });
     let adds_table = now
         .tables
         .iter()
         .any(|(id, it)| !was.tables.contains_key(id) && (is_open || it.declared_id != *id));
-    if changes_table || adds_table || changes_event || changes_width(was, now) {
+    if changes_table || adds_table || changes_event || alters_values(was, now) {
         let mut hasher = DefaultHasher::new();
         now.declarations().hash(&mut hasher);
         now.layouts.push(hasher.finish().max(1));
@@ -139,7 +140,7 @@ fn is_renamed(old: &LockFile, id: u32, now: &Lock) -> bool {
 fn loses_field(old: &LockFile, id: u32, now: &Lock) -> bool {
     let Some(release) = &old.release else { return false };
     let lacks = |(lock, table): (&Lock, &LockedTable), (other, whole): (&Lock, &LockedTable)| {
-        has_field([lock, other], [&table.row, &whole.row], &|kept, _| kept.is_none())
+        has_change([lock, other], [&table.row, &whole.row], |it| it.effect == Effect::Added)
     };
     let [before, after] = [&old.built, now].map(|lock| (lock, &lock.tables[&id]));
     let released = release.tables.values().find(|it| it.declared_id == after.1.declared_id);
@@ -147,13 +148,16 @@ fn loses_field(old: &LockFile, id: u32, now: &Lock) -> bool {
     (lacks(after, before) && is_narrower(after)) || (lacks(before, after) && is_narrower(before))
 }
 
-/// Returns true if an integer has another type. One of the two builds would misread its values.
-fn changes_width(was: &Lock, now: &Lock) -> bool {
-    let differs = |old: Option<&LockedField>, new: &LockedField| {
-        let kinds = old.map(|old| (old.value_kind(), new.value_kind()));
-        kinds.is_some_and(|(old, new)| {
-            old != new && INTEGERS.contains(&old) && INTEGERS.contains(&new)
-        })
+/// Returns true if an integer has another type, or if a stored value would be lost or get another
+/// meaning. Only the plan of a deployment can name that.
+fn alters_values(was: &Lock, now: &Lock) -> bool {
+    let has_other_width = |it: &Change<'_>| {
+        let kinds = it.fields.map(|field| field.map_or("", |it| &it.kind));
+        kinds[0] != kinds[1] && kinds.iter().all(|it| INTEGERS.contains(it))
+    };
+    let types = [was, now].map(Lock::types);
+    let changes = |names: [&String; 2], test: &dyn Fn(&Change<'_>) -> bool| {
+        Difference::between(types.each_ref(), names.map(String::as_str)).changes.iter().any(test)
     };
     // A draft can rename a message in the same edit.
     let events = was.events.iter().filter_map(|(id, name)| Some([name, now.events.get(id)?]));
@@ -165,28 +169,18 @@ fn changes_width(was: &Lock, now: &Lock) -> bool {
         Some(_) => Vec::from_iter(was.messages.keys()),
         None => Vec::from_iter(was.stored_messages()),
     };
-    let mut pairs = events.chain(rows).chain(calls).chain(namesakes.into_iter().map(|it| [it, it]));
-    pairs.any(|names| has_field([was, now], names, &differs))
+    let mut kept = events.chain(rows).chain(calls);
+    let mut pairs = kept.clone().chain(namesakes.into_iter().map(|it| [it, it]));
+    let is_altered = |it: &Change<'_>| match it.effect {
+        Effect::GainsPresence | Effect::LosesPresence | Effect::ValueRemoved { .. } => true,
+        // After a release, `loses_field` finds the released fields, and a node checks the others.
+        Effect::Removed { .. } | Effect::Reused => was.released.is_none(),
+        _ => false,
+    };
+    pairs.any(|names| changes(names, &has_other_width)) || kept.any(|it| changes(it, &is_altered))
 }
 
-/// Returns true if a field of the new message, at any depth, passes a test with its counterpart.
-fn has_field(
-    [was, now]: [&Lock; 2],
-    names: [&String; 2],
-    test: &dyn Fn(Option<&LockedField>, &LockedField) -> bool,
-) -> bool {
-    let mut pending = vec![names.map(String::as_str)];
-    let mut seen = BTreeSet::new();
-    while let Some(pair) = pending.pop() {
-        let messages = was.messages.get(pair[0]).zip(now.messages.get(pair[1]));
-        let Some((old, new)) = messages.filter(|_| seen.insert(pair)) else { continue };
-        for (number, field) in &new.fields {
-            let before = old.fields.get(number);
-            if test(before, field) {
-                return true;
-            }
-            pending.extend(before.map(|before| [before.value_kind(), field.value_kind()]));
-        }
-    }
-    false
+fn has_change(locks: [&Lock; 2], names: [&String; 2], test: fn(&Change<'_>) -> bool) -> bool {
+    let types = locks.map(Lock::types);
+    Difference::between(types.each_ref(), names.map(String::as_str)).changes.iter().any(test)
 }

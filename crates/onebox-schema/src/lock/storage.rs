@@ -25,10 +25,38 @@ pub struct TablePast {
     pub replayed_as: Option<u32>,
     /// The same for `from_rows`.
     pub converted_as: Option<u32>,
+    /// The [`TablePast::lineage`] that the source of the conversion has had, unless its rows are
+    /// original. A cluster whose source lacks it has missed a push.
+    pub source_lineage: Option<[u32; 2]>,
     /// The numbers of the fields whose stored values can come from a `backfill`.
     pub backfilled: BTreeSet<u32>,
     /// The numbers and the earlier public names of renamed fields. The table has the number 0.
     pub former_names: BTreeSet<(u32, String)>,
+}
+
+impl TablePast {
+    /// Returns the marks of the conversion and of the replay that have written the rows, or 0.
+    pub fn lineage(&self) -> [u32; 2] {
+        [self.converted_as, self.replayed_as].map(Option::unwrap_or_default)
+    }
+}
+
+/// Notes the past of the source of each conversion that the last build has lacked.
+pub(crate) fn note_sources(was: &Lock, now: &mut Lock, model: &Model) {
+    for table in &model.tables {
+        let before = was.tables.values().find(|it| it.declared_id == table.declared_id);
+        let (Some(name), Some(locked)) = (&table.from_rows, now.tables.get_mut(&table.id)) else {
+            continue;
+        };
+        if before.is_none_or(|it| it.past.converted_as.is_none()) {
+            let own = model.tables.iter().find(|it| it.name == *name).map(|it| it.declared_id);
+            let mut sources = was.tables.values();
+            let source = sources.clone().find(|it| it.name == *name);
+            let source = source.or_else(|| sources.find(|it| Some(it.declared_id) == own));
+            locked.past.source_lineage =
+                source.map(|it| it.past.lineage()).filter(|it| *it != [0; 2]);
+        }
+    }
 }
 
 /// Returns the id for each declared one. The tables of `model` must still have their declared ids.
@@ -101,6 +129,7 @@ pub(crate) fn keep_past(was: &Lock, now: &mut Lock, rules: Rules) {
         let past = &mut table.past;
         past.replayed_as = old.past.replayed_as.or(past.replayed_as);
         past.converted_as = old.past.converted_as.or(past.converted_as);
+        past.source_lineage = old.past.source_lineage;
         past.backfilled.extend(&old.past.backfilled);
         past.former_names.clone_from(&old.past.former_names);
         let is_renamed = rules.has_fills() && old.name != table.name;

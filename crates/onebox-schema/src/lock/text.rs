@@ -86,6 +86,8 @@ fn table_text(id: u32, table: &LockedTable) -> String {
     text.extend((table.declared_id != id).then(|| format!("\n  declared {}", table.declared_id)));
     text.extend(table.past.replayed_as.map(|id| format!("\n  from_events {id}")));
     text.extend(table.past.converted_as.map(|id| format!("\n  from_rows {id}")));
+    let lineage = table.past.source_lineage;
+    text.extend(lineage.map(|[rows, events]| format!("\n  source {rows} {events}")));
     text.extend(table.past.backfilled.iter().map(|number| format!("\n  backfilled {number}")));
     let former_names = table.past.former_names.iter();
     text.extend(former_names.map(|(number, name)| format!("\n  renamed {number} {name}")));
@@ -279,6 +281,10 @@ impl LockReader {
                     ["declared", id] => table.declared_id = id.parse().ok()?,
                     ["from_events", id] => table.past.replayed_as = Some(id.parse().ok()?),
                     ["from_rows", id] => table.past.converted_as = Some(id.parse().ok()?),
+                    ["source", rows, events] => {
+                        table.past.source_lineage =
+                            Some([rows.parse().ok()?, events.parse().ok()?]);
+                    }
                     ["backfilled", number] => {
                         table.past.backfilled.insert(number.parse().ok()?);
                     }

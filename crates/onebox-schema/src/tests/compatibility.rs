@@ -162,82 +162,81 @@ fn a_field_cannot_change_its_type() {
         "string name = 2;",
         "uint64 name = 2;",
         expect![[r#"
-        shop.proto:3: field 2 of Done changed from `string name` to `uint64 name`, so stored
-        messages would be misread; restore it, or declare a new field with a new number and
-        add `reserved 2;`
-    "#]],
+            shop.proto:3: field 2 of Done changed from `string name` to `uint64 name`, so stored
+            messages would be misread; restore it, and declare a new field with a new number
+            beside it
+        "#]],
     );
     check(
         "string name = 2;",
         "repeated string name = 2;",
         expect![[r#"
-        shop.proto:3: field `name` of Done changed from single to repeated, so stored
-        messages would be misread; restore it, or declare a new field with a new number and
-        add `reserved 2;`
-    "#]],
+            shop.proto:3: field `name` of Done changed from single to repeated, so stored
+            messages would be misread; restore it, and declare a new field with a new number
+            beside it
+        "#]],
     );
     check(
         "string name = 2;",
         "oneof x { string name = 2; }",
         expect![[r#"
-        shop.proto:3: field `name` of Done changed from single to a member of oneof `x`, so
-        stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 2;`
-    "#]],
+            shop.proto:3: field `name` of Done changed from single to a member of oneof `x`, so
+            stored messages would be misread; restore it, and declare a new field with a new
+            number beside it
+        "#]],
     );
     check(
         "Inner inner = 3;",
         "Row inner = 3;",
         expect![[r#"
-        shop.proto:4: field 3 of Done changed from `Inner inner` to `Row inner`, so stored
-        messages would be misread; restore it, or declare a new field with a new number and
-        add `reserved 3;`
-    "#]],
+            shop.proto:4: field 3 of Done changed from `Inner inner` to `Row inner`, so stored
+            messages would be misread; restore it, and declare a new field with a new number
+            beside it
+        "#]],
     );
     check(
         "sint64 count = 1;",
         "int64 count = 1;",
         expect![[r#"
-        shop.proto:6: field 1 of Inner changed from `sint64 count` to `int64 count`, so
-        stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 1;`
-    "#]],
+            shop.proto:6: field 1 of Inner changed from `sint64 count` to `int64 count`, so
+            stored messages would be misread; restore it, and declare a new field with a new
+            number beside it
+        "#]],
     );
     check(
         "map<string, Inner> more",
         "map<string, string> more",
         expect![[r#"
-        shop.proto:5: field 4 of Done changed from `map<string,Inner> more` to
-        `map<string,string> more`, so stored messages would be misread; restore it, or
-        declare a new field with a new number and add `reserved 4;`
-    "#]],
+            shop.proto:5: field 4 of Done changed from `map<string,Inner> more` to
+            `map<string,string> more`, so stored messages would be misread; restore it, and
+            declare a new field with a new number beside it
+        "#]],
     );
     check(
         "map<string, Inner> more",
         "map<uint64, Inner> more",
         expect![[r#"
-        shop.proto:5: field 4 of Done changed from `map<string,Inner> more` to
-        `map<uint64,Inner> more`, so stored messages would be misread; restore it, or declare
-        a new field with a new number and add `reserved 4;`
-    "#]],
+            shop.proto:5: field 4 of Done changed from `map<string,Inner> more` to
+            `map<uint64,Inner> more`, so stored messages would be misread; restore it, and
+            declare a new field with a new number beside it
+        "#]],
     );
     check(
         "Colour colour = 5;",
         "int32 colour = 5;",
         expect![[r#"
-        shop.proto:5: field 5 of Done changed from `Colour colour` to `int32 colour`, so
-        stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 5;`
-    "#]],
+            shop.proto:5: field 5 of Done changed from `Colour colour` to `int32 colour`, so
+            stored messages would be misread; restore it, and declare a new field with a new
+            number beside it
+        "#]],
     );
     check(
         "string c = 3;",
         "bytes c = 3;",
         expect![[r#"
-        shop.proto:9: field 3 of Row changed from `string c` to `bytes c`, so stored messages
-        would be misread; restore it, or declare a new field with a new number and add
-        `reserved 3;`
-    "#]],
+            shop.proto:9: field 3 of Row changed from `string c` to `bytes c`, so stored messages
+            would be misread; restore it, and declare a new field with a new number beside it
+        "#]],
     );
 }
 
@@ -643,16 +642,7 @@ fn enum_values_cannot_swap_numbers() {
         "COLOUR_CRIMSON = 1; COLOUR_NAVY = 2;",
         expect!["new lock"],
     );
-    check_change(
-        colours,
-        "Colour colour",
-        "Size colour",
-        expect![[r#"
-        shop.proto:3: field 1 of Painted changed from `Colour colour` to `Size colour`, so
-        stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 1;`
-    "#]],
-    );
+    check_change(colours, "Colour colour", "Size colour", expect!["new lock"]);
 }
 
 #[test]

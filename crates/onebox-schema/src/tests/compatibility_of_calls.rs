@@ -52,10 +52,10 @@ fn requests_and_responses_of_writing_methods_are_checked() {
         "uint64 shelf = 2;",
         "string shelf = 2;",
         expect![[r#"
-        shop.proto:4: field 2 of BuyRequest changed from `uint64 shelf` to `string shelf`, so
-        stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 2;`
-    "#]],
+            shop.proto:4: field 2 of BuyRequest changed from `uint64 shelf` to `string shelf`, so
+            stored messages would be misread; restore it, and declare a new field with a new
+            number beside it
+        "#]],
     );
     changed(
         "uint64 shelf = 2;",
@@ -79,10 +79,10 @@ fn requests_and_responses_of_writing_methods_are_checked() {
         "sint64 price = 1;",
         "uint64 price = 1;",
         expect![[r#"
-        shop.proto:6: field 1 of Bill changed from `sint64 price` to `uint64 price`, so
-        stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 1;`
-    "#]],
+            shop.proto:6: field 1 of Bill changed from `sint64 price` to `uint64 price`, so
+            stored messages would be misread; restore it, and declare a new field with a new
+            number beside it
+        "#]],
     );
     changed(
         "KIND_GIFT = 1;",
@@ -96,10 +96,10 @@ fn requests_and_responses_of_writing_methods_are_checked() {
         "rpc Buy(BuyRequest)",
         "rpc Buy(Bill)",
         expect![[r#"
-        shop.proto:6: field 1 of Bill changed from `uint64 thing` to `sint64 price`, so
-        stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 1;`
-    "#]],
+            shop.proto:6: field 1 of Bill changed from `uint64 thing` to `sint64 price`, so
+            stored messages would be misread; restore it, and declare a new field with a new
+            number beside it
+        "#]],
     );
     // Requests and responses of read-only methods are not stored, so a draft can change them.
     changed("string name = 1;", "uint64 name = 1;", expect!["new lock"]);

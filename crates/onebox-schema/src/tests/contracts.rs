@@ -64,8 +64,8 @@ fn the_lock_covers_shared_types_in_events() {
     });
     expect![[r#"
         common.proto:3: field 1 of common.v1.Price changed from `int64 cents` to `string
-        cents`, so stored messages would be misread; restore it, or declare a new field with
-        a new number and add `reserved 1;`
+        cents`, so stored messages would be misread; restore it, and declare a new field with
+        a new number beside it
         common.proto:3: field `is_net` of common.v1.Price is newer than the released version
         1 of apply, so nodes of that release would ignore it during an upgrade, and write
         other rows; add `since_version: 2` to the field, set newest_version of the service to

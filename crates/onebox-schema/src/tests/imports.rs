@@ -68,8 +68,8 @@ fn the_lock_covers_imported_messages() {
     assert!(with("uint64 left = 1; bool is_last = 2;").is_ok());
     expect![[r#"
         stock.proto:10: field 1 of stock.v1.Done changed from `uint64 left` to `string left`,
-        so stored messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 1;`
+        so stored messages would be misread; restore it, and declare a new field with a new
+        number beside it
     "#]]
     .assert_eq(&wrapped(&with("string left = 1;").unwrap_err()));
 }

@@ -183,7 +183,7 @@ fn a_rust_build_gets_a_layout_only_if_the_stored_rows_do_not_fit_it() {
         ("b = 2;", "c = 2;", 0, 1),
         ("b = 2;", r#"c = 2 [(onebox.field).public_name = "b"];"#, 0, 0),
         ("items", "things", 0, 1),
-        ("uint32 b = 2;", "reserved 2;", 0, 1),
+        ("uint32 b = 2;", "reserved 2;", 1, 1),
         ("uint32 b", "uint64 b", 1, 1),
         (r#"["a"]"#, r#"["a"] index: { fields: ["b"] }"#, 1, 1),
         (r#"["a"]"#, r#"["b"]"#, 1, 1),

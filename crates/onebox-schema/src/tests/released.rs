@@ -286,10 +286,10 @@ fn messages_that_are_not_stored_keep_their_shape() {
     rejected(
         &[("string label", "uint64 label")],
         expect![[r#"
-        shop.proto:10: field 1 of LookResponse changed from `string label` to `uint64 label`,
-        so released messages would be misread; restore it, or declare a new field with a new
-        number and add `reserved 1;`
-    "#]],
+            shop.proto:10: field 1 of LookResponse changed from `string label` to `uint64 label`,
+            so released messages would be misread; restore it, and declare a new field with a new
+            number beside it
+        "#]],
     );
     rejected(
         &[("uint32 days = 1;", "")],
