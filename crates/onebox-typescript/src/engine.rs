@@ -16,7 +16,6 @@ mod globals;
 mod handles;
 mod hooks;
 pub(crate) mod host;
-mod literals;
 mod logins;
 mod objects;
 pub(crate) mod one_off;

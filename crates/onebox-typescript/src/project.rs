@@ -3,23 +3,15 @@
 //! Invariant: the bundle depends on no path outside of the project, and a file is written only if
 //! its content changes. The nodes of a local cluster build at the same time.
 
-mod async_functions;
-mod built_ins;
-mod comparisons;
+mod findings;
 mod handle_check;
 mod identifiers;
 mod inputs;
 mod missing_globals;
-mod outer_variables;
-mod outline;
-mod pure_callbacks;
-mod source_lines;
-mod tokens;
 mod tools;
 mod type_check;
 mod types;
 mod unit_tests;
-mod workflows;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,12 +22,11 @@ use onebox_input::schema_lock::{fingerprints, has_open_layout, with_fingerprints
 use onebox_schema::SchemaError;
 use onebox_schema::load::check_lock_files;
 
-pub(crate) use self::built_ins::check_built_ins;
+pub(crate) use self::findings::{check_built_ins, error_of_workflows};
 pub(crate) use self::inputs::inputs;
 pub(crate) use self::missing_globals::check_globals;
 pub(crate) use self::tools::bundle_function;
 pub(crate) use self::type_check::check_types;
-pub(crate) use self::workflows::error_of_workflows;
 use crate::bundle::{Bundle, SchemaSource};
 use crate::engine::program::Program;
 use crate::schema::LoadedSchema;

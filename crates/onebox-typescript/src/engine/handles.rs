@@ -6,7 +6,8 @@
 use onebox_quickjs::{Kind as JsKind, Stopped, Value as Js};
 use onebox_service::{PersonErased, Tx};
 
-use super::operation::Entry;
+use super::host::Arguments;
+use super::operation::{Entry, Operation};
 use super::session::Session;
 use crate::schema::LoadedSchema;
 
@@ -46,6 +47,22 @@ impl Session {
             return Ok(None);
         }
         Ok(Some(self.helper(Entry::FromHandle, [value])?).filter(|it| it.kind() != JsKind::Absent))
+    }
+
+    /// Returns true if code with handles selects rows by a personal field, and so would miss them.
+    /// The types cannot forbid this in a helper that takes `Tables`.
+    pub(super) fn is_personal_lookup<'m>(
+        &'m self,
+        operation: Operation,
+        [table, index, values, ..]: &Arguments<'m>,
+    ) -> Result<bool, Stopped> {
+        if !self.shows_handles.get() {
+            return Ok(false);
+        }
+        let layout = &self.schema.tables[self.unsigned(table)? as usize].layout;
+        let key = &layout.keys[self.unsigned(index)? as usize];
+        let given = if operation == Operation::Get { key.len() } else { values.items()?.len() };
+        Ok(key.iter().take(given).any(|position| layout.row.fields[*position].is_personal))
     }
 
     pub(super) fn open_personal<'m>(

@@ -79,6 +79,11 @@ impl Session {
         let cannot = |action: &str| self.fail(format!("{place} cannot {action}"));
         let time = |Time(micros)| machine.bigint(i128::from(micros) * 1_000);
         match (operation, scope) {
+            (Get | Scan | Page | Count | Sum, Scope::Apply(_))
+                if self.is_personal_lookup(operation, arguments)? =>
+            {
+                cannot("look up a personal value; look it up in the feature, and record the id")
+            }
             (Get | Scan | Next | Page | Count | Sum | IsComplete, scope) => {
                 scope.read().map_or_else(
                     || cannot("read rows"),

@@ -74,6 +74,10 @@ impl Session {
         let is_omitted = span.is_empty() && field.has_presence() && !field.is_inherited;
         if is_omitted {
             self.absent_fields.insert(field);
+            let mut omitted = self.omitted_properties.borrow_mut();
+            if !omitted.contains(&field.property) {
+                omitted.push(field.property);
+            }
         }
         is_omitted
     }
@@ -122,6 +126,7 @@ impl Session {
         spans: &[&[u8]],
         depth: usize,
     ) -> Converted<'_> {
+        self.converts_row.set(true);
         let object = self.machine().object()?;
         for (field, span) in shape.fields.iter().zip(spans) {
             // A schema without personal fields has no place for the value.

@@ -33,8 +33,8 @@ functions! {
 functions! {
     /// A function of the runtime.
     Entry:
-    Start Finish Run Apply KeysOf HiddenKeysOf ToMap FromMap ToJson FromJson ToData IsNull ClassOf TypeOf
-    PreparedStep ConvertRow SetField Compact ToHandle FromHandle
+    Start Finish Run Apply KeysOf HiddenKeysOf DataKeysOf ToMap FromMap ToJson FromJson ToData IsNull
+    ClassOf TypeOf PreparedStep ConvertRow SetField Compact ToHandle FromHandle
     Retention Begin Advance Work CleanUp Undo Repair
     Specs BeginWorkload Users NextCall Notify Check Respond FollowedEvent MayPark
 }

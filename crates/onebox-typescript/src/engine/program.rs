@@ -6,15 +6,16 @@
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use onebox_javascript::{Mapping, SourceMap};
 use onebox_quickjs::{Bytecode, Idle, Limits, Machine, Stopped};
 use onebox_service::workflow::untyped::Lookups;
 use serde_json::json;
 
 use super::host::Scope;
 use super::operation::{self, Entry, Operation};
+use super::rules;
 use super::session::Session;
 use super::stack::{self, SCRIPT_FILE};
-use super::{catches, literals, rules};
 use crate::limits::{IMAGE_BYTES_MAX, KEPT_HEAP_BYTES_MAX, START};
 use crate::schema::LoadedSchema;
 use crate::schema::table::{Accessor, Table};
@@ -23,12 +24,20 @@ pub(crate) struct Program {
     pub(crate) schema: &'static LoadedSchema,
     pub(crate) script: String,
     pub(crate) source_map: String,
-    bytecode: OnceLock<Result<Bytecode, String>>,
-    literals: OnceLock<Vec<Vec<usize>>>,
+    compiled: OnceLock<Result<Compiled, InvalidScript>>,
     idle: Mutex<Vec<Idle>>,
     /// The results of `Intl` for the top level of the script.
     pub(super) lookups: Mutex<Lookups>,
 }
+
+struct Compiled {
+    bytecode: Bytecode,
+    /// The shapes that each engine keeps, as positions among the properties of the schema.
+    literals: Vec<Vec<usize>>,
+}
+
+/// The error of QuickJS, with its line.
+struct InvalidScript(String);
 
 /// The parts of the runtime. Each request copies the heap, so an engine has only the first parts.
 const RUNTIME: [&str; 5] = [
@@ -64,8 +73,7 @@ impl Program {
             schema,
             script,
             source_map,
-            bytecode: OnceLock::new(),
-            literals: OnceLock::new(),
+            compiled: OnceLock::new(),
             idle: Mutex::default(),
             lookups: Mutex::default(),
         })
@@ -123,26 +131,39 @@ impl Program {
 
     fn start(self: &Arc<Self>, parts: usize) -> Result<(Rc<Session>, Vec<String>), String> {
         self.schema.ancestry.check_is_runnable().map_err(|refusal| refusal.message)?;
-        let script = self.bytecode.get_or_init(|| {
-            let watched = catches::watch(&self.script, &self.source_map);
-            let compiler = Machine::new([].into_iter(), START);
-            compiler.compile(SCRIPT_FILE, &watched).map_err(|it| {
-                stack::describe(&compiler.take_stop(it), compiler.limits(), &self.source_map)
-            })
-        });
+        let script = self.compiled.get_or_init(|| self.compile());
+        let script = script.as_ref().map_err(|InvalidScript(why)| why.clone())?;
         let machine = Machine::new(operation::names(&self.schema.shapes.properties), START);
         let session = Session::new(self, machine, false);
         let has_rules = !rules::described(self.schema).is_empty();
         let runtime = runtime(parts, [has_rules, self.schema.has_handles()]);
-        let missing = self.run_top_level(&session, [runtime, script.as_ref()?]);
+        let missing = self.run_top_level(&session, runtime, script);
         let missing = missing.map_err(|stopped| session.describe(stopped))?;
         Ok((session, missing))
+    }
+
+    /// QuickJS reads the script first, because it rejects code that is too deep for another parser.
+    /// The calls for `catch` never keep a stored script from loading.
+    fn compile(&self) -> Result<Compiled, InvalidScript> {
+        let compile = |script: &str| {
+            let compiler = Machine::new([].into_iter(), START);
+            compiler.compile(SCRIPT_FILE, script).map_err(|stopped| {
+                let stop = compiler.take_stop(stopped);
+                InvalidScript(stack::describe(&stop, compiler.limits(), &self.source_map))
+            })
+        };
+        let plain = compile(&self.script)?;
+        let map = decode_source_map(&self.source_map);
+        let loaded = onebox_javascript::load(&self.script, &map, &self.schema.shapes.properties);
+        let watched = loaded.script.and_then(|script| compile(&script).ok());
+        Ok(Compiled { bytecode: watched.unwrap_or(plain), literals: loaded.literals })
     }
 
     fn run_top_level(
         &self,
         session: &Rc<Session>,
-        [runtime, script]: [&Bytecode; 2],
+        runtime: &Bytecode,
+        script: &Compiled,
     ) -> Result<Vec<String>, Stopped> {
         let machine = session.machine();
         let run = |code| {
@@ -161,15 +182,28 @@ impl Program {
         machine.set_root(
             session.helper(Entry::Start, [&host, &machine.string(&description(self.schema))?])?,
         );
-        let find_literals = || literals::find(&self.script, &self.schema.shapes.properties);
-        for names in self.literals.get_or_init(find_literals) {
+        for names in &script.literals {
             machine.keep_shapes(names.iter().map(|it| operation::of_property(*it)))?;
         }
         self.schema.tables.iter().try_for_each(|it| session.add_template(&it.layout.row))?;
-        run(script)?;
+        run(&script.bytecode)?;
         session.run_jobs(&mut Scope::TopLevel)?;
         session.helper(Entry::Finish, [])?.items()?.map(|item| session.text(&item?)).collect()
     }
+}
+
+/// Returns an empty map for an invalid text, because a bundle from another tool can lack its map.
+pub(crate) fn decode_source_map(json: &str) -> SourceMap {
+    let Ok(map) = oxc_sourcemap::SourceMap::from_json_string(json) else {
+        return SourceMap::default();
+    };
+    let files = map.get_sources().map(|file| file.unwrap_or_default().to_owned()).collect();
+    let mappings = map.get_tokens().map(|token| Mapping {
+        generated: (token.get_dst_line(), token.get_dst_col()),
+        file: token.get_source_id(),
+        original: (token.get_src_line(), token.get_src_col()),
+    });
+    SourceMap { files, mappings: mappings.collect() }
 }
 
 fn runtime(parts: usize, [has_rules, has_handles]: [bool; 2]) -> &'static Bytecode {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use onebox_quickjs::{Cause, Machine, Stopped, Value as Js};
 use onebox_service::{Code, Outcome, Read, Refusal, Rows, Tx, untyped};
+use smallvec::SmallVec;
 
 use super::flow::FlowState;
 use super::host::Scope;
@@ -32,13 +33,18 @@ pub(crate) struct Session {
     pub(super) program: Arc<Program>,
     /// `None` only during the drop.
     machine: Option<Machine>,
-    is_borrowed: bool,
+    /// False for the engine of specs and workloads, which serves no request.
+    pub(super) is_borrowed: bool,
     /// The refusal with which the last call has ended, or that its `catch` could not undo.
     pub(super) refusal: Cell<Option<Refusal>>,
     pub(super) has_read_version: Cell<bool>,
     /// True in a workload, which refuses for the imported services.
     pub(crate) plays_others: Cell<bool>,
     pub(super) absent_fields: AbsentFields,
+    /// The properties that any received message has lacked, because their fields were absent.
+    pub(super) omitted_properties: RefCell<SmallVec<[usize; 8]>>,
+    /// The script has received a row of another version.
+    pub(super) converts_row: Cell<bool>,
     /// The last conversion has ended at bytes that are no message, and not at a stop.
     pub(super) has_met_invalid_bytes: Cell<bool>,
     /// Buffers for the next key, message and row. A new one would not be in the cache.
@@ -65,6 +71,8 @@ impl Session {
             has_read_version: Cell::default(),
             plays_others: Cell::default(),
             absent_fields: AbsentFields::default(),
+            omitted_properties: RefCell::default(),
+            converts_row: Cell::default(),
             has_met_invalid_bytes: Cell::default(),
             spare_key: Cell::default(),
             spare_message: Cell::default(),

@@ -1,7 +1,8 @@
 //! Encodes the objects of a script as messages.
 //!
 //! Invariant: no value is rounded, wrapped or converted to another type, except to a `float`. A
-//! value that does not fit its field stops the script.
+//! value that does not fit its field stops the script. So does a stored message with both a surplus
+//! property and a missing field, because the value is then probably under another name.
 
 use std::ops::Range;
 
@@ -28,6 +29,15 @@ const FLOAT_INTEGER_MAX: f32 = 16_777_216.0;
 
 type Places = SmallVec<[Range<usize>; INLINE_FIELDS]>;
 
+/// The messages in which a surplus property beside a missing field is an error.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NameCheck {
+    Never,
+    /// A row has its own rules for its fields.
+    Nested,
+    All,
+}
+
 /// An encoded message.
 pub(super) struct Encoded {
     pub(super) bytes: Vec<u8>,
@@ -50,18 +60,42 @@ impl Session {
     pub(crate) fn encode<'m>(&'m self, shape: &Shape, object: &Js<'m>) -> Result<Vec<u8>, Stopped> {
         match object.kind() {
             JsKind::Absent => Ok(Vec::new()),
-            _ => self.encode_fields(shape, object, None).map(|it| it.bytes),
+            _ => self.encode_object(shape, object, None, NameCheck::Never).map(|it| it.bytes),
         }
     }
 
-    /// Encodes an object. With `only`, reads no other fields than those at these positions.
+    /// Like [`Session::encode`], for an event, or the request of a timer, a message or a call. Specs
+    /// skip the check of names, because a stricter rule must not keep a bundle from loading.
+    pub(super) fn encode_stored<'m>(
+        &'m self,
+        shape: &Shape,
+        object: &Js<'m>,
+    ) -> Result<Vec<u8>, Stopped> {
+        if !self.is_borrowed || object.kind() == JsKind::Absent {
+            return self.encode(shape, object);
+        }
+        self.encode_object(shape, object, None, NameCheck::All).map(|it| it.bytes)
+    }
+
+    /// Encodes a row. With `only`, reads no other fields than those at these positions.
     pub(super) fn encode_fields<'m>(
         &'m self,
         shape: &Shape,
         object: &Js<'m>,
         only: Option<&[usize]>,
     ) -> Result<Encoded, Stopped> {
+        self.encode_object(shape, object, only, NameCheck::Nested)
+    }
+
+    fn encode_object<'m>(
+        &'m self,
+        shape: &Shape,
+        object: &Js<'m>,
+        only: Option<&[usize]>,
+        name_check: NameCheck,
+    ) -> Result<Encoded, Stopped> {
         self.read(&shape.name, |reading| {
+            reading.name_check = name_check;
             reading.out = self.spare_message.take();
             reading.out.clear();
             reading.out.reserve(512);
@@ -139,6 +173,7 @@ struct Reading<'m> {
     out: Vec<u8>,
     depth: usize,
     bytes: usize,
+    name_check: NameCheck,
 }
 
 /// The path and the problem. The box keeps the results of each field small.
@@ -156,7 +191,7 @@ impl From<Stopped> for Misfit {
 
 impl<'m> Reading<'m> {
     fn new(session: &'m Session) -> Reading<'m> {
-        Reading { session, out: Vec::new(), depth: 0, bytes: 0 }
+        Reading { session, out: Vec::new(), depth: 0, bytes: 0, name_check: NameCheck::Never }
     }
 
     /// Appends a message, and notes the place of each field that it contains.
@@ -179,11 +214,15 @@ impl<'m> Reading<'m> {
         self.check_other_names(shape, object)?;
         let (start, names) = (self.out.len(), &self.session.schema.shapes.properties);
         let mut found = 0;
+        let mut lacks_field = false;
         for (position, field) in shape.fields.iter().enumerate() {
             if only.is_some_and(|only| !only.contains(&position)) {
                 continue;
             }
-            let Some(value) = self.property(object, field)? else { continue };
+            let Some(value) = self.property(object, field)? else {
+                lacks_field |= self.is_expected(field);
+                continue;
+            };
             found += 1;
             let (name, before) = (&names[field.property], self.out.len());
             if let Some(rival) = shape.rivals(position).find(|at| !places[*at].is_empty()) {
@@ -198,10 +237,58 @@ impl<'m> Reading<'m> {
         if found < shape.fields.len() && (found == 0 || shape.is_map_entry) {
             self.check_omissions(shape, object)?;
         }
+        match self.name_check {
+            NameCheck::Nested if lacks_field && self.depth > 1 => {
+                self.check_names(shape, object)?
+            }
+            NameCheck::All if lacks_field => self.check_names(shape, object)?,
+            NameCheck::Never | NameCheck::Nested | NameCheck::All => {}
+        }
         if !shape.wire_order.is_sorted() {
             self.sort_fields(shape, start, places);
         }
         self.depth -= 1;
+        Ok(())
+    }
+
+    /// Returns true if only this check can notice that an object lacks a field. The types notice one
+    /// with presence, except in a conversion, whose old row has no type.
+    #[inline]
+    fn is_expected(&self, field: &Field) -> bool {
+        !field.has_presence() || self.session.converts_row.get()
+    }
+
+    /// Fails for an object with a surplus property and a missing field.
+    fn check_names(&self, shape: &Shape, object: &Js<'m>) -> Read<()> {
+        if object.find_names(|| shape.fields.iter().map(|it| of_property(it.property)), |_| {}) {
+            return Ok(());
+        }
+        let names = &self.session.schema.shapes.properties;
+        let is_reply = shape.fields.iter().any(|it| it.is_reply);
+        let mut missing = Vec::new();
+        for field in shape.fields.iter().filter(|it| self.is_expected(it)) {
+            let name = names[field.property].as_str();
+            let is_filled_later = is_reply && matches!(name, "refusal" | "reason");
+            // A copy of a received message has no property for an absent field.
+            let is_absent = self.session.omitted_properties.borrow().contains(&field.property);
+            if !is_filled_later && !is_absent && !object.has(of_property(field.property))? {
+                missing.push(name);
+            }
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let keys = self.session.helper(Entry::DataKeysOf, [object])?;
+        for key in keys.items()? {
+            let key = text(&key?)?;
+            if shape.fields.iter().all(|it| names[it.property] != key) {
+                return misfit(format!(
+                    "has the property {key}, which is no field, and lacks {}; set each missing \
+                     field, or omit the surplus property",
+                    missing.join(", ")
+                ));
+            }
+        }
         Ok(())
     }
 

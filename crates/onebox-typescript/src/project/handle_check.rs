@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fs, io};
 
-use regex_lite::{Captures, Regex};
+use onebox_javascript::trials::{with_ordering_operators, without_optional_values};
+use regex_lite::Regex;
 use serde_json::json;
 
 use super::types::HANDLE;
@@ -135,30 +136,4 @@ impl Trial {
 fn with_present_values(schema: &str) -> String {
     let optional = Regex::new(r"\??(: onebox\.Personal<[^>]+>)( \| undefined)?;");
     optional.expect("the pattern is valid").replace_all(schema, "$1;").into_owned()
-}
-
-/// `a?.b` would add `undefined` to a handle, and `a ?? b` tests only for presence.
-fn without_optional_values(source: &str) -> String {
-    let operators = Regex::new(r"\?\?=?|(\s*)\?\.([(\[\d]?)").expect("the pattern is valid");
-    let replaced = operators.replace_all(source, |found: &Captures<'_>| {
-        let Some(next) = found.get(2) else { return found[0].replace("??", "|") };
-        // Unlike `?.`, a `!` must be on the line of its operand.
-        match next.as_str() {
-            "" => format!("!{}.", &found[1]),
-            bracket @ ("(" | "[") => format!("!{}{bracket}", &found[1]),
-            _ => found[0].to_owned(),
-        }
-    });
-    replaced.into_owned()
-}
-
-/// A comparison with `undefined` or `null` tests only for presence, and stays.
-fn with_ordering_operators(source: &str) -> String {
-    let pattern = r"\b(?:undefined|null)\s*[=!]==?|[=!]==?\s*(?:undefined|null)\b|([=!]==?)";
-    let equality = Regex::new(pattern).expect("the pattern is valid");
-    let replaced = equality.replace_all(source, |found: &Captures<'_>| match found.get(1) {
-        Some(_) => " <= ".to_owned(),
-        None => found[0].to_owned(),
-    });
-    replaced.into_owned()
 }

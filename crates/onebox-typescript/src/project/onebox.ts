@@ -28,8 +28,13 @@ export type Struct = Record<string, unknown>;
 export type Value = unknown;
 
 declare const personal: unique symbol;
-/** The value of a personal field, as a feature or a query reads it. It is empty after an erasure. */
+/**
+ * The value of a personal field, as a feature or a query reads it. It is empty after an erasure. Of
+ * the stored fields, only the marked ones accept it.
+ */
 export type Personal<T> = T & { readonly [personal]?: [T] };
+/** Lets a field without the mark store a personal value. No erasure removes this copy. */
+export const withoutMark = <T extends string | Uint8Array>(value: T) => value as ValueOf<T>;
 /** A personal value in code that runs again later. That code can only pass it on. */
 export interface Handle<T> {
   readonly [types]: ["handle", T];
@@ -86,8 +91,106 @@ type Inherited<Field> = (typeof Object.prototype)[Field & keyof typeof Object.pr
 export type WholeRow<Row> = Copied<Renamed<Row>> & AllFields<Row>;
 type AllFields<Row> = { [Field in keyof Row]: Partly<Row[Field]> };
 type Changes<Row, Given> = object & {
-  [Field in keyof Given]: Field extends keyof Row ? Partly<Row[Field]> : never;
+  [Field in keyof Given]: Field extends keyof Row
+    ? Partly<Row[Field]> | (typeof received extends keyof Given ? Omitted<Given[Field]> : never)
+    : Field extends typeof received
+      ? unknown
+      : never;
 };
+type Omitted<Value> = [Value] extends [undefined] ? never : undefined;
+
+declare const received: unique symbol;
+/** An event, its messages and their spread copies have no property for an absent field. */
+type Received<T> = T & Spreadable & { [Field in keyof T as MessageField<T, Field>]?: Spreadable };
+type Spreadable = { readonly [received]?: true };
+/** The check of handles gives them the type `void`. */
+type MessageField<T, Field extends keyof T> = T[Field] extends Scalar | void
+  ? never
+  : [undefined, T[Field]] extends [T[Field], object | undefined]
+    ? Field
+    : never;
+
+/** The argument for a stored message. `Given` is the type of the object that the code passes. */
+type Stored<T, Given, Accepted = Input<T>> = Checked<
+  Given,
+  Composed<T>,
+  Accepted,
+  Leaks<Given, T> | Losses<Given, T>
+>;
+/** Like `Stored`, for a request that may leave the service with any personal value. */
+type Sent<T, Given> = Checked<Given, Composed<T>, Input<T>, Losses<Given, T>>;
+/** Like `Stored`, for a row. `Accepted` demands its fields. */
+type Written<Row, Given, Accepted> = Checked<
+  Given,
+  Accepted,
+  Accepted,
+  Leaks<Given, Row> | NestedLosses<Given, Row, []>
+>;
+/**
+ * `Accepted`, or the texts of the problems. The last branch only lets TypeScript infer `Given`. In
+ * a generic helper that passes its input on, `Given` is identical to `Generic`.
+ */
+type Checked<Given, Generic, Accepted, Problems> = [Given] extends [unknown]
+  ? (<X>() => X extends Given ? 1 : 2) extends <X>() => X extends Generic ? 1 : 2
+    ? Accepted
+    : [Problems] extends [never]
+      ? Accepted
+      : NoInfer<`${Problems & string}`>
+  : Given & NoInfer<Accepted>;
+
+/** The search in a message ends at this depth, because messages can be recursive. */
+type IsOpaque<Given, Depth extends 0[]> = 0 extends 1 & Given
+  ? true
+  : Depth["length"] extends 6
+    ? true
+    : false;
+type NoData = undefined | ((...values: never[]) => unknown);
+type Scalar = string | number | bigint | boolean | Uint8Array | Handle<unknown> | NoData;
+type Items<Item> = readonly Item[] | ReadonlyMap<unknown, Item>;
+type ItemOf<T> = T extends Items<infer Item> ? Item : unknown;
+type FieldOf<T, Field> = Field extends keyof T ? NonNullable<T[Field]> : unknown;
+
+/** Describes each personal value that a field without the mark would keep. */
+type Leaks<Given, T, Path extends string = "", Depth extends 0[] = []> = $HasHandles extends false
+  ? never
+  : IsOpaque<Given, Depth> extends true
+    ? never
+    : Given extends Scalar
+      ? typeof personal extends Exclude<keyof Given, keyof T>
+        ? `${Path} would keep a personal value after an erasure: ${LeakRemedy}`
+        : never
+      : Given extends Items<unknown>
+        ? Leaks<ItemOf<Given>, ItemOf<T>, Path, [...Depth, 0]>
+        : {
+            [Field in StoredKeys<Given, T>]: Leaks<
+              Given[Field],
+              FieldOf<T, Field>,
+              Path extends "" ? Field : `${Path}.${Field}`,
+              [...Depth, 0]
+            >;
+          }[StoredKeys<Given, T>];
+type LeakRemedy = "mark the field personal, or pass withoutMark(value)";
+/** A JSON value stores all properties. */
+type StoredKeys<Given, T> = keyof Given & string & (unknown extends T ? string : keyof T);
+
+/** Describes each field that an object lacks while it has a surplus property, as after a rename. */
+type Losses<Given, T, Depth extends 0[] = []> =
+  IsOpaque<Given, Depth> extends true
+    ? never
+    : Given extends Scalar
+      ? never
+      : Given extends Items<unknown>
+        ? Losses<ItemOf<Given>, ItemOf<T>, [...Depth, 0]>
+        :
+            | `${Surplus<Given, T>} is no field, and ${Missing<Given, T>} is missing: ${LossRemedy}`
+            | NestedLosses<Given, T, Depth>;
+type NestedLosses<Given, T, Depth extends 0[]> = {
+  [Field in keyof Given & keyof T]: Losses<Given[Field], FieldOf<T, Field>, [...Depth, 0]>;
+}[keyof Given & keyof T];
+type Surplus<Given, T> = string &
+  keyof { [It in Exclude<keyof Given, keyof T> as [Given[It]] extends [NoData] ? never : It]: 0 };
+type Missing<Given, T> = string & Exclude<keyof T, keyof Given>;
+type LossRemedy = "set each missing field, or omit the surplus property";
 
 /** Rejects a returned object with a field that the message lacks. */
 type Exactly<Given, T> = Given & { [Field in Exclude<keyof Given, keyof T>]: never };
@@ -128,13 +231,13 @@ export type Range<T> = { from?: T; after?: T; through?: T; before?: T };
 
 export interface Writes<Row, Key extends unknown[]> {
   /** Inserts a row, or replaces the whole row with the same key. */
-  put(row: WholeRow<Row>): void;
+  put<Given>(row: Written<Row, Given, WholeRow<Row>>): void;
   delete(...key: Key): void;
 }
 
 export interface Updates<Row, Key extends unknown[]> {
   /** Changes the named fields of a row, which must exist. `undefined` makes a field absent. */
-  update<Given>(...values: [...key: Key, changes: Changes<Row, Given>]): void;
+  update<Given>(...values: [...key: Key, changes: Written<Row, Given, Changes<Row, Given>>]): void;
 }
 
 export interface Caller {
@@ -153,9 +256,8 @@ export interface Tables extends $Reads {
   version(): number;
 }
 
-/** The access of `apply`. */
-export type Rows = $Writes &
-  ($HasHandles extends true ? Omit<Tables, keyof $Reads> & $SealedReads : Tables);
+/** The access of `apply`. Its rows have handles, also in a helper that takes `Tables`. */
+export type Rows = $Writes & $SealedReads & Tables;
 
 /** The functions of a finished migration, which never run. Delete them with the replaced table. */
 export interface Conversion<Row, NewRows> {
@@ -174,8 +276,8 @@ export interface Compactor {
 /** The events with one stage and one key. */
 export interface Group {
   last<T>(type: Event<T>): Sealed<T> | undefined;
-  push<T>(type: Event<T>, event: Input<T>): void;
-  keepOnly<T>(type: Event<T>, event: Input<T>): void;
+  push<T, Given = unknown>(type: Event<T>, event: Stored<T, Given>): void;
+  keepOnly<T, Given = unknown>(type: Event<T>, event: Stored<T, Given>): void;
   clear(): void;
 }
 
@@ -209,8 +311,12 @@ export type Calendar = { at: string; timeZone: string } & (
   | { every: "month"; on: number | readonly number[] }
 );
 /** The request that receives the result, in its fields `response` and `refusal`. */
-type Reply<T> = [Method<T, unknown>, Input<T>];
-type Delivery<T> = { tenant?: string; reply?: Reply<T> };
+type Reply<T, Given> = [
+  Method<T, unknown>,
+  Checked<Given, Composed<T>, Input<T>, Leaks<Given, T> | Losses<Given & FilledLater, T>>,
+];
+type FilledLater = { response: undefined; refusal: undefined; reason: undefined };
+type Delivery<T, Given = unknown> = { tenant?: string; reply?: Reply<T, Given> };
 
 /** Receives the refusal or the failure of a script. */
 export type RefuseScript = (error: { isRefusal: boolean; reason: string }) => never;
@@ -218,24 +324,24 @@ export type RefuseScript = (error: { isRefusal: boolean; reason: string }) => ne
 /** The access of a feature. */
 export interface Tx extends Reader {
   /** Records an event and applies it. Later reads see its rows. */
-  record<T>(type: Event<T>, event: Input<T>): void;
+  record<T, Given = unknown>(type: Event<T>, event: Stored<T, Given>): void;
   /** Returns an id. The request must record it in a field with the option `new_id`. */
   newId(): bigint;
   /** Returns 64 bits. Anybody who can read the log can compute them. */
   random(): bigint;
   /** Executes a request later, exactly once. Replaces a timer with the same key. */
-  schedule<T, Key = never>(
+  schedule<T, Key = never, Given = unknown>(
     at: Timestamp,
     method: Timed<T, Key>,
-    request: WithKey<T, Key>,
+    request: Stored<T, Given, WithKey<T, Key>>,
     how?: Repetition,
   ): void;
   /** Repeats a request, and returns its first time. Refuses an invalid zone, time or day. */
-  scheduleOn<T, Key = never>(
+  scheduleOn<T, Key = never, Given = unknown>(
     after: Timestamp,
     calendar: Calendar,
     method: Timed<T, Key>,
-    request: WithKey<T, Key>,
+    request: Stored<T, Given, WithKey<T, Key>>,
     how?: { catchUp?: boolean },
   ): Timestamp;
   /** Cancels the timer with the key of this request. */
@@ -243,10 +349,18 @@ export interface Tx extends Reader {
   /** Returns the time for which a timer has planned this request, also after a delay. */
   plannedFor(): Timestamp | undefined;
   /** Sends a message to this service or an imported one. The default is the same tenant. */
-  send<T, R>(method: Method<T, unknown>, request: Input<T>, how?: Delivery<R>): void;
-  callEndpoint<T, R>(call: Endpoint<T, unknown>, request: Input<T>, how: { reply: Reply<R> }): void;
+  send<T, R, Given = unknown, GivenReply = unknown>(
+    method: Method<T, unknown>,
+    request: Stored<T, Given>,
+    how?: Delivery<R, GivenReply>,
+  ): void;
+  callEndpoint<T, R, Given = unknown, GivenReply = unknown>(
+    call: Endpoint<T, unknown>,
+    request: Sent<T, Given>,
+    how: { reply: Reply<R, GivenReply> },
+  ): void;
   /** Records an event, and passes it to a run. Returns false if the run has ended. */
-  signalWorkflow<T>(run: bigint, type: Event<T>, event: Input<T>): boolean;
+  signalWorkflow<T, Given = unknown>(run: bigint, type: Event<T>, event: Stored<T, Given>): boolean;
   cancelWorkflow(run: bigint): boolean;
   /** Empties all personal fields of a person for ever, also in old events and backups. */
   erasePerson(...person: Person): void;
@@ -258,9 +372,9 @@ export interface Tx extends Reader {
   /** Ends all logins of a user. */
   endLogins(user: Person[0]): void;
   /** Returns the value behind a handle of the workflow, or `undefined` if its person is erased. */
-  openPersonal<T>(handle: $Handle<T>): T | undefined;
+  openPersonal<T>(handle: $Handle<T>): Personal<T> | undefined;
   /** Executes the next step of large work soon after this request. */
-  continueWith<T>(method: Method<T, unknown>, request: Input<T>): void;
+  continueWith<T, Given = unknown>(method: Method<T, unknown>, request: Stored<T, Given>): void;
   /** Runs `work`. If it throws, undoes its events, timers and messages, and throws the error. */
   runOrUndo<T>(work: (tx: Tx) => T): T;
   /** Discards the events of `work`. Returns `undefined` if it is too large for this request. */
@@ -328,7 +442,10 @@ export interface Step<T> extends PromiseLike<T> {
 
 export interface CallStep<T> extends Step<T> {
   /** Calls another method of the same tenant if this call succeeds and the run fails. */
-  undoWith<U>(method: Callable<U, unknown>, request: (response: T) => Input<U>): Step<T>;
+  undoWith<U, Given = unknown>(
+    method: Callable<U, unknown>,
+    request: (response: T) => Sent<U, Given>,
+  ): Step<T>;
 }
 
 /** The access of a workflow. */
@@ -339,15 +456,19 @@ export interface Flow {
   newId(): bigint;
   random(): bigint;
   /** Begins a call at once. `await` returns its response, or throws a `FlowError`. */
-  call<T, R>(
+  call<T, R, Given = unknown>(
     method: Callable<T, R>,
-    request: Input<T>,
+    request: Sent<T, Given>,
     how?: { tenant?: string },
   ): CallStep<Sealed<R>>;
   /** Runs `work` once, like a feature. It must not change an outer variable. */
   transact(name: string, work: (tx: Tx) => undefined | void): void;
-  transact<T>(name: string, result: Message<T>, work: (tx: Tx) => Input<T>): Sealed<T>;
-  record<T>(type: Event<T>, event: Input<T>): void;
+  transact<T, Given = unknown>(
+    name: string,
+    result: Message<T>,
+    work: (tx: Tx) => Stored<T, Given>,
+  ): Sealed<T>;
+  record<T, Given = unknown>(type: Event<T>, event: Stored<T, Given>): void;
   sleep(duration: Duration): Step<void>;
   sleepUntil(time: Timestamp): Step<void>;
   /** Waits for the next event of this type from `tx.signalWorkflow`. */
@@ -364,7 +485,10 @@ export interface Flow {
   /** Returns false if the run has passed this place with code that lacked this call. */
   hasChange(name: string): boolean;
   /** Begins the run again with an empty journal. */
-  continueAs<T>(method: Method<T, unknown>, request: Input<T>): Promise<never>;
+  continueAs<T, Given = unknown>(
+    method: Method<T, unknown>,
+    request: Stored<T, Given>,
+  ): Promise<never>;
 }
 
 type Output<Response> = Response extends { response?: infer T } ? T : never;
@@ -481,7 +605,7 @@ interface Api {
     run: (reader: Reader, request: NoInfer<T>) => Exactly<Given, NoInfer<R>>,
   ): void;
   /** Writes the rows of an event. The result must depend only on the event and on rows. */
-  apply<T>(type: Event<T>, run: (rows: Rows, event: NoInfer<Sealed<T>>) => void): void;
+  apply<T>(type: Event<T>, run: (rows: Rows, event: NoInfer<Received<Sealed<T>>>) => void): void;
   /** Computes the rows of a table with `from_rows`. `old` has the fields of the running version. */
   convert<T, Old = any>(
     row: FromRows<T>,
@@ -525,7 +649,16 @@ export const { convert, compact } = onebox;
 // With this annotation, TypeScript treats the code after a call as unreachable.
 export const refuse: Api["refuse"] = onebox.refuse;
 
+/** Another spelling of a personal text is personal, too. */
+type Respelled<Text> = typeof personal extends keyof Text ? Personal<string> : string;
+
 declare global {
+  interface String {
+    normalize<Text>(this: Text, form?: string): Respelled<Text>;
+    toLowerCase<Text>(this: Text): Respelled<Text>;
+    toUpperCase<Text>(this: Text): Respelled<Text>;
+    trim<Text>(this: Text): Respelled<Text>;
+  }
   interface Console {
     /** `onebox dev` prints the values. */
     log(...values: unknown[]): void;

@@ -8,8 +8,9 @@ use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use onebox_javascript::{ALLOW_COMMENT, Rewrites, is_library, rewrite};
 
-use super::{async_functions, comparisons, outer_variables, source_lines};
+use crate::engine::program::decode_source_map;
 use crate::schema::LoadedSchema;
 
 const ESBUILD_FLAGS: &[&str] = &[
@@ -26,6 +27,8 @@ const ESBUILD_FLAGS: &[&str] = &[
 ];
 /// Any bundle can reach production, and the specs must test the code that runs there.
 const PRODUCTION: &str = "--define:process.env.NODE_ENV=\"production\"";
+/// Lets the runtime stop an async function.
+const ASYNC_AS_GENERATORS: &str = "--supported:async-await=false";
 /// Lets esbuild run before the build has written `generated`.
 const WITHOUT_GENERATED: [&str; 3] = ["--external:#onebox", "--external:#schema", "--format=esm"];
 const SOURCE_MAP: &str = "//# sourceMappingURL=data:application/json;base64,";
@@ -36,19 +39,19 @@ pub(super) fn bundle(
     files: impl Iterator<Item = String>,
     schema: &LoadedSchema,
 ) -> Result<(String, String), String> {
-    let stops_functions = schema.methods.iter().any(|method| method.role() == "workflow");
+    let has_workflows = schema.methods.iter().any(|method| method.role() == "workflow");
     let mut flags = [ESBUILD_FLAGS, &[PRODUCTION]].concat();
-    flags.extend(stops_functions.then_some(async_functions::ESBUILD_FLAG));
-    let (mut script, map) = split_source_map(&run(folder, "esbuild", &flags, &entry(files))?)?;
-    script.push_str(&source_lines::list_of_allowed_changes(folder, &map));
-    if stops_functions {
-        script = outer_variables::watch_transactions(&script, &map);
-        script = async_functions::connect(&script).ok_or(async_functions::UNKNOWN_HELPER)?;
+    flags.extend(has_workflows.then_some(ASYNC_AS_GENERATORS));
+    let (mut script, json) = split_source_map(&run(folder, "esbuild", &flags, &entry(files))?)?;
+    let map = decode_source_map(&json);
+    for file in map.files.iter().filter(|it| !is_library(it)) {
+        let text = onebox_input::text::read(folder.join(file)).unwrap_or_default();
+        for (at, _) in text.lines().enumerate().filter(|(_, line)| line.contains(ALLOW_COMMENT)) {
+            script.push_str(&format!("{ALLOW_COMMENT} {file}:{}\n", at + 1));
+        }
     }
-    if schema.has_handles() {
-        script = comparisons::guard(&script);
-    }
-    Ok((script, map))
+    let rewrites = Rewrites { has_workflows, has_handles: schema.has_handles() };
+    Ok((rewrite(&script, &map, rewrites).map_err(|error| error.to_string())?, json))
 }
 
 /// Like [`bundle`], for a file whose default export is the function of a repair. The result does not

@@ -264,27 +264,26 @@ impl Names {
         fields.iter().map(label).collect()
     }
 
-    /// Returns the member of a table for reading. Code with handles cannot look up a personal value.
+    /// Returns the member of a table for reading. Code with handles cannot look up a personal value,
+    /// so such a function has no result there.
     fn reads(&self, table: &Table, with_handles: bool) -> String {
         let row = self.of(table.row.full_name());
         let row = if with_handles { format!("onebox.Sealed<{row}>") } else { row };
-        let reads = String::from_iter(accessors(table).iter().filter_map(|accessor| {
+        let reads = String::from_iter(accessors(table).iter().map(|accessor| {
             let fields = key_fields(table).nth(accessor.index).expect("the table has the index");
             let given = &fields[..accessor.arguments];
-            if with_handles && given.iter().any(|it| it.is_personal) {
-                return None;
-            }
             let mut arguments = self.labels(table, given);
             if let Access::Range = accessor.kind {
                 let bound = self.key_type(table, &fields[accessor.arguments]);
                 arguments.push(format!("range: onebox.Range<{bound}>"));
             }
             let result = match accessor.kind {
+                _ if with_handles && given.iter().any(|it| it.is_personal) => "void".to_owned(),
                 Access::Get => format!("{row} | undefined"),
                 Access::Scan | Access::Range => format!("onebox.Scan<{row}>"),
                 Access::IsComplete => "boolean".to_owned(),
             };
-            Some(format!("    {}(...key: [{}]): {result};\n", accessor.name, arguments.join(", ")))
+            format!("    {}(...key: [{}]): {result};\n", accessor.name, arguments.join(", "))
         }));
         format!("  {}: {{\n{reads}  }};\n", camel_case(&table.name))
     }

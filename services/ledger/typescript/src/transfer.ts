@@ -46,7 +46,7 @@ function transfer(tx: Tx, request: TransferRequest): Timestamp {
   }
   const now = tx.now();
   if (hold === undefined) {
-    tx.record(Transferred, request);
+    tx.record(Transferred, { ...request, at: undefined });
   } else {
     if (hold < seconds(1) || hold > days(366)) refuse(HoldTooLong, { transfer: id });
     tx.schedule(now + hold, ExpireTransfer, { id });

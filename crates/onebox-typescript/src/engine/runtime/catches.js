@@ -1,5 +1,5 @@
 // @ts-check
-// The functions that `catches.rs` calls at the beginning of each `try` and each `catch`.
+// The functions that begin each `try` and each `catch` of a script. See `catches.rs`.
 
 /** @type {Refusal | undefined} */
 let lastCaughtRefusal;

@@ -1,6 +1,6 @@
 // @ts-check
 // Stops the code of a run. The build turns each async function into a generator, whose `return`
-// runs the `finally` blocks and no `catch`. See `project/async_functions.rs`.
+// runs the `finally` blocks and no `catch`. See `async_functions.rs` in `onebox-javascript`.
 //
 // Invariant: stopped code ends only at an `await`. Outside of cleanup it begins no wait, and after
 // a cancellation no call. Cleanup finishes, or parks the run.

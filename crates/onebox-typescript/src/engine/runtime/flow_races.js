@@ -8,7 +8,7 @@ const CONTESTED_SIGNAL =
   "this wait has lost a race or is part of a failed `Promise.all`, but its helper or callback " +
   "would still take the signal of a later wait; use `flow.first`, and act on its result";
 
-/** The callbacks that `project/pure_callbacks.rs` has marked. @type {Set<unknown>} */
+/** The callbacks that the build has marked. @type {Set<unknown>} */
 const pureCallbacks = new Set([identity]);
 
 /** Stored bundles call this function. */

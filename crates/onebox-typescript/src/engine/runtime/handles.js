@@ -109,7 +109,7 @@ const handles = new Map();
 /** Returns false for two values that are not identical, unless that could be wrong. @type {Code} */
 const differ = (a, b) => (Handle.mayEqual(a, b) || Handle.mayEqual(b, a)) && misuseHandle();
 
-// `project/comparisons.rs` passes the comparisons of the script to these functions.
+// The build passes the comparisons of the script to these functions.
 /** @type {Code} */
 api.isSame = (a, b) => a === b || (handles.size > 0 && differ(a, b));
 /** @type {Code} */

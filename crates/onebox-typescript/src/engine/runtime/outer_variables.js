@@ -1,6 +1,6 @@
 // @ts-check
 // Fails a transaction that changes an outer variable, because a replay would lose the change.
-// `project/outer_variables/watches.rs` adds the calls of `watch` and `watchClass` to the script.
+// `watches.rs` in `onebox-javascript` adds the calls of `watch` and `watchClass` to the script.
 
 {
   /** The values that one execution of a run compares. A line can use half of the remainder. */

@@ -8,6 +8,10 @@ root.ClassOf = (value) => {
   return `${value[Symbol.toStringTag] ?? value.constructor?.name}`;
 };
 
+/** Lists the own properties whose values a message could lose. @type {Code} */
+root.DataKeysOf = (object) =>
+  Object.keys(object).filter((it) => object[it] !== undefined && typeof object[it] !== "function");
+
 /** Returns the JSON, or a list with the first problem. */
 root.ToJson = (whole) => {
   /** @type {string[] | undefined} */

@@ -1,0 +1,96 @@
+//! Gives `runtime/outer_variables.js` access to the outer variables of each transaction.
+//!
+//! `(tx) => save(tx, lines)` becomes
+//! `globalThis.onebox.watch((tx) => save(tx, lines), "src/order.ts:7", { lines: () => lines })`.
+//! The variables of modules stay unwatched, because they hold large constants, and the check
+//! refuses their changes.
+
+use std::collections::BTreeSet;
+
+use oxc_span::GetSpan;
+
+use crate::edits::{Edits, quoted};
+use crate::phases::ITERATIONS;
+use crate::script::Script;
+use crate::syntax::{Node, is_among};
+
+const WATCH_CLASS: &str = " static { globalThis.onebox.watchClass(this); }";
+/// These also run their callbacks themselves.
+const PLAIN_CALLS: &str = "Promise catch compensate finally then undoWith workflow";
+
+pub(super) fn add(script: &Script<'_>, edits: &mut Edits<'_>) {
+    for body in script.own_nodes().filter_map(Node::as_class_body) {
+        edits.insert(body.span.start + 1, WATCH_CLASS);
+    }
+    if !script.own_nodes().any(|it| script.called_name(it) == "transact") {
+        return;
+    }
+    for node in script.own_nodes() {
+        let is_transaction = script.called_name(node) == "transact";
+        for work in passed_work(script, node) {
+            let at =
+                if work.node_id() == node.node_id() { node } else { name_of_call(script, node) };
+            let variables = getters(script, work);
+            if let Some(place) = script.place(at)
+                && !script.is_allowed(at)
+                && (is_transaction || !variables.is_empty())
+            {
+                let rest = format!(", {}, {{ {variables}}})", quoted(&place.to_string()));
+                edits.wrap(work.span(), "globalThis.onebox.watch(", &rest);
+            }
+        }
+    }
+}
+
+/// Returns the functions in a node that may run in a transaction. Any helper or method could pass a
+/// function on to `flow.transact`, also from an object or an array, as in a list of steps.
+fn passed_work<'a>(script: &Script<'a>, node: Node<'a>) -> Vec<Node<'a>> {
+    let arguments = match node {
+        Node::CallExpression(it) => &it.arguments,
+        Node::NewExpression(it) => &it.arguments,
+        Node::ArrowFunctionExpression(_) => {
+            let user = script.user(node).0;
+            let is_member = matches!(user, Node::ObjectProperty(_) | Node::ArrayExpression(_));
+            return Vec::from_iter((is_member && may_have_flow(script, node)).then_some(node));
+        }
+        _ => return Vec::new(),
+    };
+    let name = script.called_name(node);
+    if name == "transact" {
+        return Vec::from_iter(script.argument(arguments.last()));
+    }
+    if name.starts_with("__") || is_among(ITERATIONS, name) || is_among(PLAIN_CALLS, name) {
+        return Vec::new();
+    }
+    let values = arguments.iter().filter_map(|it| script.argument(Some(it)));
+    let is_function = |it: &Node<'a>| {
+        !matches!(it, Node::CallExpression(_))
+            && script.value(*it).is_some_and(Node::is_function_like)
+    };
+    values.filter(|it| is_function(it) && may_have_flow(script, *it)).collect()
+}
+
+/// A chain of calls begins on the line of its first one.
+fn name_of_call<'a>(script: &Script<'a>, call: Node<'a>) -> Node<'a> {
+    match call.as_call_expression().map(|it| script.bare(&it.callee)) {
+        Some(Node::StaticMemberExpression(method)) => Node::IdentifierName(&method.property),
+        _ => call,
+    }
+}
+
+fn may_have_flow<'a>(script: &Script<'a>, node: Node<'a>) -> bool {
+    let mut calls = script.ancestors(node).map(|it| script.called_name(it));
+    !calls.any(|name| is_among("apply feature query transact", name))
+}
+
+fn getters<'a>(script: &Script<'a>, work: Node<'a>) -> String {
+    let uses = script.outer_uses(work);
+    let is_local = |variable| !script.is_of_module(script.declaration(variable));
+    let locals = uses.iter().filter(|it| script.variable(**it).is_some_and(is_local));
+    let mut names = BTreeSet::from_iter(locals.map(|it| script.text(it)));
+    for allowed in uses.iter().filter(|it| script.is_allowed(**it)) {
+        names.remove(script.text(allowed));
+    }
+    names.extend(script.within(work).find_map(Node::as_this_expression).map(|_| "this"));
+    String::from_iter(names.iter().map(|name| format!("{name}: () => {name}, ")))
+}
