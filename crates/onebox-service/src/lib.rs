@@ -88,6 +88,8 @@ pub use execute::{journal_check, prefetch};
 pub use interfaces::{attempt, request_rules, usage, webhook};
 pub use legacy::released_texts;
 pub use login::{Login, LoginEnded, LoginIssued};
+#[doc(hidden)]
+pub use onebox_difference as difference;
 pub use personal::person_erasure::PersonErased;
 pub use script::{Hook, ScriptInstalled};
 pub use simulation_hooks::{buggify, mutant};
@@ -96,7 +98,9 @@ pub use storage::format::Format;
 pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
 pub use storage::person::PersonKeys;
 pub use storage::person::token_map;
-pub use storage::{format, keyspace, person, restore_time, row_numbers, row_treatment, version};
+pub use storage::{
+    format, keyspace, person, restore_time, row_defaults, row_numbers, row_treatment, version,
+};
 pub use timer::Missed;
 pub use timer::calendar::{self, Calendar, Weekday};
 pub use values::backoff::Backoff;

@@ -9,6 +9,7 @@ pub mod keyspace;
 pub(crate) mod overlay;
 pub mod person;
 pub mod restore_time;
+pub mod row_defaults;
 pub mod row_numbers;
 pub mod row_treatment;
 pub mod version;

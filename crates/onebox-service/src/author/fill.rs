@@ -73,9 +73,9 @@ pub struct Deployment {
 }
 
 /// The flags of the command that has begun a fill.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct SwitchOrder {
-    /// The switch may lose stored data or running code.
+    /// Accepts each loss. Like the next field, only a command of release 0.4.0 has set it.
     #[prost(bool, tag = "1")]
     pub accepts_loss: bool,
     /// The switch skips the check of the runs of workflows.
@@ -87,6 +87,9 @@ pub struct SwitchOrder {
     /// The replay may read the [guarded](Fill::guarded) tables.
     #[prost(bool, tag = "4")]
     pub trusts_replay: bool,
+    /// The names of the losses that the switch may cause. Needs format 7.
+    #[prost(string, repeated, tag = "5")]
+    pub accepted: Vec<String>,
 }
 
 /// A table that no active module has, and whose rows may still exist.
@@ -133,9 +136,19 @@ pub struct FilledTable {
     /// True if a function of the next module computes the rows of a copy.
     #[prost(bool, tag = "6")]
     pub is_converted: bool,
+    /// The encoded fields that the present rows of the source have if they lack them, by number. See
+    /// [`row_defaults`](crate::row_defaults). Like the next two, it needs format 7.
+    #[prost(btree_map = "uint32, bytes", tag = "7")]
+    pub defaults: BTreeMap<u32, Vec<u8>>,
+    /// True if the next module would misread some values, which no row may have.
+    #[prost(bool, tag = "8")]
+    pub is_checked: bool,
+    /// True if `defaults` is all the work, so that the fill reads no row.
+    #[prost(bool, tag = "9")]
+    pub skips_rows: bool,
 }
 
-/// Returns the rows that follow from a stored one. Fails like other code of a service, by unwinding.
+/// Returns the rows that follow from a stored one, or only checks it. Fails like other code of a service, by unwinding.
 pub type RowConverter = Box<dyn Fn(&FilledTable, &[u8]) -> Vec<Vec<u8>>>;
 
 impl Fill {

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
@@ -21,6 +22,10 @@ use crate::{EventId, Failure, Fault, Keyspace, Schema, Service, TenantId, Tx};
 
 /// Returns the stored form of an event that a request records, unless it is the event itself.
 type SealEvent = fn(&mut Tx<'_>, EventId, &[u8]) -> Option<Vec<u8>>;
+
+/// Takes the place of the person in `Sealer::misplaced`, for the text of a field without the mark.
+/// No person has this id.
+const UNMARKED: &str = "";
 
 /// The sealer of a request, which its nested transactions share.
 #[derive(Clone)]
@@ -70,7 +75,7 @@ impl PersonalAccess {
     ) -> PersonalAccess {
         let guard = PersonalAccess::of_migration(fields, tenant);
         if let Some((stored, name)) = stored.and_then(|it| Some((it, it.row_name(table)?))) {
-            stored.visit(name, row, &mut |it| accept(&mut guard.sealer.borrow_mut(), it));
+            accept_message(&mut guard.sealer.borrow_mut(), stored, name, row);
         }
         PersonalAccess { allows_clear_values: false, ..guard }
     }
@@ -78,7 +83,8 @@ impl PersonalAccess {
     /// Lets the code copy the personal values of a stored message.
     pub(crate) fn accept(&self, name: &str, stored: &[u8]) {
         let sealer = &mut *self.sealer.borrow_mut();
-        sealer.fields.visit(name, stored, &mut |it| accept(sealer, it));
+        let fields = sealer.fields;
+        accept_message(sealer, fields, name, stored);
     }
 
     /// Like [`PersonalAccess::accept`], for an event.
@@ -105,7 +111,8 @@ impl PersonalAccess {
         if user.has_clear_values() {
             return or_abort(sealer.open_fields(space, name, value, user == RowUser::Feature));
         }
-        sealer.fields.visit(name, value, &mut |it| accept(sealer, it));
+        let fields = sealer.fields;
+        accept_message(sealer, fields, name, value);
         Cow::Borrowed(value)
     }
 
@@ -224,6 +231,25 @@ pub fn active_fields(
     Ok(pushed.active(space)?.personal_fields())
 }
 
+/// Lets the code copy the values of a stored message.
+fn accept_message(sealer: &mut Sealer, fields: &PersonalFields, name: &str, stored: &[u8]) {
+    fields.visit(name, stored, &mut |it| accept(sealer, it));
+    accept_lookalikes(sealer, fields, name, stored);
+}
+
+/// Notes the unmarked texts that look like tokens. A caller has sent them, so they are no copies.
+fn accept_lookalikes(sealer: &mut Sealer, fields: &PersonalFields, name: &str, message: &[u8]) {
+    if !contains(message, MARK.as_bytes()) {
+        return;
+    }
+    let Ok(_) = fields.edit::<Infallible>(name, message, &mut |leaf| {
+        if !leaf.is_personal() && contains(leaf.value, MARK.as_bytes()) {
+            sealer.misplaced.insert((Some(UNMARKED.to_owned()), leaf.value.to_vec()));
+        }
+        Ok(crate::values::encoding::Edit::Keep)
+    });
+}
+
 /// Lets the code copy a stored value. A row from before the check of owners may stay as it is.
 fn accept(sealer: &mut Sealer, stored: PersonalValue<'_>) {
     sealer.copyable.insert(stored.value.to_vec());
@@ -241,12 +267,23 @@ fn row_name(sealer: &Sealer, key: &[u8]) -> Option<&'static str> {
     sealer.fields.row_name(keyspace::split(key).filter(|key| key.index == 0)?.table)
 }
 
-/// Only tokens of this request count, because the text of a caller can look like a token.
+/// Only tokens of this request count, and none that the code has also received as unmarked text.
 fn has_token(sealer: &Sealer, value: &[u8]) -> bool {
     let mark = MARK.as_bytes();
     let Some(start) = value.windows(mark.len()).position(|it| it == mark) else { return false };
-    let mut tokens = sealer.copyable.iter().filter(|it| it.starts_with(mark));
-    tokens.any(|it| value[start..].get(..it.len()).is_some_and(|own| own.eq_ignore_ascii_case(it)))
+    let is_received = |token: &[u8]| {
+        let mut texts = sealer.misplaced.iter().filter(|it| it.0.as_deref() == Some(UNMARKED));
+        texts.any(|it| contains(&it.1, token))
+    };
+    sealer.copyable.iter().filter(|it| it.starts_with(mark)).any(|it| {
+        value[start..].get(..it.len()).is_some_and(|own| own.eq_ignore_ascii_case(it))
+            && !is_received(it)
+    })
+}
+
+/// Ignores the case of ASCII letters. `part` begins with the mark of a token.
+fn contains(text: &[u8], part: &[u8]) -> bool {
+    text.windows(part.len()).any(|it| it[0] == part[0] && it.eq_ignore_ascii_case(part))
 }
 
 impl Tx<'_> {
@@ -276,6 +313,10 @@ impl Tx<'_> {
     /// Returns the stored form of an event, unless it is the event itself.
     pub(crate) fn seal_event(&mut self, id: EventId, clear: &[u8]) -> Option<Vec<u8>> {
         let seal = self.access().personal.as_ref()?.seal_event;
+        self.configure_sealer(|sealer| {
+            let fields = sealer.fields;
+            accept_lookalikes(sealer, fields, fields.event_name(id).unwrap_or_default(), clear);
+        });
         seal(self, id, clear)
     }
 

@@ -9,11 +9,13 @@
 
 use std::sync::Arc;
 
-use prost::Message;
+use onebox_difference::Loss;
+use prost::{Enumeration, Message};
 
 use crate::author::fill::{Fill, RowConverter};
 use crate::interfaces::function_runtime::ModuleId;
 use crate::interfaces::webhook;
+use crate::storage::row_treatment::Push;
 use crate::values::caller::needs_caller;
 use crate::{
     Caller, Code, Failure, Fault, Keyspace, MethodId, MethodInfo, Outcome, Refusal, Schema,
@@ -36,13 +38,17 @@ pub trait Pushed: Send + Sync {
     /// earlier release has begun still ends.
     fn judge(&self, old: &[u8], new: &[u8]) -> Outcome<()>;
 
-    /// Lists the data and the code that a compatible module would lose, or give another meaning.
-    fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
-
-    /// Lists the requests of the outside calls whose stored results lack a field of the new module,
-    /// and the requests that receive these results.
-    fn incomplete_results(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String>;
-
+    /// Lists the losses of a push that follow from the two modules alone.
+    fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<Loss>, String>;
+    /// Returns the holders of the messages that the new module may read differently, and the tables
+    /// whose rows its fill converts or checks.
+    fn stored_to_check(&self, old: &[u8], new: &[u8]) -> Result<(Vec<Push>, Vec<u32>), String>;
+    /// Lists the losses in such messages. Fails if the fill would fail on a row.
+    fn check_stored(
+        &self,
+        modules: [&[u8]; 2],
+        stored: &[StoredMessage],
+    ) -> Result<Vec<Loss>, String>;
     /// Returns true if a module declares a workflow.
     fn has_workflows(&self, code: &[u8]) -> Result<bool, String>;
 
@@ -85,6 +91,58 @@ pub trait Pushed: Send + Sync {
 
     /// Returns the schema of the latest activation in any partition. It describes all stored data.
     fn latest_schema(&self) -> &'static Schema;
+}
+
+/// A message of the service that a partition stores.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct StoredMessage {
+    /// The name of the tenant.
+    #[prost(string, tag = "1")]
+    pub tenant: String,
+    /// A [`StoredAs`].
+    #[prost(enumeration = "StoredAs", tag = "2")]
+    pub role: i32,
+    /// The full name of a request.
+    #[prost(string, tag = "3")]
+    pub request: String,
+    /// The id of a table or of an event.
+    #[prost(uint32, tag = "4")]
+    pub id: u32,
+    /// The encoded message. Only a row is still sealed.
+    #[prost(bytes = "vec", tag = "5")]
+    pub bytes: Vec<u8>,
+    /// The full name of the request of the workflow, for a part of a run.
+    #[prost(string, tag = "6")]
+    pub workflow: String,
+    /// The primary key of a row.
+    #[prost(bytes = "vec", tag = "7")]
+    pub key: Vec<u8>,
+}
+
+/// The role of a [`StoredMessage`], which determines its type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
+#[repr(i32)]
+pub enum StoredAs {
+    /// A row of the table `id`.
+    Row = 0,
+    /// The `request` of a timer.
+    Timer = 1,
+    /// A `request` in an outbox.
+    Message = 2,
+    /// A `request` that waits for the result of a message or of an outside call.
+    Reply = 3,
+    /// The response of an unknown method.
+    Response = 4,
+    /// The `request` of a run.
+    Start = 5,
+    /// The response to a `request` of a run.
+    CallResult = 6,
+    /// The event `id` in a journal.
+    Signal = 7,
+    /// The result of a transaction of a run, whose type only the code knows.
+    StepResult = 8,
+    /// The result of a completed run.
+    Output = 9,
 }
 
 /// The bundled function of a repair.
@@ -149,6 +207,9 @@ pub struct ServiceChange {
     /// The ids of the tables that the fill copies or drops.
     #[prost(uint32, repeated, tag = "13")]
     pub replaced_tables: Vec<u32>,
+    /// The changes of the tables and the losses, as text. Needs format 7.
+    #[prost(string, tag = "14")]
+    pub plan: String,
 }
 
 impl ServiceChange {

@@ -77,7 +77,7 @@ impl<'s> MigrationCode<'s> {
         // The activation of the module also activates its newest version.
         let (version, schema) =
             (version::active(space)?.max(*next.versions().end()), next.schema());
-        let converter = match fill.tables.iter().any(|table| table.is_converted) {
+        let converter = match fill.tables.iter().any(|it| it.is_converted || it.is_checked) {
             true => Some((
                 pushed.converter(space, fill.module())?,
                 personal::active_fields(service, space)?,
@@ -161,6 +161,11 @@ impl<'s> MigrationCode<'s> {
                 .for_each(|row| guard.check_row("convert", self.table(table.target).row, row));
         }
         rows
+    }
+
+    /// Unwinds if the next module would misread a value of a stored row.
+    pub(super) fn check_for_fill(&self, table: &FilledTable, stored: &[u8]) {
+        (self.converter.as_ref().expect("the fill checks a table").0)(table, stored);
     }
 
     pub(super) fn restore(&self, table: u32, new: &NewRows) -> Vec<u8> {

@@ -31,3 +31,22 @@ impl DroppedTable {
             || schema.tables.iter().any(|it| it.id == self.id)
     }
 }
+
+impl FilledTable {
+    /// Describes the failure of a conversion or a check, on the row with this primary key.
+    pub fn failure(&self, name: &str, key: &[u8], why: &str) -> String {
+        let row = crate::keyspace::describe_fields(key);
+        match self.is_converted {
+            true => format!("the conversion to table {name} fails on the row {row}: {why}"),
+            false => format!("the row {row} of table {name} does not fit: {why}"),
+        }
+    }
+
+    /// Converts or checks a stored row, and discards the result.
+    ///
+    /// # Errors
+    /// The reason why the fill would fail on this row.
+    pub fn try_row(&self, convert: &RowConverter, row: &[u8]) -> Result<(), crate::Failure> {
+        crate::values::failure::guarded(|| Ok(convert(self, row))).map(drop)
+    }
+}

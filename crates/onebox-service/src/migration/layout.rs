@@ -20,11 +20,12 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
 
+use onebox_difference::{Difference, Effect, Types};
+
 pub use self::abandoned::AbandonedField;
 pub use self::changes::{LayoutChange, Misfit};
 use self::description::Facts;
 use self::messages::Messages;
-pub use self::messages::is_wider;
 use super::outline::TableOutline;
 use super::progress::PartitionProgress;
 use super::step::Action;
@@ -61,6 +62,7 @@ pub struct Layout {
     last_migration: u32,
     facts: Facts,
     messages: &'static Messages,
+    types: Types,
 }
 
 /// Returns the layout of a build, or `None` for a service in TypeScript.
@@ -217,22 +219,13 @@ impl Layout {
     /// Returns true if a deployment for the other build also serves this one. An edit between two
     /// deployments can keep the id, and still change a `backfill` or a new field.
     pub fn stores_like(&self, other: &Layout) -> bool {
-        let rows = self
-            .schema
-            .tables
-            .iter()
-            .zip(other.schema.tables)
-            .map(|(own, other)| [own.row, other.row]);
-        let is_equal = |[own, other]: [Option<&prost_types::FieldDescriptorProto>; 2]| {
-            own.zip(other)
-                .is_some_and(|(own, other)| own.r#type == other.r#type && own.label == other.label)
+        let types = [&self.types, &other.types];
+        let is_alike = |(own, other): (&crate::TableInfo, &crate::TableInfo)| {
+            !Difference::between(types, [own.row, other.row])
+                .has(|it| it.alters_values() || matches!(it, Effect::Added | Effect::Widened))
         };
         (self.id, &self.tables) == (other.id, &other.tables)
-            && self
-                .messages
-                .pairs(other.messages, rows.collect())
-                .iter()
-                .all(|it| is_equal(it.fields))
+            && self.schema.tables.iter().zip(other.schema.tables).all(is_alike)
     }
 
     /// Returns true if the schema has a release, which lacks this layout.

@@ -10,6 +10,7 @@ use super::fill::{Deployment, DroppedTable, Fill};
 use super::layout::AbandonedField;
 use super::unfinished::AbandonedMigration;
 use crate::storage::keyspace::{self, PLATFORM_TABLE};
+use crate::storage::row_defaults::RowDefaults;
 use crate::storage::row_numbers::{PARTITION_MIGRATION, TENANT_MIGRATION};
 use crate::{Fault, FaultKind, Keyspace, KeyspaceMut, TenantId};
 
@@ -162,6 +163,13 @@ impl PartitionProgress {
 
     pub(super) fn write(&self, space: &mut dyn KeyspaceMut) -> Result<(), Fault> {
         let key = PartitionProgress::key();
+        let tables = self.running_fill().into_iter().flat_map(|fill| &fill.tables);
+        match self.stage() {
+            Stage::Finished => RowDefaults::fix(space)?,
+            Stage::Idle | Stage::Running | Stage::Cancelling => {
+                RowDefaults::propose(space, tables.map(|it| (it.source, &it.defaults)))?;
+            }
+        }
         match self.stage() {
             Stage::Idle if self.ended() == PartitionProgress::default() => space.delete(&key),
             Stage::Idle | Stage::Running | Stage::Cancelling | Stage::Finished => {

@@ -1,5 +1,5 @@
-//! The effects of a move, an erasure, an export, the quota and a staging copy on a kind of platform
-//! row. [`row_numbers`](super::row_numbers) declares them for each kind.
+//! The effects of a move, an erasure, an export, the quota, a push and a staging copy on a kind of
+//! platform row. [`row_numbers`](super::row_numbers) declares them for each kind.
 //!
 //! Invariant: these capabilities have no own lists of rows.
 
@@ -19,6 +19,8 @@ pub struct Treatment {
     pub export: Export,
     /// A tenant's quota of bytes.
     pub quota: Quota,
+    /// A change of the schema.
+    pub push: Push,
     /// A staging copy.
     pub staging: Staging,
 }
@@ -81,6 +83,29 @@ pub enum Quota {
     Free,
 }
 
+/// The messages of the service in a row, which a push compares with the next schema.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Push {
+    /// The row has no message of the service.
+    Unaffected,
+    /// The row has responses to the requests that are under way, and ends with them.
+    UnderWay,
+    /// The check reads the row together with its run.
+    WithRun,
+    /// The response to an idempotency key.
+    Responses,
+    /// The response to a message of another service.
+    Receipts,
+    /// The request of a timer.
+    Timers,
+    /// A request in an outbox, and its reply.
+    Messages,
+    /// The reply to an outside call.
+    Calls,
+    /// The journal of an unfinished run, or the result of a completed one.
+    Runs,
+}
+
 /// The form of a row in a staging copy. No row that stays may refer to one that is left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Staging {
@@ -125,6 +150,11 @@ impl Treatment {
         assert!(
             matches!(self.quota, Quota::Free) || matches!(self.on_move, Move::Moves),
             "a counted row must move with its tenant"
+        );
+        assert!(
+            !matches!(self.person_erasure, PersonErasure::Sealed)
+                || !matches!(self.push, Push::Unaffected),
+            "a push affects a row with messages of the service"
         );
         // A range of the removal reaches from one number to the end of the tenant.
         assert!(is_last == (number < FIRST_IN_RANGES), "only the first rows can be deleted last");

@@ -67,7 +67,7 @@ impl State {
             position,
             was_read,
             self.token_maps.published(),
-            self.may_be_deploying,
+            (self.may_be_deploying, self.defaults.of_view()),
             deleted,
         );
         self.view.clone()

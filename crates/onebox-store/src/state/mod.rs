@@ -29,6 +29,7 @@
 mod cache_shares;
 mod changed_keys;
 pub(crate) mod checkpoint;
+mod defaults;
 mod deleted_ranges;
 mod digest;
 mod filter;
@@ -169,6 +170,7 @@ pub struct State {
     replaying: bool,
     /// See [`Keyspace::may_be_deploying`](onebox_service::Keyspace::may_be_deploying).
     may_be_deploying: bool,
+    defaults: defaults::Defaults,
     scratch: RefCell<Vec<u8>>,
     /// `None` unless the keys of all commits since [`State::take_changed_keys`] are collected.
     changed_keys: Option<ChangedKeys>,
@@ -210,7 +212,7 @@ impl State {
                 metadata.applied,
                 Arc::default(),
                 None,
-                false,
+                (false, defaults::Defaults::default()),
                 ViewNotes::default(),
             ),
             deleted: RefCell::default(),
@@ -237,6 +239,7 @@ impl State {
             is_flush_late: false,
             replaying: false,
             may_be_deploying: false,
+            defaults: defaults::Defaults::default(),
             scratch: RefCell::default(),
             changed_keys: None,
             token_maps: TokenMaps::default(),

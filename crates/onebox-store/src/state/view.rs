@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use onebox_service::keyspace::{Direction, EachRow, is_of_platform};
+use onebox_service::row_defaults::RowDefaults;
 use onebox_service::token_map::{TokenMap, TokenSource};
 use onebox_service::{Bytes, Fault, Keyspace, PersonKeys};
 
 use super::StatePosition;
 use super::checkpoint::CheckpointReader;
+use super::defaults::{self, Defaults};
 use super::deleted_ranges::{self, ViewNotes};
 use super::filter::FilterKey;
 use super::merge_scan::{self, EachSlot, RowSource};
@@ -28,6 +30,7 @@ struct Contents {
     runs: Vec<Arc<Run>>,
     checkpoint: Arc<CheckpointReader>,
     may_be_deploying: bool,
+    defaults: Defaults,
     position: StatePosition,
     was_read: WasRead,
     tokens: Option<Arc<TokenMap>>,
@@ -45,13 +48,13 @@ pub struct SeenWrites {
 }
 
 impl View {
-    pub(crate) fn new(
+    pub(super) fn new(
         runs: Vec<Arc<Run>>,
         checkpoint: Arc<CheckpointReader>,
         position: StatePosition,
         was_read: WasRead,
         tokens: Option<Arc<TokenMap>>,
-        may_be_deploying: bool,
+        (may_be_deploying, defaults): (bool, Defaults),
         deleted: ViewNotes,
     ) -> View {
         View(Arc::new(Contents {
@@ -61,8 +64,22 @@ impl View {
             was_read,
             tokens,
             may_be_deploying,
+            defaults,
             deleted,
         }))
+    }
+
+    fn stored(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        let filter_key = FilterKey::of(key);
+        match self.0.runs.iter().find_map(|run| run.get(key, filter_key)) {
+            // `None` is a deleted row.
+            Some(value) => Ok(value.map(Bytes::from)),
+            None => self.0.checkpoint.get(key),
+        }
+    }
+
+    fn defaults(&self) -> Result<Option<&RowDefaults>, Fault> {
+        self.0.defaults.get(|key| self.stored(key))
     }
 
     fn note_read(&self, key: &[u8]) {
@@ -112,12 +129,8 @@ impl Keyspace for View {
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.note_read(key);
-        let filter_key = FilterKey::of(key);
-        match self.0.runs.iter().find_map(|run| run.get(key, filter_key)) {
-            // `None` is a deleted row.
-            Some(value) => Ok(value.map(Bytes::from)),
-            None => self.0.checkpoint.get(key),
-        }
+        let defaults = self.defaults()?;
+        Ok(self.stored(key)?.map(|row| defaults::complete(defaults, key, row)))
     }
 
     fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
@@ -132,7 +145,9 @@ impl Keyspace for View {
             let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
             merge_scan::scan(sources, &self.0.checkpoint, from, to, each)
         };
-        deleted_ranges::scan(&self.0.deleted, Direction::Forward, (from, to), walk, each)
+        defaults::scan(self.defaults()?, each, |each| {
+            deleted_ranges::scan(&self.0.deleted, Direction::Forward, (from, to), walk, each)
+        })
     }
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
@@ -142,7 +157,9 @@ impl Keyspace for View {
             let sources = ranges.map(RowSource::new).filter_map(RowSource::unless_empty).collect();
             merge_scan::scan_backward(sources, &self.0.checkpoint, from, to, each)
         };
-        deleted_ranges::scan(&self.0.deleted, Direction::Backward, (from, to), walk, each)
+        defaults::scan(self.defaults()?, each, |each| {
+            deleted_ranges::scan(&self.0.deleted, Direction::Backward, (from, to), walk, each)
+        })
     }
 
     fn person_keys(&self) -> Option<&PersonKeys> {

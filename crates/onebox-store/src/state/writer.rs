@@ -5,6 +5,7 @@
 
 use onebox_service::keyspace::{Direction, EachRow, split_last_number};
 use onebox_service::mutant::mutant;
+use onebox_service::row_defaults::RowDefaults;
 use onebox_service::token_map::TokenSource;
 use onebox_service::{Bytes, Fault, Keyspace, KeyspaceMut, PersonKeys, Time, usage};
 
@@ -15,7 +16,7 @@ use super::memtable::{HashedKey, Write};
 use super::merge_scan::{self, EachSlot, RowSource};
 use super::row_buffer::Row;
 use super::undo_log::{Savepoint, SealedEntry};
-use super::{ChangedKeys, Committed, State, StatePosition};
+use super::{ChangedKeys, Committed, State, StatePosition, defaults};
 use crate::{LogHash, LogIndex, Term};
 
 impl State {
@@ -191,7 +192,20 @@ impl State {
         StatePosition { index, term, time }
     }
 
+    #[inline]
+    fn stored(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.read(key, |value| Bytes::from(value))
+    }
+
+    #[inline]
+    fn defaults(&self) -> Result<Option<&RowDefaults>, Fault> {
+        self.defaults.get(|key| self.stored(key))
+    }
+
     fn undo_write(&mut self, memtable: u64, write: Write) {
+        if self.memtable(memtable).row(write.row).0 == RowDefaults::key() {
+            self.defaults.note(RowDefaults::key());
+        }
         let key = self.hasher.hash(self.memtable(memtable).row(write.row).0);
         self.deleted.borrow_mut().exclude(key.bytes);
         if !mutant("an undo misses the cache") {
@@ -300,7 +314,8 @@ impl Keyspace for State {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        self.read(key, |value| Bytes::from(value))
+        let defaults = self.defaults()?;
+        Ok(self.stored(key)?.map(|row| defaults::complete(defaults, key, row)))
     }
 
     fn token_source(&self, head: &[u8]) -> Option<TokenSource<'_>> {
@@ -309,7 +324,11 @@ impl Keyspace for State {
 
     fn copy_value(&self, key: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
         out.clear();
-        Ok(self.read(key, |value| out.extend_from_slice(value))?.is_some())
+        let exists = self.read(key, |value| out.extend_from_slice(value))?.is_some();
+        if exists && let Some(whole) = self.defaults()?.and_then(|it| it.read(key, out)) {
+            *out = whole;
+        }
+        Ok(exists)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
@@ -327,7 +346,9 @@ impl Keyspace for State {
                 .extend(self.previous.as_ref().map(|it| RowSource::new(it.rows.range(from, to))));
             merge_scan::scan(sources, &self.checkpoint, from, to, each)
         };
-        deleted_ranges::scan(&self.deleted, Direction::Forward, (from, to), walk, each)
+        defaults::scan(self.defaults()?, each, |each| {
+            deleted_ranges::scan(&self.deleted, Direction::Forward, (from, to), walk, each)
+        })
     }
 
     fn scan_backward(&self, from: &[u8], to: &[u8], each: &mut EachRow<'_>) -> Result<(), Fault> {
@@ -341,7 +362,9 @@ impl Keyspace for State {
             );
             merge_scan::scan_backward(sources, &self.checkpoint, from, to, each)
         };
-        deleted_ranges::scan(&self.deleted, Direction::Backward, (from, to), walk, each)
+        defaults::scan(self.defaults()?, each, |each| {
+            deleted_ranges::scan(&self.deleted, Direction::Backward, (from, to), walk, each)
+        })
     }
 
     fn person_keys(&self) -> Option<&PersonKeys> {
@@ -351,7 +374,9 @@ impl Keyspace for State {
 
 impl KeyspaceMut for State {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-        self.write(key, Some(value))
+        let stamped = self.defaults()?.and_then(|it| it.write(key, value));
+        self.defaults.note(key);
+        self.write(key, Some(stamped.as_deref().unwrap_or(value)))
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {

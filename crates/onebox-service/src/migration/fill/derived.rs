@@ -29,6 +29,9 @@ pub(super) struct Derived {
 impl Deriver<'_> {
     /// Only a conversion gives more or fewer rows than one.
     pub(super) fn derive(&self, table: &FilledTable, stored: &[u8]) -> Vec<Derived> {
+        if table.is_checked {
+            self.code.check_for_fill(table, stored);
+        }
         let rows = match table.is_converted {
             true => self.code.convert_for_fill(table, stored),
             false if self.fill.deployment.is_some() => vec![stored.to_vec()],
@@ -81,10 +84,10 @@ impl Deriver<'_> {
             let rows =
                 guarded(|| Ok(self.derive(table, stored))).map_err(|failure| match failure {
                     Failure::Bug(why) | Failure::Refused(Refusal { message: why, .. }) => {
-                        let (name, own) =
-                            (self.code.table(table.target).name, describe_fields(parts.fields));
-                        Failure::Bug(format!(
-                            "the conversion to table {name} fails on the row {own}: {why}"
+                        Failure::Bug(table.failure(
+                            self.code.table(table.target).name,
+                            parts.fields,
+                            &why,
                         ))
                     }
                     fault @ Failure::Fault(_) => fault,

@@ -20,7 +20,7 @@ pub(in crate::migration) fn fill_next(
     quantum: Quantum,
 ) -> Result<usize, Failure> {
     let deriver = Deriver { fill, code, tenant };
-    for table in &fill.tables {
+    for table in fill.tables.iter().filter(|it| !it.skips_rows) {
         let Range { start, end } = rows_of(tenant, table.source);
         let page = Page::read(&*space, (&progress.position).max(&start), &end, quantum)?;
         for (key, row) in &page.rows {

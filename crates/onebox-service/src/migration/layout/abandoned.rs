@@ -9,9 +9,10 @@ use prost::Message;
 use prost_types::FieldDescriptorProto as Field;
 use prost_types::field_descriptor_proto::Label;
 
-use super::messages::{is_wider, kind, type_of};
+use super::messages::{kind, type_of};
 use super::{Layout, Misfit};
 use crate::EventId;
+use crate::difference::is_wider;
 
 /// A field of an event, or of a message in it.
 #[derive(Clone, PartialEq, Eq, Message)]

@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use onebox_difference::{Change, Difference, Effect, Label, Loss};
+
 use super::Layout;
-use super::messages::{FieldPair, is_in_oneof, is_wider, kind};
+use super::messages::{is_in_oneof, kind};
 use crate::migration::fill::{Deployment, Fill, FilledTable};
 use crate::migration::outline::TableOutline;
-use crate::personal::PersonalFields;
 
 /// The way from the running layout to the next one.
 pub struct LayoutChange {
@@ -217,14 +218,12 @@ impl LayoutChange {
             .collect()
     }
 
-    fn pairs<'m>(&self, messages: impl Iterator<Item = [&'m str; 2]>) -> Vec<FieldPair<'m>> {
-        self.running.messages.pairs(self.next.messages, messages.collect())
+    fn difference<'d>(&self, names: [&'d str; 2]) -> Difference<'d> {
+        Difference::between([self.running, self.next].map(|it| &it.types), names)
     }
 
-    fn rows<'m>(&self) -> impl Iterator<Item = [&'m str; 2]> {
-        self.kept
-            .iter()
-            .map(|[old, new]| [self.running.row_name(old.id), self.next.row_name(new.id)])
+    fn rows(&self, [old, new]: [&TableOutline; 2]) -> Difference<'static> {
+        self.difference([self.running.row_name(old.id), self.next.row_name(new.id)])
     }
 
     fn check_messages(&self) -> Result<(), Misfit> {
@@ -232,80 +231,106 @@ impl LayoutChange {
         if let Some(event) = events.find(|it| self.next.event_name(it.id).is_none()) {
             return Err(self.lack(format!("the event {}", event.name)));
         }
+        let rows = Vec::from_iter(self.kept.iter().map(|it| self.rows(*it)));
         // The wipe after a rollback removes only the fields that a deployment preserves.
-        let stays = |pair: &FieldPair<'_>| {
-            let [Some(field), None] = pair.fields else { return false };
-            !pair.messages.contains(&"")
-                && (is_in_oneof(field) || self.rows().all(|row| row != pair.messages))
+        let stays = |it: &&Change<'_>| {
+            let [Some(field), None] = it.fields else { return false };
+            self.is_rollback && (matches!(field.label, Label::Oneof(_)) || !it.is_column())
         };
-        if self.is_rollback
-            && let Some(pair) = self.pairs(self.rows()).into_iter().find(stays)
-        {
-            return Err(self.lack(format!("the added field {}", name_of(&pair))));
+        if let Some(change) = rows.iter().flat_map(|it| &it.changes).find(stays) {
+            return Err(self.lack(format!("the added field {}", name_of(change))));
         }
         let events = self.events();
-        let marks = [self.running, self.next].map(|it| PersonalFields::of(it.schema));
-        for pair in self.pairs(events.iter().map(|[old, new]| [&old[..], new]).chain(self.rows())) {
-            let FieldPair { messages, number, fields } = pair;
-            let is_personal =
-                |at: usize| marks[at].is_some_and(|it| it.is_personal(messages[at], number));
-            // An erasure would miss the values that one build does not know as personal.
-            let is_removed = fields[1].is_none() && !self.is_rollback;
-            if is_personal(0) != is_personal(1) && !is_removed {
-                return Err(Misfit::Mark(name_of(&pair)));
+        let events = events.iter().map(|[old, new]| self.difference([old, new]));
+        for difference in events.chain(rows) {
+            self.check_marks(&difference)?;
+            for change in &difference.changes {
+                let part = match change.effect {
+                    Effect::Relabelled => "the label",
+                    Effect::Retyped => "the type",
+                    Effect::Reused => "the removal",
+                    Effect::Removed { is_reserved: false, .. } if !self.is_rollback => {
+                        "the declaration"
+                    }
+                    _ => continue,
+                };
+                return Err(self.lack(format!("{part} of the field {}", name_of(change))));
             }
-            let part = match fields {
-                _ if messages.contains(&"") => continue,
-                [Some(old), Some(new)] if old.label() != new.label() => "the label",
-                [Some(old), Some(new)]
-                    if kind(old) != kind(new) && !is_wider(&kind(old), &kind(new)) =>
-                {
-                    "the type"
-                }
-                [None, _] if self.running.messages.reserves(messages[0], number) => "the removal",
-                [_, None] if is_removed && !self.next.messages.reserves(messages[1], number) => {
-                    "the declaration"
-                }
-                [_, _] => continue,
-            };
-            return Err(self.lack(format!("{part} of the field {}", name_of(&pair))));
         }
         Ok(())
     }
 
-    /// Lists the stored values that are lost, and the fields that change for clients and subscribers.
-    pub fn losses(&self) -> Vec<String> {
-        let mut losses = BTreeSet::from_iter(
-            self.dropped.iter().map(|it| format!("table {} is dropped", it.name)),
-        );
-        let mut others = BTreeSet::from_iter(self.running.messages.names());
-        for pair in self.pairs(self.rows()) {
-            others.remove(pair.messages[0]);
-            if let [Some(old), Some(new)] = pair.fields
-                && old.proto3_optional() != new.proto3_optional()
-                && kind(new) != "message"
-            {
-                losses.insert(format!("the stored defaults of {} count as absent", name_of(&pair)));
+    /// An erasure would miss the values that one build does not know as personal.
+    fn check_marks(&self, difference: &Difference<'_>) -> Result<(), Misfit> {
+        let is_marked = |it: &&Change<'_>| {
+            let has_marks = |at: usize| {
+                it.fields[at].is_some_and(|field| {
+                    let inner = difference.types[at].fields_within(&field.kind);
+                    field.is_personal || inner.iter().any(|(_, it)| it.is_personal)
+                })
+            };
+            match it.effect {
+                Effect::GainsMark | Effect::LosesMark => true,
+                Effect::Added => has_marks(1),
+                Effect::Removed { .. } => self.is_rollback && has_marks(0),
+                _ => false,
             }
-            if pair.fields[1].is_none() && !pair.messages.contains(&"") {
-                losses.insert(format!("the values of {} are lost", name_of(&pair)));
+        };
+        difference
+            .changes
+            .iter()
+            .find(is_marked)
+            .map_or(Ok(()), |it| Err(Misfit::Mark(name_of(it))))
+    }
+
+    /// Lists the stored values that are lost, and the fields that change for clients and subscribers.
+    pub fn losses(&self) -> Vec<Loss> {
+        let dropped =
+            |it: &&TableOutline| Loss::new(it.name, format!("table {} is dropped", it.name));
+        let mut losses = BTreeSet::from_iter(self.dropped.iter().map(dropped));
+        let mut add = |prefix: &str, difference: &Difference<'_>| {
+            for change in difference.changes.iter().filter(|it| it.effect.alters_values()) {
+                let text = difference.harm(change, &name_of(change));
+                losses.insert(Loss::new(format!("{prefix}.{}", change.path), text));
+            }
+        };
+        let types = &self.running.types;
+        let mut others = BTreeSet::from_iter(types.messages.keys().map(String::as_str));
+        for &tables in &self.kept {
+            let rows = self.rows(tables);
+            add(tables[1].name, &rows);
+            others.remove(rows.roots[0]);
+            for (_, field) in types.fields_within(rows.roots[0]) {
+                others.remove(&field.kind[..]);
             }
         }
         let events = self.events();
+        // The events of an undone build keep their added fields.
+        for [old, new] in events.iter().filter(|_| !self.is_rollback) {
+            add(&format!("events:{}", short(new)), &self.difference([old, new]));
+        }
         let methods = self.running.messages.methods.iter();
-        let methods =
-            methods.filter_map(|(name, old)| Some((old, self.next.messages.methods.get(name)?)));
-        let messages = methods.flat_map(|(old, new)| [0, 1].map(|at| [&old[at][..], &new[at]]));
+        let methods = methods
+            .filter_map(|(name, old)| Some((name, old, self.next.messages.methods.get(name)?)));
+        // No build reads the timers, runs and responses of the other, so each such change counts.
+        for ([_, name], old, new) in methods.clone().filter(|_| !self.is_rollback) {
+            for at in [0, 1] {
+                add(&format!("methods:{name}"), &self.difference([&old[at], &new[at]]));
+            }
+        }
+        let messages = methods.flat_map(|(_, old, new)| [0, 1].map(|at| [&old[at][..], &new[at]]));
         // These include the messages of refusals, hooks and outside calls.
         let messages = messages.chain(others.into_iter().map(|name| [name; 2]));
-        for pair in self.pairs(messages.chain(events.iter().map(|[old, new]| [&old[..], new]))) {
-            let [Some(old), Some(new)] = pair.fields else { continue };
-            let [old, new] = [old, new].map(|it| format!("{} {}", kind(it), it.name()));
-            if old != new {
-                losses.insert(format!(
-                    "clients of {} get `{new}` instead of `{old}`",
-                    short(pair.messages[1])
-                ));
+        for names in messages.chain(events.iter().map(|[old, new]| [&old[..], new])) {
+            for change in self.difference(names).changes {
+                let [Some(old), Some(new)] = change.fields else { continue };
+                if matches!(change.effect, Effect::Renamed | Effect::Widened | Effect::Retyped) {
+                    let [old, new] =
+                        [old, new].map(|it| format!("{} {}", short(&it.kind), it.name));
+                    let message = short(change.messages[1]);
+                    let text = format!("clients of {message} get `{new}` instead of `{old}`");
+                    losses.insert(Loss::new(format!("clients:{}", name_of(&change)), text));
+                }
             }
         }
         losses.into_iter().collect()
@@ -365,13 +390,13 @@ fn towards(source: &TableOutline, layout: &Layout, target: &TableOutline) -> Fil
         first_index: if source.id == target.id { source.keys.len() as u32 } else { 0 },
         fields: fields.map(|it| (it.number, first_value(it.number).unwrap_or_default())).collect(),
         key_times: target.keys[0].fields.iter().copied().filter(is_time).filter(is_new).collect(),
-        is_converted: false,
+        ..FilledTable::default()
     }
 }
 
-fn name_of(pair: &FieldPair<'_>) -> String {
-    let at = usize::from(pair.fields[0].is_none());
-    format!("{}.{}", short(pair.messages[at]), pair.fields[at].map_or("", |it| it.name()))
+fn name_of(change: &Change<'_>) -> String {
+    let at = usize::from(change.fields[0].is_none());
+    format!("{}.{}", short(change.messages[at]), change.fields[at].map_or("", |it| &it.name))
 }
 
 fn short(full_name: &str) -> &str {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use onebox_difference::Types;
 use prost::Message;
 use prost::encoding::bytes;
 
@@ -212,6 +213,10 @@ pub(super) fn decode(encoded: &[u8]) -> Option<Layout> {
         descriptors: &described.descriptors,
     }));
     let personal = PersonalFields::of(schema);
+    let mut types = Types::of_descriptors(&Message::decode(schema.descriptors).ok()?);
+    types.mark_personal(|message, number| {
+        personal.is_some_and(|it| it.is_personal(message, number))
+    });
     for (table, info) in tables.iter_mut().zip(schema.tables) {
         for field in &mut table.fields {
             field.is_personal = personal.is_some_and(|it| it.is_personal(info.row, field.number));
@@ -227,6 +232,7 @@ pub(super) fn decode(encoded: &[u8]) -> Option<Layout> {
         last_migration: described.last_migration,
         facts,
         messages,
+        types,
     })
 }
 

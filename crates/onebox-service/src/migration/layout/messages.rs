@@ -2,7 +2,7 @@
 //!
 //! Invariant: a key has the bytes that the generated code of that build would give it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use prost::Message;
 use prost::bytes::Buf;
@@ -34,19 +34,6 @@ pub(super) enum Unknown {
     Preserved,
 }
 
-/// A field number in the same message of two builds.
-pub(super) struct FieldPair<'m> {
-    /// The full names of the two messages.
-    pub(super) messages: [&'m str; 2],
-    pub(super) number: u32,
-    pub(super) fields: [Option<&'m Field>; 2],
-}
-
-/// Returns true if the new type has all values of the old one, in the same encoding.
-pub fn is_wider(old: &str, new: &str) -> bool {
-    matches!((old, new), ("uint32", "uint64" | "int64") | ("int32", "int64") | ("sint32", "sint64"))
-}
-
 impl Messages {
     pub(super) fn read(descriptors: &[u8]) -> Option<Messages> {
         let mut all = Messages { declared: BTreeMap::new(), methods: BTreeMap::new() };
@@ -67,10 +54,6 @@ impl Messages {
         let name = format!("{scope}.{}", message.name());
         message.nested_type.iter().for_each(|nested| self.add(&name, nested));
         self.declared.insert(name, message.clone());
-    }
-
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.declared.keys().map(String::as_str)
     }
 
     pub(super) fn fields(&self, message: &str) -> &[Field] {
@@ -189,30 +172,6 @@ impl Messages {
             }
         }
         true
-    }
-
-    /// Pairs the fields of these messages, and of the messages that they contain in both builds.
-    pub(super) fn pairs<'m>(
-        &'m self,
-        other: &'m Messages,
-        mut pending: Vec<[&'m str; 2]>,
-    ) -> Vec<FieldPair<'m>> {
-        let (mut pairs, mut seen) = (Vec::new(), BTreeSet::new());
-        while let Some(messages) = pending.pop() {
-            if !seen.insert(messages) {
-                continue;
-            }
-            let both =
-                self.declared.get(messages[0]).into_iter().chain(other.declared.get(messages[1]));
-            for number in
-                BTreeSet::from_iter(both.flat_map(|it| &it.field).map(|it| it.number() as u32))
-            {
-                let fields = [self.field(messages[0], number), other.field(messages[1], number)];
-                pending.push(fields.map(|field| field.map_or("", type_of)));
-                pairs.push(FieldPair { messages, number, fields });
-            }
-        }
-        pairs
     }
 }
 
