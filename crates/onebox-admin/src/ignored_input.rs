@@ -51,7 +51,11 @@ impl Declaration {
         for (name, text) in fields.iter().filter(|(_, text)| !text.is_empty()) {
             if let Some(field) = self.request.fields.iter().find(|it| it.name == name.as_str()) {
                 let action = field.only_for;
-                if !action.is_empty() && fields.get("action").is_some_and(|it| it != action) {
+                if !action.is_empty()
+                    && fields
+                        .get("action")
+                        .is_some_and(|it| action.split(" or ").all(|one| it != one))
+                {
                     return Err(IgnoredInput::OtherAction { field: field.name, action });
                 }
             } else if name == "tenant" && self.reads_tenant_header() {

@@ -204,7 +204,7 @@ fn push_and_check(
     let at = data.to_string_lossy();
     let mut push = vec!["push", "--at", &at];
     if !isolation::may_be_real(data) {
-        push.extend(["--dev", "--unchecked", "--accept-loss"]);
+        push.extend(["--dev", "--unchecked"]);
     }
     match push::run(&push, Some(&mut warnings))? {
         Ok(result) => print(&format!("{result} after {:.1} s", started.elapsed().as_secs_f64())),

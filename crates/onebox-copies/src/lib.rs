@@ -22,6 +22,7 @@ pub mod restore;
 pub mod rewriting;
 pub mod second_site;
 pub mod staging_copy;
+pub mod stored_code;
 pub mod survivor;
 pub(crate) mod verify;
 

@@ -12,6 +12,7 @@
 mod candidates;
 mod completion;
 mod error;
+mod fills;
 mod offline_replica;
 mod sources;
 

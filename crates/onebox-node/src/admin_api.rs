@@ -11,6 +11,7 @@ pub(crate) mod chaos;
 mod data;
 mod duplicates;
 mod event_history;
+mod fill_progress;
 mod fill_switch;
 mod functions;
 mod handlers;
@@ -204,7 +205,6 @@ impl AdminApi {
         let obstacles = plan.iter().flat_map(|plan| &plan.obstacles);
         problems.extend(obstacles.map(|obstacle| problems::of_placement(obstacle, program, &at)));
         problems.extend(stuck);
-        problems.extend(self.stopped_fill(program).await);
         if let Some(it) = problems::of_outdated_code(&**self.partitions.service(), program, &at) {
             problems.insert(0, it);
         }

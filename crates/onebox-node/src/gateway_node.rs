@@ -97,6 +97,8 @@ async fn run(
         authentication,
     });
     runtime.spawn(erased::task(crate::tasks::module_loader::run(Arc::clone(&partitions))));
+    let warning = crate::startup::bundle_check::warn_on_gateway_node(Arc::clone(&partitions));
+    runtime.spawn(erased::task(warning));
     let (close, serving) = clients.serve_backend(backend, gateway, tls)?;
     drop(clients);
     let exit = tokio::select! {

@@ -10,6 +10,7 @@ pub(crate) mod recent_load;
 pub(crate) mod recent_syncs;
 pub(crate) mod residences;
 pub(crate) mod run_ends;
+pub(crate) mod running_fill;
 pub(crate) mod slow_request_file;
 pub(crate) mod tenant_view;
 pub(crate) mod threads;

@@ -67,6 +67,8 @@ pub(crate) struct Partitions {
     pub(crate) forwarded_requests: ForwardedRequests,
     /// The state of the compilation of each stored module.
     pub(crate) module_states: Mutex<BTreeMap<String, String>>,
+    /// The node has not accepted the bundle with which it has started.
+    pub(crate) is_checking_bundle: std::sync::atomic::AtomicBool,
     /// The files on the volume, while it is nearly full.
     pub(crate) full_volume: Mutex<Option<crate::directory::space::Volume>>,
     pub(crate) zones: OnceLock<node_report::Zones>,
@@ -90,6 +92,7 @@ impl Partitions {
             placement: OnceLock::new(),
             forwarded_requests: ForwardedRequests::new(),
             module_states: Mutex::default(),
+            is_checking_bundle: false.into(),
             full_volume: Mutex::default(),
             zones: OnceLock::new(),
             keyring: OnceLock::new(),
@@ -211,6 +214,17 @@ impl Partitions {
             Some((partition, Health { reason, ready })) => {
                 Health { ready, reason: format!("partition {partition}: {reason}") }
             }
+        }
+    }
+
+    /// Like [`Self::health`], for clients. Other nodes must reach this one during its check.
+    pub(crate) fn health_for_clients(&self) -> Health {
+        let is_checking = self.is_checking_bundle.load(std::sync::atomic::Ordering::Acquire);
+        match self.health() {
+            Health { ready: true, .. } if is_checking && lock(&self.module_states).is_empty() => {
+                Health { ready: false, reason: "comparing its bundle with the cluster".to_owned() }
+            }
+            health => health,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Starts and stops a node with data, and creates or joins its cluster.
 
 pub(crate) mod awaiting_cluster;
+pub(crate) mod bundle_check;
 pub mod cluster;
 mod endpoint;
 mod evidence;

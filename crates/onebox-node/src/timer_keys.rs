@@ -26,7 +26,7 @@ pub(crate) struct TimerKey {
 /// The reason why a schema does not fit the stored timers of a method.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Conflict {
-    method: String,
+    pub(crate) method: String,
     pub(crate) change: Change,
 }
 

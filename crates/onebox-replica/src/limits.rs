@@ -301,6 +301,12 @@ pub const VERSION_REPORT_TICKS_MAX: u64 = 40;
 pub const VERSION_REPORT_SKEW_MAX: u64 = 2 * SECOND;
 /// The default limit of a migration's background work in one partition, in rows or events.
 pub const MIGRATION_ROWS_PER_SECOND_DEFAULT: u32 = 20_000;
+/// A fill or a migration needs spare disk space once its rows in a partition reach `disk_free_min`
+/// divided by this number.
+pub const MIGRATION_SMALL_DIVISOR: u64 = 128;
+/// Between two measurements of the disk, these rows take at most the spare space divided by this
+/// number. The log, the history and the checkpoint each store them, and partitions share the disk.
+pub const MIGRATION_SPARE_DIVISOR: u64 = 16;
 /// Tenants in one page of a migration's progress.
 pub const MIGRATION_LISTED_MAX: u64 = 500;
 /// Bytes of the panic message that a failed step of a migration stores.

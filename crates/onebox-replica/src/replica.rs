@@ -192,6 +192,8 @@ pub struct Status {
     pub disk_low: bool,
     /// Whether this replica would reject writes, because its disk or those of a majority lack space.
     pub lacks_room: bool,
+    /// Whether this replica leads, and its fill or migration waits for disk space.
+    pub lacks_room_to_fill: bool,
     /// The microseconds that a write takes at the leader without a backlog; 0 if unknown.
     pub commit_micros: u64,
     /// Whether a scrub or a read has found a corrupt entry.
@@ -516,6 +518,8 @@ impl Replica {
             dirty_bytes: self.executor.writer.state.dirty_bytes(),
             disk_low: self.is_disk_low(),
             lacks_room: self.lacks_room(),
+            lacks_room_to_fill: self.is_leader()
+                && self.executor.memory.migrations.space.is_stopped,
             commit_micros: self.commit_micros_of_leader(),
             has_damaged_entries: self.jobs.has_damaged_entries() || damaged > 0,
             sync_stall: self.sync_stall.duration(),

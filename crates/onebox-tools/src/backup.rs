@@ -10,7 +10,7 @@
 
 mod content;
 mod fetch;
-mod file;
+pub(crate) mod file;
 mod in_place;
 mod recover;
 mod replacement;

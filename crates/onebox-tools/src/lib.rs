@@ -21,5 +21,6 @@ pub mod rewriting;
 pub mod second_site;
 pub(crate) mod site;
 pub mod spare_keyring;
+pub mod stored_code;
 
 pub use offline::{check_restored, read_all_offline, read_offline};

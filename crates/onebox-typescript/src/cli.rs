@@ -5,6 +5,7 @@ mod indexes;
 mod plan;
 mod push;
 mod rollback;
+mod stored_code;
 mod versions;
 
 use std::path::{Path, PathBuf};
@@ -121,8 +122,8 @@ fn run(verb: Verb) -> Result<(), String> {
     }
 }
 
-const RESTART_ADVICE: &str = "A node with data runs its stored version. To start it now, set \
-    ONEBOX_SERVICE to any bundle of this service, or to a checkout that builds.";
+const RESTART_ADVICE: &str =
+    "A node with data runs its stored version. To start it now, set ONEBOX_SERVICE=stored.";
 
 fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
     // The project may be ahead of the cluster.
@@ -130,6 +131,11 @@ fn run_shared(name: &str, matches: &ArgMatches) -> Result<ExitCode, String> {
         && let Some(active) = Cluster::named_in(matches).and_then(|it| active_version(&it))
     {
         return generic_server::run_verb(active, None, matches);
+    }
+    if VERBS_OF_STORED_CODE.contains(&name)
+        && let Some(code) = stored_code::run(matches)
+    {
+        return Ok(code);
     }
     let advice = "To work without the project, pass a URL with --at, or run `onebox pull --out FILE` and set ONEBOX_SERVICE=FILE.";
     let opened = Project::open().map_err(|error| match name {

@@ -6,18 +6,20 @@
 mod api;
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use onebox::generic_server::{folder_of_index, media_type};
+use onebox_service::difference::Loss;
 use onebox_service::function::services::Serving;
 use onebox_service::function::{ModuleId, registry};
 use onebox_service::migration::fill::{Fill, RowConverter};
 use onebox_service::migration::unfinished;
 use onebox_service::personal::PersonalFields;
 use onebox_service::prepare::LoadedStep;
-use onebox_service::pushed::{Published, Pushed, Script, ServiceChange};
+use onebox_service::pushed::{Published, Pushed, Script, ServiceChange, StoredAs, StoredMessage};
+use onebox_service::row_treatment::Push;
 use onebox_service::untyped::PlatformRows;
 use onebox_service::version::FIRST_VERSION;
 use onebox_service::webhook::WebhookInfo;
@@ -25,6 +27,7 @@ use onebox_service::{
     BadRequest, Code, EventId, Failure, Fault, FaultKind, Keyspace, MethodId, Outcome, Reader,
     Refusal, Rows, Schema, Service, Spec, TableScript, TenantId, Time, Tx,
 };
+use onebox_service::{Format, format};
 
 use self::api::Api;
 use crate::bundle::Bundle;
@@ -32,7 +35,8 @@ use crate::engine::one_off;
 use crate::engine::rules::Rules;
 use crate::limits::{LOADED_MODULES_MAX, REQUEST};
 use crate::schema::method::{Method, redact};
-use crate::schema::{LoadedSchema, change, fill, meaning, way_back};
+use crate::schema::stored::{self, StoredChanges};
+use crate::schema::{LoadedSchema, change, fill, losses, plan, way_back};
 use crate::version::{Version, forward_to_method};
 
 /// A service that follows the pushes in its log.
@@ -163,6 +167,20 @@ impl PushedService {
     }
 }
 
+/// Returns the function that converts or checks a row of the running version for the next one.
+fn converter(running: &'static LoadedSchema, next: &Version) -> RowConverter {
+    let (next, rules) = (next.loaded, Rules(Arc::clone(&next.program)));
+    Box::new(move |table, row| {
+        if table.is_converted {
+            return rules.convert_row(running, table, row);
+        }
+        let tables = [running.table(table.source), next.table(table.target)];
+        stored::misfit([running, next], tables, row).map_or_else(Vec::new, |why| {
+            onebox_service::untyped::abort(Refusal::platform(Code::FailedPrecondition, why))
+        })
+    })
+}
+
 fn publication(version: &Arc<Version>) -> Published {
     let mut files = Vec::new();
     for (path, content) in Bundle::from_code(&version.code).expect("the version is loaded").web {
@@ -200,8 +218,12 @@ impl Pushed for PushedService {
         } else {
             (ids[0].0.to_vec(), old)
         };
-        let change =
-            change::between(&Bundle::from_code(old)?.schema, &Bundle::from_code(new)?.schema)?;
+        let [old, new] = [Bundle::from_code(old)?.schema, Bundle::from_code(new)?.schema];
+        let mut change = change::between(&old, &new)?;
+        if change.changes_schema {
+            let [was, now] = [LoadedSchema::of(&old, None)?, LoadedSchema::of(&new, None)?];
+            change.plan = plan::summary(was, now, &change);
+        }
         Ok(last.insert((ids, ServiceChange { base, ..change })).1.clone())
     }
 
@@ -212,24 +234,59 @@ impl Pushed for PushedService {
         change::judge(&old?.schema, &new?.schema).map_err(change::refusal).map_err(refuse)
     }
 
-    fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
+    fn losses(&self, old: &[u8], new: &[u8]) -> Result<Vec<Loss>, String> {
         let (old, new) = (self.load(old)?, self.load(new)?);
-        let mut losses = meaning::renamed(old.loaded, new.loaded);
-        losses.extend(meaning::lost(old.loaded, new.loaded));
+        let mut losses = losses::between(old.loaded, new.loaded);
         let versions = *new.loaded.versions.start()..=*old.loaded.versions.end();
-        losses.extend(old.loaded.ancestry.change_to(new.loaded.ancestry, versions));
+        let edition = old.loaded.ancestry.change_to(new.loaded.ancestry, versions);
+        losses.extend(edition.map(|text| Loss::new("edition", text)));
         let mut missing = new.program.missing_code()?;
         // Only its script could show that an outdated version lacks a function, too.
         if !missing.is_empty() && old.check_is_runnable().is_ok() {
             let implemented = old.program.implemented_code()?;
             missing.retain(|it| implemented.contains(it));
         }
-        losses.extend(missing.iter().map(|it| format!("the code lacks {it}; restore its file")));
+        losses.extend(missing.iter().map(|it| {
+            let name = it.split(['(', ')']).nth(1).unwrap_or(it);
+            Loss::new(format!("code:{name}"), format!("the code lacks {it}; restore its file"))
+        }));
         Ok(losses)
     }
 
-    fn incomplete_results(&self, old: &[u8], new: &[u8]) -> Result<Vec<String>, String> {
-        Ok(meaning::incomplete_results(self.load(old)?.loaded, self.load(new)?.loaded))
+    fn stored_to_check(&self, old: &[u8], new: &[u8]) -> Result<(Vec<Push>, Vec<u32>), String> {
+        let (old, new) = (self.load(old)?, self.load(new)?);
+        if std::ptr::eq(old.loaded, new.loaded) {
+            return Ok((Vec::new(), Vec::new()));
+        }
+        let holders =
+            StoredChanges::between([old.loaded, new.loaded], &old.program.script).holders();
+        let fill = fill::between(old.loaded, new.loaded).ok().flatten().unwrap_or_default();
+        let tried = fill.tables.iter().filter(|it| it.is_converted || it.is_checked);
+        Ok((holders, BTreeSet::from_iter(tried.map(|it| it.source)).into_iter().collect()))
+    }
+
+    fn check_stored(
+        &self,
+        [old, new]: [&[u8]; 2],
+        stored: &[StoredMessage],
+    ) -> Result<Vec<Loss>, String> {
+        let (old, new) = (self.load(old)?, self.load(new)?);
+        let fill = fill::between(old.loaded, new.loaded).ok().flatten().unwrap_or_default();
+        let convert = converter(old.loaded, &new);
+        for row in stored.iter().filter(|it| it.role() == StoredAs::Row) {
+            for table in fill.tables_from(row.id).filter(|it| it.is_converted || it.is_checked) {
+                table.try_row(&convert, &row.bytes).map_err(|failure| {
+                    let why = match failure {
+                        Failure::Bug(why) | Failure::Refused(Refusal { message: why, .. }) => why,
+                        Failure::Fault(fault) => fault.to_string(),
+                    };
+                    let name = new.loaded.table(table.target).info.name;
+                    format!("in tenant {:?}, {}", row.tenant, table.failure(name, &row.key, &why))
+                })?;
+            }
+        }
+        let changes = StoredChanges::between([old.loaded, new.loaded], &old.program.script);
+        Ok(stored.iter().flat_map(|it| changes.losses(it)).collect())
     }
 
     fn has_workflows(&self, code: &[u8]) -> Result<bool, String> {
@@ -256,6 +313,9 @@ impl Pushed for PushedService {
         let fill = fill::between(running.loaded, next.loaded);
         let fill =
             fill.map_err(|why| refused(format!("cannot activate version {}: {why}", next.id)))?;
+        let has_defaults = format::active(space)? >= Format::V7;
+        let fill =
+            fill.map(|it| if has_defaults { fill::with_defaults(it, next.loaded) } else { it });
         Ok(fill.map(|fill| Fill { module: next.id.0.to_vec(), ..fill }))
     }
 
@@ -275,9 +335,7 @@ impl Pushed for PushedService {
     }
 
     fn converter(&self, space: &dyn Keyspace, id: ModuleId) -> Result<RowConverter, Fault> {
-        let (running, rules) =
-            (self.serving(space)?.loaded, Rules(Arc::clone(&self.stored(space, id)?.program)));
-        Ok(Box::new(move |table, row| rules.convert_row(running, table, row)))
+        Ok(converter(self.serving(space)?.loaded, &*self.stored(space, id)?))
     }
 
     fn confirm(&self, space: &dyn Keyspace, time: Time) -> Result<(), Fault> {

@@ -6,10 +6,11 @@
 pub(crate) mod change;
 pub(crate) mod declared;
 pub(crate) mod fill;
-pub(crate) mod meaning;
+pub(crate) mod losses;
 pub(crate) mod method;
 pub(crate) mod plan;
 pub(crate) mod prepared;
+pub(crate) mod stored;
 pub(crate) mod table;
 pub(crate) mod target;
 pub(crate) mod way_back;
@@ -24,6 +25,7 @@ use onebox_schema::load::Checked;
 use onebox_schema::model::{Hook, Model, Piece};
 use onebox_schema::options;
 use onebox_schema::public_names::PublicName;
+use onebox_service::difference::Types;
 use onebox_service::personal::PersonalFields;
 use onebox_service::{Code, EventId, EventInfo, MethodId, Outcome, Refusal, RefusalInfo, Schema};
 
@@ -59,6 +61,7 @@ pub(crate) struct LoadedSchema {
     /// Their messages have the public names.
     pub(crate) hooks: BTreeMap<String, (Hook, [ShapeRef; 2])>,
     sql: OnceLock<DeclaredQueries>,
+    types: OnceLock<Types>,
 }
 
 pub(crate) struct Event {
@@ -161,6 +164,7 @@ impl LoadedSchema {
             imported_refusals,
             tables,
             sql: OnceLock::new(),
+            types: OnceLock::new(),
         }
     }
 
@@ -188,6 +192,18 @@ impl LoadedSchema {
         let Schema { tables, descriptors, service, .. } = self.info;
         let queries = self.sql.get_or_init(|| DeclaredQueries::new(tables, descriptors, service));
         queries.run(self.info.info(method).name, access, request)
+    }
+
+    /// Returns the messages by their public names.
+    pub(crate) fn types(&self) -> &Types {
+        self.types.get_or_init(|| {
+            let descriptors = prost::Message::decode(self.info.descriptors);
+            let mut types = Types::of_descriptors(&descriptors.expect("the descriptors are valid"));
+            types.mark_personal(|message, number| {
+                self.personal.is_some_and(|it| it.is_personal(message, number))
+            });
+            types
+        })
     }
 
     pub(crate) fn table(&self, id: u32) -> &Table {

@@ -71,7 +71,9 @@ impl Binary {
     pub(super) fn run_verb(self, position: Option<usize>, matches: &ArgMatches) -> ExitCode {
         let Binary { service, workload, load, web } = self;
         let (workload, load) = (workload.as_deref(), Cell::new(load));
-        let context = Context { service, workload, load, web, position, settings: OnceCell::new() };
+        let settings = OnceCell::new();
+        let context =
+            Context { service, workload, load, web, position, has_stored_code: false, settings };
         exit_code(context.schema().name, verbs::run(&context, matches))
     }
 }

@@ -22,6 +22,8 @@ pub(crate) struct Context<'a> {
     pub(crate) web: &'static [WebFile],
     /// The position of the service, if the binary has several.
     pub(crate) position: Option<usize>,
+    /// The first module of a pushed service comes from the data, and not from the operator.
+    pub(crate) has_stored_code: bool,
     /// Empty until a verb needs the settings. The other verbs also run with invalid ones.
     pub(crate) settings: OnceCell<Settings>,
 }

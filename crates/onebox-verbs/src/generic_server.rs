@@ -17,10 +17,12 @@ pub use onebox_web::{folder_of_index, media_type};
 
 use super::admin_api::AdminApi;
 use super::context::{Context, NewWorkload, read_settings};
+pub use super::operate::consent::Consent;
 pub use super::operate::migrate::fill::{FillEnd, FillError, Fills};
 pub use super::operate::migrate::plan::TablePlan;
 pub use super::operate::migrate::survey::Survey;
 use super::operate::{indexes, repair};
+pub use super::stored_code::read_stored_code;
 use super::target::{Target, client_at, for_clients};
 pub use super::terminal::grouped;
 use super::{process, terminal, verbs};
@@ -86,6 +88,11 @@ pub fn run_verb(
     verbs::run(&context(service, workload), matches)
 }
 
+/// Like [`run_verb`], for a service whose first module is the result of [`read_stored_code`].
+pub fn run_with_stored_code(service: Arc<dyn Service>, matches: &ArgMatches) -> ExitCode {
+    exit_code(verbs::run(&Context { has_stored_code: true, ..context(service, None) }, matches))
+}
+
 /// Runs the verb `repair`, which then also accepts a function.
 pub fn run_repair(
     service: Arc<dyn Service>,
@@ -98,7 +105,7 @@ pub fn run_repair(
 
 fn context<'c>(service: Arc<dyn Service>, workload: Option<&'c NewWorkload<'c>>) -> Context<'c> {
     let (load, settings) = (Cell::new(None), OnceCell::new());
-    Context { service, workload, load, web: &[], position: None, settings }
+    Context { service, workload, load, web: &[], position: None, has_stored_code: false, settings }
 }
 
 /// Prints the error of a verb.

@@ -23,6 +23,7 @@ mod operate;
 mod process;
 mod serve;
 pub(crate) mod services;
+mod stored_code;
 mod target;
 mod terminal;
 mod unclear_command;

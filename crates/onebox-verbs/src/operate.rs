@@ -1,6 +1,7 @@
 //! The verbs that show or change a running cluster.
 
 pub(super) mod cluster;
+pub(super) mod consent;
 mod consumer;
 mod imports;
 pub(super) mod indexes;

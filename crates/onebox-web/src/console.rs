@@ -20,7 +20,7 @@ macro_rules! files {
 pub const FILES: &[WebFile] = files! {
     "console.css" "main.js" "api.js" "view.js" "changes.js" "cluster.js" "requests.js" "data.js"
     "events.js" "timers.js" "subscriptions.js" "tenants.js" "traffic.js" "counts.js" "lookup.js"
-    "sql.js" "workflows.js";
+    "sql.js" "versions.js" "workflows.js";
     WebFile { path: "/console/routes.js", content: onebox_admin::ROUTES_SCRIPT.as_bytes() }
 };
 

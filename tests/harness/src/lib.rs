@@ -17,5 +17,5 @@ pub use commands::{command_of, delayed, number_from};
 pub use ports::reserve_port;
 pub use server::Server;
 pub use test_folder::{TestFolder, file_names};
-pub use verbs::{Failure, exits_with, succeed, transcript, try_run};
+pub use verbs::{Failure, exits_with, succeed, transcript, try_run, with_consent};
 pub use waiting::{await_condition, await_condition_within};

@@ -58,3 +58,21 @@ fn execute(command: &mut Command) -> (Option<i32>, [String; 2]) {
     let text = |bytes| String::from_utf8(bytes).expect("the output is text");
     (ran.status.code(), [ran.stdout, ran.stderr].map(text))
 }
+
+/// Runs a verb as an operator who accepts its losses: a plain `--accept-loss` among the words is
+/// repeated with the names that the refusal prints.
+pub fn with_consent<E: std::fmt::Debug>(
+    words: &str,
+    run: impl Fn(&str) -> Result<String, E>,
+) -> Result<String, E> {
+    const FLAG: &str = "--accept-loss";
+    let result = run(words);
+    let text = result.as_ref().err().map(|error| format!("{error:?}")).unwrap_or_default();
+    let names = text
+        .split_once("To accept this, add --accept-loss=")
+        .map(|(_, rest)| rest.split(['\\', '"', '\n']).next().unwrap_or_default());
+    match names.filter(|_| words.split(' ').any(|word| word == FLAG)) {
+        Some(names) => run(&words.replace(FLAG, &format!("{FLAG}={names}"))),
+        None => result,
+    }
+}

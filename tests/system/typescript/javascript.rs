@@ -90,8 +90,9 @@ fn a_caught_refusal_leaves_no_events_and_apply_has_the_dates_of_node() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn the_check_names_a_variable_that_a_feature_changes_for_apply() {
-    let lines = ":\n  src/add_item.ts:10\n  src/add_item.ts:13\n  src/add_item.ts:14\n";
+fn the_check_names_each_variable_of_a_module_that_a_feature_changes() {
+    let lines = ["9: cache", "10: seen", "13: last", "14: counter", "15: calls"];
+    let lines = String::from_iter(lines.map(|it| format!("\n  {SOURCE}:{it}")));
     let project = project_of("shared", SHARED);
-    check_error(project.run("check"), &format!("put the value into the event{lines}"));
+    check_error(project.run("check"), &format!("see the change:{lines}\nKeep the value"));
 }

@@ -109,7 +109,7 @@ impl Node {
 
     fn push(&self, version: u32, tables: &[&str], script: &str) -> Result<String, String> {
         write(&self.project, version, tables, script);
-        self.run("push --unchecked --accept-loss")
+        test_harness::with_consent("push --unchecked --accept-loss", |words| self.run(words))
     }
 
     fn save(&self, id: u32, seat: u32) {

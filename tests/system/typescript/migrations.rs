@@ -149,13 +149,18 @@ impl Site {
         server.stop();
         project.run(&format!("archive verify --from {archive}")).unwrap();
         project.run(&format!("restore --from {archive} --data copy --events-only")).unwrap();
-        let restored = Site { server: project.serve(&["--data", "copy"], &[]), project };
+        // The check can edit the project, and pushes only to the copy.
+        let serve = |project: Project, data: &str| Site {
+            server: project.serve(&["--data", data], &[("ONEBOX_SERVICE", "stored")]),
+            project,
+        };
+        let restored = serve(project, "copy");
         check(&restored);
         let Site { server, project } = restored;
         server.stop();
         fs::remove_dir_all(project.path("copy")).unwrap();
         fs::remove_dir_all(project.0.join("archive")).unwrap();
-        Site::start(project)
+        serve(project, "data")
     }
 }
 
@@ -220,9 +225,9 @@ fn a_replay_has_the_version_of_apply_that_its_push_activates() {
         "remove the `since_version`, or push that index first",
     );
     project.edit(PROTO, index, "");
-    site.run("push --unchecked").unwrap();
+    site.run("push --unchecked --accept-loss=totals").unwrap();
     assert_eq!(site.add("default", 1).unwrap(), "220");
-    check_error(site.run("rollback"), "the tables that version 2 of apply fills");
+    check_error(site.run("rollback"), "the former rows of table totals");
 }
 
 #[test]
@@ -283,7 +288,7 @@ fn a_push_ends_an_unfinished_rebuild_with_the_old_rows() {
 
     // The scratch tables of the rebuild would double the sums of a replay.
     site.project.edit(PROTO, r#"name: "sums""#, r#"name: "sums" from_events: true"#);
-    site.run("push --trust-replay").unwrap();
+    site.run("push --trust-replay --accept-loss=sums").unwrap();
     site.check_restored(|it| it.check_rows("other", "SELECT sum FROM sums", &json!([[12]])));
 }
 

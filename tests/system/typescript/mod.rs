@@ -21,6 +21,7 @@ mod lookups;
 mod method_options;
 mod migrated_persons;
 mod migrations;
+mod mistakes;
 mod nodes;
 mod older_values;
 mod outer_variables;
@@ -39,6 +40,7 @@ mod runs;
 mod shop;
 mod simulation;
 mod staging;
+mod stored_code;
 mod table_changes;
 mod timers;
 mod upgraded_projects;
@@ -96,7 +98,7 @@ impl Project {
     }
 
     fn run(&self, words: &str) -> Result<String, String> {
-        run(self.command(&[]).args(words.split(' ')))
+        test_harness::with_consent(words, |words| run(self.command(&[]).args(words.split(' '))))
     }
 
     fn run_at(&self, server: &Server, words: &str) -> Result<String, String> {

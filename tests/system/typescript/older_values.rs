@@ -233,7 +233,7 @@ fn older_values_are_sealed_erased_and_named_in_the_receipt() {
     assert_contains(&replayed, "differences: 1;");
     site.run("archive compact").unwrap();
     site.run("archive verify").unwrap();
-    site.push(Source { is_rebuilt: true, ..MARKED }, "--yes ").unwrap();
+    site.push(Source { is_rebuilt: true, ..MARKED }, "--yes --accept-loss=members ").unwrap();
     assert_eq!(post(&server, "/find", json!({ "id": 3 }))["aliases"], json!(["third-of-3!"]));
     assert_eq!(post(&server, "/find", json!({ "mail": "mail-of-1!" }))["id"], 153);
     assert_eq!(post(&server, "/find", json!({ "id": 1 }))["mail"], "");
@@ -268,10 +268,10 @@ fn an_erasure_ends_the_rollback_of_a_mark() {
     let server = site.serve_without_keyring();
     post(&server, "/drop", member(1));
     site.push(MARKED, "").unwrap();
-    site.run("rollback --unchecked --at data").unwrap();
+    site.run("rollback --at data").unwrap();
     site.push(MARKED, "").unwrap();
     site.run("person erase 1 --yes --rows-only").unwrap();
-    check_error(site.run("rollback --unchecked --at data"), "the erasure of a person");
+    check_error(site.run("rollback --at data"), "the erasure of a person");
 }
 
 /// Without a terminal, the verb shows the person and erases nothing.

@@ -129,7 +129,7 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
     production.connect().succeed(&add("Casimir"));
     project.edit(PROTO, nick, "reserved 9;");
     project.edit("src/add_item.ts", " nick: name,", "");
-    verb("push --unchecked --accept-loss --at data");
+    verb("push --unchecked --accept-loss=items.nick --at data");
     verb(&format!("backup --to {archive} --at data"));
     production.stop();
 

@@ -1,8 +1,11 @@
 //! Changes of tables that take one edit and one push.
 
+mod conditions;
 mod conversions;
 mod dropped_tables;
 mod interruptions;
+mod meanings;
+mod outcomes;
 mod persons;
 mod replays;
 mod rollbacks;
@@ -59,7 +62,7 @@ type Step = (&'static [(&'static str, &'static str, &'static str)], &'static str
 const STEPS: [Step; 9] = [
     (
         &[(PROTO, "stars = 4;", LANGUAGE), (CODE, "stars: 5", "stars: 5, language: 'en'")],
-        r#"notes.language   new, "en" in N rows"#,
+        r#"notes.language   new, "en" in the stored rows"#,
     ),
     (
         &[
@@ -174,7 +177,7 @@ fn each_change_takes_one_push_under_load() {
                 "--at",
                 &format!("http://{}", nodes.server(0).address()),
             ]);
-            push.args(line.contains("dropped").then_some("--accept-loss"));
+            push.arg("--accept-loss=tags,counts");
             let began = std::time::Instant::now();
             let pushing = scope.spawn(move || push.output().unwrap());
             let is_filling = || {
@@ -226,7 +229,7 @@ fn each_change_takes_one_push_under_load() {
     project.run("check").unwrap();
     nodes.await_equal_digests();
     let move_tenant = || project.run_at(nodes.server(0), "tenant move other --to-partition 0");
-    check_error(move_tenant(), "a move would delete the rows that `export --dropped tags`");
+    check_error(move_tenant(), "a move would delete the rows that `export --dropped counts`");
     project.run_at(nodes.server(0), "migrate finish --wipe-after 1s").unwrap();
     await_condition("the tenant moves after the wipe", || move_tenant().is_ok());
     assert_eq!(send("other", write(0, 0, "moved"))["previousTitle"], models[1][&0].0);
@@ -306,7 +309,7 @@ fn a_refused_change_leaves_no_trace() {
     project.edit(PROTO, r#" [(onebox.field).backfill = "true"]"#, "");
     project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
     project.edit(CODE, "country: ''", "country: '', old: !!rows.notes.byTitle('first3')");
-    check_error(push(""), "the replay replaces the backfilled values of notes.old");
+    check_error(push(""), "and lose their backfilled or converted values");
     push("--accept-loss").unwrap();
     // The lookup finds the row 3, also while and after the row 170 has its title.
     assert_eq!(

@@ -72,7 +72,7 @@ fn a_new_field_neither_doubles_nor_strands_a_timer() {
     shop.run("push --unchecked").unwrap();
     act(&shop, "new", "join");
     check_error(shop.run("rollback"), "timers of Bill would have another key");
-    shop.run("rollback --unchecked").unwrap();
+    shop.run("rollback --accept-loss").unwrap();
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn pushed_code_never_takes_a_missing_field_for_the_answer_of_a_provider() {
     let old = shop.order("old");
     await_condition("the result is stored", || shop.notes("default") == "old");
     shop.project.edit(PROTO, "message Receipt {", "message Receipt { bool is_valid = 2;");
-    check_error(shop.run("push --unchecked"), "result of shop.v1.Charge lacks a new field");
+    check_error(shop.run("push --unchecked"), "the new field Receipt.is_valid has its default");
     shop.project.edit(PROTO, "bool is_valid", "optional bool is_valid");
     shop.run("push --unchecked").unwrap();
     for (run, expected) in [(old, "undefined"), (shop.order("new"), "true")] {
@@ -44,7 +44,7 @@ fn a_change_that_loses_names_code_or_runs_needs_a_flag() {
     shop.run("push --unchecked").unwrap();
     shop.order("");
     check_error(shop.run("rollback"), "cannot continue run 1 of tenant default");
-    shop.run("rollback --unchecked").unwrap();
+    shop.run("rollback --accept-loss=runs:Order").unwrap();
 
     project.edit(PROTO, "id: 3 }; string text", "id: 3 }; string biography");
     (0..2).for_each(|_| project.edit(PROTO, "PayRequest", "Payment"));
@@ -178,7 +178,7 @@ fn a_parked_result_prevents_a_new_field_without_presence() {
     await_condition("the result is parked", || shop.run("messages").unwrap().contains(".parked"));
     shop.project.edit(SOURCE, "IS_BROKEN = true", "IS_BROKEN = false");
     shop.project.edit(PROTO, "message Receipt {", "message Receipt { bool is_valid = 2;");
-    check_error(shop.run("push --unchecked"), "waiting shop.v1.ChargedRequest of tenant default");
+    check_error(shop.run("push --unchecked"), "--accept-loss=messages:Charged.response.is_valid");
     shop.project.edit(PROTO, "bool is_valid", "optional bool is_valid");
     shop.run("push --unchecked").unwrap();
     await_condition("the result runs", || shop.notes("default") == "throws");
@@ -197,7 +197,7 @@ fn a_version_without_a_registered_compensation_does_not_end_its_run() {
     let run = shop.order("");
     check_error(shop.run("rollback"), "has 0 of its 1 compensations");
 
-    shop.run("rollback --unchecked").unwrap();
+    shop.run("rollback --accept-loss=runs:Order").unwrap();
     shop.decide(&run, &["cancel"]);
     await_condition("the run is parked", || shop.admin("workflows").contains("0 of its 1"));
     shop.run("push --unchecked").unwrap();
@@ -248,7 +248,7 @@ fn results_that_the_check_has_missed_wait_until_a_new_field_is_optional() {
     });
 
     shop.project.edit(PROTO, "bool is_valid", "optional bool is_valid");
-    shop.run("push --unchecked").unwrap();
+    shop.run("push --unchecked --accept-loss").unwrap();
     shop.run(&format!("workflows retry {run}")).unwrap();
     assert_eq!(shop.result(&run), "undefined");
     await_condition("the reply runs", || shop.notes("default") == "charged throws");

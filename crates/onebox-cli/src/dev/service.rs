@@ -55,6 +55,7 @@ impl Running {
             .args(["serve", "--dev", "--data"])
             .arg(data)
             .arg("--stop-at-end-of-input")
+            .args((binary == crate::server::path()).then_some("--before-push"))
             .env("ONEBOX_LOG_FORMAT", "json")
             .env(
                 "ONEBOX_LOG_LEVEL",

@@ -1,5 +1,5 @@
-//! Turns written partitions into a cluster: applies their logs, begins the timeline, makes the added
-//! partitions agree with their list, and checks that the rows fit together.
+//! Turns written partitions into a cluster: applies their logs, begins the timeline, cancels fills,
+//! makes the added partitions agree with their list, and checks that the rows fit together.
 
 use onebox_replica::capabilities::api_keys;
 use onebox_replica::capabilities::growth::{Growth, GrowthCommand, last_destination};
@@ -10,6 +10,7 @@ use onebox_service::person::Sealing;
 use onebox_service::{Format, format};
 use onebox_store::LogIndex;
 
+use super::fills::Fills;
 use super::offline_replica::OfflineReplica;
 use super::{Error, Inconsistency, Purpose, Target, Written};
 use crate::consistent_cut::{self, Cluster, ConsistentCut, Ties};
@@ -30,7 +31,7 @@ pub struct Copied {
 pub struct Completed {
     /// The number of partitions of each service.
     pub partitions: Vec<u32>,
-    /// Names the misfits, and the partitions that begin empty.
+    /// Names the misfits, the unfinished changes of tables, and the partitions that begin empty.
     pub warnings: String,
     /// Names the API keys that are valid.
     pub api_keys: String,
@@ -88,11 +89,14 @@ impl Copied {
                 target,
                 mentioned: Mentioned::default(),
                 format: Format::OLDEST,
+                fills: Fills::default(),
                 completed: &mut completed,
             };
             for (partition, written) in (0..).zip(written) {
                 ties.push(directory.complete_partition(partition, written)?);
             }
+            let warnings = directory.fills.settle(|partition| directory.open(partition))?;
+            directory.completed.warnings += &warnings;
             directory.reconcile(written)?;
         }
         let misfits = consistent_cut::misfits(&self.clusters, &ties);
@@ -113,6 +117,7 @@ struct Directory<'d> {
     mentioned: Mentioned,
     /// The format of the first partition.
     format: Format,
+    fills: Fills,
     completed: &'d mut Completed,
 }
 
@@ -137,6 +142,7 @@ impl<'d> Directory<'d> {
                 EndedTimeline { id: written.timeline.unwrap_or(ended), last: written.last.index };
             replica.execute(PartitionCommand::BeginTimeline(ended))?;
             self.mark(&mut replica)?;
+            self.fills.add(partition, replica.view())?;
             if partition == 0 {
                 self.format = format::active(replica.view())?;
                 if Sealing::read(replica.view())?.generation > 0 {

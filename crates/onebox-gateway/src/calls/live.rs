@@ -51,7 +51,8 @@ pub(crate) async fn stream(
     let (mut messages, response) = Messages::open(gateway, parts)?;
     messages.send_shared(watch.begin().await?.text).await;
     let (updates, received) = mpsc::channel(1);
-    erased::spawn(forward(watch, None, updates));
+    let path = parts.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
+    erased::spawn(forward((watch, path), None, updates));
     let stream = Stream {
         gateway: Arc::clone(gateway),
         headers: parts.headers.clone(),
@@ -90,7 +91,7 @@ pub(crate) fn stream_of_several(
         match watch_of(gateway, &parts.headers, path) {
             Ok(watch) => {
                 methods.push(watch.method());
-                erased::spawn(forward(watch, Some(number), updates.clone()));
+                erased::spawn(forward((watch, path.to_string()), Some(number), updates.clone()));
             }
             Err(problem) => {
                 let refused = Message::of_problem(gateway, "refused", &problem);
@@ -140,10 +141,17 @@ fn watch_of(
 }
 
 /// Passes the messages of a watch to its stream. A slow client misses results, but not the last one.
-async fn forward(mut watch: Watch, number: Option<usize>, updates: mpsc::Sender<Update>) {
+/// The stream ends if a push gives the path another request, so that the client connects again.
+async fn forward(
+    (mut watch, path): (Watch, String),
+    number: Option<usize>,
+    updates: mpsc::Sender<Update>,
+) {
+    let mut outdated = Box::pin(watch.outdated(path));
     loop {
         let message = tokio::select! {
             () = updates.closed() => return,
+            () = &mut outdated => Ok(None),
             message = watch.next() => message,
         };
         let is_last = !matches!(message, Ok(Some(_)));

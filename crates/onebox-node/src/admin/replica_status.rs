@@ -44,6 +44,7 @@ impl From<ClusterStatus> for ReplicaStatus {
             is_copy: it.is_copy,
             has_expired_certificate: it.has_expired_certificate,
             has_personal_fields: it.has_personal_fields,
+            refuses_writes: it.refuses_writes,
             log: ReplicaLog {
                 term: it.term,
                 last: it.last,
@@ -108,6 +109,7 @@ impl TryFrom<ReplicaStatus> for ClusterStatus {
             is_copy: it.is_copy,
             has_expired_certificate: it.has_expired_certificate,
             has_personal_fields: it.has_personal_fields,
+            refuses_writes: it.refuses_writes,
             term: log.term,
             last: log.last,
             last_term: log.last_term,

@@ -101,6 +101,8 @@ pub struct ClusterStatus {
     pub archive_url: String,
     /// Whether the node has not tried to read its archive yet, so that `rival` is unknown.
     pub is_archive_unread: bool,
+    /// Whether the node leads, and refuses writes for lack of disk space.
+    pub refuses_writes: bool,
 }
 
 impl ClusterStatus {
@@ -151,6 +153,7 @@ impl ClusterStatus {
             restorable_until: self.restorable_until,
             is_copy: self.is_copy,
             has_expired_certificate: self.has_expired_certificate,
+            refuses_writes: self.refuses_writes,
         }
     }
 
@@ -310,6 +313,7 @@ fn convert(hello: Hello, status: StatusMessage, is_relayed: bool) -> ClusterStat
         rival: status.rival,
         archive_url: status.archive_url,
         is_archive_unread: status.is_archive_unread,
+        refuses_writes: status.refuses_writes,
         restorable_until: (status.restorable_until != 0).then_some(Time(status.restorable_until)),
     }
 }

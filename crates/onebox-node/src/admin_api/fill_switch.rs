@@ -6,14 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_admin::Problem;
 use onebox_gateway::erased;
 use onebox_replica::capabilities::migrations::FillState;
 use onebox_service::migration::fill::{Fill, SwitchOrder};
 use onebox_service::{Keyspace, Outcome};
 use tokio::time::Instant;
 
-use super::{AdminApi, problems, rejected};
+use super::{AdminApi, rejected};
 use crate::machine::beat;
 use crate::partitions::fills::{self, Fills};
 use crate::partitions::pushes;
@@ -21,6 +20,7 @@ use crate::partitions::version_check::Switch;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const DEPLOYMENT_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const UNRECORDED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// With many tenants, the pause after a poll is so many times as long as the poll.
 const PAUSE_FACTOR: u32 = 2;
 
@@ -30,6 +30,10 @@ impl AdminApi {
         if self.partitions.service().pushed().is_none() {
             return self.end_deployments().await;
         }
+        tokio::join!(self.switch_when_ready(), self.cancel_unrecorded_fills());
+    }
+
+    async fn switch_when_ready(&self) {
         let (mut searched, mut reported) = (None, None);
         loop {
             beat::wait(POLL_INTERVAL).await;
@@ -39,12 +43,10 @@ impl AdminApi {
                 continue;
             };
             let fill = erased::spawn_blocking(move || fills::running(&view)).await.ok().flatten();
-            let Some((order, fill)) = fill.and_then(|fill| Some((fill.order?, fill))) else {
+            let Some(fill) = fill else { continue };
+            let Some(order) = fill.order.as_ref().filter(|order| !order.is_stopped) else {
                 continue;
             };
-            if order.is_stopped {
-                continue;
-            }
             let began = Instant::now();
             let problem = self.advance_fill(&fill, order).await.err().map(|it| it.message);
             if let Some(detail) = problem.as_ref().filter(|_| problem != reported) {
@@ -52,6 +54,25 @@ impl AdminApi {
             }
             (searched, reported) = (None, problem);
             tokio::time::sleep((PAUSE_FACTOR * began.elapsed()).min(Duration::from_secs(2))).await;
+        }
+    }
+
+    /// Runs on the leaders of the other partitions.
+    async fn cancel_unrecorded_fills(&self) {
+        loop {
+            beat::wait(UNRECORDED_POLL_INTERVAL).await;
+            for handle in self.partitions.all().skip(1) {
+                let status = handle.status().filter(|status| status.replica.is_leader);
+                let Some(fill) = status.and_then(|status| status.fill) else { continue };
+                let (module, is_rollback) = (fill.module, fill.is_rollback);
+                let fills = Fills { partitions: &self.partitions, module, is_rollback };
+                if let Err(refusal) = fills.cancel_if_unrecorded(handle).await {
+                    tracing::debug!(
+                        detail = refusal.message,
+                        "cannot compare a fill with partition 0"
+                    );
+                }
+            }
         }
     }
 
@@ -72,7 +93,7 @@ impl AdminApi {
         }
     }
 
-    async fn advance_fill(&self, fill: &Fill, order: SwitchOrder) -> Outcome<()> {
+    async fn advance_fill(&self, fill: &Fill, order: &SwitchOrder) -> Outcome<()> {
         let (module, is_rollback) = (fill.module.clone(), fill.is_rollback);
         let fills = Fills { partitions: &self.partitions, module, is_rollback };
         let count = self.partitions.all().count();
@@ -86,12 +107,12 @@ impl AdminApi {
         };
         // A partition that was added meanwhile refuses the switch until the next round has filled it.
         if result.as_ref().is_err_and(fills::is_lasting) && count == self.partitions.all().count() {
-            fills.withdraw(Some(SwitchOrder { is_stopped: true, ..order })).await?;
+            fills.withdraw(Some(SwitchOrder { is_stopped: true, ..order.clone() })).await?;
         }
         result
     }
 
-    async fn switch_as_ordered(&self, fill: &Fill, order: SwitchOrder) -> Outcome<()> {
+    async fn switch_as_ordered(&self, fill: &Fill, order: &SwitchOrder) -> Outcome<()> {
         let _one_at_a_time = self.compilations.acquire().await;
         let registries = pushes::registries(&self.partitions).await?;
         let first = &registries[0];
@@ -106,21 +127,12 @@ impl AdminApi {
             module: module.id(),
             is_rollback: fill.is_rollback,
             tenants: Vec::new(),
-            accepts_loss: order.accepts_loss,
+            accepted: order.accepted.clone(),
+            accepts_all: order.accepts_loss,
             may_park_runs: order.may_park_runs,
         };
         self.check_and_switch(&module.caller, "", &registries, &switch).await?;
         tracing::info!(version = %fill.module(), "switched to the filled tables");
         Ok(())
-    }
-
-    /// Returns the problem of a fill that waits for a command or a restart, if this node has partition 0.
-    pub(super) async fn stopped_fill(&self, program: &str) -> Option<Problem> {
-        let view = self.partitions.first().published_view()?;
-        let fill = self.read(move || Ok(fills::running(&view))).await.ok()??;
-        if fill.deployment.is_some() {
-            return Some(problems::of_deployment(program, &self.address()));
-        }
-        fill.order?.is_stopped.then(|| problems::of_stopped_fill(&fill, program, &self.address()))
     }
 }

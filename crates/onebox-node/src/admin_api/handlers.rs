@@ -8,7 +8,9 @@ use onebox_gateway::{AdminRequest, erased};
 use onebox_service::{Code, Outcome, Refusal};
 use serde_json::{Value, json};
 
-use super::{AdminApi, chaos, data, duplicates, fields_of, internal, moves, rows, workflows};
+use super::{
+    AdminApi, chaos, data, duplicates, fields_of, fill_progress, internal, moves, rows, workflows,
+};
 
 pub(super) async fn execute(
     api: &Arc<AdminApi>,
@@ -45,6 +47,7 @@ pub(super) async fn execute(
         ListVersions(_) => api.list_versions().await?,
         GetBundle(id) => api.bundle(&id.version).await?,
         ChangeVersion(change) => api.change_version(&call.caller, &change).await?,
+        GetFillProgress(_) => fill_progress::list(&api.partitions).await?,
         ListModules(_) => api.list_modules().await?,
         ChangeModule(change) => api.change_functions(&call.caller, &change).await?,
         StartBatch(new) => {

@@ -1,5 +1,6 @@
 //! Turns the reports of the members into problems: a cause in words, and the command that helps.
 
+mod fills;
 mod machines;
 mod secrets;
 
@@ -7,7 +8,6 @@ use onebox_admin::{Partition, Problem};
 use onebox_replica::capabilities::census::{self, Findings};
 use onebox_replica::verdict::{ArchiveDefect, Defect, ReplicaDefect};
 use onebox_service::Service;
-use onebox_service::migration::fill::Fill;
 use onebox_service::pushed::outdated_module;
 
 use self::machines::{of_disk, of_leader_zone, of_processor, of_refused_writes, of_slow_links};
@@ -45,6 +45,13 @@ pub(super) fn find(cluster: &Cluster, program: &str, at: &str) -> Vec<Problem> {
     problems.extend(grouped((0..cluster.partitions.len()).flat_map(|number| {
         of_load(cluster, number, &busiest, &command).into_iter().map(move |it| (number, it))
     })));
+    let numbers = 0..cluster.partitions.len();
+    let mut of_fills =
+        Vec::from_iter(numbers.filter_map(|it| fills::of_fill(cluster, it, &command)));
+    // All partitions have the same fill.
+    of_fills.sort_by(|one, other| one.title.cmp(&other.title));
+    of_fills.dedup_by(|one, other| one.title == other.title);
+    problems.extend(of_fills);
     if cluster.partitions.iter().any(|partition| partition.voters.len() == 2) {
         let title = "Two voters tolerate no failure".to_owned();
         let join = format!("{program} serve --peer-listen ADDRESS --peers {at}");
@@ -99,15 +106,6 @@ pub(super) fn of_placement(obstacle: &str, program: &str, at: &str) -> Problem {
     new("placement", title, &advice, &format!("{program} cluster plan --at {at}"))
 }
 
-pub(super) fn of_stopped_fill(fill: &Fill, program: &str, at: &str) -> Problem {
-    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
-    let verb = if fill.is_rollback { "rollback to" } else { "push of" };
-    let title = format!("The {verb} version {} has stopped before its switch", fill.module());
-    let advice = "The old tables serve, and no tenant can move. Repeat the command, which prints the \
-                  reason and cancels the fill. This command lists the failed tenants:";
-    new("fillStopped", title, advice, &format!("{program} migrate status --at {at}"))
-}
-
 pub(super) fn of_outdated_code(service: &dyn Service, program: &str, at: &str) -> Option<Problem> {
     let (module, refusal) = outdated_module(service)?;
     let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
@@ -118,14 +116,6 @@ pub(super) fn of_outdated_code(service: &dyn Service, program: &str, at: &str) -
     );
     let problem = new("codeOutdated", title, &advice, &format!("{program} push --at {at}"));
     Some(Problem { is_critical: true, ..problem })
-}
-
-pub(super) fn of_deployment(program: &str, at: &str) -> Problem {
-    let at = crate::peers::admin_socket::directory(at).unwrap_or(at);
-    let title = "The deployment of a build with other tables has not ended".to_owned();
-    let advice = "Each write updates the tables of both builds, and no tenant can move. Complete `migrate \
-                  prepare` and restart each node, or run `migrate cancel`. This command shows the next step:";
-    new("deployment", title, advice, &format!("{program} migrate status --at {at}"))
 }
 
 type Command<'c> = &'c dyn Fn(&str) -> String;
@@ -159,6 +149,7 @@ fn of_defect(partition: usize, defect: &Defect, command: Command<'_>) -> Option<
         // The problems of leaders and members name the causes of these, or they pass at once.
         Defect::MembersUnknown
         | Defect::MembersChanging
+        | Defect::WritesRefused
         | Defect::Replica(_, ReplicaDefect::Unreachable | ReplicaDefect::Remote)
         | Defect::Replica(_, ReplicaDefect::NotReady(_) | ReplicaDefect::Damaged)
         | Defect::Replica(_, ReplicaDefect::CertificateExpired)
@@ -339,6 +330,7 @@ fn largest(member: &Member, value: fn(&Replica) -> u64) -> u64 {
 mod tests {
     use super::*;
     use crate::directory::space::{Space, Volume};
+    use crate::partition::running_fill::RunningFill;
     use crate::partitions::node_report::{SpareDefect, Zones};
     use crate::peers::round_trips::RoundTrip;
 
@@ -422,6 +414,28 @@ mod tests {
             },
             &["Partition 0 is overloaded: 7 recent calls were refused (also in 2)"],
         );
+    }
+
+    #[test]
+    fn a_stopped_fill_is_named_in_any_partition() {
+        fn fill_second(cluster: &mut Cluster, is_stopped: bool, lacks_room: bool) {
+            cluster.partitions = vec![cluster.partitions[0].clone(); 2];
+            let fill = Some(RunningFill { version: "f1".into(), is_stopped, ..Default::default() });
+            for report in cluster.members.iter_mut().flat_map(|it| &mut it.report) {
+                let (fill, first) = (fill.clone(), report.replicas[0].clone());
+                report.replicas.push(Replica { fill, lacks_room_to_fill: lacks_room, ..first });
+            }
+        }
+        check(|it| fill_second(it, false, false), &[]);
+        check(
+            |it| fill_second(it, true, false),
+            &["The push of version f1 has stopped before its switch"],
+        );
+        let problems = check(
+            |it| fill_second(it, false, true),
+            &["The push of version f1 has stopped for lack of disk space"],
+        );
+        assert_eq!(problems[0].command, "shop rollback f1 --at a:1");
     }
 
     #[test]

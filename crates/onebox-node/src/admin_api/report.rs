@@ -126,7 +126,7 @@ impl Member {
         self.report.iter().flat_map(|report| &report.replicas).filter(|it| !it.is_remote)
     }
 
-    fn replica(&self, partition: usize) -> Option<&Replica> {
+    pub(super) fn replica(&self, partition: usize) -> Option<&Replica> {
         self.report.as_ref()?.replicas.get(partition).filter(|it| !it.is_remote)
     }
 }

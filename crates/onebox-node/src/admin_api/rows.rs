@@ -70,7 +70,7 @@ pub(super) fn count(read: &TenantRead, query: RowQuery) -> Outcome<RowCount> {
         bytes += key.len() + value.len();
         ControlFlow::Continue(())
     })?;
-    Ok(RowCount { count: count as u64, next })
+    Ok(RowCount { count: count as u64, next, bytes: bytes as u64 })
 }
 
 impl Selection {

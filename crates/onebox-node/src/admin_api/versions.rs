@@ -6,8 +6,8 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox_admin::{
-    Bundle, ChangedVersion, Version, VersionChange, VersionChangeAction as Action, VersionList,
-    VersionNode,
+    Bundle, ChangedVersion, Loss, Version, VersionChange, VersionChangeAction as Action,
+    VersionList, VersionNode,
 };
 use onebox_gateway::check_tenant_name;
 use onebox_service::function::ModuleId;
@@ -24,7 +24,7 @@ use super::{AdminApi, invalid, rejected};
 use crate::partitions::fills::Fills;
 use crate::partitions::pushes::{self, Activation, RUST_BUILD};
 use crate::partitions::tenant_search::find_tenant;
-use crate::partitions::version_check::{Check, Progress, Switch};
+use crate::partitions::version_check::{Check, Preview, Progress, Switch};
 
 /// The time for which one request with a cursor checks runs.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(1);
@@ -47,24 +47,14 @@ impl AdminApi {
                 let code = code_of(&request.code)?;
                 pushes::store(&self.partitions, code, (name_of(&request.name)?, caller)).await?
             }
+            Action::Check => return self.preview(request, &registries).await,
             Action::Activate | Action::Rollback => {
                 let module = self.prepare_switch(request, &mut registries).await?;
-                let issuers = self.settings.gateway.all_issuers();
-                let switch = Switch {
-                    module,
-                    is_rollback: request.action == Action::Rollback,
-                    tenants: self.trial_tenants(&request.tenants).await?,
-                    accepts_loss: request.accept_loss,
-                    may_park_runs: request.unchecked,
-                    needs_decisions: !issuers.is_empty(),
-                    has_bare_jwts: issuers.iter().any(|it| it.name.is_empty())
-                        && self.settings.gateway.shared_callers.is_empty(),
-                };
+                let switch =
+                    self.switch_of(request, (module, request.action == Action::Rollback)).await?;
                 let check = self.check_and_switch(caller, &request.cursor, &registries, &switch);
                 if let Some(progress) = check.await? {
-                    let cursor = Some(STANDARD.encode(progress.encode_to_vec()));
-                    let checked_runs = Some(progress.runs);
-                    return Ok(ChangedVersion { version: None, checked_runs, cursor });
+                    return Ok(unfinished(&progress));
                 }
                 module
             }
@@ -73,6 +63,51 @@ impl AdminApi {
         let tenants = request.tenants.join(",");
         tracing::info!(caller, action, version = %module, tenants, "changed the pushed service");
         Ok(ChangedVersion { version: Some(module.to_string()), ..ChangedVersion::default() })
+    }
+
+    async fn switch_of(
+        &self,
+        request: &VersionChange,
+        (module, is_rollback): (ModuleId, bool),
+    ) -> Outcome<Switch> {
+        let issuers = self.settings.gateway.all_issuers();
+        Ok(Switch {
+            module,
+            is_rollback,
+            tenants: self.trial_tenants(&request.tenants).await?,
+            accepted: request.accepted_losses.clone(),
+            accepts_all: false,
+            may_park_runs: false,
+            needs_decisions: !issuers.is_empty(),
+            has_bare_jwts: issuers.iter().any(|it| it.name.is_empty())
+                && self.settings.gateway.shared_callers.is_empty(),
+        })
+    }
+
+    /// Lists the losses of the push of a bundle, or of the rollback of a version, and changes nothing.
+    async fn preview(
+        &self,
+        request: &VersionChange,
+        registries: &[Registry],
+    ) -> Outcome<ChangedVersion> {
+        let code = (!request.code.is_empty()).then(|| code_of(&request.code)).transpose()?;
+        let module = match &code {
+            Some(code) => ModuleId::of(code),
+            None => named(&request.version, registries)?,
+        };
+        if code.is_none() {
+            registries.iter().try_for_each(|it| it.check_rollback(module))?;
+        }
+        let switch = self.switch_of(request, (module, code.is_none())).await?;
+        let (progress, until) = position_of(&request.cursor)?;
+        let mut check = Check::new(&self.partitions, registries, &switch, progress);
+        check.preview = Preview { code, reads_rows: request.reads_rows };
+        if !check.run(until).await? {
+            return Ok(unfinished(&check.progress));
+        }
+        let losses =
+            check.progress.losses.into_iter().map(|it| Loss { name: it.name, text: it.text });
+        Ok(ChangedVersion { losses: losses.collect(), ..ChangedVersion::default() })
     }
 
     /// Returns the progress of an unfinished check. Without a cursor, it takes as long as it needs.
@@ -87,16 +122,13 @@ impl AdminApi {
             registries.iter().try_for_each(|it| it.check_rollback(switch.module))?;
         }
         check_fills(registries, switch)?;
-        let bytes = STANDARD.decode(cursor.strip_prefix("start").unwrap_or(cursor)).ok();
-        let progress = bytes.and_then(|it| Progress::decode(&it[..]).ok());
-        let progress =
-            progress.ok_or_else(|| invalid("field cursor: use start, or the last cursor"))?;
-        let until = (!cursor.is_empty()).then(|| Instant::now() + CHECK_TIME_MAX);
+        let (progress, until) = position_of(cursor)?;
         let (partitions, module) = (&*self.partitions, switch.module);
         let mut check = Check::new(partitions, registries, switch, progress);
         if !check.run(until).await? {
             return Ok(Some(check.progress));
         }
+        check.check_consent()?;
         let activation = Activation { module, caller, tenants: &switch.tenants };
         let commands = match switch.is_rollback {
             true => None,
@@ -159,6 +191,7 @@ impl AdminApi {
                 id: module.id().to_string(),
                 name: module.name.clone(),
                 caller: module.caller.clone(),
+                plan: module.service.as_ref().map(|it| it.plan.clone()).unwrap_or_default(),
                 activated_at: module.activated_at.map(|at| Timestamp::from(Time(at)).to_string()),
                 tenants: module.trial_tenants().to_vec(),
                 dependent_data: copies()
@@ -190,6 +223,24 @@ impl AdminApi {
                 .iter()
                 .find_map(|it| Some(ModuleId(it.filling[..].try_into().ok()?).to_string())),
         })
+    }
+}
+
+/// Returns the progress of a check, and the end of the time for one request.
+fn position_of(cursor: &str) -> Outcome<(Progress, Option<Instant>)> {
+    let bytes = STANDARD.decode(cursor.strip_prefix("start").unwrap_or(cursor)).ok();
+    let progress = bytes.and_then(|it| Progress::decode(&it[..]).ok());
+    let progress =
+        progress.ok_or_else(|| invalid("field cursor: use start, or the last cursor"))?;
+    Ok((progress, (!cursor.is_empty()).then(|| Instant::now() + CHECK_TIME_MAX)))
+}
+
+fn unfinished(progress: &Progress) -> ChangedVersion {
+    ChangedVersion {
+        cursor: Some(STANDARD.encode(progress.encode_to_vec())),
+        checked_runs: Some(progress.runs),
+        checked_messages: Some(progress.messages),
+        ..ChangedVersion::default()
     }
 }
 

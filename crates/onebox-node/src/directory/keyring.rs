@@ -58,11 +58,27 @@ impl Keyring {
         if settings.keyring.is_empty() && settings.master_key.is_empty() {
             return Ok(Keyring::default());
         }
-        let file = KeyringFile::locate(schema, settings)?;
+        let file = KeyringFile::locate(schema.name, settings)?;
         let (tree, _) = file.lock().and_then(|_lock| file.read())?;
+        Ok(Keyring::of(file, tree))
+    }
+
+    /// Opens the keyrings of all services in the folder that the settings name. Skips those that cannot
+    /// be opened.
+    pub fn open_all(settings: &Settings) -> Vec<Keyring> {
+        let open = |entry: fs::DirEntry| {
+            let name = entry.file_name().into_string().ok()?;
+            let file = KeyringFile::locate(name.strip_suffix(".keyring")?, settings).ok()?;
+            let (tree, _) = file.lock().and_then(|_lock| file.read()).ok()?;
+            Some(Keyring::of(file, tree))
+        };
+        fs::read_dir(&settings.keyring).into_iter().flatten().flatten().filter_map(open).collect()
+    }
+
+    fn of(file: KeyringFile, tree: KeyTree) -> Keyring {
         let persons = tree.person_keys();
         let (tree, claim) = (Mutex::new(tree), Mutex::default());
-        Ok(Keyring(Some(Arc::new(OpenKeyring { file, tree, persons, claim }))))
+        Keyring(Some(Arc::new(OpenKeyring { file, tree, persons, claim })))
     }
 
     /// Creates the keyring of a new cluster. Returns its path.
@@ -86,7 +102,7 @@ impl Keyring {
         settings: &Settings,
         tree: &KeyTree,
     ) -> Result<PathBuf, String> {
-        let file = KeyringFile::locate(schema, settings)?;
+        let file = KeyringFile::locate(schema.name, settings)?;
         Folder::open(&file.folder).map_err(|fault| fault.to_string())?;
         let _lock = file.lock()?;
         if file.path().try_exists().map_err(|error| file.failure("read", error))? {
@@ -100,7 +116,7 @@ impl Keyring {
     /// # Errors
     /// The file cannot be read or written.
     pub fn rotate(schema: &Schema, settings: &Settings) -> Result<(), String> {
-        let file = KeyringFile::locate(schema, settings)?;
+        let file = KeyringFile::locate(schema.name, settings)?;
         let _lock = file.lock()?;
         file.write(&file.read()?.0, &file.master_keys[0])
     }
@@ -180,7 +196,7 @@ impl OpenKeyring {
 }
 
 impl KeyringFile {
-    fn locate(schema: &Schema, settings: &Settings) -> Result<KeyringFile, String> {
+    fn locate(service: &str, settings: &Settings) -> Result<KeyringFile, String> {
         if settings.keyring.is_empty() || settings.master_key.is_empty() {
             return Err("encryption needs both settings keyring and master_key (see \
                         docs/operate/encryption.md)"
@@ -195,7 +211,7 @@ impl KeyringFile {
                 folder.display()
             ));
         }
-        let (name, source) = (format!("{}.keyring", schema.name), settings.master_key.clone());
+        let (name, source) = (format!("{service}.keyring"), settings.master_key.clone());
         Ok(KeyringFile { folder, name, master_keys: read_master_keys(&source)?, source })
     }
 

@@ -26,9 +26,10 @@ use crate::directory::data_format::partition_folders;
 
 /// The files with copies. Only [`change`] may write or remove them. The repair of `following`
 /// depends on `initialized`, which therefore comes first.
-const NAMES: [&str; 22] = [
+const NAMES: [&str; 23] = [
     "initialized",
     "archive-url",
+    "bundle",
     "cluster",
     "cluster-key",
     "floor",

@@ -66,6 +66,7 @@ use crate::partition::keyring_defect::KeyringDefect;
 use crate::partition::recent_load::RecentLoad;
 use crate::partition::recent_syncs::RecentSyncs;
 use crate::partition::run_ends::RunEnds;
+use crate::partition::running_fill::RunningFill;
 use crate::partition::turn_scheduler::{InputRejected, TurnScheduler};
 use crate::partition::watched_queries::WatchedQueries;
 use crate::peers::Peers;
@@ -109,6 +110,7 @@ pub(crate) struct PartitionStatus {
     /// The last spare copy of the keyring, in the first partition.
     pub(crate) spare_keyring: Option<KeyringSummary>,
     pub(crate) keyring_defect: Option<KeyringDefect>,
+    pub(crate) fill: Option<RunningFill>,
     /// The timelines that the current one continues.
     pub(crate) ended_timelines: EndedTimelines,
     /// The API keys, in the first partition.

@@ -111,6 +111,16 @@ impl Fills<'_> {
         self.send(self.partitions.first(), MigrationCommand { order, ..Verb::Back.into() }).await
     }
 
+    /// Cancels the fill that a partition had before this call, unless partition 0 has it, too. A fill
+    /// begins in partition 0 and switches there last, so nothing would end such a fill.
+    pub(crate) async fn cancel_if_unrecorded(&self, handle: &PartitionHandle) -> Outcome<()> {
+        let first = pushes::command(self.partitions.first(), Default::default()).await?;
+        if first.filling == self.module {
+            return Ok(());
+        }
+        self.send(handle, Verb::Cancel.into()).await
+    }
+
     async fn state_of(&self, handle: &PartitionHandle) -> Outcome<Option<FillState>> {
         let (mut worst, mut tenant) = (FillState::Ready, 0);
         loop {

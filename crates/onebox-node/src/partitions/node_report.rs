@@ -15,6 +15,7 @@ use crate::machine::mutex::lock;
 use crate::partition::handle::{PartitionHandle, PartitionStatus};
 use crate::partition::keyring_defect::KeyringDefect;
 use crate::partition::recent_load::LoadReport;
+use crate::partition::running_fill::RunningFill;
 use crate::partitions::Partitions;
 use crate::partitions::placement::Offer;
 use crate::peers::Peers;
@@ -87,6 +88,11 @@ pub(crate) struct Replica {
     pub(crate) sync_micros: u64,
     pub(crate) stall_micros: u64,
     pub(crate) is_disk_full: bool,
+    /// The replica leads, and its disk or those of a majority are nearly full.
+    pub(crate) refuses_writes: bool,
+    pub(crate) fill: Option<RunningFill>,
+    /// The replica leads, and its fill or migration waits for disk space.
+    pub(crate) lacks_room_to_fill: bool,
     pub(crate) has_damaged_entries: bool,
     /// `None` if the replica is not open.
     pub(crate) has_archive: Option<bool>,
@@ -207,13 +213,14 @@ impl Replica {
             restorable_until: self.restorable_until_micros.map(Time),
             is_copy: self.is_copy,
             has_expired_certificate: self.has_expired_certificate,
+            refuses_writes: self.refuses_writes,
         }
     }
 
     fn of(handle: &PartitionHandle) -> Replica {
         let (health, is_remote) = (handle.replica_health(), handle.is_remote());
         let load = lock(&handle.recent_load).report(handle.uptime());
-        let Some(PartitionStatus { replica, is_paused, is_copy, keyring_defect, .. }) =
+        let Some(PartitionStatus { replica, is_paused, is_copy, keyring_defect, fill, .. }) =
             handle.status()
         else {
             return Replica {
@@ -244,6 +251,9 @@ impl Replica {
             sync_micros: handle.recent_syncs.micros(),
             stall_micros: replica.sync_stall.unwrap_or(0),
             is_disk_full: replica.disk_low,
+            refuses_writes: replica.is_leader && replica.lacks_room,
+            fill,
+            lacks_room_to_fill: replica.lacks_room_to_fill,
             has_damaged_entries: replica.has_damaged_entries,
             has_archive: Some(replica.archive.is_some()),
             archive_failures: replica.archive.unwrap_or_default().failures,

@@ -130,7 +130,12 @@ pub(crate) async fn prepare_activation(
             let new = fetch(handle, module).await?;
             changes.insert(base, change(partitions, (handle, registry), new).await?);
         }
-        let change = ServiceChange { tenants: tenants.to_vec(), ..changes[&base].clone() };
+        let mut change = ServiceChange { tenants: tenants.to_vec(), ..changes[&base].clone() };
+        let format =
+            handle.published_view().and_then(|it| onebox_service::format::active(&it).ok());
+        if format < Some(onebox_service::Format::V7) {
+            change.plan.clear();
+        }
         commands.push(of_service(Verb::Activate, (module, caller), registry, change));
     }
     Ok(commands)

@@ -1,44 +1,39 @@
 //! The check before each push, trial and rollback: compares the version that will serve with the
-//! running one, and with the unfinished runs, waiting results and timers of all partitions.
+//! running one, and with the stored messages and unfinished runs of all partitions. Its result is one
+//! list of losses, each of which needs consent.
 //!
-//! The first pass stops no request. The leaders then hold their queues for a second pass over the
-//! runs that have changed, and for the switch.
+//! The first pass stops no request. The leaders then hold their queues for a second pass over what may
+//! have changed, and for the switch.
+
+mod comparison;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onebox_gateway::has_logins;
 use onebox_replica::PartitionCommand;
 use onebox_replica::capabilities::workflows::{
-    HOLD_MICROS_MAX, Journal, JournalCursor, JournalPage, RunOperation, WaitingMessage,
+    HOLD_MICROS_MAX, JournalCursor, JournalPage, RunOperation, StoredCursor, StoredPage,
     WorkflowCommand,
 };
+use onebox_service::difference::{Loss, check_consent};
 use onebox_service::function::ModuleId;
 use onebox_service::function::registry::Registry;
-use onebox_service::function::services::is_in_trial;
-use onebox_service::journal::EntryKind;
-use onebox_service::{Code, Outcome, Refusal, Service, journal_check};
+use onebox_service::{Code, Outcome, Refusal};
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use self::comparison::{Comparison, Modules};
 use super::Partitions;
 use super::leader_commands::send;
-use super::pushes::{FUNCTION_COMMAND_TIME_MAX, fetch, with_loader};
-use crate::access::open_methods;
+use super::pushes::{FUNCTION_COMMAND_TIME_MAX, with_loader};
 use crate::partition::handle::PartitionHandle;
-use crate::timer_keys::{Conflict, TimerKeys};
-
-const FIRST_LOGINS: &str = "with these first logins, only administrators keep their JWTs, and a login \
-    under the name of another JWT would own its rows; to keep both, log users in as KIND:ID, and set \
-    gateway.shared_callers to *";
-const FOR_NEW_FIELDS: &str = "make the field `optional` and handle its absence";
 
 /// With more unfinished runs, a hold would delay requests for too long.
 const HELD_RUNS_MAX: u64 = 10_000;
-/// With more timers, only the first pass reads them.
-const HELD_TIMERS_MAX: u64 = 100_000;
+/// With more stored messages, only the first pass reads them.
+const HELD_MESSAGES_MAX: u64 = 100_000;
 /// The wait for a leader. The other partitions are held meanwhile.
 const HOLD_COMMAND_TIME_MAX: Duration = Duration::from_micros(HOLD_MICROS_MAX / 2);
 
@@ -50,12 +45,24 @@ pub(crate) struct Switch {
     pub(crate) is_rollback: bool,
     /// The tenants of a new trial.
     pub(crate) tenants: Vec<String>,
-    pub(crate) accepts_loss: bool,
+    /// The names of the losses that have consent.
+    pub(crate) accepted: Vec<String>,
+    /// Like `may_park_runs`, a flag with which release 0.4.0 has begun a fill.
+    pub(crate) accepts_all: bool,
     pub(crate) may_park_runs: bool,
     /// The node accepts JWTs, so the new version must state who may call each method.
     pub(crate) needs_decisions: bool,
     /// The callers of some JWTs have names without a prefix, which a login could have, too.
     pub(crate) has_bare_jwts: bool,
+}
+
+/// The inputs of a check that no switch follows.
+#[derive(Clone, Default)]
+pub(crate) struct Preview {
+    /// The bundle of a push, which the cluster may lack.
+    pub(crate) code: Option<Vec<u8>>,
+    /// The check also converts and checks each row, as the fill would.
+    pub(crate) reads_rows: bool,
 }
 
 /// The position of a check that takes several requests.
@@ -72,19 +79,13 @@ pub(crate) struct Progress {
     #[prost(btree_map = "uint32, uint64", tag = "4")]
     began_at: BTreeMap<u32, u64>,
     #[prost(uint64, tag = "5")]
-    timers: u64,
-}
-
-/// The running version and the next one.
-struct Comparison {
-    modules: [ModuleId; 2],
-    switch: Switch,
-    old: Arc<dyn Service>,
-    new: Arc<dyn Service>,
-    incomplete_results: Vec<String>,
-    /// By the full name of the request.
-    timer_conflicts: BTreeMap<String, Conflict>,
-    has_workflows: bool,
+    pub(crate) messages: u64,
+    /// The key of the next stored message in the visited partition. `None` until its runs are read.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    next_stored: Option<Vec<u8>>,
+    /// The first loss of each name.
+    #[prost(message, repeated, tag = "7")]
+    pub(crate) losses: Vec<Loss>,
 }
 
 /// The part of a check that one request performs.
@@ -92,9 +93,10 @@ pub(crate) struct Check<'a> {
     partitions: &'a Partitions,
     registries: &'a [Registry],
     switch: &'a Switch,
+    pub(crate) preview: Preview,
     pub(crate) progress: Progress,
     last: Option<Arc<Comparison>>,
-    reads_timers: bool,
+    reads_messages: bool,
 }
 
 impl<'a> Check<'a> {
@@ -105,7 +107,16 @@ impl<'a> Check<'a> {
         mut progress: Progress,
     ) -> Check<'a> {
         progress.cursors.resize(registries.len(), JournalCursor::default());
-        Check { partitions, registries, switch, progress, last: None, reads_timers: true }
+        let preview = Preview::default();
+        Check {
+            partitions,
+            registries,
+            switch,
+            preview,
+            progress,
+            last: None,
+            reads_messages: true,
+        }
     }
 
     /// Continues the pass. Returns false if the time `until` has come before its end.
@@ -114,7 +125,7 @@ impl<'a> Check<'a> {
         let mut is_late = false;
         while (self.progress.visits as usize) < 2 * all.len() {
             let (handle, registry) = all[self.progress.visits as usize % all.len()];
-            match self.switch.modules_in(registry) {
+            match Modules::of(self.switch, registry) {
                 Some(_) if is_late => return Ok(false),
                 Some(modules) => self.check_page(handle, modules).await?,
                 None => self.progress.visits += 1,
@@ -124,22 +135,32 @@ impl<'a> Check<'a> {
         Ok(true)
     }
 
+    /// Refuses the switch unless each loss that the check has found has consent.
+    pub(crate) fn check_consent(&self) -> Outcome<()> {
+        let Switch { module, is_rollback, accepted, accepts_all, .. } = self.switch;
+        let losses = if *accepts_all { &[] } else { &self.progress.losses[..] };
+        check_consent(losses, accepted).map_err(|losses| {
+            let verb = if *is_rollback { "rollback" } else { "push" };
+            let message = format!("the {verb} of version {module} has losses:\n{losses}");
+            Refusal::platform(Code::FailedPrecondition, message)
+        })
+    }
+
     /// Checks what has changed since the first pass began, and switches before anything else changes.
     pub(crate) async fn finish(mut self, switch: impl Future<Output = Outcome<()>>) -> Outcome<()> {
-        if self.progress.runs > HELD_RUNS_MAX
-            || !self.last.as_ref().is_some_and(|it| it.reads_runs())
-        {
+        self.reads_messages = self.progress.messages <= HELD_MESSAGES_MAX;
+        let reads = |it: &Arc<Comparison>| it.reads_runs || !it.stored.kinds.is_empty();
+        if self.progress.runs > HELD_RUNS_MAX || !self.last.as_ref().is_some_and(reads) {
             return switch.await;
         }
         self.progress.visits = 0;
-        self.reads_timers = self.progress.timers <= HELD_TIMERS_MAX;
         for (partition, cursor) in (0..).zip(&mut self.progress.cursors) {
             *cursor = JournalCursor::default();
             cursor.changed_since = self.progress.began_at.get(&partition).copied().unwrap_or(0);
         }
         self.hold(true).await;
-        let result = match self.run(None).await {
-            Ok(_) => switch.await,
+        let result = match self.run(None).await.and_then(|_| self.check_consent()) {
+            Ok(()) => switch.await,
             Err(refusal) => Err(refusal),
         };
         self.hold(false).await;
@@ -157,180 +178,86 @@ impl<'a> Check<'a> {
         sends.join_all().await;
     }
 
-    async fn check_page(
+    async fn check_page(&mut self, handle: &PartitionHandle, modules: Modules) -> Outcome<()> {
+        let comparison = match self.last.take().filter(|it| it.modules == modules) {
+            Some(known) => known,
+            None => {
+                let inputs = (self.switch.clone(), self.preview.clone());
+                let new =
+                    Arc::new(Comparison::new(self.partitions, handle, modules, inputs).await?);
+                self.progress.add(new.losses.clone());
+                new
+            }
+        };
+        self.last = Some(Arc::clone(&comparison));
+        let losses = match self.progress.next_stored.take() {
+            None => self.check_runs(handle, comparison).await?,
+            Some(from) => self.check_stored(handle, comparison, from).await?,
+        };
+        self.progress.add(losses);
+        Ok(())
+    }
+
+    async fn check_runs(
         &mut self,
         handle: &PartitionHandle,
-        modules: [ModuleId; 2],
-    ) -> Outcome<()> {
-        let Check { partitions, switch, progress, last, reads_timers, .. } = self;
-        let comparison = match last.take().filter(|it| it.modules == modules) {
-            Some(known) => known,
-            None => Arc::new(Comparison::new(partitions, handle, modules, switch.clone()).await?),
-        };
-        *last = Some(Arc::clone(&comparison));
+        comparison: Arc<Comparison>,
+    ) -> Outcome<Vec<Loss>> {
+        let progress = &mut self.progress;
         let cursor = &mut progress.cursors[handle.partition as usize];
-        cursor.with_messages = !comparison.incomplete_results.is_empty();
-        cursor.with_timers = *reads_timers && !comparison.timer_conflicts.is_empty();
-        let JournalPage { journals, next, messages, time, timers, examined_timers } =
-            comparison.read_runs(handle, *cursor).await?;
-        progress.visits += u32::from(std::mem::replace(cursor, next) == next);
+        let JournalPage { journals, next, time } = match comparison.reads_runs {
+            true => read(handle, RunOperation::ReadUnfinished(*cursor)).await?,
+            false => JournalPage { next: *cursor, ..JournalPage::default() },
+        };
+        progress.next_stored = (std::mem::replace(cursor, next) == next).then(Vec::new);
         progress.runs += journals.len() as u64;
-        progress.timers += examined_timers;
         progress.began_at.entry(handle.partition).or_insert(time);
-        timers.iter().try_for_each(|it| comparison.check_timer(it))?;
-        with_loader(partitions, move |_| {
-            messages.iter().try_for_each(|it| comparison.check_message(it))?;
-            journals.iter().try_for_each(|it| comparison.check_run(it))
+        with_loader(self.partitions, move |_| {
+            Ok(journals.iter().filter_map(|it| comparison.check_run(it)).collect())
+        })
+        .await
+    }
+
+    /// Only the first visit reads these. The pass under the hold finds the tenants that have moved.
+    async fn check_stored(
+        &mut self,
+        handle: &PartitionHandle,
+        comparison: Arc<Comparison>,
+        from: Vec<u8>,
+    ) -> Outcome<Vec<Loss>> {
+        let is_first_visit = (self.progress.visits as usize) < self.registries.len();
+        if !self.reads_messages || !is_first_visit || comparison.stored == StoredCursor::default() {
+            self.progress.visits += 1;
+            return Ok(Vec::new());
+        }
+        let cursor = StoredCursor { from, ..comparison.stored.clone() };
+        let StoredPage { messages, next } = read(handle, RunOperation::ReadStored(cursor)).await?;
+        self.progress.visits += u32::from(next.is_empty());
+        self.progress.next_stored = Some(next).filter(|it| !it.is_empty());
+        self.progress.messages += messages.len() as u64;
+        with_loader(self.partitions, move |loader| {
+            let mut losses = loader.check_stored(comparison.code(), &messages)?;
+            losses.extend(messages.iter().filter_map(|it| comparison.check_timer(it)));
+            Ok(losses)
         })
         .await
     }
 }
 
-impl Switch {
-    fn timer_conflicts(&self, old: &dyn Service, new: &dyn Service) -> BTreeMap<String, Conflict> {
-        // The verb `rollback` has only one flag.
-        let is_waived = self.accepts_loss || (self.is_rollback && self.may_park_runs);
-        if is_waived || old.schema().descriptors == new.schema().descriptors {
-            return BTreeMap::new();
-        }
-        TimerKeys::of(new.schema()).conflicts(&TimerKeys::of(old.schema()).all())
-    }
-
-    /// Returns the running module of a partition and the next one, unless it has switched already.
-    fn modules_in(&self, registry: &Registry) -> Option<[ModuleId; 2]> {
-        match Vec::from_iter(registry.stack().map(|(module, _)| module.id()))[..] {
-            [.., below, top] if self.is_rollback && top == self.module => Some([top, below]),
-            _ if self.is_rollback => None,
-            [.., top] if top != self.module => Some([top, self.module]),
-            _ => {
-                Some([registry.serving_module()?.id(), self.module]).filter(|[old, new]| old != new)
+impl Progress {
+    fn add(&mut self, losses: Vec<Loss>) {
+        for loss in losses {
+            if self.losses.iter().all(|it| it.name != loss.name) {
+                self.losses.push(loss);
             }
         }
     }
 }
 
-impl Comparison {
-    async fn new(
-        partitions: &Partitions,
-        handle: &PartitionHandle,
-        modules: [ModuleId; 2],
-        switch: Switch,
-    ) -> Outcome<Comparison> {
-        let old = fetch(handle, modules[0]).await?;
-        let new = fetch(handle, modules[1]).await?;
-        with_loader(partitions, move |loader| {
-            loader.service_of(&new)?.check_is_runnable().map_err(|refusal| {
-                format!("version {} cannot serve: {}", modules[1], refusal.message)
-            })?;
-            if switch.needs_decisions && !switch.is_rollback {
-                open_methods::check(&*loader.service_of(&new)?).map_err(|it| it.message)?;
-            }
-            // A rollback restores names and code on purpose, and has the marks of dependent data.
-            let is_exempt = switch.accepts_loss || switch.is_rollback;
-            let mut losses = if is_exempt { Vec::new() } else { loader.losses(&old, &new)? };
-            let has_logins = |code| loader.service_of(code).map(|it| has_logins(it.schema()));
-            if switch.has_bare_jwts && !is_exempt && !has_logins(&old)? && has_logins(&new)? {
-                losses.push(FIRST_LOGINS.to_owned());
-            }
-            if !losses.is_empty() {
-                return Err(format!(
-                    "version {} would lose stored data or running code:\n  {}\nTo accept this, add --accept-loss.",
-                    switch.module,
-                    losses.join("\n  ")
-                ));
-            }
-            let incomplete_results = if is_exempt { Vec::new() } else { loader.incomplete_results(&old, &new)? };
-            let has_workflows = loader.has_workflows(&old)?;
-            let (old, new) = (loader.service_of(&old)?, loader.service_of(&new)?);
-            let timer_conflicts = switch.timer_conflicts(&*old, &*new);
-            Ok(Comparison {
-                modules,
-                switch,
-                old,
-                new,
-                incomplete_results,
-                timer_conflicts,
-                has_workflows,
-            })
-        })
-        .await
-    }
-
-    fn reads_runs(&self) -> bool {
-        (self.has_workflows && !self.switch.may_park_runs)
-            || !self.incomplete_results.is_empty()
-            || !self.timer_conflicts.is_empty()
-    }
-
-    async fn read_runs(
-        &self,
-        handle: &PartitionHandle,
-        from: JournalCursor,
-    ) -> Outcome<JournalPage> {
-        if !self.reads_runs() {
-            return Ok(JournalPage { next: from, ..JournalPage::default() });
-        }
-        let command = WorkflowCommand::new("", RunOperation::ReadUnfinished(from));
-        send(
-            handle,
-            PartitionCommand::Workflows(command),
-            Instant::now() + FUNCTION_COMMAND_TIME_MAX,
-        )
-        .await
-    }
-
-    fn check_timer(&self, WaitingMessage { tenant, request }: &WaitingMessage) -> Outcome<()> {
-        let Some(conflict) = self.timer_conflicts.get(request) else { return Ok(()) };
-        let flag = if self.switch.is_rollback { "--unchecked" } else { "--accept-loss" };
-        let message = format!(
-            "version {} does not fit the tenant {tenant}: {conflict}. To accept this, add {flag}.",
-            self.modules[1]
-        );
-        Err(Refusal::platform(Code::FailedPrecondition, message))
-    }
-
-    fn check_message(
-        &self,
-        WaitingMessage { tenant, request }: &WaitingMessage,
-    ) -> Result<(), String> {
-        if !self.incomplete_results.contains(request) {
-            return Ok(());
-        }
-        Err(format!(
-            "version {} cannot run a waiting {request} of tenant {tenant}: its result lacks a new \
-             field; {FOR_NEW_FIELDS}",
-            self.modules[1]
-        ))
-    }
-
-    fn check_run(&self, Journal { tenant, run, entries }: &Journal) -> Result<(), String> {
-        let Switch { tenants, may_park_runs, .. } = &self.switch;
-        if !tenants.is_empty() && !is_in_trial(tenants, tenant) {
-            return Ok(());
-        }
-        let has_result = |step| {
-            entries.iter().any(|it| {
-                it.kind() == EntryKind::Result && it.step == step && it.refusal.is_empty()
-            })
-        };
-        let mut calls = entries.iter().filter(|it| it.kind() == EntryKind::Call);
-        let problem = if let Some(call) =
-            calls.find(|it| self.incomplete_results.contains(&it.name) && has_result(it.number))
-        {
-            format!("its stored result of {} lacks a new field; {FOR_NEW_FIELDS}", call.name)
-        } else if !may_park_runs
-            && let Err(mismatch) = journal_check::check(&*self.new, run, entries)
-            // A run waits unharmed for a push while this release cannot run the old code.
-            && (self.old.check_is_runnable().is_err()
-                || journal_check::check(&*self.old, run, entries).is_ok())
-        {
-            format!("{mismatch}; to park such runs instead, add --unchecked")
-        } else {
-            return Ok(());
-        };
-        Err(format!(
-            "version {} cannot continue run {} of tenant {tenant}: {problem}",
-            self.modules[1], run.id
-        ))
-    }
+async fn read<T: Message + Default>(
+    handle: &PartitionHandle,
+    operation: RunOperation,
+) -> Outcome<T> {
+    let command = PartitionCommand::Workflows(WorkflowCommand::new("", operation));
+    send(handle, command, Instant::now() + FUNCTION_COMMAND_TIME_MAX).await
 }

@@ -42,6 +42,7 @@ pub(crate) struct Packet {
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each request")]
 pub(crate) enum Body {
     /// The first packet in each direction. Sent again when the addresses have changed.
     #[prost(message, tag = "1")]
@@ -515,6 +516,9 @@ pub struct StatusMessage {
     /// The node has an archive, and has not tried to read it yet.
     #[prost(bool, tag = "38")]
     pub(crate) is_archive_unread: bool,
+    /// The node leads, and refuses writes for lack of disk space.
+    #[prost(bool, tag = "39")]
+    pub(crate) refuses_writes: bool,
 }
 
 /// A gateway node or an observer with an older build.

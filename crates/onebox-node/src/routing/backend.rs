@@ -357,7 +357,7 @@ impl Backend for NodeBackend {
     }
 
     fn health(&self) -> Health {
-        self.partitions.health()
+        self.partitions.health_for_clients()
     }
 
     fn position(&self) -> String {

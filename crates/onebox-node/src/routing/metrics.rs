@@ -157,6 +157,15 @@ impl Collector for NodeMetrics {
             let is_paused = handle.status().is_some_and(|status| status.is_paused);
             metric.encode_family(&label(handle))?.encode_gauge(&u64::from(is_paused))?;
         }
+        let about = "1 if a fill waits for a command, or a fill or a migration for disk space";
+        let mut metric =
+            encoder.encode_descriptor("fill_stopped", about, None, MetricType::Gauge)?;
+        for handle in &handles {
+            let is_stopped = handle.status().is_some_and(|status| {
+                status.replica.lacks_room_to_fill || status.fill.is_some_and(|it| it.is_stopped)
+            });
+            metric.encode_family(&label(handle))?.encode_gauge(&u64::from(is_stopped))?;
+        }
         let about = "Changes of the partition's leader that this node has seen";
         let mut metric =
             encoder.encode_descriptor("leader_changes", about, None, MetricType::Counter)?;

@@ -32,6 +32,7 @@ use crate::routing::event_reads::EventReads;
 use crate::routing::prepared_call::PrepareThreads;
 use crate::routing::sources::Sources;
 use crate::settings::{Settings, staging};
+use crate::startup::bundle_check::BundleCheck;
 use crate::startup::endpoint::{open_endpoint, start_admin_socket, start_alone};
 use crate::startup::evidence::Evidence;
 use crate::startup::local_replicas::LocalReplicas;
@@ -51,6 +52,8 @@ pub struct Extensions {
     pub specs: Option<Arc<dyn SpecRunner>>,
     /// A pushed service needs it for the tables that follow from events.
     pub replayer: Option<Arc<dyn Replayer>>,
+    /// An operator has chosen the first module of a pushed service, and may expect it to run.
+    pub checks_bundle: bool,
 }
 
 /// Serves until `stop` completes or the node fails. `pages` are served besides the routes of the service.
@@ -62,7 +65,7 @@ pub struct Extensions {
 pub fn serve(
     service: Arc<dyn Service>,
     settings: &Settings,
-    Extensions { specs, replayer }: Extensions,
+    Extensions { specs, replayer, checks_bundle }: Extensions,
     pages: Vec<Page>,
     formats: Formats,
     port: Option<Arc<SharedPort>>,
@@ -190,6 +193,14 @@ pub fn serve(
     start_admin_socket(&settings.data, &runtime, Arc::clone(&peers));
 
     let stop = stop_signal_or_command(stop, Arc::clone(partitions.first()));
+    let check = checks_bundle.then(|| BundleCheck::begin(&partitions, &settings.data)).flatten();
+    let refused = BundleCheck::run(check.clone());
+    let stop = async move {
+        tokio::select! {
+            () = stop => {}
+            () = refused => {}
+        }
+    };
     let drain_timeout = Duration::from_millis(settings.gateway.drain_ms_max);
     let data = settings.data.clone();
     let backend: Arc<dyn Backend> = Arc::new(NodeBackend {
@@ -243,6 +254,9 @@ pub fn serve(
     if !matches!(exit, Exit::Stopped) {
         // Some threads may still write, so the directory stays locked until the process ends.
         Box::leak(Box::new(lock));
+    }
+    if let Some(refusal) = check.and_then(|it| it.refusal()) {
+        return Err(refusal);
     }
     let folder = folder_of(&settings.data, partition, partitions.first().homes);
     if in_cluster { recover_checkpoint(exit, &folder) } else { Ok(exit) }

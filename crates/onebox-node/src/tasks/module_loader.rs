@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onebox_service::function::ModuleId;
@@ -48,6 +49,9 @@ async fn follow(partitions: &Arc<Partitions>, revision: &mut u64) -> Outcome<()>
     };
     *revision = registry.revision;
     let Some(serving) = registry.serving_module() else { return push_first(partitions).await };
+    if partitions.is_checking_bundle.load(Ordering::Acquire) {
+        return Ok(());
+    }
     forget_rollbacks(partitions, serving.id()).await?;
     let known = lock(&partitions.module_states).clone();
     let mut states = BTreeMap::new();
@@ -107,7 +111,10 @@ async fn start_without_first(partitions: &Arc<Partitions>) -> Outcome<()> {
 
 /// Queries the leader while the replica of this node is behind, or lacks the `revision` of the last
 /// result.
-async fn current_registry(partitions: &Arc<Partitions>, revision: u64) -> Outcome<Registry> {
+pub(crate) async fn current_registry(
+    partitions: &Arc<Partitions>,
+    revision: u64,
+) -> Outcome<Registry> {
     let first = partitions.first();
     let is_current = first.health().ready || first.status().is_some_and(|it| it.is_fenced);
     let local = first.published_view().filter(|_| is_current).map(|view| Registry::read(&view));

@@ -18,6 +18,7 @@ pub(crate) mod monitor;
 pub(crate) mod quiet;
 mod recent_events;
 pub(crate) mod schedule;
+pub(crate) mod space;
 pub(crate) mod steps;
 pub(crate) mod unfinished;
 pub(crate) mod unique_values;

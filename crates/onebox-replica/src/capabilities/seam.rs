@@ -339,6 +339,15 @@ impl EntryContext<'_> {
     }
 }
 
+/// The disk space that writes do not need soon.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SpareSpace {
+    /// The leader and a majority of the voters have so many bytes.
+    pub(crate) bytes: u64,
+    /// Changes whenever the leader measures its disk.
+    pub(crate) measurement: u64,
+}
+
 /// The part of a replica that commands and steps may use during a turn.
 pub(crate) trait LeaderContext {
     /// Returns the rows and the memory. Only write through it after `begin_entry`.
@@ -370,6 +379,8 @@ pub(crate) trait LeaderContext {
     fn accepts_writes(&self) -> bool;
     /// Returns true while the disk of this leader is nearly full, or those of a majority are.
     fn is_disk_low(&self) -> bool;
+    /// Returns the space for work that can wait.
+    fn spare_space(&self) -> SpareSpace;
     /// Returns true while requests wait for a flush, or for held responses.
     fn must_pause_execution(&self) -> bool;
     /// Returns true if this turn can execute and seal a step of background work.

@@ -4,15 +4,15 @@
 mod decisions;
 pub(super) mod monitor;
 mod reads;
+mod stored;
 
 use onebox_service::Code;
 use onebox_service::personal::{Opener, active_fields};
 use prost::{Message, Oneof};
 
 pub use self::decisions::{Decision, check_decision};
-pub use self::reads::{
-    Journal, JournalCursor, JournalPage, RunFilter, RunList, WaitingMessage, no_such_run,
-};
+pub use self::reads::{Journal, JournalCursor, JournalPage, RunFilter, RunList, no_such_run};
+pub use self::stored::{StoredCursor, StoredPage};
 use super::seam::{
     AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, find_tenant,
     refuse,
@@ -31,12 +31,12 @@ pub struct WorkflowCommand {
     #[prost(string, tag = "1")]
     pub tenant: String,
     /// `None` if only a newer build has the operation.
-    #[prost(oneof = "RunOperation", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "RunOperation", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub operation: Option<RunOperation>,
 }
 
 /// The operation of a [`WorkflowCommand`].
-#[derive(Clone, Copy, PartialEq, Oneof)]
+#[derive(Clone, PartialEq, Oneof)]
 pub enum RunOperation {
     /// Returns a [`RunList`].
     #[prost(message, tag = "2")]
@@ -57,6 +57,9 @@ pub enum RunOperation {
     /// change between the check of a push and its activation. Ignores the tenant of the command.
     #[prost(bool, tag = "7")]
     Hold(bool),
+    /// Returns a [`StoredPage`]. Ignores the tenant of the command.
+    #[prost(message, tag = "8")]
+    ReadStored(StoredCursor),
 }
 
 impl WorkflowCommand {
@@ -72,7 +75,7 @@ impl Command for WorkflowCommand {
         use RunOperation::*;
         let writes = match self.operation {
             Some(Decide(_) | RetryParked(_)) => true,
-            Some(List(_) | Read(_) | ReadUnfinished(_) | Hold(_)) | None => false,
+            Some(List(_) | Read(_) | ReadUnfinished(_) | ReadStored(_) | Hold(_)) | None => false,
         };
         Policy {
             runs_on: if writes { RunsOn::Writer } else { RunsOn::Leader },
@@ -84,7 +87,6 @@ impl Command for WorkflowCommand {
     }
 
     fn execute(self, leader: &mut impl LeaderContext) -> Result<Response, CommandError> {
-        let service = leader.entry().writer.service.schema().name;
         let time = leader.entry().writer.open.time.0;
         let writer = leader.entry().writer;
         let state = &writer.state;
@@ -101,8 +103,9 @@ impl Command for WorkflowCommand {
                 Ok(Response::done(&journal.ok_or_else(|| CommandError::Refused(no_such_run(run)))?))
             }
             Some(RunOperation::ReadUnfinished(from)) => {
-                Ok(Response::done(&JournalPage { time, ..from.page(state, service, fields)? }))
+                Ok(Response::done(&JournalPage { time, ..from.page(state, fields)? }))
             }
+            Some(RunOperation::ReadStored(from)) => Ok(Response::done(&from.page(state, fields)?)),
             Some(RunOperation::Hold(begins)) => {
                 leader.hold_queue(if begins { HOLD_MICROS_MAX } else { 0 });
                 Ok(Response::done(&()))

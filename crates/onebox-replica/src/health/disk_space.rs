@@ -13,6 +13,7 @@ const RESUME_MARGIN_DIVISOR: u64 = 8;
 pub struct DiskSpace {
     low: bool,
     free: u64,
+    measurements: u64,
 }
 
 impl DiskSpace {
@@ -25,12 +26,22 @@ impl DiskSpace {
         self.low && self.free < bytes
     }
 
+    /// Returns the free bytes above twice the minimum for writes, once they are measured.
+    pub(crate) fn spare_bytes(&self, min: u64) -> Option<u64> {
+        (self.measurements > 0).then(|| self.free.saturating_sub(min.saturating_mul(2)))
+    }
+
+    pub(crate) fn measurements(&self) -> u64 {
+        self.measurements
+    }
+
     /// Records the free bytes, given the minimum for writes. Returns a notice on a change.
     pub fn update(&mut self, free: u64, min: u64) -> Option<Notice> {
         let was_low = self.is_low();
         let margin = if was_low { min / RESUME_MARGIN_DIVISOR } else { 0 };
         let low = free < min.saturating_add(margin);
         (self.low, self.free) = (low, free);
+        self.measurements += 1;
         (was_low != low).then_some(if low {
             Notice::DiskLow { free, min }
         } else {

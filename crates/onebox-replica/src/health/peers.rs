@@ -33,6 +33,8 @@ pub(crate) struct Peers {
     pub(crate) commit_times: CommitTimes,
     /// The peers that lack space.
     pub(crate) rooms: BTreeMap<PeerId, Room>,
+    /// See [`PeerMessage::spare_bytes`].
+    pub(crate) spare_bytes: BTreeMap<PeerId, u64>,
     write_positions: BTreeMap<PeerId, Written>,
     /// Peers whose last message declined leadership, see [`PeerMessage::declines_leadership`].
     unfit_to_lead: BTreeSet<PeerId>,
@@ -66,6 +68,7 @@ impl Peers {
             Room::Enough => self.rooms.remove(&from),
             room @ (Room::Reserve | Room::Exhausted) => self.rooms.insert(from, room),
         };
+        self.spare_bytes.insert(from, message.spare_bytes.unwrap_or(u64::MAX));
         if message.declines_leadership {
             self.unfit_to_lead.insert(from);
         } else {
@@ -80,6 +83,7 @@ impl Peers {
         self.applied.retain(members);
         self.commit_times.retain(members);
         self.rooms.retain(|peer, _| members.contains(*peer));
+        self.spare_bytes.retain(|peer, _| members.contains(*peer));
         self.write_positions.retain(|peer, _| members.contains(*peer));
         self.unfit_to_lead.retain(|peer| members.contains(*peer));
     }

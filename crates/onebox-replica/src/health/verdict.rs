@@ -1,4 +1,5 @@
-//! Defines a healthy cluster: all promised copies exist, and the archive can restore them.
+//! Defines a healthy cluster: all promised copies exist, the archive can restore them, and the disks
+//! have space for writes.
 //!
 //! The verbs, the console, the probe and the metrics collect facts, and [`Verdict::of`] judges
 //! them. Readiness must not depend on the verdict, or a failing store would stop all traffic.
@@ -47,6 +48,8 @@ pub struct CopyFacts {
     pub is_copy: bool,
     /// Whether a certificate of the node has expired.
     pub has_expired_certificate: bool,
+    /// Whether the replica leads, and refuses writes for lack of disk space.
+    pub refuses_writes: bool,
 }
 
 /// The health of a cluster.
@@ -67,6 +70,8 @@ pub enum Defect {
     MembersUnknown,
     /// A membership change is in progress.
     MembersChanging,
+    /// The leader or a majority of the voters lacks disk space.
+    WritesRefused,
     /// So many voters are missing from the number in the setting `replicas`.
     VotersMissing(usize),
     /// The replica of this node is not a complete copy.
@@ -155,6 +160,9 @@ impl PartitionFacts {
             return vec![Defect::MembersUnknown];
         }
         let mut defects = Vec::new();
+        if self.copies.values().any(|copy| copy.refuses_writes) {
+            defects.push(Defect::WritesRefused);
+        }
         // With the setting `replicas`, a learner is a further copy on its way.
         let learners = self.learners.iter().filter(|_| self.voters_promised == 0);
         for &node in self.voters.iter().chain(learners) {
@@ -210,6 +218,9 @@ impl fmt::Display for Defect {
         match self {
             Defect::MembersUnknown => f.write_str("the members are unknown"),
             Defect::MembersChanging => f.write_str("the members are changing"),
+            Defect::WritesRefused => f.write_str(
+                "writes are refused for lack of disk space; see docs/operate/growth.md#free-disk-space",
+            ),
             Defect::VotersMissing(count) => {
                 write!(f, "replicas are missing ({count}); see `cluster plan`")
             }
@@ -274,6 +285,7 @@ mod tests {
         check(|_| {}, None);
         check(|it| *second(it) = CopyFacts::default(), None);
         check(|it| it.voters.clear(), Some(Defect::MembersUnknown));
+        check(|it| second(it).refuses_writes = true, Some(Defect::WritesRefused));
         check(|it| it.voters_promised = 3, Some(Defect::VotersMissing(1)));
         check(|it| it.learners.push(3), replica(3, ReplicaDefect::Unreachable));
         check(|it| (it.learners, it.voters_promised) = (vec![3], 2), None);

@@ -77,6 +77,9 @@ pub struct PeerMessage {
     /// The sender is in the zone that the operator prefers for leaders.
     #[prost(bool, tag = "29")]
     pub prefers_to_lead: bool,
+    /// The bytes of the sender's disk that a fill may take, if they are known.
+    #[prost(uint64, optional, tag = "30")]
+    pub spare_bytes: Option<u64>,
     /// The payload.
     #[prost(oneof = "PeerBody", tags = "7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub body: Option<PeerBody>,
@@ -105,6 +108,7 @@ impl PeerMessage {
             room: Room::Enough as i32,
             commit_micros: 0,
             prefers_to_lead: false,
+            spare_bytes: None,
             body: Some(body),
         })
     }

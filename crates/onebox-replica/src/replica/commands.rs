@@ -11,7 +11,7 @@ use super::{Replica, Role, STOPPED};
 use crate::archive::archiver::Archiver;
 use crate::capabilities::seam::{
     Admission, AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response,
-    Room, RunsOn,
+    Room, RunsOn, SpareSpace,
 };
 use crate::capabilities::timelines::begun_archive::BegunArchive;
 use crate::capabilities::timelines::{FENCED, Fence};
@@ -183,6 +183,10 @@ impl LeaderContext for Turn<'_> {
 
     fn is_disk_low(&self) -> bool {
         self.replica.lacks_room()
+    }
+
+    fn spare_space(&self) -> SpareSpace {
+        self.replica.spare_space()
     }
 
     fn must_pause_execution(&self) -> bool {

@@ -180,7 +180,9 @@ impl Replica {
             || matches!(self.role, Role::AwaitingSnapshot(_))
             || self.peers.clocks.is_skewed();
         let (room, commit_micros) = (self.room(), self.reported_commit_micros(clock));
+        let spare_bytes = self.disk_space.spare_bytes(self.limits.disk_free_min);
         for message in messages {
+            message.spare_bytes = spare_bytes;
             (message.room, message.commit_micros) = (room as i32, commit_micros);
             message.prefers_to_lead = self.limits.prefers_to_lead;
             message.sent_at = clock.wall.0;

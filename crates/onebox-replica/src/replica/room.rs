@@ -6,6 +6,7 @@
 use onebox_store::LogIndex;
 
 use super::Replica;
+use crate::capabilities::seam::SpareSpace;
 use crate::protocol::membership::PeerId;
 use crate::protocol::peer::PeerMessage;
 use crate::protocol::room::Room;
@@ -37,6 +38,20 @@ impl Replica {
         let of = |voter: PeerId| self.peers.rooms.get(&voter).copied().unwrap_or(Room::Enough);
         let known = self.consensus.reachable_voters().map(of).collect();
         own.max(Room::of_majority(known, self.consensus.membership().voters.len()))
+    }
+
+    /// Returns the spare space of this node and of the best majority. A disk that is not measured yet has
+    /// enough, and so has that of an older release.
+    pub(super) fn spare_space(&self) -> SpareSpace {
+        let own = self.disk_space.spare_bytes(self.limits.disk_free_min).unwrap_or(u64::MAX);
+        let of = |voter: PeerId| self.peers.spare_bytes.get(&voter).copied().unwrap_or(u64::MAX);
+        let mut known = Vec::from_iter(self.consensus.reachable_voters().map(of));
+        known.sort_unstable_by(|one, other| other.cmp(one));
+        let of_majority = known.get(self.consensus.membership().voters.len() / 2);
+        SpareSpace {
+            bytes: of_majority.map_or(own, |bytes| own.min(*bytes)),
+            measurement: self.disk_space.measurements(),
+        }
     }
 
     /// Returns true if only the work that frees space is admitted, or none.

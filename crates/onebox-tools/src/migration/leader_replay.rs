@@ -55,7 +55,8 @@ impl MigrationClient {
         let mut listings = self.list().map_err(ReplayError::Interrupted)?;
         for (partition, listing) in (0..).zip(&mut listings) {
             // The feeder needs the names of the others, because they are former ids of moved tenants.
-            if !own.contains(&partition) || listing.partition.running_fill().is_none() {
+            let takes_events = listing.partition.running_fill().is_some() && !listing.is_disk_low;
+            if !own.contains(&partition) || !takes_events {
                 listing.tenants.iter_mut().for_each(|tenant| tenant.progress = None);
             }
         }

@@ -10,6 +10,7 @@ use super::push::PushError;
 use crate::pushed::PushedService;
 use crate::schema::fill::{self, Fate, fates};
 use crate::schema::plan;
+use crate::schema::table::Table;
 use crate::version::Version;
 
 /// The difference between the active version and the project.
@@ -36,10 +37,13 @@ impl Plan {
         let mut survey = cluster.survey(Arc::clone(active) as _);
         let fill = fill::between(was, now).ok().flatten().filter(|_| change.needs_fill);
         let mut tables = plan::changes(was, now, &mut survey);
-        tables.losses = loader.losses(&active.code, &next.code)?;
         tables.rollback = plan::rollback(was, now, &change);
         tables.fills_tables = fill.is_some();
-        for fate in fates(was, now).into_iter().filter(|_| change.needs_fill) {
+        if let Some(fill) = &fill {
+            let running = Vec::from_iter(was.tables.iter().map(Table::outline));
+            tables.add_space(fill, &running, &mut survey);
+        }
+        for fate in fates(was, now) {
             if let Fate::Kept([old, new]) = fate {
                 tables.add_duplicates([&old.outline(), &new.outline()], &mut survey);
             }

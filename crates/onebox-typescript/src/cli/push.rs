@@ -7,13 +7,18 @@ use std::fmt;
 use std::io::IsTerminal;
 use std::sync::Arc;
 
-use onebox::generic_server::{Admin, Cluster, FillEnd, FillError, Fills, is_confirmed, print_line};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use onebox::generic_server::{
+    Admin, Cluster, Consent, FillEnd, FillError, Fills, is_confirmed, print_line,
+};
+use onebox_admin::VersionChange;
+use onebox_service::difference::{Loss, Unaccepted};
 use onebox_service::function::ModuleId;
 use onebox_service::migration::fill::Fill;
 
 use super::plan::Plan;
-use super::versions::{self, Waivers};
-use super::{check, indexes, rollback, tenant_name};
+use super::{check, indexes, rollback, tenant_name, versions};
 use crate::project::{self, Project};
 use crate::schema::fill::{Fate, ended_migration, fates};
 use crate::version::Version;
@@ -27,19 +32,17 @@ pub(super) struct Flags {
     /// A label for `versions`, for example a commit
     #[arg(long, default_value = "", hide_default_value = true)]
     name: String,
-    /// Skips the types, the specs and the runs of workflows; the cluster still checks the
-    /// schema and the rows
+    /// Skips the types, the specs and the search for duplicates; the cluster still checks the schema
+    /// and the stored data
     #[arg(long)]
     unchecked: bool,
-    /// Accepts dropped tables, other names for stored data, missing code, stored results that lack a
-    /// field, and timers that lose their key or method
-    #[arg(long)]
-    accept_loss: bool,
+    #[command(flatten)]
+    consent: Consent,
     /// Lets a replay read tables with backfilled or converted values, which it lacks unless `apply` writes
     /// them
     #[arg(long)]
     trust_replay: bool,
-    /// Only prints the changes of the tables, and fails if the schema would be refused
+    /// Only prints the plan and runs the conversions, and fails if the push would be refused
     #[arg(long)]
     dry_run: bool,
     /// Prints the result of --dry-run as JSON
@@ -59,7 +62,7 @@ pub(super) struct Flags {
 pub(super) enum PushError {
     /// The text has the advice.
     Failed(String),
-    Losses(Vec<String>),
+    Losses(Unaccepted),
     Duplicates(Vec<String>),
     Declined,
     /// The fill was cancelled after this failure.
@@ -86,12 +89,12 @@ impl fmt::Display for PushError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             PushError::Failed(text) => f.write_str(text),
-            PushError::Losses(losses) => write!(
-                f,
-                "the push would lose stored data, or break clients or running code:\n  {}\nTo accept this, add \
-                 --accept-loss.",
-                losses.join("\n  ")
-            ),
+            PushError::Losses(losses) => {
+                write!(
+                    f,
+                    "this would lose stored data, or break clients or running code:\n{losses}"
+                )
+            }
             PushError::Duplicates(values) => write!(
                 f,
                 "stored rows have equal values in a unique key:\n  {}\nChange them with a feature or a \
@@ -161,14 +164,19 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
     let admin = cluster.connect()?;
     if flags.dry_run {
         let active = Version::load(&versions::pull(&admin)?)?;
-        let plan = Plan::between(cluster, &active, next)?;
+        let mut plan = Plan::between(cluster, &active, next)?;
+        check_code(project, (Some(&active), flags))?;
+        plan.tables.losses = flags.losses(&admin, next, &plan)?;
         print_line(&if flags.json { plan.tables.to_json() } else { plan.tables.to_text("push") })?;
-        return flags.accept(plan).and_then(|()| check_code(project, (Some(&active), flags)));
+        return flags.accept(plan).map(drop);
     }
     let active = active_version(cluster);
     let planned = active.as_ref().filter(|it| it.id != next.id);
-    let plan =
-        planned.map(|active| Plan::between(cluster, active, next)).transpose()?.unwrap_or_default();
+    let plan = planned.map(|active| Plan::between(cluster, active, next)).transpose()?;
+    let mut plan = plan.unwrap_or_default();
+    if active.is_some() {
+        plan.tables.losses = flags.losses(&admin, next, &plan)?;
+    }
     if !plan.tables.is_empty() {
         eprintln!("{}", plan.tables.to_text("push"));
     } else if plan.limits_rollback && !flags.dev {
@@ -181,22 +189,24 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
         rollback::abandon(cluster, next)?;
     }
     let fill = planned.map(|it| it.id).zip(plan.fill.clone());
-    flags.accept(plan)?;
+    let accepted = flags.accept(plan)?;
     if let Some((base, fill)) = fill {
         check_code(project, (active.as_deref(), flags))?;
         confirm(flags)?;
         *is_sent = true;
         let ends_migration =
             planned.and_then(|it| ended_migration(it.loaded, next.loaded)).is_some();
-        fill_and_activate(&admin, (base, next, fill), flags).map_err(|error| match error {
-            PushError::Cancelled(why) if ends_migration => PushError::CancelledInMigration(why),
-            other => other,
+        fill_and_activate(&admin, (base, next, fill), (flags, &accepted)).map_err(|error| {
+            match error {
+                PushError::Cancelled(why) if ends_migration => PushError::CancelledInMigration(why),
+                other => other,
+            }
         })?;
     } else {
         *is_sent = true;
         let loaded = versions::store(&admin, &next.code, &flags.name)?;
         let version = (&next.id.to_string()[..], &loaded);
-        versions::activate(&admin, version, &flags.tenants, flags.waivers())?;
+        versions::activate(&admin, version, &flags.tenants, &accepted)?;
     }
     if indexes::adds_unique(active.as_deref(), next) {
         indexes::warn_of_duplicates(cluster);
@@ -257,23 +267,24 @@ fn confirm(flags: &Flags) -> Result<(), PushError> {
 fn fill_and_activate(
     admin: &Admin,
     (base, next, fill): (ModuleId, &Arc<Version>, Fill),
-    flags: &Flags,
+    (flags, accepted): (&Flags, &[String]),
 ) -> Result<(), PushError> {
     versions::store(admin, &next.code, &flags.name)?;
     let (mut fills, id) = (flags.cluster.fills(Arc::clone(next) as _)?, next.id.to_string());
-    let activate = |list| versions::activate(admin, (&id, &list), &[], flags.waivers());
+    let activate = |list| versions::activate(admin, (&id, &list), &[], accepted);
     let fill = Fill { module: next.id.0.to_vec(), ..fill };
-    let why = match fills.run(base, &fill, flags.waivers().order(flags.trust_replay || flags.dev)) {
-        Ok(FillEnd::Over) => {
-            return versions::await_switch(admin, &id, &format!("version {id} is active"));
-        }
-        Ok(FillEnd::Stopped) => match versions::fetch(admin).and_then(activate) {
-            Ok(()) => return Ok(()),
-            Err(why) => why,
-        },
-        Err(FillError::Interrupted(why)) => return Err(PushError::Unfinished(why)),
-        Err(error @ (FillError::Refused(_) | FillError::Tenant { .. })) => error.to_string(),
-    };
+    let why =
+        match fills.run(base, &fill, versions::order(accepted, flags.trust_replay || flags.dev)) {
+            Ok(FillEnd::Over) => {
+                return versions::await_switch(admin, &id, &format!("version {id} is active"));
+            }
+            Ok(FillEnd::Stopped) => match versions::fetch(admin).and_then(activate) {
+                Ok(()) => return Ok(()),
+                Err(why) => why,
+            },
+            Err(FillError::Interrupted(why)) => return Err(PushError::Unfinished(why)),
+            Err(error @ (FillError::Refused(_) | FillError::Tenant { .. })) => error.to_string(),
+        };
     Err(match undo(admin, &mut fills, next) {
         Ok(true) => PushError::Cancelled(why),
         Ok(false) | Err(_) => PushError::Unfinished(why),
@@ -324,21 +335,26 @@ pub(super) fn cancel(cluster: &Cluster, named: Option<&str>) -> Result<bool, Pus
 }
 
 impl Flags {
-    fn waivers(&self) -> Waivers {
-        Waivers { unchecked: self.unchecked, accept_loss: self.accept_loss }
-    }
-
-    fn accept(&self, plan: Plan) -> Result<(), PushError> {
+    /// Returns all losses of the push: those of the two schemas, and those in the stored data.
+    fn losses(&self, admin: &Admin, next: &Version, plan: &Plan) -> Result<Vec<Loss>, PushError> {
         if plan.changes_schema && !self.tenants.is_empty() {
             let text =
                 "--tenants tries only changed code; push the change of the schema to all first";
-            Err(PushError::Failed(text.to_owned()))
-        } else if !plan.tables.duplicates.is_empty() && (self.dry_run || !self.unchecked) {
-            Err(PushError::Duplicates(plan.tables.duplicates))
-        } else if !plan.tables.losses.is_empty() && !self.accept_loss {
-            Err(PushError::Losses(plan.tables.losses))
+            return Err(PushError::Failed(text.to_owned()));
+        }
+        let (code, tenants, reads_rows) =
+            (STANDARD.encode(&next.code), self.tenants.clone(), self.dry_run);
+        versions::preview(admin, VersionChange { code, tenants, reads_rows, ..Default::default() })
+    }
+
+    /// Returns the names of the accepted losses.
+    fn accept(&self, Plan { tables, .. }: Plan) -> Result<Vec<String>, PushError> {
+        if !tables.duplicates.is_empty() && (self.dry_run || !self.unchecked) {
+            Err(PushError::Duplicates(tables.duplicates))
+        } else if self.dev {
+            Ok(tables.losses.into_iter().map(|it| it.name).collect())
         } else {
-            Ok(())
+            self.consent.accept(&tables.losses).map_err(PushError::Losses)
         }
     }
 }

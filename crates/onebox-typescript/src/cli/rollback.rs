@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use onebox::generic_server::{Admin, Cluster, FillEnd, FillError, print_line};
-use onebox_admin::VersionList;
+use onebox::generic_server::{Admin, Cluster, Consent, FillEnd, FillError, print_line};
+use onebox_admin::{VersionChange, VersionList};
+use onebox_service::difference::Loss;
 use onebox_service::migration::fill::Fill;
 
 use super::push::{self, PushError};
-use super::versions::{self, Waivers};
+use super::versions;
 use crate::schema::way_back;
 use crate::version::Version;
 
@@ -17,16 +18,8 @@ pub(super) struct Flags {
     /// Undoes only this version, so that the command can be repeated
     #[arg(value_name = "VERSION")]
     id: Option<String>,
-    /// Skips the check of timers and of the runs of workflows, which may then be parked
-    #[arg(long)]
-    unchecked: bool,
-    /// Accepts that the rows lose the values of the fields that the push has added
-    #[arg(long)]
-    accept_loss: bool,
-    /// Lets a replay read tables with backfilled or converted values, which it lacks unless `apply` writes
-    /// them
-    #[arg(long)]
-    trust_replay: bool,
+    #[command(flatten)]
+    consent: Consent,
     #[command(flatten)]
     cluster: Cluster,
 }
@@ -49,7 +42,7 @@ pub(super) fn run(flags: &Flags) -> Result<(), PushError> {
         {
             change_back(&admin, [&base.id, id], flags)
         }
-        _ => flags.deactivate(&admin, id, &list),
+        _ => versions::roll_back(&admin, (id, &list), &flags.accept(&admin, id, Vec::new())?),
     }
 }
 
@@ -64,13 +57,7 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
             base.id
         ))
     })?;
-    let lost = way_back::lost_fields(base.loaded, undone.loaded);
-    if !lost.is_empty() && !flags.accept_loss {
-        return Err(PushError::Failed(format!(
-            "the rollback would delete the values of {}; to accept this, add --accept-loss",
-            lost.join(", ")
-        )));
-    }
+    let accepted = flags.accept(admin, top, way_back::lost_fields(base.loaded, undone.loaded))?;
     let (module, fill) = (base.id, way_back::fill(base.loaded, undone.loaded).unwrap_or_default());
     let fill = Fill { module: module.0.to_vec(), is_rollback: true, ..fill };
     // The undone push may follow again at once, and needs the ids of its tables.
@@ -82,16 +69,18 @@ fn change_back(admin: &Admin, [base, top]: [&str; 2], flags: &Flags) -> Result<(
         );
         PushError::Failed(format!("{why}\n{advice}"))
     };
-    let why = match fills.run(serving, &fill, flags.waivers().order(flags.trust_replay)) {
+    let why = match fills.run(serving, &fill, versions::order(&accepted, false)) {
         Ok(FillEnd::Over) => {
             let done = format!("rolled back {top}; version {module} is active");
             versions::await_switch(admin, &module.to_string(), &done)?;
             return Ok(leftovers.await_deletions(false).map(drop)?);
         }
-        Ok(FillEnd::Stopped) => match flags.deactivate(admin, top, &versions::fetch(admin)?) {
-            Ok(()) => return Ok(leftovers.await_deletions(false).map(drop)?),
-            Err(error) => error.to_string(),
-        },
+        Ok(FillEnd::Stopped) => {
+            match versions::roll_back(admin, (top, &versions::fetch(admin)?), &accepted) {
+                Ok(()) => return Ok(leftovers.await_deletions(false).map(drop)?),
+                Err(error) => error.to_string(),
+            }
+        }
         Err(FillError::Interrupted(why)) => return Err(unfinished(why)),
         Err(error @ (FillError::Refused(_) | FillError::Tenant { .. })) => error.to_string(),
     };
@@ -128,11 +117,15 @@ fn is_latest_everywhere(list: &VersionList, id: &str) -> bool {
 }
 
 impl Flags {
-    fn deactivate(&self, admin: &Admin, id: &str, seen: &VersionList) -> Result<(), PushError> {
-        versions::roll_back(admin, (id, seen), self.waivers())
-    }
-
-    fn waivers(&self) -> Waivers {
-        Waivers { unchecked: self.unchecked, accept_loss: false }
+    /// Returns the names of the accepted losses: these, and those that the cluster finds.
+    fn accept(
+        &self,
+        admin: &Admin,
+        id: &str,
+        mut losses: Vec<Loss>,
+    ) -> Result<Vec<String>, PushError> {
+        let rollback = VersionChange { version: id.to_owned(), ..VersionChange::default() };
+        losses.extend(versions::preview(admin, rollback)?);
+        self.consent.accept(&losses).map_err(PushError::Losses)
     }
 }

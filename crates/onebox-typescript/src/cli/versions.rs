@@ -9,10 +9,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onebox::generic_server::{Admin, print_line};
 use onebox_admin::{
-    ChangeVersion, Empty, GetBundle, ListVersions, VersionChange, VersionChangeAction as Action,
-    VersionId, VersionList,
+    ChangeVersion, ChangedVersion, Empty, GetBundle, ListVersions, VersionChange,
+    VersionChangeAction as Action, VersionId, VersionList,
 };
 
+use onebox_service::difference::Loss;
 use onebox_service::migration::fill::SwitchOrder;
 
 use super::push::PushError;
@@ -21,22 +22,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The wait for all ready nodes.
 const LOAD_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The checks of the cluster that the operator waives.
-#[derive(Clone, Copy)]
-pub(super) struct Waivers {
-    pub(super) unchecked: bool,
-    pub(super) accept_loss: bool,
+/// Returns the order for the switch after a fill.
+pub(super) fn order(accepted: &[String], trusts_replay: bool) -> SwitchOrder {
+    SwitchOrder { accepted: accepted.to_vec(), trusts_replay, ..SwitchOrder::default() }
 }
 
-impl Waivers {
-    pub(super) fn order(self, trusts_replay: bool) -> SwitchOrder {
-        SwitchOrder {
-            accepts_loss: self.accept_loss,
-            may_park_runs: self.unchecked,
-            is_stopped: false,
-            trusts_replay,
-        }
-    }
+/// Lists the losses that the cluster finds in a change, and changes nothing.
+pub(super) fn preview(admin: &Admin, change: VersionChange) -> Result<Vec<Loss>, PushError> {
+    let found = repeat(admin, VersionChange { action: Action::Check, ..change })?.losses;
+    Ok(found.into_iter().map(|it| Loss::new(it.name, it.text)).collect())
 }
 
 /// Stores a bundle, and returns the list after all nodes have loaded it.
@@ -51,12 +45,12 @@ pub(super) fn activate(
     admin: &Admin,
     (version, loaded): (&str, &VersionList),
     tenants: &[String],
-    waivers: Waivers,
+    accepted: &[String],
 ) -> Result<(), String> {
     let activation =
         VersionChange { tenants: tenants.to_vec(), ..change(Action::Activate, version, loaded) };
     let tenants = tenants.join(",");
-    switch(admin, activation, waivers).map_err(|error| error.to_string())?;
+    switch(admin, activation, accepted).map_err(|error| error.to_string())?;
     await_nodes(admin, None)?;
     print_line(&match &tenants[..] {
         "" => format!("version {version} is active"),
@@ -81,9 +75,9 @@ pub(super) fn await_switch(admin: &Admin, version: &str, done: &str) -> Result<(
 pub(super) fn roll_back(
     admin: &Admin,
     (version, seen): (&str, &VersionList),
-    waivers: Waivers,
+    accepted: &[String],
 ) -> Result<(), PushError> {
-    switch(admin, change(Action::Rollback, version, seen), waivers)?;
+    switch(admin, change(Action::Rollback, version, seen), accepted)?;
     let serving = await_nodes(admin, None)?.serving.unwrap_or_default();
     Ok(print_line(&format!("rolled back {version}; version {serving} is active"))?)
 }
@@ -93,15 +87,20 @@ fn change(action: Action, version: &str, seen: &VersionList) -> VersionChange {
     VersionChange { action, version: version.into(), revisions, ..Default::default() }
 }
 
-/// Repeats a command until the cluster has checked all runs, and has changed the version.
-fn switch(admin: &Admin, command: VersionChange, waivers: Waivers) -> Result<(), PushError> {
-    let Waivers { unchecked, accept_loss } = waivers;
-    let mut command = VersionChange { unchecked, accept_loss, cursor: "start".into(), ..command };
+fn switch(admin: &Admin, command: VersionChange, accepted: &[String]) -> Result<(), PushError> {
+    repeat(admin, VersionChange { accepted_losses: accepted.to_vec(), ..command }).map(drop)
+}
+
+/// Repeats a command until the cluster has checked all stored data, and returns its last response.
+fn repeat(admin: &Admin, command: VersionChange) -> Result<ChangedVersion, PushError> {
+    let mut command = VersionChange { cursor: "start".into(), ..command };
     loop {
-        let response = admin.call(ChangeVersion, &command)?;
-        let Some(cursor) = response.cursor else { return Ok(()) };
-        if let Some(runs @ 1..) = response.checked_runs {
-            eprintln!("checked {runs} runs");
+        let mut response = admin.call(ChangeVersion, &command)?;
+        let Some(cursor) = response.cursor.take() else { return Ok(response) };
+        let counts =
+            [(response.checked_runs, "runs"), (response.checked_messages, "stored values")];
+        for (count, items) in counts.into_iter().filter(|(it, _)| *it > Some(0)) {
+            eprintln!("checked {} {items}", count.unwrap_or_default());
         }
         command.cursor = cursor;
     }

@@ -161,7 +161,8 @@ impl Shapes {
     }
 
     /// Lets each shape reject the names under which other messages have its fields since a rename.
-    /// A copy such as `{ ...row, ...event }` would otherwise drop their values.
+    /// A copy such as `{ ...row, ...event }` would otherwise drop their values. It lacks no field,
+    /// so the check of surplus properties accepts it.
     pub(crate) fn forbid_other_names(&self) {
         let mut synonyms = BTreeMap::<&str, BTreeSet<usize>>::new();
         for field in self.by_name.values().flat_map(|shape| &shape.fields) {

@@ -2,6 +2,7 @@
 
 use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_schema::SchemaErrors;
+use onebox_service::difference::{Difference, Effect};
 use onebox_service::pushed::{EventField, NewData, ServiceChange};
 use onebox_service::{Event, PersonErased};
 
@@ -10,7 +11,7 @@ use super::fill::{self, Fate};
 use super::way_back::{self, Fit};
 use crate::bundle::SchemaSource;
 use crate::legacy;
-use crate::message::shape::{Field, Kind, Shape};
+use crate::message::shape::Shape;
 
 /// Judges the schema of a push by the rules of this release, unless it is the running one.
 pub(crate) fn judge(old: &SchemaSource, new: &SchemaSource) -> Result<(), SchemaErrors> {
@@ -87,8 +88,9 @@ pub(crate) fn between(old: &SchemaSource, new: &SchemaSource) -> Result<ServiceC
 fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
     let mut has_new_mark = false;
     let mut is_new = |old: Option<&Shape>, new: &Shape| {
-        has_new_mark |= old.is_some_and(|old| has_field(old, new, gains_mark, &mut Vec::new()));
-        old.is_none_or(|old| has_field(old, new, is_extended, &mut Vec::new()))
+        let Some(changes) = old.map(|old| difference([was, now], [old, new])) else { return true };
+        has_new_mark |= changes.has(|it| it == Effect::GainsMark);
+        changes.has(Effect::extends)
     };
     let mut new =
         NewData { version: now.versions.end() > was.versions.end(), ..NewData::default() };
@@ -101,7 +103,7 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
     for table in &now.tables {
         let old = was.tables.iter().find(|it| it.info.id == table.info.id);
         let is_changed = is_new(old.map(|it| &*it.layout.row), &table.layout.row)
-            || old.is_some_and(|old| way_back::lacks_field(old, table));
+            || old.is_some_and(|old| way_back::fit_of_rows([was, now], [old, table]) == Fit::None);
         new.tables.extend(is_changed.then_some(table.info.id));
     }
     for target in now.targets.values() {
@@ -120,7 +122,7 @@ fn new_data(was: &LoadedSchema, now: &'static LoadedSchema) -> NewData {
 fn separate_extensions(was: &LoadedSchema, now: &LoadedSchema, change: &mut ServiceChange) {
     let (NewData { events, tables, .. }, mut extended) = (&mut change.new_data, NewData::default());
     for (id, old, new) in common_events(was, now) {
-        if way_back::fit_of_event(old, new) == Fit::Extended {
+        if way_back::fit_of_event([was, now], [old, new]) == Fit::Extended {
             events.retain(|it| *it != id);
             extended.events.push(id);
         }
@@ -128,7 +130,7 @@ fn separate_extensions(was: &LoadedSchema, now: &LoadedSchema, change: &mut Serv
     tables.clear();
     for fate in fill::fates(was, now) {
         let (fit, table) = match fate {
-            Fate::Kept([old, new]) => (way_back::fit_of_rows(old, new), new),
+            Fate::Kept([old, new]) => (way_back::fit_of_rows([was, now], [old, new]), new),
             Fate::Converted { new, .. } | Fate::New(new) => (Fit::None, new),
             Fate::Replayed(..) | Fate::Dropped(_) => continue,
         };
@@ -145,7 +147,12 @@ fn event_fields(was: &LoadedSchema, now: &LoadedSchema) -> Vec<EventField> {
     let mut fields = Vec::new();
     for (event, old, new) in common_events(was, now) {
         fields.extend(new.fields_beyond(old).map(|field| {
-            let declaration = format!("{} {}", field.type_name(), field.public_name);
+            let mut declaration = format!("{} {}", field.type_name(), field.public_name);
+            let inner = field.shape().map(|it| now.types().fields_within(&it.public_full_name));
+            for (number, it) in inner.into_iter().flatten() {
+                declaration +=
+                    &format!(", {:?} {} {} = {number}", it.label, it.kind, it.name).to_lowercase();
+            }
             EventField { event, number: field.number, declaration }
         }));
     }
@@ -153,7 +160,7 @@ fn event_fields(was: &LoadedSchema, now: &LoadedSchema) -> Vec<EventField> {
 }
 
 /// Returns the id, the old shape and the new shape of each event in both schemas.
-fn common_events<'s>(
+pub(super) fn common_events<'s>(
     was: &'s LoadedSchema,
     now: &'s LoadedSchema,
 ) -> impl Iterator<Item = (u32, &'s Shape, &'s Shape)> {
@@ -169,47 +176,13 @@ pub(crate) fn has_new_mark(was: &LoadedSchema, now: &LoadedSchema) -> bool {
         Fate::Kept(tables) => Some(tables.map(|it| &*it.layout.row)),
         Fate::Replayed(..) | Fate::Converted { .. } | Fate::New(_) | Fate::Dropped(_) => None,
     });
-    events.chain(rows).any(|[old, new]| has_field(old, new, gains_mark, &mut Vec::new()))
+    events.chain(rows).any(|it| difference([was, now], it).has(|it| it == Effect::GainsMark))
 }
 
-/// Returns true if a field of `new`, at any depth, passes a test with its counterpart in `old`.
-pub(super) fn has_field<'s>(
-    old: &'s Shape,
-    new: &'s Shape,
-    test: fn(Option<&Field>, &Field) -> bool,
-    seen: &mut Vec<[&'s str; 2]>,
-) -> bool {
-    let pair = [old, new].map(|shape| &shape.public_full_name[..]);
-    if seen.contains(&pair) {
-        return false;
-    }
-    seen.push(pair);
-    new.fields.iter().any(|field| {
-        let old = old.fields.iter().find(|it| it.number == field.number);
-        match (old.map(|it| &it.kind), &field.kind) {
-            _ if test(old, field) => true,
-            (Some(Kind::Message(old)), Kind::Message(new)) => has_field(old, new, test, seen),
-            _ => false,
-        }
-    })
-}
-
-fn gains_mark(old: Option<&Field>, new: &Field) -> bool {
-    old.is_some_and(|old| new.is_personal && !old.is_personal)
-}
-
-pub(crate) fn is_widened(old: Option<&Field>, new: &Field) -> bool {
-    let kinds = (old.map(|it| &it.kind), &new.kind);
-    matches!(kinds, (Some(Kind::Integer(old)), Kind::Integer(new)) if old.bits < new.bits)
-}
-
-/// Returns true for a new field, a wider type, a new mark `personal` or a new value of an enum.
-pub(super) fn is_extended(old: Option<&Field>, new: &Field) -> bool {
-    match (old.map(|it| &it.kind), &new.kind) {
-        (None, _) => true,
-        (Some(Kind::Enum(old)), Kind::Enum(new)) => {
-            new.iter().any(|value| old.iter().all(|it| it.number != value.number))
-        }
-        (Some(_), _) => gains_mark(old, new) || is_widened(old, new),
-    }
+/// Compares a message of the first schema with one of the second.
+pub(super) fn difference<'s>(
+    schemas: [&'s LoadedSchema; 2],
+    shapes: [&'s Shape; 2],
+) -> Difference<'s> {
+    Difference::between(schemas.map(LoadedSchema::types), shapes.map(|it| &it.public_full_name[..]))
 }

@@ -3,11 +3,12 @@
 use std::fmt;
 
 use onebox_schema::load::TablePast;
+use onebox_service::difference::{Change, Effect};
 use onebox_service::migration::SCRATCH_TABLES;
 use onebox_service::migration::fill::{Fill, FilledTable};
 
 use super::LoadedSchema;
-use super::change::has_new_mark;
+use super::change::{difference, has_new_mark};
 use super::table::Table;
 use crate::message::shape::{Field, camel_case};
 
@@ -162,7 +163,7 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
         }
         match fate {
             Fate::Kept([old, new]) => {
-                fill.tables.extend(filled_table(old, new)?);
+                fill.tables.extend(filled_table([was, now], [old, new])?);
                 fill.dropped.extend((old.info.id != new.info.id).then_some(old.info.id));
             }
             Fate::Replayed(Some(old), new) | Fate::Converted { old: Some(old), new, .. }
@@ -171,9 +172,9 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
                 return Err(Unsupported::LostLock { table: new.info.name });
             }
             Fate::Replayed(old, new) => {
-                add_replay(&mut fill, new);
-                let lost = old.filter(|it| it.has_values_without_events());
-                fill.exportable.extend(lost.map(|it| (it.info.id, it.info.name.to_owned())));
+                fill.replays = true;
+                fill.tables.push(copy(SCRATCH_TABLES | new.info.id, new));
+                fill.exportable.extend(old.map(|it| (it.info.id, it.info.name.to_owned())));
                 fill.dropped.extend(old.map(|it| it.info.id));
             }
             Fate::Converted { source: None, new, .. } => {
@@ -185,6 +186,14 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
                     table: new.info.name,
                     source: source.info.name,
                 });
+            }
+            Fate::Converted { source: Some(source), new, .. }
+                if new.past.source_lineage.is_some_and(|it| it != source.past.lineage()) =>
+            {
+                let is_converted = new.past.source_lineage.is_some_and(|it| it[0] != 0);
+                let option = if is_converted { "from_rows" } else { "from_events" };
+                let subject = format!("table {}", source.info.name);
+                return Err(Unsupported::Skipped { subject, option });
             }
             Fate::Converted { source: Some(source), old, new } => {
                 fill.exportable.extend(old.map(|it| (it.info.id, it.info.name.to_owned())));
@@ -232,7 +241,9 @@ fn gains_versioned_index(was: &LoadedSchema, fate: Fate<'_>) -> Option<&'static 
 
 /// Returns true if a node of format 6 would not load `now`, or would derive no fill for it.
 pub(crate) fn needs_format_7(was: &LoadedSchema, now: &LoadedSchema) -> bool {
-    now.needs_format_7 || (is_versioned(was, now) && matches!(between(was, now), Ok(Some(_))))
+    let is_new = |it: &FilledTable| it.is_checked || !it.defaults.is_empty();
+    let is_unknown = |fill: Fill| is_versioned(was, now) || fill.tables.iter().any(is_new);
+    now.needs_format_7 || between(was, now).ok().flatten().is_some_and(is_unknown)
 }
 
 /// Returns true if a node of format 6 derives no fill between two schemas, in either direction.
@@ -271,10 +282,42 @@ fn check_past(old: Option<&Table>, new: &Table) -> Result<(), Unsupported> {
     })
 }
 
-/// Adds the replay of all events for a table.
-pub(super) fn add_replay(fill: &mut Fill, table: &Table) {
-    fill.replays = true;
-    fill.tables.push(copy(SCRATCH_TABLES | table.info.id, table));
+/// Adds the work that keeps the meaning of the stored values: a column that gains presence keeps its
+/// default as a value, and no row may have a value that the next version would read differently.
+pub(super) fn carry_over(
+    schemas: [&LoadedSchema; 2],
+    tables: [&Table; 2],
+    mut work: FilledTable,
+) -> FilledTable {
+    let changes = difference(schemas, tables.map(|it| &*it.layout.row));
+    let inner = schemas[0].types().fields_within(changes.roots[0]);
+    let depth = usize::from(inner.iter().any(|(_, it)| it.kind == changes.roots[0]));
+    for change in &changes.changes {
+        if change.effect == Effect::GainsPresence && change.is_column() {
+            work.defaults.insert(change.number, change.explicit_default());
+        }
+        work.is_checked |= is_forbidden(change, if change.is_column() { depth } else { 1 });
+    }
+    work
+}
+
+/// Returns true if a row must have no value that a change at this depth concerns.
+pub(super) fn is_forbidden(change: &Change<'_>, depth: usize) -> bool {
+    match change.effect {
+        Effect::GainsPresence => depth > 0,
+        effect => matches!(effect, Effect::LosesPresence | Effect::ValueRemoved { .. }),
+    }
+}
+
+/// Lets the older rows read their `backfill` as a default, which format 6 lacks.
+pub(crate) fn with_defaults(mut fill: Fill, now: &LoadedSchema) -> Fill {
+    for table in fill.tables.iter_mut().filter(|it| !it.is_copy()) {
+        let versions = &now.table(table.target).index_versions;
+        let mut added = versions.iter().skip(table.first_index as usize - 1);
+        table.defaults.extend(table.fields.clone());
+        table.skips_rows = !table.is_checked && !added.any(|it| *it == 1);
+    }
+    fill
 }
 
 pub(super) fn copy(source: u32, new: &Table) -> FilledTable {
@@ -282,7 +325,10 @@ pub(super) fn copy(source: u32, new: &Table) -> FilledTable {
     FilledTable { source, target: new.info.id, key_times, ..FilledTable::default() }
 }
 
-fn filled_table(old: &Table, new: &Table) -> Result<Option<FilledTable>, Unsupported> {
+fn filled_table(
+    schemas: [&LoadedSchema; 2],
+    [old, new]: [&Table; 2],
+) -> Result<Option<FilledTable>, Unsupported> {
     let (source, known_indexes) = (old.info.id, old.info.indexes.len());
     let mut table = match source == new.info.id {
         true => FilledTable {
@@ -314,7 +360,9 @@ fn filled_table(old: &Table, new: &Table) -> Result<Option<FilledTable>, Unsuppo
     }
     // An index with a `since_version` is filled after the activation.
     let has_new_index = new.index_versions.iter().skip(known_indexes).any(|it| *it == 1);
-    Ok((table.is_copy() || has_new_index || !table.fields.is_empty()).then_some(table))
+    let table = carry_over(schemas, [old, new], table);
+    let has_values = !table.fields.is_empty() || !table.defaults.is_empty();
+    Ok((table.is_copy() || has_new_index || has_values || table.is_checked).then_some(table))
 }
 
 /// Returns the tables of a project that the rows of an earlier version cannot serve.

@@ -151,3 +151,10 @@ pub(super) fn info(method: &model::Method) -> MethodInfo {
         function: None,
     }
 }
+
+impl Method {
+    /// Returns the result of a workflow.
+    pub(crate) fn output(&self) -> Option<&crate::message::shape::Shape> {
+        if let Body::Workflow { output, .. } = &self.body { Some(output) } else { None }
+    }
+}

@@ -2,11 +2,16 @@
 
 use onebox::generic_server::{Survey, TablePlan};
 use onebox_service::EventId;
+use onebox_service::difference::Effect;
 use onebox_service::pushed::ServiceChange;
 
-use super::fill::{Fate, fates};
+use super::change::difference;
+use super::fill::{Fate, fates, is_forbidden};
 use super::table::Table;
-use super::{LoadedSchema, way_back};
+use super::{LoadedSchema, losses};
+
+/// The registry has the summaries of all listed versions in one row.
+const SUMMARY_BYTES_MAX: usize = 2_000;
 
 /// Lists the changes with their costs.
 pub(crate) fn changes(
@@ -15,6 +20,7 @@ pub(crate) fn changes(
     survey: &mut Survey<'_>,
 ) -> TablePlan {
     let mut plan = TablePlan::default();
+    plan.add_routes([&was.info, &now.info]);
     let fates = fates(was, now);
     let replays = fates.iter().any(|it| matches!(it, Fate::Replayed(..)));
     for fate in fates {
@@ -26,6 +32,18 @@ pub(crate) fn changes(
                     plan.add(&new.outline(), text);
                 }
                 plan.add_kept([&old.outline(), &new.outline()], survey);
+                for change in difference([was, now], [&old.layout.row, &new.layout.row]).changes {
+                    let path = &change.path;
+                    if is_forbidden(&change, usize::from(!change.is_column())) {
+                        let rows = survey.rows(&old.outline());
+                        plan.add(&new.outline(), format!("checks {path} in {rows}"));
+                    } else if change.effect == Effect::GainsPresence {
+                        plan.add(
+                            &new.outline(),
+                            format!("{path} is optional; the stored rows keep their values"),
+                        );
+                    }
+                }
                 if new.from_rows.is_some() {
                     let text = "is converted already; its `from_rows` and `convert` have no further effect";
                     plan.add(&new.outline(), text);
@@ -73,17 +91,31 @@ pub(crate) fn rollback(was: &LoadedSchema, now: &LoadedSchema, change: &ServiceC
         new.events.iter().map(|id| format!("an event {}", now.info.event_name(EventId(*id)))),
     );
     for fate in fates(was, now) {
-        let (Fate::Kept([old, new]) | Fate::Replayed(Some(old), new)) = fate else { continue };
+        let Fate::Kept([old, new]) = fate else { continue };
+        let back = difference([now, was], [&new.layout.row, &old.layout.row]).changes;
+        let checked = back.iter().filter(|it| is_forbidden(it, usize::from(!it.is_column())));
+        ends.extend(
+            checked
+                .filter(|it| it.effect.extends())
+                .map(|it| format!("a row of {} without a value in {}", new.info.name, it.path)),
+        );
         let [old, new] = [old, new].map(Table::outline);
         let lost = old.unique_keys_beyond(&new);
         ends.extend(
             lost.map(|index| format!("a duplicate of ({}) in {}", old.names(index), new.name)),
         );
     }
-    let replays = way_back::fill(was, now).is_ok_and(|fill| fill.replays);
-    let how = if replays { " by a replay with the running code" } else { "" };
-    match ends.is_empty() {
-        true => format!("can be undone{how}"),
-        false => format!("can be undone{how} until {}", ends.join(", or ")),
+    if ends.is_empty() {
+        "can be undone".to_owned()
+    } else {
+        format!("can be undone until {}", ends.join(", or "))
     }
+}
+
+/// Returns the plan of a push for the list of versions, without the sizes of the tables.
+pub(crate) fn summary(was: &LoadedSchema, now: &LoadedSchema, change: &ServiceChange) -> String {
+    let mut plan = changes(was, now, &mut Survey::without_cluster());
+    (plan.losses, plan.rollback) = (losses::between(was, now), rollback(was, now, change));
+    let text = plan.to_text("push");
+    text[..text.floor_char_boundary(SUMMARY_BYTES_MAX)].to_owned()
 }

@@ -1,18 +1,21 @@
 //! Derives the rollback of a push that changes tables, and the data that prevents it.
 //!
 //! Invariant: a rollback loses no row. It deletes only the values of added fields, and the tables that
-//! follow from events or from other rows. A replayed table is replayed again, with the previous code.
+//! follow from events or from other rows. It cannot restore a table that a fill has replaced.
 
+use std::collections::BTreeMap;
+
+use onebox_service::difference::{Change, Effect, Label, Loss};
 use onebox_service::migration::fill::{Fill, FilledTable};
 
 use super::LoadedSchema;
-use super::change::{has_field, has_new_mark, is_extended};
-use super::fill::{Fate, add_replay, copy, ended_migration, fates, is_versioned, needs_format_7};
+use super::change::{difference, has_new_mark};
+use super::fill::{Fate, carry_over, copy, ended_migration, fates, is_versioned, needs_format_7};
 use super::table::Table;
-use crate::message::shape::{Field, Kind, Label, Shape};
+use crate::message::shape::Shape;
 
 /// The use that the previous version can make of a message of its successor.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fit {
     Exact,
     /// The message has further fields, which that version ignores.
@@ -29,36 +32,40 @@ pub(super) fn is_possible(was: &LoadedSchema, now: &LoadedSchema) -> bool {
         && (!is_versioned(was, now) || needs_format_7(was, now))
 }
 
-pub(super) fn fit_of_event(old: &Shape, new: &Shape) -> Fit {
-    let is_changed = |field: &Field| match old.fields.iter().find(|it| it.number == field.number) {
-        Some(before) => {
-            is_extended(Some(before), field)
-                || matches!((&before.kind, &field.kind), (Kind::Message(old), Kind::Message(new))
-                    if has_field(old, new, is_extended, &mut Vec::new()))
-        }
-        None => {
-            field.is_personal
-                || field.is_new_id
-                || matches!(field.kind, Kind::Message(_))
-                || matches!(field.label, Label::Oneof(_))
-        }
+pub(super) fn fit_of_event(schemas: [&LoadedSchema; 2], shapes: [&Shape; 2]) -> Fit {
+    let is_ignored = |change: &Change<'_>| {
+        let Some(field) = change.fields[1] else { return false };
+        let inner = schemas[1].types().fields_within(&field.kind);
+        let is_personal = field.is_personal || inner.iter().any(|(_, it)| it.is_personal);
+        let is_new_id =
+            shapes[1].fields.iter().any(|it| it.number == change.number && it.is_new_id);
+        !is_personal && !is_new_id && !matches!(field.label, Label::Oneof(_))
     };
-    if new.fields.iter().any(is_changed) {
-        Fit::None
-    } else if new.fields_beyond(old).next().is_some() {
-        Fit::Extended
-    } else {
-        Fit::Exact
-    }
+    let changes = difference(schemas, shapes).changes;
+    fit(changes.iter().filter(|it| it.effect.extends()), is_ignored)
 }
 
-pub(super) fn fit_of_rows(old: &Table, new: &Table) -> Fit {
-    if lacks_field(old, new) { Fit::None } else { fit_of_event(&old.layout.row, &new.layout.row) }
+/// A write also deletes the value of a removed field, which the previous version needs. The fill of a
+/// rollback checks the presence of each value.
+pub(super) fn fit_of_rows(schemas: [&LoadedSchema; 2], tables: [&Table; 2]) -> Fit {
+    let counts = |it: &&Change<'_>| match it.effect {
+        Effect::GainsPresence | Effect::LosesPresence => false,
+        effect => effect.extends() || matches!(effect, Effect::Removed { .. }),
+    };
+    let changes = difference(schemas, tables.map(|it| &*it.layout.row)).changes;
+    fit(changes.iter().filter(counts), |_| true)
 }
 
-/// A write also deletes the value of a removed field, which the previous version needs.
-pub(super) fn lacks_field(old: &Table, new: &Table) -> bool {
-    has_field(&new.layout.row, &old.layout.row, |kept, _| kept.is_none(), &mut Vec::new())
+fn fit<'c>(
+    changes: impl Iterator<Item = &'c Change<'c>>,
+    is_ignored: impl Fn(&Change<'_>) -> bool,
+) -> Fit {
+    let fit = |it: &Change<'_>| match it.effect == Effect::Added && it.is_column() && is_ignored(it)
+    {
+        true => Fit::Extended,
+        false => Fit::None,
+    };
+    changes.map(fit).max().unwrap_or(Fit::Exact)
 }
 
 /// Returns the work of the rollback from `now` to `was`, without its module, or the name of a table
@@ -68,11 +75,6 @@ pub(crate) fn fill(was: &LoadedSchema, now: &LoadedSchema) -> Result<Fill, &'sta
     for fate in fates(was, now) {
         let [old, new] = match fate {
             Fate::Kept(tables) => tables,
-            Fate::Replayed(Some(old), new) if !old.has_values_without_events() => {
-                add_replay(&mut fill, old);
-                fill.dropped.push(new.info.id);
-                continue;
-            }
             Fate::Replayed(None, new) | Fate::Converted { old: None, new, .. } | Fate::New(new) => {
                 fill.dropped.push(new.info.id);
                 continue;
@@ -83,30 +85,40 @@ pub(crate) fn fill(was: &LoadedSchema, now: &LoadedSchema) -> Result<Fill, &'sta
                 return Err(old.info.name);
             }
         };
-        fill.guarded.extend(old.has_values_without_events().then_some(old.info.id));
         let fields = new.fields_beyond(old).map(|field| (field.number, Vec::new())).collect();
         let table = FilledTable { fields, ..copy(new.info.id, old) };
         let known_indexes = old.info.indexes.len();
+        let work = carry_over([now, was], [new, old], table.clone());
         if table.is_copy() {
-            fill.tables.push(table);
+            fill.tables.push(work);
             fill.dropped.push(new.info.id);
-        } else if !table.fields.is_empty() || new.info.indexes.len() > known_indexes {
+            continue;
+        }
+        if work != table {
+            let (first_index, skips_rows) = (u32::MAX, !work.is_checked);
+            fill.tables.push(FilledTable {
+                first_index,
+                skips_rows,
+                fields: BTreeMap::new(),
+                ..work
+            });
+        }
+        if !table.fields.is_empty() || new.info.indexes.len() > known_indexes {
             fill.leftovers.push(FilledTable { first_index: known_indexes as u32 + 1, ..table });
         }
     }
     fill.tables.sort_by_key(|table| table.source);
-    fill.guarded.retain(|_| fill.replays);
     Ok(fill)
 }
 
-/// Returns the fields whose values a rollback deletes, like `notes.language`.
-pub(crate) fn lost_fields(was: &LoadedSchema, now: &LoadedSchema) -> Vec<String> {
+/// Lists the fields whose values a rollback deletes.
+pub(crate) fn lost_fields(was: &LoadedSchema, now: &LoadedSchema) -> Vec<Loss> {
     let mut lost = Vec::new();
     for fate in fates(was, now) {
-        if let Fate::Kept([old, new]) = fate {
-            lost.extend(
-                new.fields_beyond(old).map(|it| format!("{}.{}", new.info.name, it.public_name)),
-            );
+        let Fate::Kept([old, new]) = fate else { continue };
+        for field in new.fields_beyond(old) {
+            let name = format!("{}.{}", new.info.name, field.public_name);
+            lost.push(Loss::new(&name, format!("the rollback would delete the values of {name}")));
         }
     }
     lost

@@ -5,6 +5,7 @@ mod deployment;
 pub(crate) mod fill;
 pub(crate) mod plan;
 mod report;
+mod space;
 pub(crate) mod survey;
 
 use std::process::ExitCode;
@@ -59,9 +60,12 @@ enum Action {
     Switch {
         #[command(flatten)]
         tenants: Tenants,
-        /// Switches although compared requests have other results, or functions are active
+        /// Switches although compared requests have other results
         #[arg(long)]
         force: bool,
+        /// Switches although functions are active, which may read a replaced table
+        #[arg(long)]
+        accept_functions: bool,
     },
     /// Lets tenants use the old tables again
     Back(Tenants),
@@ -170,7 +174,9 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
             ));
         }
         Action::Start { rate, .. } => operator.start(rate.unwrap_or(0))?,
-        Action::Switch { force, .. } => operator.switch(*force)?,
+        Action::Switch { force, accept_functions, .. } => {
+            operator.switch(*force, *accept_functions)?
+        }
         Action::Back(_) => operator.back()?,
         Action::Cancel { .. } => operator.cancel()?,
     }
@@ -223,7 +229,7 @@ impl Operator {
         })
     }
 
-    fn switch(&mut self, is_forced: bool) -> Result<(), String> {
+    fn switch(&mut self, is_forced: bool, accepts_functions: bool) -> Result<(), String> {
         let compared = self.listings.iter().map(|listing| &listing.compared);
         if let Some(different) = compared.into_iter().find(|it| it.different > 0 && !is_forced) {
             return Err(format!(
@@ -232,7 +238,7 @@ impl Operator {
                 different.different, different.requests, different.first
             ));
         }
-        self.choose(&MigrationCommand { accepts_functions: is_forced, ..Verb::Switch.into() })?;
+        self.choose(&MigrationCommand { accepts_functions, ..Verb::Switch.into() })?;
         self.await_tenants(|tenant| tenant.phase() == Phase::Switched)
     }
 

@@ -62,6 +62,9 @@ pub(crate) struct NodeFlags {
     pub(crate) check: bool,
     #[arg(long, hide = true)]
     pub(crate) stop_at_end_of_input: bool,
+    /// Accepts any bundle, because `onebox dev` pushes it after the start
+    #[arg(long, hide = true)]
+    before_push: bool,
 }
 
 impl NodeFlags {
@@ -140,7 +143,8 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     }
     functions::configure(settings, Compilation::Background);
     let stop = Box::pin(stop_requested(at_end_of_input));
-    let extensions = Extensions { specs, replayer: Some(Arc::new(LeaderReplay)) };
+    let checks_bundle = !context.has_stored_code && !node.before_push;
+    let extensions = Extensions { specs, replayer: Some(Arc::new(LeaderReplay)), checks_bundle };
     Ok(end(onebox_node::serve(
         Arc::clone(service),
         settings,

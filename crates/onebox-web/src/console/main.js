@@ -17,6 +17,7 @@ const PAGES = {
   Workflows: "M2 2h5v4H2zM9 10h5v4H9zM4.5 6v6H9",
   Subscriptions: "M14 2 2 7l5 2 2 5zM7 9l7-7",
   Tenants: "M3 14V2h7v12M10 7h3v7M1 14h14M6 5h1M6 8h1M6 11h1",
+  Versions: "M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3",
 };
 const LOGO = "M8 1l6 3v8l-6 3-6-3V4zM2 4l6 3 6-3M8 7v8";
 const REFRESH_MS = 1_000;
@@ -35,7 +36,8 @@ async function refresh() {
   try {
     page = await import(`./${name.toLowerCase()}.js`);
     // The page Chaos also works while the nodes start.
-    if (name !== "Chaos") schema ??= await operate("GetSchema");
+    // A push changes the schema, so each round fetches it again.
+    if (name !== "Chaos") schema = await operate("GetSchema");
     if (page.showsChanges && Date.now() > renewedAt + RECORDING_RENEWAL_MS) {
       await operate("StartRecording").then(() => (renewedAt = Date.now()), () => {});
     }

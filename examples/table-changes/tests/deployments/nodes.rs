@@ -36,7 +36,9 @@ impl Nodes {
 
     pub(crate) fn run(&self, build: &str, words: &str) -> Result<String, Failure> {
         let at = self.0.servers().next().unwrap().url();
-        try_run(binary(build).args(words.split(' ')).args(["--at", &at]))
+        test_harness::with_consent(words, |words| {
+            try_run(binary(build).args(words.split(' ')).args(["--at", &at]))
+        })
     }
 
     #[track_caller]

@@ -141,7 +141,10 @@ fn a_conversion_is_neither_repeated_nor_skipped_nor_lost() {
 
     clean_up();
     project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
-    check_error(push(), "the replay replaces the converted rows of table notes");
+    check_error(
+        project.run_at(&server, "push --unchecked"),
+        "lose their backfilled or converted values",
+    );
     let plan = project.run_at(&server, "push --unchecked --dry-run --accept-loss").unwrap();
     assert!(plan.contains("cannot be undone"), "{plan}");
 }

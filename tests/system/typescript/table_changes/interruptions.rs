@@ -82,16 +82,21 @@ fn a_failed_fill_waits_for_the_next_command() {
 
     project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
     project.edit(CODE, "=== 'odd'", "=== 'last'");
-    abandon(&project, &server, "push --unchecked");
+    abandon(&project, &server, "push --unchecked --accept-loss=notes");
     await_stop(&server);
-    let refusal = project.run_at(&server, "push --unchecked").unwrap_err();
+    let fill = server.connect().succeed(&Request::get("/onebox/v1/admin/fill"));
+    assert!(fill["partitions"].to_string().contains(r#""state":"failed""#), "{fill}");
+    let refusal = project.run_at(&server, "push --unchecked --accept-loss=notes").unwrap_err();
     assert!(
         refusal.contains("apply fails on Written") && refusal.contains("cancelled"),
         "{refusal}"
     );
 
-    // The previous code cannot apply the last event.
     project.edit(CODE, "=== 'last'", "=== 'never'");
+    project.run_at(&server, "push --unchecked --accept-loss=notes").unwrap();
+    // The previous key cannot hold both rows.
+    project.edit(PROTO, NOTES, r#"name: "notes" key: ["id", "title"]"#);
+    project.edit(CODE, "notes.get(id)", "notes.byId(id).toArray()[0]");
     project.run_at(&server, "push --unchecked").unwrap();
     send(write(0, 0, "odd"));
     abandon(&project, &server, "rollback");

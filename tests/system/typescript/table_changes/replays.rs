@@ -56,14 +56,13 @@ fn a_replay_reads_backfilled_tables_only_with_a_flag() {
 
     project.edit(CODE, "language: ''", "language: 'en'");
     project.edit(PROTO, "id: 3 name", "id: 4 name");
-    run("push --trust-replay").unwrap();
+    run("push --trust-replay --accept-loss=counts").unwrap();
     assert_eq!(counts(), json!([[2]]));
-    check_error(run("rollback"), difference);
-    run("rollback --trust-replay").unwrap();
-    assert_eq!(counts(), json!([[0]]));
+    check_error(project.run_at(&server, "rollback"), "the former rows of table counts");
 
     project.edit(CODE, "rows.notes.get(id)!.language.length", "7");
-    run("push").unwrap();
+    project.edit(PROTO, "id: 4 name", "id: 5 name");
+    run("push --accept-loss=counts").unwrap();
     assert_eq!(counts(), json!([[7]]));
 
     project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));

@@ -142,16 +142,18 @@ fn a_larger_share_keeps_the_tenants_of_a_smaller_one() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn the_rollback_of_a_faulty_replay_restores_the_rows() {
+fn a_replay_names_the_rows_that_it_replaces_and_keeps_them_for_an_export() {
     let (_turn, project) = (turn(), notes("undone-replay"));
     let server = project.serve(&[], &[]);
     let send = |request: Request| server.connect().succeed(&request);
     send(write(0, 2, "first"));
     project.edit(PROTO, NOTES, &format!("{NOTES} from_events: true"));
     project.edit(CODE, "rows.notes.put", "if (id !== 1) rows.notes.put");
-    project.run_at(&server, "push --unchecked").unwrap();
+    check_error(project.run_at(&server, "push --unchecked"), "the push cannot be undone");
+    project.run_at(&server, "push --unchecked --accept-loss=notes").unwrap();
     send(write(3, 0, "second"));
     assert_eq!(send(sql("SELECT id FROM notes"))["rows"], json!([[0], [2], [3]]));
-    project.run_at(&server, "rollback").unwrap();
-    assert_eq!(send(sql("SELECT id FROM notes"))["rows"], json!([[0], [1], [2], [3]]));
+    check_error(project.run_at(&server, "rollback"), "the former rows of table notes");
+    let printed = project.run_at(&server, "export --dropped notes --out notes.sqlite").unwrap();
+    assert!(printed.contains(" 3 rows"), "{printed}");
 }

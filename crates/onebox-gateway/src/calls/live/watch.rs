@@ -79,6 +79,23 @@ impl Watch {
         self.query.method
     }
 
+    /// Returns a future that ends when a published version encodes the request of a path differently.
+    pub(super) fn outdated(&self, path: String) -> impl Future<Output = ()> + Send + use<> {
+        let (gateway, Query { method, body, .. }) = (Arc::clone(&self.gateway), self.query.clone());
+        async move {
+            let (path, parameters) = path.split_once('?').unwrap_or((&path, ""));
+            let mut publications = gateway.live_queries.publications.follow(&gateway.service);
+            while publications.changed().await.is_ok() {
+                let Ok(route) = gateway.routes.find(&http::Method::GET, path) else { continue };
+                let now = request_without_body(&gateway, parameters, &route, method);
+                if now.ok().as_ref() != Some(&body) {
+                    return;
+                }
+            }
+            std::future::pending().await
+        }
+    }
+
     /// Returns the first message: the response, or the reason why there is none yet.
     pub(super) async fn begin(&mut self) -> Result<Message, Box<Problem>> {
         let message = self.request().await?;

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use onebox_input::error_tags::OTHER_SCHEMA;
 use onebox_service::Schema;
-use onebox_service::migration::layout::is_wider;
+use onebox_service::difference::is_wider;
 use prost::Message;
 
 use super::log_search::{self, Found};

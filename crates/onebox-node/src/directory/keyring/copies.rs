@@ -22,11 +22,11 @@ pub struct CopyError(String);
 impl Keyring {
     /// Checks the place of the keyring, and reads the master keys.
     pub(crate) fn check_settings(schema: &Schema, settings: &Settings) -> Result<(), CopyError> {
-        Ok(KeyringFile::locate(schema, settings).map(drop)?)
+        Ok(KeyringFile::locate(schema.name, settings).map(drop)?)
     }
 
     pub(crate) fn exists(schema: &Schema, settings: &Settings) -> bool {
-        KeyringFile::locate(schema, settings).is_ok_and(|file| file.path().exists())
+        KeyringFile::locate(schema.name, settings).is_ok_and(|file| file.path().exists())
     }
 
     /// Makes sure that the first node of a new cluster has the keyring that its settings name.
@@ -45,7 +45,7 @@ impl Keyring {
     /// # Errors
     /// No master key fits, or the file exists or cannot be written.
     pub fn load(schema: &Schema, settings: &Settings, bytes: &[u8]) -> Result<PathBuf, CopyError> {
-        let spare = KeyringFile::locate(schema, settings)?.decode(bytes);
+        let spare = KeyringFile::locate(schema.name, settings)?.decode(bytes);
         let (tree, _) =
             spare.map_err(|_| "no key from master_key opens the spare copy".to_owned())?;
         Ok(Keyring::create_with(schema, settings, &tree)?)
@@ -57,7 +57,7 @@ impl Keyring {
         settings: &Settings,
         bytes: &[u8],
     ) -> Result<Keyring, CopyError> {
-        let file = KeyringFile::locate(schema, settings)?;
+        let file = KeyringFile::locate(schema.name, settings)?;
         let (tree, master_key) = file.decode(bytes)?;
         let lock = file.create_folder().and_then(|()| file.lock())?;
         if file.read().is_err() {

@@ -252,6 +252,7 @@ impl PartitionHandle {
             rival: replica.archive.and_then(|it| it.rival).map(|it| it.0),
             archive_failures: replica.archive.unwrap_or_default().failures,
             has_damaged_entries: replica.has_damaged_entries,
+            refuses_writes: replica.is_leader && replica.lacks_room,
             is_archive_behind: replica.is_archive_behind(),
             restorable_until: replica.restorable_until().unwrap_or_default().0,
             residences_version: self

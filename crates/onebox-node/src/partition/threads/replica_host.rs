@@ -20,6 +20,7 @@ use crate::machine::clocks::Clocks;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionStatus;
 use crate::partition::keyring_defect::{KeyringDefect, missing_keyring, warn_of_public_keys};
+use crate::partition::running_fill::RunningFill;
 
 /// Ticks between two checks of the free disk space and the delays.
 const DISK_FREE_TICKS: u64 = 4;
@@ -169,6 +170,7 @@ impl ReplicaHost {
             records_archive: archive.is_recorded(view).unwrap_or(false),
             spare_keyring: KeyringSummary::of_spare(view).unwrap_or_default(),
             keyring_defect: KeyringDefect::find(&replica, view),
+            fill: RunningFill::find(view),
             unwanted_leaders: self.replica.unwanted_leaders(),
             replica,
             members,

@@ -13,6 +13,7 @@ use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId, added_index, version};
 use prost::Message;
 
+use super::space::{self, Permit};
 use super::steps::{
     is_migration_held, is_quiet, last_event, take_migration_step, take_step_with_positions,
 };
@@ -23,6 +24,7 @@ use super::{
 use crate::capabilities::moves;
 use crate::capabilities::seam::{
     AfterFault, Command, CommandError, EntryContext, LeaderContext, Policy, Response, Room, RunsOn,
+    refuse,
 };
 use crate::capabilities::versions::Version;
 use crate::is_removed;
@@ -34,10 +36,11 @@ use crate::tenants::directory;
 
 impl Command for MigrationCommand {
     fn policy(&self) -> Policy {
+        let is_fill = !self.module.is_empty() || self.deployment.is_some();
         Policy {
             runs_on: RunsOn::Writer,
             is_refused_if_fenced: true,
-            needs_disk_space: self.verb() == Verb::Replay,
+            needs_disk_space: is_fill && self.verb() == Verb::Start,
             needs_room: if self.verb() == Verb::List { Room::ForExecution } else { Room::InEntry },
             after_fault: AfterFault::Retry,
         }
@@ -48,10 +51,9 @@ impl Command for MigrationCommand {
             Verb::List => {
                 let mut listing = list(&mut leader.entry(), self.tenant)?;
                 deployments::describe(leader, &self, &mut listing)?;
-                return Ok(Response::done(&Listing {
-                    is_disk_low: leader.is_disk_low(),
-                    ..listing
-                }));
+                listing.is_disk_low =
+                    leader.is_disk_low() || leader.entry().memory.migrations.space.is_stopped;
+                return Ok(Response::done(&listing));
             }
             Verb::Replay if is_migration_held(&leader.entry()) => {
                 return Ok(Response::Immediate(Reply::Retry(
@@ -61,6 +63,10 @@ impl Command for MigrationCommand {
             // The next events need not wait for a round trip to the followers. The positions of the
             // tenants show the loss of an entry.
             Verb::Replay => {
+                if !self.replays.is_empty() && !admit_events(leader)? {
+                    let retry = Reply::Retry("the replay waits for a measurement of the disk");
+                    return Ok(Response::Immediate(retry));
+                }
                 let uptime = leader.clock().uptime;
                 let is_quiet = is_quiet(&mut leader.entry(), uptime);
                 let response = Replayed { is_quiet, ..execute(leader, self)? }.encode_to_vec();
@@ -71,6 +77,20 @@ impl Command for MigrationCommand {
             }
         }
         execute(leader, self).map(|replayed| Response::done(&replayed))
+    }
+}
+
+/// Refuses earlier events while the disks lack space for their rows. Returns false if the events must
+/// only wait.
+fn admit_events(leader: &mut impl LeaderContext) -> Result<bool, CommandError> {
+    match space::permit(leader) {
+        Permit::Granted => Ok(true),
+        Permit::Delayed => Ok(false),
+        Permit::Denied => {
+            leader.entry().memory.migrations.space.is_stopped = true;
+            let message = "the disk has no spare space; free some, and repeat the command";
+            refuse(Code::ResourceExhausted, message)
+        }
     }
 }
 
@@ -267,7 +287,7 @@ fn check_functions(space: &dyn Keyspace, migration: Migration) -> Result<(), Com
     }
     refused(format!(
         "the functions of {methods} fail after the switch if they read {tables}; roll them back, or \
-         push modules that work with both versions and add --force \
+         push modules that work with both versions and add --accept-functions \
          (see docs/build/changes.md#functions)"
     ))
 }

@@ -175,7 +175,7 @@ fn start(
     let change = next.check_abandoned(&row.abandoned_fields).and(change);
     let change = change.or_else(|misfit| refused(misfit.to_string()))?;
     if let Some(loss) = change.losses().first().filter(|_| !fields.accepts_loss) {
-        return refused(format!("{loss}; to accept this, add --accept-loss"));
+        return refused(format!("{loss}; to accept this, add --accept-loss={}", loss.name));
     }
     let fill = change.fill();
     check_other_work(state, !fill.dropped.is_empty())?;

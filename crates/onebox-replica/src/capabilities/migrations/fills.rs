@@ -37,7 +37,15 @@ pub(super) fn execute(
         fill.module() == module && (fill.is_rollback == command.is_rollback || verb == Verb::Cancel)
     });
     let needed = if command.is_rollback { needed_fill_back } else { needed_fill };
-    let with_order = |fill: Fill| Fill { order: command.order.or(fill.order), ..fill };
+    let mut order = command.order.clone();
+    // An older replica would drop these names from its row. Without them, the switch stops at a loss,
+    // and the waiting command performs it.
+    if let Some(order) = &mut order
+        && entry.writer.active_format()? < Format::V7
+    {
+        order.accepted.clear();
+    }
+    let with_order = |fill: Fill| Fill { order: order.clone().or(fill.order), ..fill };
     let has_order = row.fill.as_ref().is_some_and(|fill| fill.order.is_some());
     let new = match (verb, is_running) {
         (Verb::Start, true) if command.order.is_none() => return Ok(()),

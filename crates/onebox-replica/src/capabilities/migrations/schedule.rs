@@ -11,6 +11,7 @@ use onebox_service::{Fault, TenantId, Time};
 
 use super::commands::{find_tenant, is_present};
 use super::dropped_tables;
+use super::space::{self, Permit, SpaceUse};
 use super::steps::{is_migration_held, is_quiet, last_event, take_migration_step};
 use super::unique_values::Verdict;
 use crate::capabilities::seam::{EntryContext, LeaderContext};
@@ -27,6 +28,8 @@ const PASS_PAUSE_TICKS: u64 = 10;
 const TURN_MICROS: u64 = 50_000;
 /// A step counts as at least this many rows.
 const STEP_ROWS_MIN: u64 = 4;
+/// Suffices to learn whether a tenant has work.
+const SMALLEST: Quantum = Quantum { rows_max: 1, bytes_max: 1 };
 
 /// Executes the next steps, if this turn can seal an entry.
 pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
@@ -40,19 +43,27 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     }
     let partition = PartitionProgress::read(&leader.entry().writer.state)?;
     let is_unlimited = is_quiet(&mut leader.entry(), uptime) && partition.is_rate_flexible;
+    // The other stages delete the rows that a migration has written or replaced.
+    let permit = if partition.stage() == Stage::Running {
+        space::permit(leader)
+    } else {
+        leader.entry().memory.migrations.space = SpaceUse::default();
+        Permit::Granted
+    };
     // The steps borrow the rest of the memory.
     let mut schedule = std::mem::take(&mut leader.entry().memory.migrations.schedule);
     let dropped = partition.dropped.clone();
     if let Some(current) = schedule.current(&mut leader.entry(), partition, ticks)? {
-        // The other stages delete the rows that a migration has written or replaced.
-        let lacks_room =
-            current.partition.stage() == Stage::Running && !leader.can_take_background_step();
-        if lacks_room || leader.log_time() < current.begins_at() {
+        if leader.log_time() < current.begins_at() {
             schedule.wait(ticks);
+        } else if permit != Permit::Granted {
+            let mut entry = leader.entry();
+            let has_work = schedule.pause(&mut entry, &current, (ticks, uptime))?;
+            entry.memory.migrations.space.is_stopped |= has_work && permit == Permit::Denied;
         } else if schedule.run(&mut leader.begin_entry()?, &current, (ticks, uptime))? {
             leader.notify(Notice::MigrationEnded);
         }
-        if is_unlimited {
+        if is_unlimited && permit == Permit::Granted {
             schedule.step_at = uptime;
         }
     }
@@ -166,6 +177,26 @@ impl Schedule {
         Ok(false)
     }
 
+    /// Like [`Schedule::run`], without steps. Returns true if a tenant has work.
+    fn pause(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        current: &Current,
+        (ticks, uptime): (u64, u64),
+    ) -> Result<bool, Fault> {
+        if ticks >= self.visit_at {
+            self.visit(entry, current, ticks)?;
+        }
+        self.step_at = uptime + TURN_MICROS;
+        while let Some(&tenant) = self.busy.first() {
+            if next_action(entry, current, tenant, SMALLEST)?.is_some() {
+                return Ok(true);
+            }
+            self.busy.remove(&tenant);
+        }
+        Ok(false)
+    }
+
     /// Visits the next tenants. Returns true at the end of a pass, if no tenant has work.
     fn visit(
         &mut self,
@@ -175,8 +206,7 @@ impl Schedule {
     ) -> Result<bool, Fault> {
         let mut ids = directory::ids(&entry.writer.state)?.after(TenantId(self.visited));
         for tenant in ids.by_ref().take(VISITS_PER_TICK) {
-            let smallest = Quantum { rows_max: 1, bytes_max: 1 };
-            if next_action(entry, current, tenant, smallest)?.is_some() {
+            if next_action(entry, current, tenant, SMALLEST)?.is_some() {
                 self.busy.insert(tenant);
             }
         }

@@ -14,6 +14,7 @@ use super::dropped_tables::Wipe;
 use super::quiet::Quiet;
 use super::recent_events::RecentEvents;
 use super::schedule::Schedule;
+use super::space::SpaceUse;
 use super::unique_values::UniqueValues;
 use crate::capabilities::seam::{Build, EntryContext, Place, PlatformRecord};
 use crate::capabilities::versions;
@@ -31,6 +32,7 @@ const WATCHED_STEP: (&str, &str) = ("(migration)", "migration step");
 pub(crate) struct MigrationMemory {
     pub(crate) schedule: Schedule,
     quiet: Quiet,
+    pub(crate) space: SpaceUse,
     pub(crate) recent_events: RecentEvents,
     pub(crate) comparison: Comparison,
     pub(crate) unique_values: UniqueValues,
@@ -111,8 +113,13 @@ pub(super) fn take_step_with_positions(
 ) -> Result<usize, Fault> {
     entry.writer.assert_entry_has_begun();
     let savepoint = entry.writer.state.savepoint();
+    let dirty_bytes = entry.writer.state.dirty_bytes();
     let mut problem = match log_watched(entry, tenant, &action, positions) {
-        Ok(rows) => return Ok(rows),
+        Ok(rows) => {
+            let written = entry.writer.state.dirty_bytes().saturating_sub(dirty_bytes);
+            entry.memory.migrations.space.add(written);
+            return Ok(rows);
+        }
         Err(Failure::Fault(fault)) if fault.kind == FaultKind::Keyring => fault.to_string(),
         Err(Failure::Fault(fault)) => return Err(fault),
         Err(Failure::Bug(message)) => message,

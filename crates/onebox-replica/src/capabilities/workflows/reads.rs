@@ -5,23 +5,20 @@ use std::ops::ControlFlow;
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::journal::{Entry, OpenRun, Run, RunState};
 use onebox_service::keyspace::{end_of_prefix, pack_onto};
-use onebox_service::message::{MessageSent, Outbox};
 use onebox_service::personal::{Opener, PersonalFields};
-use onebox_service::timer::TimerId;
-use onebox_service::{Address, Code, Fault, Keyspace, Refusal, Sealed, TenantId};
+use onebox_service::{Code, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
 use crate::capabilities::moves::Residence;
 use crate::capabilities::seam::{CommandError, refuse};
-use crate::capabilities::timers::StoredRequests;
 use crate::is_removed;
 use crate::log::rows;
 use crate::tenants::directory;
 
 /// The runs or tenants that one page examines. Other requests wait meanwhile.
-const EXAMINED_MAX: usize = 500;
+pub(super) const EXAMINED_MAX: usize = 500;
 /// The stored bytes after which a page ends. Its last run may exceed them.
-const EXAMINED_BYTES_MAX: usize = 256 << 10;
+pub(super) const EXAMINED_BYTES_MAX: usize = 256 << 10;
 
 /// Selects runs of a tenant.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -68,26 +65,15 @@ pub struct JournalCursor {
     /// The id at which the runs of the next tenant continue.
     #[prost(uint64, tag = "2")]
     run: u64,
-    /// The last examined message in the own outbox of the next tenant.
-    #[prost(uint64, tag = "3")]
-    own_message: u64,
-    /// The same in its outbox of parked messages.
-    #[prost(uint64, tag = "4")]
-    parked_message: u64,
-    /// The page lists messages, too. Release 0.2.0 knows no position among them.
+    /// Like `with_timers`.
     #[prost(bool, tag = "5")]
-    pub with_messages: bool,
+    with_messages: bool,
     /// The page omits the runs whose last entry is older than this log time.
     #[prost(uint64, tag = "6")]
     pub changed_since: u64,
-    /// The page lists the requests of timers, too. Release 0.3.0 ignores this field.
+    /// Only release 0.4.0 sets it, for a check that a page no longer serves.
     #[prost(bool, tag = "7")]
-    pub with_timers: bool,
-    /// The two halves of the id at which the timers of the next tenant continue.
-    #[prost(fixed64, tag = "8")]
-    timer_high: u64,
-    #[prost(fixed64, tag = "9")]
-    timer_low: u64,
+    with_timers: bool,
 }
 
 /// Unfinished runs of a partition, by tenant and id.
@@ -99,29 +85,9 @@ pub struct JournalPage {
     /// The position after them. At the end, it equals the requested position.
     #[prost(message, required, tag = "2")]
     pub next: JournalCursor,
-    /// The requests that the tenants of this page have sent to themselves, such as results of calls.
-    #[prost(message, repeated, tag = "3")]
-    pub messages: Vec<WaitingMessage>,
     /// No later entry of a journal is older than this log time.
     #[prost(uint64, tag = "4")]
     pub time: u64,
-    /// Each kind of request that the timers of a tenant store.
-    #[prost(message, repeated, tag = "5")]
-    pub timers: Vec<WaitingMessage>,
-    /// The number of timers that were read.
-    #[prost(uint64, tag = "6")]
-    pub examined_timers: u64,
-}
-
-/// A message or a timer that has not run yet, without its content.
-#[derive(Clone, PartialEq, Message)]
-pub struct WaitingMessage {
-    /// The name of the tenant.
-    #[prost(string, tag = "1")]
-    pub tenant: String,
-    /// The full name of the request.
-    #[prost(string, tag = "2")]
-    pub request: String,
 }
 
 /// Returns the refusal for a missing run.
@@ -219,36 +185,15 @@ impl Journal {
     }
 }
 
-impl JournalPage {
-    /// Breaks if the timers of the tenant continue on the next page.
-    fn add_timers(
-        &mut self,
-        space: &dyn Keyspace,
-        tenant: TenantId,
-    ) -> Result<ControlFlow<()>, Fault> {
-        if self.examined_timers >= EXAMINED_MAX as u64 {
-            return Ok(ControlFlow::Break(()));
-        }
-        let from = u128::from(self.next.timer_high) << 64 | u128::from(self.next.timer_low);
-        let stored = StoredRequests::read(space, tenant, TimerId(from))?;
-        self.examined_timers += stored.examined as u64;
-        for request in stored.names {
-            let tenant = directory::tenant_name(space, tenant)?;
-            self.timers.push(WaitingMessage { tenant, request });
-        }
-        let Some(TimerId(next)) = stored.next else { return Ok(ControlFlow::Continue(())) };
-        (self.next.timer_high, self.next.timer_low) = ((next >> 64) as u64, next as u64);
-        Ok(ControlFlow::Break(()))
-    }
-}
-
 impl JournalCursor {
     pub(super) fn page(
         self,
         space: &dyn Keyspace,
-        service: &str,
         fields: Option<&'static PersonalFields>,
     ) -> Result<JournalPage, CommandError> {
+        if self.with_messages || self.with_timers {
+            return refuse(Code::FailedPrecondition, "push this change to an upgraded node");
+        }
         let (mut page, mut bytes) = (JournalPage { next: self, ..JournalPage::default() }, 0);
         let mut examined = 0;
         for tenant in directory::ids(space)?.after(TenantId(self.last_tenant)).take(EXAMINED_MAX) {
@@ -270,22 +215,6 @@ impl JournalCursor {
                     return Ok(page);
                 }
             }
-            while self.with_messages
-                && let Some(message) = page.next.next_message(space, tenant, service)?
-            {
-                let request = message.request.name().to_owned();
-                page.messages.push(WaitingMessage {
-                    tenant: directory::tenant_name(space, tenant)?,
-                    request,
-                });
-                bytes += message.encoded_len();
-                if page.messages.len() == EXAMINED_MAX || bytes >= EXAMINED_BYTES_MAX {
-                    return Ok(page);
-                }
-            }
-            if self.with_timers && page.add_timers(space, tenant)?.is_break() {
-                return Ok(page);
-            }
             page.next = self.after(tenant);
         }
         Ok(page)
@@ -301,33 +230,11 @@ impl JournalCursor {
     }
 
     fn after(self, tenant: TenantId) -> JournalCursor {
-        let JournalCursor { with_messages, changed_since, with_timers, .. } = self;
-        let last_tenant = tenant.0;
-        JournalCursor { last_tenant, with_messages, changed_since, with_timers, ..Self::default() }
-    }
-
-    /// The parked messages come last, because messages move there between two pages.
-    fn next_message(
-        &mut self,
-        space: &dyn Keyspace,
-        tenant: TenantId,
-        service: &str,
-    ) -> Result<Option<MessageSent<Sealed>>, Fault> {
-        let parked = Address::parked(service).to_string();
-        for (name, last) in [(service, &mut self.own_message), (&parked, &mut self.parked_message)]
-        {
-            if let Some(outbox) = Outbox::get(space, tenant, &name)?
-                && outbox.delivered.max(*last) < outbox.sent
-            {
-                *last = outbox.delivered.max(*last) + 1;
-                return MessageSent::get(space, tenant, &(name, *last));
-            }
-        }
-        Ok(None)
+        JournalCursor { last_tenant: tenant.0, run: 0, ..self }
     }
 }
 
-fn is_resident(space: &dyn Keyspace, tenant: TenantId) -> Result<bool, CommandError> {
+pub(super) fn is_resident(space: &dyn Keyspace, tenant: TenantId) -> Result<bool, CommandError> {
     let residence = Residence::of(space, tenant)?;
     if is_removed(space, tenant)? || residence.next.is_some() {
         return Ok(false);

@@ -329,6 +329,24 @@ fn the_reserve_of_a_full_disk_pays_for_a_cancellation_and_not_for_a_conversion()
 }
 
 #[test]
+fn a_large_conversion_stops_before_it_takes_the_room_of_writes() {
+    let (min, value) = (Limits::default().disk_free_min, vec![7_u8; 500 << 10]);
+    let keys = Vec::from_iter((0..32).map(|number| format!("{number:02}")));
+    let cells = Vec::from_iter(keys.iter().map(|key| (key.as_str(), &value[..])));
+    let mut migrating = Migrating::start(Next::<false>, &cells);
+    migrating.harness.inputs.push(Input::DiskFree { bytes: 2 * min });
+    migrating.run(Verb::Switch);
+    migrating.check(Phase::Converting, "none");
+    assert!(migrating.list().is_disk_low && migrating.harness.replica.status().lacks_room_to_fill);
+    assert_eq!(migrating.swap("small", b"1"), b"");
+
+    migrating.harness.inputs.push(Input::DiskFree { bytes: 10 * min });
+    migrating.run(Verb::Switch);
+    assert!(!migrating.list().is_disk_low);
+    migrating.check(Phase::Switched, "none");
+}
+
+#[test]
 fn a_failed_restoration_keeps_the_new_tables() {
     let mut migrating = Migrating::start(Next::<false>, &[("a", b"1")]);
     migrating.run(Verb::Switch);

@@ -37,7 +37,7 @@ pub(super) fn query(operator: &Operator<'_>) -> Result<Vec<PartitionHealth>, Str
     Ok(partitions)
 }
 
-/// Checks that all promised copies exist, and that the archive can restore them.
+/// Checks that all promised copies exist, that the archive can restore them, and that writes have space.
 pub(super) fn check_healthy(partitions: &[PartitionHealth]) -> Result<(), String> {
     check(partitions, |_| true)
 }
@@ -51,7 +51,7 @@ pub(super) fn check_replicas_except(
     check(partitions, |defect| match defect {
         Defect::MembersUnknown | Defect::MembersChanging => true,
         Defect::Replica(node, _) => !ignored.contains(node),
-        Defect::VotersMissing(_) | Defect::Archive(..) => false,
+        Defect::WritesRefused | Defect::VotersMissing(_) | Defect::Archive(..) => false,
     })
 }
 
@@ -88,7 +88,7 @@ impl PartitionHealth {
             }
             Defect::Replica(node, defect) => self.problem(*node, defect),
             Defect::Archive(node, defect) => self.problem(*node, defect),
-            Defect::MembersChanging | Defect::VotersMissing(_) => {
+            Defect::MembersChanging | Defect::WritesRefused | Defect::VotersMissing(_) => {
                 format!("in partition {}, {defect}", self.partition)
             }
         }

@@ -7,6 +7,7 @@ use std::fmt;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
+use onebox_service::difference::Unaccepted;
 use onebox_service::migration::layout::{self, Layout, LayoutChange, Misfit};
 use onebox_tools::migration::{FillState, Listing, MigrationCommand, Verb};
 use prost::Message;
@@ -17,6 +18,7 @@ use super::survey::Survey;
 use super::{POLL_INTERVAL, report};
 use crate::admin_api::AdminApi;
 use crate::context::Context;
+use crate::operate::consent::Consent;
 use crate::target::Target;
 use crate::terminal::{ProgressBar, Step, is_confirmed, print};
 
@@ -28,9 +30,8 @@ pub(super) struct Flags {
     /// Returns to the tables of this build from those of a later one
     #[arg(long)]
     back: bool,
-    /// Accepts dropped tables and fields, and fields that change for clients
-    #[arg(long)]
-    accept_loss: bool,
+    #[command(flatten)]
+    consent: Consent,
     /// Only prints the plan, and fails if it would be refused
     #[arg(long)]
     dry_run: bool,
@@ -46,7 +47,7 @@ pub(super) struct Flags {
 pub(super) enum Error {
     /// The text has the advice.
     Failed(String),
-    Losses(Vec<String>),
+    Losses(Unaccepted),
     Duplicates(Vec<String>),
     Cancelled(String),
     Unfinished(String),
@@ -68,12 +69,9 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Error::Failed(text) => f.write_str(text),
-            Error::Losses(losses) => write!(
-                f,
-                "the deployment would lose stored data, or break clients:\n  {}\nTo accept this, add \
-                 --accept-loss.",
-                losses.join("\n  ")
-            ),
+            Error::Losses(losses) => {
+                write!(f, "the deployment would lose stored data, or break clients:\n{losses}")
+            }
             Error::Duplicates(values) => write!(
                 f,
                 "stored rows have equal values in a unique key:\n  {}\nChange them with a feature or a \
@@ -208,6 +206,7 @@ fn plan(change: &LayoutChange, version: u32, survey: &mut Survey<'_>) -> TablePl
     change.dropped.iter().for_each(|table| plan.add_dropped(table, survey));
     plan.losses = change.losses();
     plan.fills_tables = true;
+    plan.add_space(&change.fill(), &Vec::from_iter(change.kept.iter().map(|it| it[0])), survey);
     plan.rollback = match change.check_way_back(version) {
         Some(Misfit::NoWayBack(why)) => {
             format!("cannot be undone after the last restart, because of {why}")
@@ -226,8 +225,8 @@ impl Flags {
         let asks = !self.yes && !self.dry_run && std::io::stdin().is_terminal();
         if !plan.duplicates.is_empty() {
             Err(Error::Duplicates(plan.duplicates))
-        } else if !plan.losses.is_empty() && !self.accept_loss {
-            Err(Error::Losses(plan.losses))
+        } else if let Err(losses) = self.consent.accept(&plan.losses) {
+            Err(Error::Losses(losses))
         } else if asks && !is_confirmed("continue", "change these tables")? {
             Err(Error::Failed("no table was changed".to_owned()))
         } else {
@@ -241,7 +240,7 @@ fn fill(fills: &mut Fills, own: &Layout, flags: &Flags) -> Result<(), FillError>
     fills.await_deletions(false)?;
     let mut start = MigrationCommand {
         is_rollback: flags.back,
-        ..MigrationCommand::of_deployment(Verb::Start, own.id, flags.accept_loss)
+        ..MigrationCommand::of_deployment(Verb::Start, own.id, true)
     };
     start.deployment.iter_mut().for_each(|it| it.description.clone_from(&own.description));
     send_to_all(fills, &start)?;

@@ -8,7 +8,7 @@ use onebox_service::Schema;
 use onebox_service::function::ModuleId;
 use onebox_service::migration::fill::{Fill, SwitchOrder};
 use onebox_service::migration::progress::Stage;
-use onebox_tools::migration::{Listing, MigrationClient, MigrationCommand, Verb};
+use onebox_tools::migration::{FillState, Listing, MigrationClient, MigrationCommand, Verb};
 
 use super::{POLL_INTERVAL, report};
 use crate::context::Context;
@@ -33,7 +33,7 @@ pub enum FillEnd {
 /// The reason why the tables of a version are not ready.
 #[derive(Debug)]
 pub enum FillError {
-    /// A partition has refused to begin the fill, or has no leader.
+    /// A partition has refused to begin the fill, has no leader, or lacks the space to continue.
     Refused(String),
     /// The progress cannot be read. The fill continues.
     Interrupted(String),
@@ -91,7 +91,7 @@ impl Fills {
         };
         let partitions = self.await_deletions(fill.replays)?;
         for partition in 0..partitions {
-            let order = (partition == 0).then_some(order);
+            let order = (partition == 0).then(|| order.clone());
             let sent = self.client.send(partition, MigrationCommand { order, ..start.clone() });
             sent.map_err(FillError::Refused)?;
         }
@@ -104,7 +104,7 @@ impl Fills {
             };
             bar.show(|| report::progress(&listings));
             self.check_tenants(&listings)?;
-            if running.order.is_none_or(|it| it.is_stopped) {
+            if running.order.as_ref().is_none_or(|it| it.is_stopped) {
                 // The other listings can be older.
                 let listings = self.list()?;
                 return self.check_tenants(&listings).map(|()| FillEnd::Stopped);
@@ -136,7 +136,7 @@ impl Fills {
     }
 
     /// Waits for the deletion of the rows that are in the way of this schema, or of a replay. Returns the
-    /// number of partitions.
+    /// number of partitions. A full disk may delete nothing, so its partition does not count.
     pub fn await_deletions(&mut self, replays: bool) -> Result<u32, FillError> {
         let schema = self.schema;
         let deletes = |Listing { partition, .. }: &Listing| {
@@ -149,7 +149,7 @@ impl Fills {
         let mut bar = ProgressBar::begin();
         loop {
             let listings = self.list()?;
-            if !listings.iter().any(deletes) {
+            if !listings.iter().filter(|it| !it.is_disk_low).any(deletes) {
                 return Ok(listings.len() as u32);
             }
             bar.show(|| Step { share: None, text: "deleting unused rows".to_owned() });
@@ -157,7 +157,16 @@ impl Fills {
         }
     }
 
+    /// Fails if a tenant cannot continue, because of its data or for lack of space.
     pub(super) fn check_tenants(&self, listings: &[Listing]) -> Result<(), FillError> {
+        let lacks_space =
+            |it: &Listing| it.is_disk_low && it.fill_state() == Some(FillState::Working);
+        if let Some(partition) = listings.iter().position(lacks_space) {
+            return Err(FillError::Refused(format!(
+                "the fill of partition {partition} has stopped for lack of disk space, because it \
+                 leaves twice disk_free_min to writes; enlarge the volumes, and repeat the command"
+            )));
+        }
         let running = listings.iter().filter(|it| it.partition.running_fill().is_some());
         for tenant in running.flat_map(|listing| &listing.tenants) {
             if let Some(problem) = tenant.progress.as_ref().and_then(|it| it.problem.as_ref()) {

@@ -1,8 +1,14 @@
 //! The plan that a command prints before it changes tables, in both languages.
 
+use std::borrow::Borrow;
+
+use onebox_service::difference::Loss;
+use onebox_service::migration::fill::Fill;
 use onebox_service::migration::outline::{FieldOutline, TableOutline};
+use onebox_service::{Route, Schema};
 use serde_json::json;
 
+use super::space::Space;
 use super::survey::Survey;
 
 /// The difference between the running tables and the next ones.
@@ -11,11 +17,13 @@ pub struct TablePlan {
     /// A table or a field, and its change with the cost.
     changes: Vec<(String, String)>,
     /// The consequences that need `--accept-loss`.
-    pub losses: Vec<String>,
+    pub losses: Vec<Loss>,
     /// The stored values that prevent a unique key.
     pub duplicates: Vec<String>,
     /// The keys whose duplicates only the fill finds.
     unsearched: Vec<String>,
+    /// `None` if no fill reads rows.
+    space: Option<Space>,
     /// States how long the change can be undone.
     pub rollback: String,
     /// True if the change needs a fill.
@@ -33,18 +41,49 @@ impl TablePlan {
         self.changes.push((table.name.to_owned(), text.into()));
     }
 
+    /// Lists each new route that takes the requests for some items of a running one.
+    pub fn add_routes(&mut self, [was, now]: [&Schema; 2]) {
+        let routes =
+            |schema: &Schema| Vec::from_iter(schema.methods.iter().flat_map(|it| it.routes));
+        let (old, new) = (routes(was), routes(now));
+        let is_same = |one: &Route, other: &Route| (one.verb, one.path) == (other.verb, other.path);
+        for added in new.iter().filter(|it| !old.iter().any(|old| is_same(old, it))) {
+            let is_covered = |it: &&&Route| {
+                let [wide, narrow] = [it.path, added.path].map(|it| Vec::from_iter(it.split('/')));
+                let mut segments = wide.iter().zip(&narrow);
+                (it.verb, wide.len()) == (added.verb, narrow.len())
+                    && new.iter().any(|kept| is_same(kept, it))
+                    && segments.all(|(wide, narrow)| wide == narrow || wide.starts_with('{'))
+            };
+            for wide in old.iter().filter(is_covered) {
+                let text = format!("new route; takes these requests from {}", wide.path);
+                self.changes.push((added.path.to_owned(), text));
+            }
+        }
+    }
+
     /// Adds the changes of a table that keeps its rows.
     pub fn add_kept(&mut self, [old, new]: [&TableOutline; 2], survey: &mut Survey<'_>) {
         if old.name != new.name {
             self.add(new, format!("was {}", old.name));
         }
         self.add_keys([old, new], survey);
-        self.add_fields([old, new], survey);
+        self.add_fields([old, new]);
     }
 
     /// Adds a table that only the running version has.
     pub fn add_dropped(&mut self, old: &TableOutline, survey: &mut Survey<'_>) {
         self.add(old, format!("dropped; {} can be exported for 7 days", survey.rows(old)));
+    }
+
+    /// Estimates the disk space that a fill of the running tables needs.
+    pub fn add_space(
+        &mut self,
+        fill: &Fill,
+        running: &[impl Borrow<TableOutline>],
+        survey: &mut Survey<'_>,
+    ) {
+        self.space = Space::of(fill, running, survey);
     }
 
     /// Searches the stored rows for equal values in the new unique keys.
@@ -84,13 +123,13 @@ impl TablePlan {
         self.add(new, keys.join("; "));
     }
 
-    fn add_fields(&mut self, [old, new]: [&TableOutline; 2], survey: &mut Survey<'_>) {
+    fn add_fields(&mut self, [old, new]: [&TableOutline; 2]) {
         let mut add = |field: &FieldOutline, text: String| {
             self.changes.push((format!("{}.{}", new.name, field.name), text));
         };
         for field in &new.fields {
             let Some(before) = old.field(field.number) else {
-                let filled = |it| format!("new, {it:?} in {}", survey.rows(old));
+                let filled = |it| format!("new, {it:?} in the stored rows");
                 add(field, field.backfill.as_ref().map_or("new".to_owned(), filled));
                 continue;
             };
@@ -114,10 +153,11 @@ impl TablePlan {
             .unsearched
             .iter()
             .map(|it| format!("  only the fill searches {it} for duplicates"));
-        let losses = self.losses.iter().map(|it| format!("  loss: {it}"));
+        let losses = self.losses.iter().map(|it| format!("  loss {it}"));
         let rollback =
             (!self.rollback.is_empty()).then(|| format!("  the {noun} {}", self.rollback));
-        let details = lines.chain(unsearched).chain(losses).chain(rollback);
+        let space = self.space.map(|it| format!("  {}", it.to_text()));
+        let details = lines.chain(space).chain(unsearched).chain(losses).chain(rollback);
         Vec::from_iter(none.into_iter().chain(details)).join("\n")
     }
 
@@ -129,11 +169,13 @@ impl TablePlan {
             .map(|(subject, text)| json!({ "subject": subject, "change": text }));
         json!({
             "changes": Vec::from_iter(changes),
-            "losses": self.losses,
+            "losses": Vec::from_iter(self.losses.iter().map(|it| &it.text)),
+            "lossNames": Vec::from_iter(self.losses.iter().map(|it| &it.name)),
             "duplicates": self.duplicates,
             "unsearchedKeys": self.unsearched,
             "rollback": self.rollback,
             "fillsTables": self.fills_tables,
+            "fillBytes": self.space.and_then(Space::bytes),
         })
         .to_string()
     }

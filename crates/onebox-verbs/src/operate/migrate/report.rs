@@ -155,7 +155,7 @@ pub(super) fn status(schema: &'static Schema, listings: &[Listing]) -> String {
                 }
             },
             Stage::Running if let Some(fill) = &partition.fill => {
-                let is_stopped = fill.order.is_some_and(|it| it.is_stopped);
+                let is_stopped = fill.order.as_ref().is_some_and(|it| it.is_stopped);
                 let state = if is_stopped { "has stopped; repeat its command" } else { "runs" };
                 format!("the fill for version {} {state}", fill.module())
             }

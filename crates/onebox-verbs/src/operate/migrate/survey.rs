@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use onebox_admin::{CountRows, QuerySql, RowQuery, SqlQuery};
+use onebox_admin::{CountRows, GetUsage, QuerySql, RowQuery, SqlQuery, UsageQuery};
 use onebox_service::migration::outline::{FieldOutline, KeyOutline, TableOutline};
 
 use crate::admin_api::AdminApi;
@@ -27,10 +27,23 @@ pub struct Survey<'c> {
     /// `None` before the first use.
     tenants: Option<Tenants>,
     /// By the id of the table.
-    rows: BTreeMap<u32, String>,
+    sizes: BTreeMap<u32, Size>,
+}
+
+/// The counted part of a table, without its indexes.
+#[derive(Clone, Copy)]
+pub(super) struct Size {
+    pub(super) rows: u64,
+    pub(super) bytes: u64,
+    is_complete: bool,
 }
 
 impl<'c> Survey<'c> {
+    /// Returns a survey that counts and finds nothing.
+    pub fn without_cluster() -> Survey<'c> {
+        Survey::new(Box::new(|| None), Box::new(|| None))
+    }
+
     pub(crate) fn new(
         connect: impl Fn() -> Option<AdminApi> + 'c,
         list_tenants: impl Fn() -> Option<Tenants> + 'c,
@@ -39,7 +52,7 @@ impl<'c> Survey<'c> {
             connect: Box::new(connect),
             list_tenants: Box::new(list_tenants),
             tenants: None,
-            rows: BTreeMap::new(),
+            sizes: BTreeMap::new(),
         }
     }
 
@@ -110,26 +123,46 @@ impl<'c> Survey<'c> {
 
     /// Counts the rows of a table.
     pub fn rows(&mut self, running: &TableOutline) -> String {
-        if let Some(known) = self.rows.get(&running.id) {
-            return known.clone();
+        match self.count(running) {
+            Size { is_complete: true, rows, .. } => amount(rows, "row"),
+            Size { rows: 0, .. } => "all rows".to_owned(),
+            Size { rows, .. } => format!("at least {}", amount(rows, "row")),
         }
-        let (mut count, until) = (0, Instant::now() + COUNT_TIME_MAX);
+    }
+
+    /// Returns `None` if the count is incomplete, or if a node of an older release has omitted the bytes.
+    pub(super) fn size(&mut self, running: &TableOutline) -> Option<Size> {
+        Some(self.count(running)).filter(|it| it.is_complete && it.bytes >= it.rows)
+    }
+
+    /// Returns the bytes of all rows and indexes of all tenants.
+    pub(super) fn bytes_of_tenants(&self) -> Option<u64> {
+        let (admin, mut after, mut bytes) = ((self.connect)()?, String::new(), 0);
+        loop {
+            let page = admin.call(GetUsage, &UsageQuery { after: Some(after) }).ok()?.tenants;
+            let Some(last) = page.last() else { return Some(bytes) };
+            bytes += page.iter().map(|tenant| tenant.bytes).sum::<u64>();
+            after = last.name.clone();
+        }
+    }
+
+    fn count(&mut self, running: &TableOutline) -> Size {
+        if let Some(known) = self.sizes.get(&running.id) {
+            return *known;
+        }
+        let (mut rows, mut bytes, until) = (0, 0, Instant::now() + COUNT_TIME_MAX);
         let is_complete = self.visit(COUNT_TIME_MAX, |admin, _| {
             let mut query = RowQuery { table: running.name.to_owned(), ..RowQuery::default() };
             while Instant::now() < until {
                 let page = admin.call(CountRows, &query).ok()?;
-                count += page.count;
+                rows += page.count;
+                bytes += page.bytes;
                 let Some(next) = page.next else { return Some(()) };
                 query.from = next;
             }
             None
         });
-        let text = match (is_complete, count) {
-            (true, _) => amount(count, "row"),
-            (false, 0) => "all rows".to_owned(),
-            (false, _) => format!("at least {}", amount(count, "row")),
-        };
-        self.rows.entry(running.id).or_insert(text).clone()
+        *self.sizes.entry(running.id).or_insert(Size { rows, bytes, is_complete })
     }
 
     /// Counts all events.
