@@ -11,10 +11,13 @@ use oxc_span::GetSpan;
 
 use crate::script::{Script, bound_variable, declared_variable};
 use crate::syntax::{Node, is_among};
+use crate::values::parameters;
 
 /// These call their callbacks at once.
-pub(crate) const ITERATIONS: &str = "every filter find findIndex findLast flatMap forEach from \
-    groupBy map reduce replace replaceAll some sort toSorted";
+pub(crate) const ITERATIONS: &str = "every filter find findIndex findLast findLastIndex flatMap \
+    forEach from groupBy map reduce reduceRight replace replaceAll some sort toSorted";
+/// These do so too, but call no method of an object.
+const CONVERSIONS: &str = "JSON.parse JSON.stringify";
 /// The helpers with which esbuild runs an async function and a module.
 const HELPERS: &str = "__async __commonJS __esm";
 const TESTS: &str = "specs workload";
@@ -26,7 +29,7 @@ pub(crate) struct Phase {
     pub(crate) in_request: bool,
 }
 
-/// The phase of each function of the project.
+/// The phase of each function of the project, and of each parameter with a default.
 pub(crate) struct Phases<'s, 'a> {
     script: &'s Script<'a>,
     by_function: BTreeMap<NodeId, Phase>,
@@ -42,6 +45,18 @@ enum Use<'a> {
     Escape(Node<'a>),
 }
 
+impl Use<'_> {
+    fn passes_argument(self, position: usize) -> bool {
+        let arguments = match self {
+            Use::Call(Node::CallExpression(it)) => &it.arguments,
+            Use::Call(Node::NewExpression(it)) => &it.arguments,
+            Use::Call(_) | Use::Namesake(_) | Use::Escape(_) => return false,
+        };
+        let argument = arguments.get(position).and_then(|it| it.as_expression());
+        argument.is_some_and(|it| !it.evaluate_to_undefined())
+    }
+}
+
 impl<'s, 'a> Phases<'s, 'a> {
     pub(crate) fn of(script: &'s Script<'a>) -> Phases<'s, 'a> {
         let mut members = BTreeMap::<&str, Vec<Node<'a>>>::new();
@@ -50,16 +65,24 @@ impl<'s, 'a> Phases<'s, 'a> {
                 members.entry(name).or_default().push(node);
             }
         }
-        let functions = script.own_nodes().filter(|it| runs_later(*it));
-        let uses = Vec::from_iter(functions.map(|it| (it, Uses::of(script, &members, it))));
-        let by_function = uses.iter().map(|(it, _)| (it.node_id(), Phase::default())).collect();
+        let mut uses = Vec::new();
+        for function in script.own_nodes().filter(|it| runs_later(*it)) {
+            let all = Uses::of(script, &members, function);
+            let parameters = parameters(function).iter().enumerate();
+            for (position, parameter) in parameters.filter(|it| it.1.initializer.is_some()) {
+                let omitting = all.iter().copied().filter(|it| !it.passes_argument(position));
+                uses.push((parameter.node_id(), function, omitting.collect()));
+            }
+            uses.push((function.node_id(), function, all));
+        }
+        let by_function = uses.iter().map(|(code, ..)| (*code, Phase::default())).collect();
         let mut phases = Phases { script, by_function };
         // A phase only grows, so this loop ends.
         let mut has_grown = true;
         while std::mem::take(&mut has_grown) {
-            for (function, uses) in &uses {
+            for (code, function, uses) in &uses {
                 let phase = phases.of_function(*function, uses);
-                has_grown |= phases.by_function.insert(function.node_id(), phase) != Some(phase);
+                has_grown |= phases.by_function.insert(*code, phase) != Some(phase);
             }
         }
         phases
@@ -87,6 +110,14 @@ impl<'s, 'a> Phases<'s, 'a> {
 
 fn runs_later(node: Node<'_>) -> bool {
     node.is_function_like() || node.as_property_definition().is_some_and(|it| !it.r#static)
+}
+
+/// Returns true if a node has a value like `[]` or `new Set()`.
+fn is_built_in<'a>(script: &Script<'a>, node: Node<'a>) -> bool {
+    match script.value(node) {
+        Some(Node::NewExpression(new)) => script.global(script.bare(&new.callee)).is_some(),
+        value => matches!(value, Some(Node::ArrayExpression(_))),
+    }
 }
 
 /// The search for the uses of one function.
@@ -130,6 +161,7 @@ impl<'s, 'a> Uses<'s, 'a> {
             match script.value(member) {
                 Some(value) if value.node_id() == function.node_id() => uses.follow(member),
                 Some(_) => {}
+                None if script.member(member).is_some_and(|it| is_built_in(script, it.0)) => {}
                 None => uses.found.push(Use::Namesake(member)),
             }
         }
@@ -166,6 +198,11 @@ impl<'s, 'a> Uses<'s, 'a> {
                 if let Some(variable) = script.parameter(call, span).and_then(bound_variable) =>
             {
                 self.follow_variable(variable);
+            }
+            Node::CallExpression(it)
+                if !self.is_in_object && is_among(CONVERSIONS, script.text(&it.callee)) =>
+            {
+                self.found.push(Use::Call(user));
             }
             _ if is_among(TESTS, name) => {}
             _ if is_among(ITERATIONS, name) || is_among(HELPERS, name) => {

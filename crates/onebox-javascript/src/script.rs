@@ -12,8 +12,8 @@ use oxc_span::{GetSpan, SourceType, Span};
 use crate::source_map::{ALLOW_COMMENT, Lines, Place, Position, SourceMap, is_library};
 use crate::syntax::{Node, SyntaxError, is_among, parse};
 
-/// These functions of the runtime return their first argument.
-const WRAPPERS: &str = "globalThis.onebox.watch globalThis.onebox.pure";
+/// These functions return their first argument.
+const WRAPPERS: &str = "globalThis.onebox.watch globalThis.onebox.pure Object.freeze Object.seal";
 
 pub(crate) struct Script<'a> {
     semantic: Semantic<'a>,
@@ -183,7 +183,8 @@ impl<'a> Script<'a> {
     }
 
     pub(crate) fn is_reassigned(&self, variable: SymbolId) -> bool {
-        self.semantic.scoping().symbol_is_mutated(variable)
+        let scoping = self.semantic.scoping();
+        scoping.symbol_is_mutated(variable) || !scoping.symbol_redeclarations(variable).is_empty()
     }
 
     /// Returns true for a declaration outside of all functions, except the one around the script.

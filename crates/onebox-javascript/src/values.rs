@@ -4,7 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use oxc_ast::ast::{BindingPattern, CallExpression, ClassElement, ObjectPropertyKind, Statement};
+use oxc_ast::ast::{
+    BindingPattern, CallExpression, ClassElement, FormalParameter, ObjectPropertyKind, Statement,
+};
 use oxc_span::{GetSpan, Span};
 
 use crate::script::{Script, bound_variable, contains};
@@ -14,7 +16,8 @@ use crate::syntax::Node;
 const STEPS_MAX: u32 = 64;
 
 impl<'a> Script<'a> {
-    /// Returns a function, a class, a literal of an object or an array, or a `new`.
+    /// Returns a function, a class, a literal of an object or an array, a `new`, or the call of a
+    /// generator.
     pub(crate) fn value(&self, node: Node<'a>) -> Option<Node<'a>> {
         Search { script: self, steps: 0 }.value(node)
     }
@@ -22,6 +25,20 @@ impl<'a> Script<'a> {
     /// Like [`Script::value`], for a member of such a value.
     pub(crate) fn member_value(&self, value: Node<'a>, name: &str) -> Option<Node<'a>> {
         Search { script: self, steps: 0 }.member(value, name)
+    }
+
+    /// Returns the expression with which a function ends.
+    pub(crate) fn result(&self, function: Node<'a>) -> Option<Node<'a>> {
+        let body = match function {
+            Node::ArrowFunctionExpression(it) => match it.get_expression() {
+                Some(result) => return Some(self.bare(result)),
+                None => it.get_function_body()?,
+            },
+            Node::Function(it) if !it.generator => it.body.as_ref()?,
+            _ => return None,
+        };
+        let Statement::ReturnStatement(last) = body.statements.last()? else { return None };
+        Some(self.bare(last.argument.as_ref()?))
     }
 
     /// Returns the parameter that receives the argument with this span.
@@ -55,12 +72,19 @@ impl<'a> Script<'a> {
     /// Returns the functions and classes behind a variable. `stock.reserve` selects one member.
     fn named_code(&self, variable: Node<'a>) -> Vec<Node<'a>> {
         let path = std::iter::successors(Some(variable), |it| Some(self.member_of(*it)?.0));
-        let values = path.map_while(|it| self.value(it));
+        let values = path.map_while(|it| Some((it, self.value(it)?)));
         let is_code = |it: &Node<'a>| it.is_function_like() || matches!(it, Node::Class(_));
         match values.last() {
-            Some(code) if is_code(&code) => vec![code],
-            Some(object @ Node::ObjectExpression(_)) => {
-                let members = self.within(object).filter(is_code);
+            Some((_, code)) if is_code(&code) => vec![code],
+            Some((last, object @ Node::ObjectExpression(literal))) => {
+                let name = self.member_of(last).and_then(|it| it.1);
+                let mut properties = literal.properties.iter();
+                let selected = properties
+                    .find(|it| name.is_some() && it.key().map(|key| self.text(key)) == name);
+                let span = selected.map_or(literal.span, GetSpan::span);
+                let members = self
+                    .within(object)
+                    .filter(|it| is_code(it) && span.contains_inclusive(it.span()));
                 let outer = self.ancestors(object).find(is_code).map(|it| it.node_id());
                 let is_outermost = |it: &Node<'a>| {
                     self.ancestors(*it).find(is_code).map(|it| it.node_id()) == outer
@@ -72,13 +96,16 @@ impl<'a> Script<'a> {
     }
 }
 
+pub(crate) fn parameters(function: Node<'_>) -> &[FormalParameter<'_>] {
+    match function {
+        Node::Function(it) => &it.params.items,
+        Node::ArrowFunctionExpression(it) => &it.params.items,
+        _ => &[],
+    }
+}
+
 pub(crate) fn parameter_at(function: Node<'_>, position: usize) -> Option<&BindingPattern<'_>> {
-    let parameters = match function {
-        Node::Function(it) => &it.params,
-        Node::ArrowFunctionExpression(it) => &it.params,
-        _ => return None,
-    };
-    Some(&parameters.items.get(position)?.pattern)
+    Some(&parameters(function).get(position)?.pattern)
 }
 
 struct Search<'s, 'a> {
@@ -90,45 +117,33 @@ impl<'a> Search<'_, 'a> {
     fn value(&mut self, node: Node<'a>) -> Option<Node<'a>> {
         let script = self.script;
         self.steps += 1;
-        let next = match node {
-            _ if self.steps > STEPS_MAX => return None,
-            Node::Function(_)
-            | Node::ArrowFunctionExpression(_)
-            | Node::Class(_)
-            | Node::ObjectExpression(_)
-            | Node::ArrayExpression(_)
-            | Node::NewExpression(_) => return Some(node),
-            Node::IdentifierReference(_) => {
-                Some(script.declaration(script.variable(node)?)).filter(|it| script.is_own(*it))?
-            }
-            Node::VariableDeclarator(it) if bound_variable(&it.id).is_some() => {
-                script.bare(it.init.as_ref()?)
-            }
-            Node::CallExpression(call) => {
-                let function = self.value(script.bare(&call.callee))?;
-                self.result(function)?
-            }
-            _ => {
-                let (object, name) = script.member(node)?;
-                let object = self.value(object)?;
-                return self.member(object, name?);
-            }
-        };
+        let next =
+            match node {
+                _ if self.steps > STEPS_MAX => return None,
+                Node::Function(_)
+                | Node::ArrowFunctionExpression(_)
+                | Node::Class(_)
+                | Node::ObjectExpression(_)
+                | Node::ArrayExpression(_)
+                | Node::NewExpression(_) => return Some(node),
+                Node::IdentifierReference(_) => Some(script.declaration(script.variable(node)?))
+                    .filter(|it| script.is_own(*it))?,
+                Node::VariableDeclarator(it) if bound_variable(&it.id).is_some() => {
+                    script.bare(it.init.as_ref()?)
+                }
+                Node::CallExpression(call) => match self.value(script.bare(&call.callee))? {
+                    Node::Function(it) if it.generator => return Some(node),
+                    function => script.result(function)?,
+                },
+                Node::Super(_) => script
+                    .bare(script.ancestors(node).find_map(Node::as_class)?.heritage_expression()?),
+                _ => {
+                    let (object, name) = script.member(node)?;
+                    let object = self.value(object)?;
+                    return self.member(object, name?);
+                }
+            };
         self.value(next)
-    }
-
-    /// Returns the expression with which a function ends.
-    fn result(&self, function: Node<'a>) -> Option<Node<'a>> {
-        let body = match function {
-            Node::ArrowFunctionExpression(it) => match it.get_expression() {
-                Some(result) => return Some(self.script.bare(result)),
-                None => it.get_function_body()?,
-            },
-            Node::Function(it) => it.body.as_ref()?,
-            _ => return None,
-        };
-        let Statement::ReturnStatement(last) = body.statements.last()? else { return None };
-        Some(self.script.bare(last.argument.as_ref()?))
     }
 
     fn member(&mut self, value: Node<'a>, name: &str) -> Option<Node<'a>> {

@@ -96,6 +96,64 @@ fn reads_copies_and_libraries_are_accepted() {
 }
 
 #[test]
+fn a_change_is_found_behind_results_defaults_callbacks_and_copies() {
+    check(
+        check_code,
+        "function* numbers() { let n = 0; while (true) yield ++n; }
+        var ids = numbers(), A = { n: 0, tags: [] }, B = { n: 0 }, all = [B], getA = () => A;
+        var counter = { n: 0, all: [], get next() { return ++this.n; },
+          get lines() { return this.all; }, get size() { return 1; }, set size(it) {} };
+        var Base = class { n = 0; inc() { return ++this.n; } };
+        var Sub = class extends Base { inc() { return super.inc(); } }, sub = new Sub();
+        function bump(state = B) { return ++state.n; } // found
+        feature(C, (tx, tags) => {
+          ids.next().value; // found
+          ++getA().n; // found
+          const picked = tags ? A : B; // found
+          ++picked.n, bump();
+          (tags && A).n++; // found
+          all.map((it) => ++it.n); // found
+          all.reduce((sum, it) => sum + ++it.n, 0); // found
+          tags.reduce((sum) => { sum.n++; return sum; }, B); // found
+          counter.next; // found
+          counter.lines.push(1); // found
+          counter.size = 1; // found
+          sub.inc(); // found
+          const copy = { ...A, n: 1 }; // found
+          copy.tags.push(1);
+        });",
+    );
+}
+
+#[test]
+fn a_change_of_a_new_value_is_accepted() {
+    check(
+        check_code,
+        "function* numbers() { yield 1; }
+        var A = { on: true, n: 0, tags: [] }, all = [A], fresh = () => ({ ...A }), same = (it) => it;
+        var Carts = { create() { return { n: 0, inc() { this.n++; } }; } };
+        var defaults = { get lines() { return []; } }, getLines = () => defaults.lines;
+        var mail = Object.freeze({ push(tx) {}, urgent() { return this; } }), getA = () => A;
+        function bump(state = A) { return ++state.n; }
+        bump(), getA().n++;
+        feature(B, (tx, tags) => {
+          const line = A.on && { cents: 0 }, other = A.on ? {} : [];
+          line.cents = other.cents = 5;
+          Carts.create().inc(), numbers().next(), fresh().n++, same(A), same({}).n++, getA().n;
+          const { lines } = defaults, spread = { ...defaults };
+          defaults.lines.push(1), getLines().push(1), lines.push(1), spread.lines.push(1);
+          mail.push(tx), mail.urgent().push(tx), bump({ n: 0 });
+          all.map((it) => ({ ...it })).forEach((it) => it.n++);
+          tags.reduce((sum) => { sum.n++; return sum; }, { ...A });
+          const a = { ...A }, b = { ...A, tags: [] }, c = { ...A, ...tags };
+          a.n++, a.tags = [], a.tags.push(1), b.tags.push(1), c.tags.push(1);
+          const d = { ...A }, e = { ...A };
+          Object.assign(d, { tags: [] }), d.tags.push(1), e[tags] = [], e.tags.push(1);
+        });",
+    );
+}
+
+#[test]
 fn only_code_that_a_request_can_reach_counts() {
     check(
         check_code,
@@ -103,7 +161,8 @@ fn only_code_that_a_request_can_reach_counts() {
         var addRate = (name) => rates.set(name, 1), times = (f) => f(1);
         addRate('EUR'), ['USD'].forEach(addRate), times(() => next++), (() => next++)();
         var registry = { add() { next++; }, unused() { next++; } };
-        registry.add();
+        registry.add(), query(E, (_, it) => { const seen = new Set(); seen.add(it); });
+        [1].reduceRight(() => next++, 0), JSON.parse('1', () => next++);
         var init = __esm({ 'a.ts'() { next = 1; } });
         var newId = () => next++;
         specs(A, (spec) => [spec(newId())]);
@@ -132,6 +191,10 @@ fn the_top_level_has_no_clock_and_no_random_numbers() {
         var seeds = [1].map(draw), fixed = new Date(0), now = () => Date.now();
         var Clock = class { at = Date.now(); get() { return new Date(); } };
         var Stamp = class { constructor() { this.at = Date(); } }, first = new Stamp(); // found
+        var stamp = (at = new Date()) => at, start = stamp(fixed);
+        var mark = (name, at = new Date()) => at, end = mark('end'); // found
+        var note = (at = new Date()) => at, last = note(void 0); // found
+        var json = JSON.stringify({ at() { return new Date(); } });
         var loaded = Date.now(); // library
         new Map().get(1), feature(A, () => [now(), new Clock().get()]);",
     );
@@ -163,7 +226,7 @@ fn a_transaction_must_not_change_the_variables_of_its_run() {
           let last, count = 0;
           const state = { lines: [], price: { add: (it) => it } }, seen = new Set();
           function named() { count++; } // found
-          const steps = { unused() { count++; },
+          const steps = { total: 1, unused() { count++; },
             used() { count--; } }; // found
           flow.transact('named', named);
           flow.transact('made', make(count++));
@@ -173,7 +236,7 @@ fn a_transaction_must_not_change_the_variables_of_its_run() {
             state.lines[0].done ||= true; // found
             [1].forEach((it) => seen.add(it)); // found
             let own = [...state.lines].sort();
-            own += state.price.add(count), steps.used();
+            own += state.price.add(count) + steps.total, steps.used();
           });
           last = 'outside';
         });",

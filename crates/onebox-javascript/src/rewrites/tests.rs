@@ -60,7 +60,7 @@ fn a_transaction_gets_the_local_variables_that_it_reaches() {
     let script = "var LIMIT = 1; class A {} (() => workflow(B, (flow, lines, other) => {
         const save = () => lines + LIMIT;
         flow.transact('a', (tx) => save(tx));
-        retry(save, () => LIMIT), [{ run: () => other }], lines.map(() => other);
+        retry(save, () => LIMIT), [{ run: () => other, [B]: (tx) => other }], lines.map(() => other);
     }))();";
     let expected = script
         .replace("A {", "A { static { watchClass(this); }")
@@ -69,6 +69,9 @@ fn a_transaction_gets_the_local_variables_that_it_reaches() {
             r#"watch((tx) => save(tx), "a.ts:3", { lines: () => lines, save: () => save, })"#,
         )
         .replace("(save,", r#"(watch(save, "a.ts:4", { lines: () => lines, save: () => save, }),"#)
-        .replace(": () => other", r#": watch(() => other, "a.ts:4", { other: () => other, })"#);
+        .replace(
+            ": () => other",
+            r#": watch(() => other, "a.ts:4", { other: () => other, }, "run")"#,
+        );
     assert_eq!(rewritten(script, WORKFLOWS), expected);
 }

@@ -2,6 +2,7 @@
 //!
 //! `(tx) => save(tx, lines)` becomes
 //! `globalThis.onebox.watch((tx) => save(tx, lines), "src/order.ts:7", { lines: () => lines })`.
+//! A fourth argument restores the name that a function has from its property.
 //! The variables of modules stay unwatched, because they hold large constants, and the check
 //! refuses their changes.
 
@@ -35,7 +36,9 @@ pub(super) fn add(script: &Script<'_>, edits: &mut Edits<'_>) {
                 && !script.is_allowed(at)
                 && (is_transaction || !variables.is_empty())
             {
-                let rest = format!(", {}, {{ {variables}}})", quoted(&place.to_string()));
+                let name = property_name(script, work).map(|it| format!(", {}", quoted(&it)));
+                let (place, name) = (quoted(&place.to_string()), name.unwrap_or_default());
+                let rest = format!(", {place}, {{ {variables}}}{name})");
                 edits.wrap(work.span(), "globalThis.onebox.watch(", &rest);
             }
         }
@@ -49,8 +52,9 @@ fn passed_work<'a>(script: &Script<'a>, node: Node<'a>) -> Vec<Node<'a>> {
         Node::CallExpression(it) => &it.arguments,
         Node::NewExpression(it) => &it.arguments,
         Node::ArrowFunctionExpression(_) => {
-            let user = script.user(node).0;
-            let is_member = matches!(user, Node::ObjectProperty(_) | Node::ArrayExpression(_));
+            // A wrapper would lose the name that a function has from a computed key.
+            let is_member = property_name(script, node).is_some()
+                || matches!(script.user(node).0, Node::ArrayExpression(_));
             return Vec::from_iter((is_member && may_have_flow(script, node)).then_some(node));
         }
         _ => return Vec::new(),
@@ -68,6 +72,10 @@ fn passed_work<'a>(script: &Script<'a>, node: Node<'a>) -> Vec<Node<'a>> {
             && script.value(*it).is_some_and(Node::is_function_like)
     };
     values.filter(|it| is_function(it) && may_have_flow(script, *it)).collect()
+}
+
+fn property_name<'a>(script: &Script<'a>, value: Node<'a>) -> Option<String> {
+    Some(script.user(value).0.as_object_property()?.key.static_name()?.as_str()?.to_owned())
 }
 
 /// A chain of calls begins on the line of its first one.

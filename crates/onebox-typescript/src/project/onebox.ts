@@ -92,7 +92,7 @@ export type WholeRow<Row> = Copied<Renamed<Row>> & AllFields<Row>;
 type AllFields<Row> = { [Field in keyof Row]: Partly<Row[Field]> };
 type Changes<Row, Given> = object & {
   [Field in keyof Given]: Field extends keyof Row
-    ? Partly<Row[Field]> | (typeof received extends keyof Given ? Omitted<Given[Field]> : never)
+    ? Partly<Row[Field]> | (Field extends ReceivedField<Given> ? Omitted<Given[Field]> : never)
     : Field extends typeof received
       ? unknown
       : never;
@@ -101,8 +101,10 @@ type Omitted<Value> = [Value] extends [undefined] ? never : undefined;
 
 declare const received: unique symbol;
 /** An event, its messages and their spread copies have no property for an absent field. */
-type Received<T> = T & Spreadable & { [Field in keyof T as MessageField<T, Field>]?: Spreadable };
-type Spreadable = { readonly [received]?: true };
+type Received<T> = T &
+  Spreadable<T> & { [Field in keyof T as MessageField<T, Field>]?: Spreadable<T[Field] & {}> };
+type Spreadable<T> = { readonly [received]?: keyof T };
+type ReceivedField<Given> = Given[typeof received & keyof Given];
 /** The check of handles gives them the type `void`. */
 type MessageField<T, Field extends keyof T> = T[Field] extends Scalar | void
   ? never
@@ -117,7 +119,7 @@ type Stored<T, Given, Accepted = Input<T>> = Checked<
   Accepted,
   Leaks<Given, T> | Losses<Given, T>
 >;
-/** Like `Stored`, for a request that may leave the service with any personal value. */
+/** Like `Stored`, for a message that may leave the service with any personal value. */
 type Sent<T, Given> = Checked<Given, Composed<T>, Input<T>, Losses<Given, T>>;
 /** Like `Stored`, for a row. `Accepted` demands its fields. */
 type Written<Row, Given, Accepted> = Checked<
@@ -192,8 +194,10 @@ type Surplus<Given, T> = string &
 type Missing<Given, T> = string & Exclude<keyof T, keyof Given>;
 type LossRemedy = "set each missing field, or omit the surplus property";
 
-/** Rejects a returned object with a field that the message lacks. */
-type Exactly<Given, T> = Given & { [Field in Exclude<keyof Given, keyof T>]: never };
+/** Rejects a returned object with a field that the message lacks, or with a loss inside a field. */
+type Exactly<Given, T> = Given & { [Field in Exclude<keyof Given, keyof T>]: never } & NoInfer<
+  Checked<Given, Partly<T>, unknown, Given extends unknown ? NestedLosses<Given, T, []> : never>
+>;
 
 export type Code =
   | "INVALID_ARGUMENT"
@@ -615,9 +619,9 @@ interface Api {
   convert<T, N>(row: Converted<T, N>, conversion: NoInfer<Conversion<T, N>>): void;
   /** The rule of an event with the option `compact`. An event that it adds to no group is dropped. */
   compact<T>(type: Event<T>, rule: (stream: Compactor, event: NoInfer<Sealed<T>>) => void): void;
-  workflow<T, R>(
+  workflow<T, R, Given = unknown>(
     method: Method<T, R>,
-    run: (flow: Flow, request: NoInfer<Sealed<T>>) => Promise<Input<Output<R>>>,
+    run: (flow: Flow, request: NoInfer<Sealed<T>>) => Promise<Sent<Output<R>, Given>>,
     options?: { retention?: Duration },
   ): void;
   /** Ends the request, and undoes its events. */

@@ -23,7 +23,8 @@
   let valuesLeft = VALUES_MAX;
   let isWatching = false;
 
-  api.watch = (work, place, getters) => {
+  api.watch = (work, place, getters, name) => {
+    if (name !== undefined) Object.defineProperty(work, "name", { value: name });
     // A helper passes on a function that has the variables of its caller.
     if (isWatching && typeof work === "function" && !watches.has(work)) {
       watches.set(work, { place, getters });

@@ -2,8 +2,9 @@
 
 import { apply, type Event, feature, type Flow, type Input, type Method } from "#onebox";
 import { type Rows, type Sealed, type Tables, type Tx, type WholeRow, withoutMark } from "#onebox";
+import { query, workflow } from "#onebox";
 import { type Customer, Edited, type Folder, Join, Joined, Mailed, type Order } from "#schema";
-import { Paid, Patched, Placed, Remind, SendMail, Text } from "#schema";
+import { type Line, Paid, Patched, Placed, Remind, SendMail, Text } from "#schema";
 
 const payment = { id: "a", amount: 1 };
 const line = { quantity: 1, cents: 2 };
@@ -54,6 +55,21 @@ export function copyValues(tx: Tx, flow: Flow, customer: Customer, { email: hand
   tx.callEndpoint(SendMail, { to: email }, { reply: [Mailed, { id }] });
 }
 
+type Lines = { first?: Line; all: Line[]; byName: Map<string, Line>; orders: Order[] };
+
+export function respond(List: Method<Text, Lines>, Run: Method<Text, { response?: Lines }>) {
+  query(List, () => ({ first: line })); // quantity is no field
+  query(List, () => ({ all: [line] })); // quantity is no field
+  query(List, () => ({ byName: new Map([["a", line]]) })); // quantity is no field
+  query(List, (_, { text }) => (text ? { all: [] } : { orders: [{ line }] })); // quantity is no field
+  feature(List, (tx) => ({ all: tx.orders.all().toArray().map(() => line) })); // quantity is no field
+  workflow(Run, async () => ({ all: [line] })); // quantity is no field
+  query(List, () => ({ all: [], other: 1 })); // 'never'
+  query(List, () => ({ first: { cents: 1 }, all: [{ ...line, count: 1, note: undefined }] }));
+  query(List, (reader) => ({ orders: reader.orders.all().toArray() }));
+  workflow(Run, async () => ({ all: [{ cents: 1 }] }));
+}
+
 feature(Join, (tx, { email }) => ({ text: isTaken(tx, email) ? email : "" }));
 
 const isTaken = (tables: Tables, email: string) => tables.customers.byEmail(email) !== undefined;
@@ -81,6 +97,11 @@ apply(Edited, (rows, event) => {
   rows.orders.update(id, { contact: event.contact }); // 'undefined' is not assignable
   rows.orders.update(id, { ...event, contact: undefined }); // 'undefined' is not assignable
   rows.orders.update(id, { ...event, other: 1 }); // 'never'
+});
+
+apply(Edited, (rows, { id, contact, line, ...rest }) => {
+  rows.customers.update(id, { city: contact }); // 'undefined' is not assignable
+  rows.customers.update(id, { ...rest, city: contact }); // 'undefined' is not assignable
 });
 
 apply(Patched, (rows, { id, changes }) => changes && rows.orders.update(id, { ...changes }));
