@@ -230,6 +230,8 @@ declare_settings! {
         webhook_timeout_ms: u64 = 15_000,
         /// fire no timers and deliver nothing from the start until `resume`
         start_paused: bool = false,
+        /// losses that the start of a Rust build accepts, like timers:Bill, separated by commas
+        accept_loss: String = String::new(),
         /// milliseconds from which the trace of a successful request is kept
         trace_slow_ms: u64 = 50,
         /// OTLP/HTTP collector for traces, like http://127.0.0.1:4318

@@ -58,6 +58,11 @@ impl TimerKeys {
         self.features().map(|method| key_of(&method)).collect()
     }
 
+    /// Returns true if code can schedule a method.
+    pub(crate) fn has_timers(&self) -> bool {
+        self.features().any(|method| declared_key(&method).is_some())
+    }
+
     /// Compares the keys of another schema with this one. Returns the conflicts by request.
     pub(crate) fn conflicts(&self, stored: &[TimerKey]) -> BTreeMap<String, Conflict> {
         let conflict = |old: &TimerKey| {
@@ -115,13 +120,16 @@ impl fmt::Display for Conflict {
     }
 }
 
-fn key_of(method: &MethodDescriptor) -> TimerKey {
-    let request = method.input();
+/// Returns the names in the option `timer`, if the method has it.
+fn declared_key(method: &MethodDescriptor) -> Option<Vec<String>> {
     let options = option(&method.options(), "onebox.method");
-    let names = options.filter(|it| it.has_field_by_name("timer")).and_then(|options| {
-        let timer = options.get_field_by_name("timer")?;
-        timer.as_message().map(|timer| texts(timer, "key"))
-    });
+    let options = options.filter(|it| it.has_field_by_name("timer"))?;
+    let timer = options.get_field_by_name("timer")?;
+    timer.as_message().map(|timer| texts(timer, "key"))
+}
+
+fn key_of(method: &MethodDescriptor) -> TimerKey {
+    let (request, names) = (method.input(), declared_key(method));
     let is_in_key = |field: &FieldDescriptor| {
         names.as_ref().is_none_or(|names| names.iter().any(|name| name == field.name()))
     };

@@ -154,6 +154,7 @@ pub(crate) fn apply(entry: &mut EntryContext<'_>, record: Logged<'_>) -> Result<
         Function => record.apply::<FunctionCommand>(entry),
         Repair => record.apply::<repairs::Repair>(entry),
         SetRandomKey => record.apply::<random_key::RandomKey>(entry),
+        SetTimerKeys => record.apply::<timers::RecordedKeys>(entry),
         SetQuota => record.apply::<Quota>(entry),
         SkipTenantIds => record.apply::<crate::tenants::ids::SkippedIds>(entry),
         Removal => record.apply::<erasure::removal::RemovalChange>(entry),

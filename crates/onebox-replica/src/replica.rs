@@ -63,6 +63,7 @@ use crate::archive::archiver::Archiver;
 use crate::archive::reader::ArchiveReader;
 use crate::archive::{ArchiveConfig, ArchiveStatus};
 use crate::capabilities;
+use crate::capabilities::timers::RecordedKeys;
 use crate::consensus::durability::{Durability, UncleanFile};
 use crate::consensus::{CommittedEntry, Consensus};
 use crate::executor::Executor;
@@ -115,6 +116,7 @@ pub struct Replica {
     entry_seed: u64,
     /// See [`ReplicaConfig::random_key`](open::ReplicaConfig::random_key).
     random_key: [u8; 32],
+    timer_keys: Option<RecordedKeys>,
     peers: Peers,
     /// The tick and the leader for which the watchdog has heartbeats.
     heartbeats_of: (u64, Option<(PeerId, Term)>),
@@ -270,6 +272,11 @@ impl Replica {
     /// Passes a fence that the host has found in the archive. A leader logs it before any request.
     pub fn request_fence(&mut self, fence: capabilities::timelines::Fence) {
         self.archiver.iter_mut().for_each(|archiver| archiver.request_fence(fence));
+    }
+
+    /// Sets the keys of timers that this replica logs as a leader.
+    pub fn set_timer_keys(&mut self, keys: Option<RecordedKeys>) {
+        self.timer_keys = keys;
     }
 
     /// Sets the observer of executions.

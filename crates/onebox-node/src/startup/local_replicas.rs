@@ -68,7 +68,9 @@ impl LocalReplicas {
     pub(super) fn reopen(&mut self, partition: u32) {
         self.begin(partition, |opener, slot| {
             tracing::info!("installing a snapshot");
-            opener.open(slot)
+            let mut opened = opener.open(slot)?;
+            super::stored_timers::check_snapshot(&opener.settings, &*opener.service, &mut opened)?;
+            Ok(opened)
         });
     }
 

@@ -135,7 +135,7 @@ pub fn serve(
         (None, None) => crate::Keyring::open(schema, settings)?,
     };
     keyring.report_if_unwritable();
-    let opener = PartitionOpener {
+    let mut opener = PartitionOpener {
         settings: settings.clone(),
         service: Arc::clone(&service),
         node,
@@ -144,6 +144,7 @@ pub fn serve(
         store,
         clocks: Clocks::start(),
         evidence,
+        timer_keys: None,
     };
     let client_ids = match &endpoint {
         Some(endpoint) => ClientIds::new(endpoint.cluster.creator, endpoint.key),
@@ -154,7 +155,7 @@ pub fn serve(
     opener.keyring.set_cluster(client_ids.timeline, &settings.data, is_new);
     let mut opened = opener.open_all(client_ids)?;
     crate::directory::archive_url::record(&settings.data, &settings.archive);
-    super::stored_timers::check(&settings.data, &*service, &mut opened)?;
+    opener.timer_keys = super::stored_timers::check(settings, &*service, &mut opened)?;
     let partitions = Partitions::new(opened.iter().map(|it| Arc::clone(&it.slot.handle)).collect());
     partitions.first().expect_api_keys(opener.evidence.api_keys_version());
     partitions.set_tracer(&Tracer::start(settings, schema.name, runtime.handle())?);

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use onebox_replica::archive::{ArchiveConfig, Descriptor};
 use onebox_replica::capabilities::placement::vacancy;
+use onebox_replica::capabilities::timers::RecordedKeys;
 use onebox_replica::rebuild::archived_state::{Progress, fetch_missing_state};
 use onebox_replica::replica::Opened;
 use onebox_replica::{
@@ -61,6 +62,8 @@ pub(crate) struct PartitionOpener {
     pub(crate) store: Option<Arc<dyn ObjectStore>>,
     pub(crate) clocks: Clocks,
     pub(crate) evidence: Evidence,
+    /// `None` unless the service is a Rust build with timers.
+    pub(crate) timer_keys: Option<RecordedKeys>,
 }
 
 /// The parts of a partition that outlive its replica.
@@ -270,7 +273,8 @@ impl PartitionOpener {
         OpenPartition { slot, replica }: OpenPartition,
         events: &mpsc::UnboundedSender<(u32, PartitionReport)>,
     ) -> PartitionSlot {
-        let Some((disk, opened)) = replica else { return slot };
+        let Some((disk, mut opened)) = replica else { return slot };
+        opened.replica.set_timer_keys(self.timer_keys.clone());
         let (settings, service, clocks) = (&self.settings, &self.service, self.clocks);
         let (handle, scheduler) = (Arc::clone(&slot.handle), Arc::clone(&slot.scheduler));
         let (sender, partition, usage) = (events.clone(), handle.partition, slot.usage.clone());

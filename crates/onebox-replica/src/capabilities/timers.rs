@@ -3,6 +3,7 @@
 
 pub(crate) mod firing;
 pub(super) mod monitor;
+mod recorded_keys;
 mod stored;
 
 use std::ops::ControlFlow;
@@ -15,6 +16,7 @@ use onebox_service::workflow::Wake;
 use onebox_service::{Code, Event, EventId, Fault, Keyspace, Refusal, TenantId};
 use prost::Message;
 
+pub use self::recorded_keys::RecordedKeys;
 pub use self::stored::StoredRequests;
 use super::seam::{
     AfterFault, Command, CommandError, LeaderContext, Policy, Response, Room, RunsOn, refuse,

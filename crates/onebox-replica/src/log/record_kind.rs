@@ -116,6 +116,9 @@ pub enum RecordKind {
     NoteSpareKeyring = 49,
     /// States that the oldest entries are given up. `request` is an encoded `GivenUp`.
     GiveUpEntries = 50,
+    /// Replaces the keys of the timers of a Rust build. `request` is an encoded
+    /// [`RecordedKeys`](crate::capabilities::timers::RecordedKeys).
+    SetTimerKeys = 51,
 }
 
 /// The properties of a kind of record that other modules depend on.
@@ -179,6 +182,7 @@ impl RecordKind {
             | SkipTenantIds | ListKeys | PauseOutgoing | AdoptRow | Growth | Roster
             | NoteImport | Unconfirmed | Recover | BeginArchive | SetRandomKey | MarkCopy
             | NoteSpareKeyring | GiveUpEntries => plain,
+            SetTimerKeys => Properties { format: Format::V7, ..plain },
             SealRows => Properties { has_events: true, changes_tables: true, ..plain },
         }
     }

@@ -252,6 +252,7 @@ impl Replica {
             clock: LogClock::after(checkpoint.applied.time),
             entry_seed: seed,
             random_key,
+            timer_keys: None,
             peers: Peers::default(),
             heartbeats_of: (0, None),
             comparison,

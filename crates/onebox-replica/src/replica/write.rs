@@ -276,6 +276,9 @@ impl Replica {
         let is_alone = self.consensus.membership().is_single();
         required_keyring::activate_if_needed(&mut self.executor.entry(), is_alone)?;
         deployments::begin_entry(&mut self.executor.entry())?;
+        if let Some(keys) = &self.timer_keys {
+            keys.log_if_changed(&mut self.executor.entry())?;
+        }
         random_key::log_if_missing(&mut self.executor.entry(), &self.random_key)
     }
 

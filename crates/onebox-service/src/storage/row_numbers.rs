@@ -253,4 +253,6 @@ row_numbers! {
     GIVEN_UP = 103 => Stays, Remains, Impersonal, Skipped, Free, Unaffected, Dropped;
     /// The values that older rows have in added fields.
     ROW_DEFAULTS = 108 => Stays, Remains, Impersonal, Skipped, Free, Unaffected, Dropped;
+    /// The keys of the timers of the last Rust build that has led.
+    TIMER_KEYS = 109 => Stays, Remains, Impersonal, Skipped, Free, Unaffected, Kept;
 }

@@ -21,8 +21,13 @@ pub(crate) struct Node {
 impl Node {
     /// Returns the node when it is ready, or its log if it does not start.
     pub(crate) fn start(build: &'static str, data: &Path) -> Result<Node, String> {
+        Node::accepting("", build, data)
+    }
+
+    /// Like [`Node::start`], with consent to the losses with these names.
+    pub(crate) fn accepting(names: &str, build: &'static str, data: &Path) -> Result<Node, String> {
         let mut serve = command(build);
-        serve.env("ONEBOX_LOG_FORMAT", "json");
+        serve.env("ONEBOX_LOG_FORMAT", "json").env("ONEBOX_ACCEPT_LOSS", names);
         let mut server = Server::try_serve(serve, data);
         server.terminate_on_drop();
         server.await_address().ok_or_else(|| server.log())?;

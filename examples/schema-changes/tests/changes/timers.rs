@@ -23,8 +23,35 @@ fn a_new_field_in_the_request_of_a_stored_timer_stays_out_of_its_key() {
     drop(node);
 
     Node::start("timed_wider", data).unwrap_err();
-    std::fs::remove_file(data.join("timer-keys")).unwrap();
+    Node::accepting("timers:Other", "timed_wider", data).unwrap_err();
+    drop(Node::accepting("timers:Sell", "timed_wider", data).unwrap());
     Node::start("timed_wider", data).unwrap();
+}
+
+#[test]
+fn a_directory_without_the_file_has_the_keys_of_its_last_leader() {
+    // After a kill, only the log has the keys.
+    for stop in [drop::<Node> as fn(Node), Node::kill] {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path();
+        let start_without_file = |build| {
+            std::fs::remove_file(data.join("timer-keys")).unwrap();
+            Node::start(build, data)
+        };
+        let node = Node::start("timed", data).unwrap();
+        node.sell();
+        stop(node);
+        let log = start_without_file("timed_wider").unwrap_err();
+        assert!(log.contains("the stored timers of Sell would have another key"), "{log}");
+        assert!(log.contains("ONEBOX_ACCEPT_LOSS=timers:Sell"), "{log}");
+
+        let node = Node::accepting("timers:Sell", "timed_wider", data).unwrap();
+        node.sell();
+        stop(node);
+        drop(start_without_file("timed_wider").unwrap());
+        let log = start_without_file("timed").unwrap_err();
+        assert!(log.contains("ONEBOX_ACCEPT_LOSS=timers:Sell"), "{log}");
+    }
 }
 
 #[test]

@@ -156,9 +156,12 @@ impl Schedule {
             (entry.writer.limits, u64::from(current.partition.rows_per_second.max(1)));
         let rows_max = (rate * TURN_MICROS / 1_000_000).clamp(1, limits.index_fill_rows_max.into());
         let bytes_max = limits.index_fill_bytes_max.min(limits.entry_bytes_max as u32);
+        // The steps of a Rust service log no rows, so the size of the entry does not bound them.
+        let written_max = entry.memory.migrations.space.total_bytes + limits.entry_bytes_max as u64;
         let mut rows = 0;
         while rows < rows_max
             && !entry.writer.time.is_over()
+            && entry.memory.migrations.space.total_bytes < written_max
             && entry.writer.open_bytes() < limits.entry_bytes_max
             && let Some(&tenant) =
                 self.busy.range(TenantId(self.last + 1)..).next().or(self.busy.first())

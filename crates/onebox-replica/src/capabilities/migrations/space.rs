@@ -12,7 +12,7 @@ use crate::limits::{MIGRATION_SMALL_DIVISOR, MIGRATION_SPARE_DIVISOR};
 #[derive(Debug, Default)]
 pub(crate) struct SpaceUse {
     /// Since the migration began, or since this replica was opened.
-    total_bytes: u64,
+    pub(super) total_bytes: u64,
     /// Since the `measurement` of the free space.
     unmeasured_bytes: u64,
     measurement: u64,
