@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(check("PauseOutgoing", None, "node=1"), Some(UnknownField("node".into())));
         assert_eq!(check("DiscardRecords", None, "offset=1"), Some(UnknownField("offset".into())));
         let rollback = check("ChangeVersion", None, "action=rollback&tenants=a");
-        assert_eq!(rollback, Some(OtherAction { field: "tenants", action: "activate" }));
+        assert_eq!(rollback, Some(OtherAction { field: "tenants", action: "activate or check" }));
         assert_eq!(check("ChangeVersion", None, "action=rollback&tenants=&code="), None);
         assert_eq!(check("ChangeVersion", None, "action=activate&tenants=a"), None);
     }

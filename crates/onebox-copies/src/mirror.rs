@@ -25,6 +25,7 @@ use onebox_replica::protocol::peer::{SnapshotChunk, SnapshotRequest};
 use onebox_replica::{ReplicaConfig, TimelineId};
 use onebox_service::mutant::mutant;
 use onebox_service::pushed::active_schema;
+use onebox_service::row_defaults::RowDefaults;
 use onebox_service::{Fault, Schema, Service, TenantId, Time};
 use onebox_store::log::LogEntry;
 use onebox_store::{Disk, LogIndex};
@@ -274,7 +275,12 @@ impl Mirror {
             && !self.lacks_partitions()?
         {
             let schema = active_schema(&*self.service, self.replicas[0].state())?;
-            if !self.schema.replace(schema).is_some_and(|last| std::ptr::eq(last, schema)) {
+            if !self.schema.is_some_and(|last| std::ptr::eq(last, schema)) {
+                if self.lacks_defaults()? {
+                    self.stored = Some(stored);
+                    return Ok(has_more);
+                }
+                self.schema = Some(schema);
                 // The next step claims the database again.
                 return Ok(true);
             }
@@ -311,6 +317,22 @@ impl Mirror {
 
     fn is_ready(&self, header: &Header) -> bool {
         self.replicas.iter().all(|replica| replica.is_ready(header))
+    }
+
+    /// A default writes no row, so a table must not be copied from a partition that has not reached the
+    /// push of partition 0.
+    fn lacks_defaults(&self) -> Result<bool, Fault> {
+        let first = self.replicas[0].state();
+        if RowDefaults::of(first)? == RowDefaults::default() {
+            return Ok(false);
+        }
+        let schema = active_schema(&*self.service, first)?;
+        for replica in &self.replicas {
+            if !std::ptr::eq(schema, active_schema(&*self.service, replica.state())?) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn is_commit_due(&self, now: Time, stored: &Stored) -> bool {

@@ -7,6 +7,9 @@ use std::ops::RangeInclusive;
 
 use crate::types::{Field, Label, Types};
 
+/// After so many messages, one that has further places appears only at the earlier ones.
+const VISITS_MAX: usize = 1_000;
+
 /// The changes between two forms of a message.
 #[derive(Debug)]
 pub struct Difference<'t> {
@@ -14,7 +17,7 @@ pub struct Difference<'t> {
     pub types: [&'t Types; 2],
     /// The old and the new name of the message.
     pub roots: [&'t str; 2],
-    /// A message that has several places appears at the first one.
+    /// A message that contains itself appears at its first level.
     pub changes: Vec<Change<'t>>,
 }
 
@@ -42,8 +45,6 @@ pub enum Effect {
     Removed {
         /// The new form reserves the number.
         is_reserved: bool,
-        /// The message also gains a field, which lacks the stored value.
-        is_replaced: bool,
     },
     /// The number has another name.
     Renamed,
@@ -151,7 +152,7 @@ impl Effect {
         self.misreads()
             || matches!(
                 self,
-                Effect::Removed { is_reserved: false, .. }
+                Effect::Removed { is_reserved: false }
                     | Effect::ValueRemoved { is_reserved: false, .. }
             )
     }
@@ -181,7 +182,13 @@ impl<'t> Difference<'t> {
     /// Compares two messages. The result has no changes if a schema lacks its message.
     #[must_use]
     pub fn between(types: [&'t Types; 2], roots: [&'t str; 2]) -> Difference<'t> {
-        let mut walk = Walk { types, seen: BTreeSet::new(), changes: Vec::new() };
+        let mut walk = Walk {
+            types,
+            outer: Vec::new(),
+            seen: BTreeSet::new(),
+            visits: 0,
+            changes: Vec::new(),
+        };
         walk.message(roots, "");
         Difference { types, roots, changes: walk.changes }
     }
@@ -194,7 +201,10 @@ impl<'t> Difference<'t> {
 
 struct Walk<'t> {
     types: [&'t Types; 2],
+    /// The messages around the current one.
+    outer: Vec<[&'t str; 2]>,
     seen: BTreeSet<[&'t str; 2]>,
+    visits: usize,
     changes: Vec<Change<'t>>,
 }
 
@@ -205,9 +215,12 @@ impl<'t> Walk<'t> {
         else {
             return;
         };
-        if !self.seen.insert(messages) {
+        let is_repeated = !self.seen.insert(messages);
+        if is_repeated && (self.outer.contains(&messages) || self.visits >= VISITS_MAX) {
             return;
         }
+        self.visits += 1;
+        self.outer.push(messages);
         let at = |number: u32, effect| {
             let fields = [old.fields.get(&number), new.fields.get(&number)];
             let name = fields[1].or(fields[0]).map_or("", |it| &it.name);
@@ -215,22 +228,22 @@ impl<'t> Walk<'t> {
         };
         let moves = moved(&old.fields, &new.fields, |it| &it.name);
         self.changes.extend(moves.map(|(was, now)| at(now, Effect::Moved(was))));
-        let added = || new.fields.keys().copied().filter(|it| !old.fields.contains_key(it));
         for (&number, field) in &old.fields {
             let is_reserved = contains(&new.reserved, number.into());
-            let removed = Effect::Removed { is_reserved, is_replaced: added().next().is_some() };
+            let removed = Effect::Removed { is_reserved };
             match new.fields.get(&number) {
                 Some(kept) => self.field([field, kept], &at(number, Effect::Renamed)),
                 None => self.changes.push(at(number, removed)),
             }
         }
-        for number in added() {
+        for number in new.fields.keys().copied().filter(|it| !old.fields.contains_key(it)) {
             let is_reused = contains(&old.reserved, number.into());
             self.changes.extend(is_reused.then(|| at(number, Effect::Reused)));
             self.changes.push(at(number, Effect::Added));
         }
         let freed = old.reserved.iter().filter_map(|it| first_outside(it, &new.reserved));
         self.changes.extend(freed.map(|number| at(number as u32, Effect::Unreserved)));
+        self.outer.pop();
     }
 
     fn field(&mut self, [old, new]: [&'t Field; 2], place: &Change<'t>) {
@@ -257,7 +270,10 @@ impl<'t> Walk<'t> {
     /// If the old type still exists, the field has changed its type. Otherwise the type is renamed.
     fn kind(&mut self, fields: [&'t Field; 2], path: &str) -> Vec<Effect> {
         let ([was, now], [old, new]) = (self.types, fields.map(|it| &it.kind[..]));
-        if was.messages.contains_key(old) && now.messages.contains_key(new) {
+        // A time and a duration have the same fields.
+        if old != new && [old, new].iter().any(|it| it.starts_with("google.")) {
+            vec![Effect::Retyped]
+        } else if was.messages.contains_key(old) && now.messages.contains_key(new) {
             let first = self.changes.len();
             self.message([old, new], &format!("{path}."));
             let is_exchanged = old != new && now.messages.contains_key(old);

@@ -18,7 +18,8 @@ enum Value<'b> {
 
 impl<'t> Difference<'t> {
     /// Returns the changes for which the new form reads a message of the old one differently, each with
-    /// the depth of the value. An added field counts if it has no presence. `is_meant` selects among them.
+    /// the depth of the value. A renamed field counts, and an added one without presence. `is_meant`
+    /// selects among them.
     pub fn affecting(
         &self,
         message: &[u8],
@@ -69,7 +70,7 @@ impl<'t> Difference<'t> {
             }),
             // The value may have either of the two numbers.
             Effect::Moved(_) => true,
-            other => other.alters_values() && !values.is_empty(),
+            other => (other.alters_values() || other == Effect::Renamed) && !values.is_empty(),
         }
     }
 

@@ -35,7 +35,7 @@ fn count(label: Label) -> Types {
 
 #[test]
 fn each_edit_of_a_nested_field_has_its_effects() {
-    let removed = Effect::Removed { is_reserved: false, is_replaced: true };
+    let removed = Effect::Removed { is_reserved: false };
     for (fields, effects) in [
         (vec![(1, "count", "uint32", Label::Single)], vec![]),
         (vec![(1, "pieces", "uint64", Label::Single)], vec![Effect::Widened, Effect::Renamed]),
@@ -51,8 +51,10 @@ fn each_edit_of_a_nested_field_has_its_effects() {
     ] {
         let (old, new) = (count(Label::Single), with_line(&fields));
         let changes = Difference::between([&old, &new], ["Order"; 2]).changes;
-        assert_eq!(Vec::from_iter(changes.iter().map(|it| it.effect)), effects, "{fields:?}");
-        assert!(changes.iter().all(|it| it.path.starts_with("line.") && !it.is_column()));
+        for place in ["line.", "by_sku."] {
+            let found = changes.iter().filter(|it| it.path.starts_with(place) && !it.is_column());
+            assert_eq!(Vec::from_iter(found.map(|it| it.effect)), effects, "{fields:?}");
+        }
     }
 }
 
@@ -84,4 +86,14 @@ fn consent_accepts_only_the_losses_that_it_names() {
         "  leads: the rows are deleted\n  timers:Bill: orphaned\n\
          To accept this, add --accept-loss=leads,timers:Bill"
     );
+}
+
+#[test]
+fn a_time_is_no_duration() {
+    let [old, new] = ["google.protobuf.Timestamp", "google.protobuf.Duration"].map(|kind| {
+        let mut types = with_line(&[(1, "at", kind, Label::Single)]);
+        types.messages.insert(kind.to_owned(), MessageType::default());
+        types
+    });
+    assert!(Difference::between([&old, &new], ["Line"; 2]).has(Effect::misreads));
 }

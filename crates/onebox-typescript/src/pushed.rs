@@ -255,11 +255,14 @@ impl Pushed for PushedService {
 
     fn stored_to_check(&self, old: &[u8], new: &[u8]) -> Result<(Vec<Push>, Vec<u32>), String> {
         let (old, new) = (self.load(old)?, self.load(new)?);
-        if std::ptr::eq(old.loaded, new.loaded) {
+        if std::ptr::eq(old.loaded, new.loaded) && old.step_results() == new.step_results() {
             return Ok((Vec::new(), Vec::new()));
         }
-        let holders =
-            StoredChanges::between([old.loaded, new.loaded], &old.program.script).holders();
+        let holders = StoredChanges::between(
+            [old.loaded, new.loaded],
+            [old.step_results(), new.step_results()],
+        )
+        .holders();
         let fill = fill::between(old.loaded, new.loaded).ok().flatten().unwrap_or_default();
         let tried = fill.tables.iter().filter(|it| it.is_converted || it.is_checked);
         Ok((holders, BTreeSet::from_iter(tried.map(|it| it.source)).into_iter().collect()))
@@ -285,7 +288,10 @@ impl Pushed for PushedService {
                 })?;
             }
         }
-        let changes = StoredChanges::between([old.loaded, new.loaded], &old.program.script);
+        let changes = StoredChanges::between(
+            [old.loaded, new.loaded],
+            [old.step_results(), new.step_results()],
+        );
         Ok(stored.iter().flat_map(|it| changes.losses(it)).collect())
     }
 

@@ -1,6 +1,7 @@
 //! One bundle as a service. Like a Rust build, it runs its own code on any data.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
@@ -35,6 +36,7 @@ pub struct Version {
     pub(crate) loaded: &'static LoadedSchema,
     pub(crate) program: Arc<Program>,
     specs: OnceLock<Result<Vec<Spec>, String>>,
+    step_results: OnceLock<Option<BTreeSet<String>>>,
 }
 
 impl Version {
@@ -54,12 +56,19 @@ impl Version {
             loaded,
             program,
             specs: OnceLock::new(),
+            step_results: OnceLock::new(),
         }))
     }
 
     /// Like [`Service::specs`], with the error of a spec that cannot be read.
     pub(crate) fn checked_specs(&self) -> Result<Vec<Spec>, String> {
         self.specs.get_or_init(|| self.program.test_session()?.0.specs()).clone()
+    }
+
+    /// Returns the messages that the transactions of its workflows return, unless the code hides them.
+    pub(crate) fn step_results(&self) -> Option<&BTreeSet<String>> {
+        let find = || onebox_javascript::step_result_types(&self.program.script);
+        self.step_results.get_or_init(find).as_ref()
     }
 
     fn method(&self, id: MethodId) -> &'static Method {

@@ -67,7 +67,11 @@ fn rows_have_counts_both_orders_and_lookups() {
         let path = format!("rows?table=products&{query}&from=");
         assert_eq!(read_all(&mut client, "default", &path, "/row/sku"), expected, "{query}");
         let count = client.succeed(&get(&format!("count?table=products&{query}")));
-        assert_eq!(count, json!({ "count": expected.len(), "next": null }), "{query}");
+        assert_eq!(
+            [&count["count"], &count["next"]],
+            [&json!(expected.len()), &json!(null)],
+            "{query}"
+        );
     }
     for (query, error) in [
         ("index=by_colour", "parameter index"),

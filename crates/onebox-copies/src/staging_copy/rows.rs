@@ -13,6 +13,7 @@ use onebox_replica::transfer::snapshot_transfer::read_chunk;
 use onebox_service::delivery::Source;
 use onebox_service::keyspace::{self, KeyParts, PLATFORM_TABLE};
 use onebox_service::migration::progress::TenantProgress;
+use onebox_service::row_defaults::RowDefaults;
 use onebox_service::row_numbers::{self, ARRIVAL, ERASED, REMOVING, TENANT_ROW, TIMER};
 use onebox_service::row_treatment::Staging;
 use onebox_service::timer::{Timer, due_key_of_row};
@@ -76,6 +77,8 @@ pub(super) fn copy(
     state.set_replaying(true);
     format::set_active(state, format::active(original)?)?;
     let mut writer = Writer { state, stand_ins, omissions, tenants: BTreeMap::new(), doubt: None };
+    // A chunk has the stored form of each row.
+    let defaults = RowDefaults::of(original)?;
     let mut next = Some(Bytes::new());
     while let Some(after) = next {
         let chunk = read_chunk(&original.snapshot(), after, COPY_BYTES)?;
@@ -84,7 +87,10 @@ pub(super) fn copy(
                 Some(parts) if parts.table == PLATFORM_TABLE => {
                     writer.add_platform_row(parts, &row.key, &row.value)?;
                 }
-                Some(parts) => writer.add_service_row(parts, &row.value)?,
+                Some(parts) => {
+                    let whole = defaults.read(&row.key, &row.value);
+                    writer.add_service_row(parts, whole.as_deref().unwrap_or(&row.value))?;
+                }
                 None => {}
             }
         }

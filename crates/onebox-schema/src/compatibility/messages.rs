@@ -40,7 +40,7 @@ impl Comparison<'_> {
                  replaying stored events would not restore the id counter, and ids would be \
                  assigned twice; restore the field"
             )),
-            (Effect::Removed { is_reserved: false, .. }, _) => {
+            (Effect::Removed { is_reserved: false }, _) => {
                 Err(self.removed_field(message, number, name))
             }
             (Effect::Reused, _) => in_field(format!(
@@ -62,7 +62,11 @@ impl Comparison<'_> {
         [old, new]: [&LockedField; 2],
     ) -> Result<(), SchemaError> {
         let (&Change { messages: [_, message], number, .. }, subject) = (change, self.subject);
-        let remedy = "restore it, and declare a new field with a new number beside it";
+        let is_row = self.new.tables.values().any(|it| it.row == message);
+        let remedy = match is_row && self.rules == super::Rules::Planned {
+            true => "restore it, or convert the table with `from_rows`",
+            false => "restore it, and declare a new field with a new number beside it",
+        };
         let text = match change.effect {
             Effect::Widened if self.rules.has_fills() => return Ok(()),
             Effect::Widened | Effect::Retyped => format!(

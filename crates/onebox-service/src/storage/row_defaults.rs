@@ -53,6 +53,14 @@ impl RowDefaults {
         &KEY
     }
 
+    /// Reads the row.
+    ///
+    /// # Errors
+    /// The row cannot be read.
+    pub fn of(space: &dyn Keyspace) -> Result<RowDefaults, Fault> {
+        space.get(&KEY)?.map_or_else(|| Ok(RowDefaults::default()), |row| RowDefaults::of_row(&row))
+    }
+
     /// Decodes the row.
     ///
     /// # Errors
@@ -88,8 +96,7 @@ impl RowDefaults {
     }
 
     fn change(space: &mut dyn KeyspaceMut, edit: impl FnOnce(&mut Self)) -> Result<(), Fault> {
-        let stored = Keyspace::get(&*space, &KEY)?.map(|row| RowDefaults::of_row(&row));
-        let old = stored.transpose()?.unwrap_or_default();
+        let old = RowDefaults::of(&*space)?;
         let mut new = old.clone();
         edit(&mut new);
         if new == old { Ok(()) } else { space.put(&KEY, &new.encode_to_vec()) }

@@ -38,7 +38,9 @@ pub(super) fn common_methods(
     [was, now]: [&LoadedSchema; 2],
 ) -> impl Iterator<Item = (&'static str, bool, [&Method; 2])> {
     was.info.methods.iter().zip(&was.methods).filter_map(|(info, old)| {
-        let new = &now.methods[usize::from(now.info.method(info.name)?.0)];
+        // Timers, messages and runs find their method by its request.
+        let by_request = now.info.feature_of_request(info.request).filter(|_| !info.read_only);
+        let new = &now.methods[usize::from(by_request.or_else(|| now.info.method(info.name))?.0)];
         Some((info.name, info.read_only, [old, new]))
     })
 }

@@ -45,7 +45,8 @@ pub(crate) fn changes(
                     }
                 }
                 if new.from_rows.is_some() {
-                    let text = "is converted already; its `from_rows` and `convert` have no further effect";
+                    let text = "is converted already; its `from_rows` and `convert` have no further effect, \
+                                unless you give it an unused id";
                     plan.add(&new.outline(), text);
                 }
                 if new.is_from_events {

@@ -25,18 +25,29 @@ pub(crate) struct StoredChanges<'s> {
     by_place: BTreeMap<Place<'s>, Vec<(&'s str, Difference<'s>)>>,
     /// The messages in the results of outside calls.
     answers: BTreeSet<&'s str>,
+    /// The rows and the numbers of the fields with a `backfill`, which no copy of a row receives.
+    backfilled: BTreeSet<(&'s str, u32)>,
 }
 
 impl<'s> StoredChanges<'s> {
-    /// `script` is the running code.
-    pub(crate) fn between(schemas @ [was, now]: [&'s LoadedSchema; 2], script: &str) -> Self {
+    /// `results` has the types that the transactions of runs return in each version, if they are known.
+    pub(crate) fn between(
+        schemas @ [was, now]: [&'s LoadedSchema; 2],
+        results: [Option<&BTreeSet<String>>; 2],
+    ) -> Self {
         let mut answers = BTreeSet::new();
         for target in was.targets.values().filter(|it| it.endpoint.is_some()) {
             let name = &target.response.public_full_name[..];
             answers.insert(name);
             answers.extend(was.types().fields_within(name).iter().map(|(_, it)| &it.kind[..]));
         }
-        let mut all = StoredChanges { running: was, by_place: BTreeMap::new(), answers };
+        let backfilled = now.tables.iter().flat_map(|table| {
+            let filled = table.backfills.iter().filter(|(_, it)| !it.encoded.is_empty());
+            filled.map(|(number, _)| (&table.layout.row.public_full_name[..], *number))
+        });
+        let backfilled = backfilled.collect();
+        let mut all =
+            StoredChanges { running: was, by_place: BTreeMap::new(), answers, backfilled };
         let mut add = |place: Place<'s>, method, shapes: [&'s Shape; 2]| {
             let changes = difference(schemas, shapes);
             if changes.changes.iter().any(|it| all.concerns(place.0, it)) {
@@ -64,17 +75,14 @@ impl<'s> StoredChanges<'s> {
             for (id, old, new) in common_events(was, now) {
                 add((StoredAs::Signal, "", id), "", [old, new]);
             }
-            // The bundle has the constant of a message only if the code uses it.
-            for (name, old) in &was.shapes.by_name {
-                let is_other =
-                    was.events.iter().any(|it| it.name == *name) || was.targets.contains_key(name);
-                let mut shapes = now.shapes.by_name.values();
-                let new = shapes.find(|it| it.public_full_name == old.public_full_name);
-                if let Some(new) =
-                    new.filter(|_| !is_other && script.contains(&format!("\"{name}\"")))
-                {
-                    add((StoredAs::StepResult, "", 0), "", [old, new]);
-                }
+            let [old, new] = [0, 1].map(|at| {
+                let shapes = schemas[at].shapes.by_name.iter();
+                let used =
+                    shapes.filter(|(name, _)| results[at].is_none_or(|it| it.contains(*name)));
+                Vec::from_iter(used.map(|(_, shape)| &**shape))
+            });
+            for shapes in old.iter().flat_map(|it| successors(it, [&old, &new])) {
+                add((StoredAs::StepResult, "", 0), "", shapes);
             }
         }
         all
@@ -99,14 +107,18 @@ impl<'s> StoredChanges<'s> {
 
     fn concerns(&self, role: StoredAs, change: &Change<'_>) -> bool {
         match change.effect {
-            // Code would take the default for the answer of the provider.
+            // Code would take the zero for the answer of the provider, or for the value of an older row.
             Effect::Added => {
-                matches!(role, StoredAs::CallResult | StoredAs::Message)
-                    && self.answers.contains(change.messages[0])
+                let is_answer = matches!(role, StoredAs::CallResult | StoredAs::Message)
+                    && self.answers.contains(change.messages[0]);
+                let is_read_by_code = !matches!(role, StoredAs::Response | StoredAs::Output);
+                is_answer
+                    || (is_read_by_code
+                        && self.backfilled.contains(&(change.messages[1], change.number)))
             }
-            // A new response lacks the field, too.
-            Effect::Removed { is_replaced: false, .. } => {
-                !matches!(role, StoredAs::Response | StoredAs::Output)
+            // The number of another message has another meaning.
+            Effect::Renamed => {
+                role == StoredAs::StepResult && change.messages[0] != change.messages[1]
             }
             effect => effect.alters_values(),
         }
@@ -133,6 +145,7 @@ impl<'s> StoredChanges<'s> {
                     changes.harm(change, &format!("{}.{}", short(changes.roots[0]), change.path));
                 let remedy = match change.effect {
                     Effect::Added => "make the field `optional` and handle its absence".to_owned(),
+                    Effect::Renamed => format!("keep the type of the result until {until}"),
                     _ => format!("keep the declaration beside a new field until {until}"),
                 };
                 let text = format!("in {holder} of tenant {}, {harm}; {remedy}", stored.tenant);
@@ -142,6 +155,18 @@ impl<'s> StoredChanges<'s> {
         }
         losses
     }
+}
+
+/// Pairs the type of a transaction's result with each type as which the next code may read it.
+fn successors<'s>(shape: &'s Shape, [old, new]: [&[&'s Shape]; 2]) -> Vec<[&'s Shape; 2]> {
+    let has = |all: &[&Shape], one: &Shape| {
+        all.iter().any(|it| it.public_full_name == one.public_full_name)
+    };
+    let is_successor = |it: &&&Shape| match has(new, shape) {
+        true => it.public_full_name == shape.public_full_name,
+        false => !has(old, it),
+    };
+    new.iter().filter(is_successor).map(|it| [shape, *it]).collect()
 }
 
 /// Describes the first value of a row that the next table would read differently.

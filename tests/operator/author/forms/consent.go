@@ -6,6 +6,7 @@ package forms
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"onebox/operator/author/losses"
 )
@@ -39,7 +40,13 @@ func (c Circumstances) Intends(listed []losses.Loss) bool {
 	})
 }
 
-func (o Outcome) hasAccepted(i Intent) bool { return slices.ContainsFunc(o.Accepted, i.covers) }
+// hasAccepted counts the loss of a table for each of its fields.
+func (o Outcome) hasAccepted(i Intent) bool {
+	return slices.ContainsFunc(o.Accepted, func(l losses.Loss) bool {
+		isInside := func(name string) bool { return strings.HasPrefix(name, l.Name+".") }
+		return i.covers(l) || slices.ContainsFunc(i.names, isInside)
+	})
+}
 
 func (a *author) intents(next *program) (all []Intent) {
 	for _, f := range a.forms() {

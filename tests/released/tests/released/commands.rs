@@ -54,7 +54,13 @@ pub(crate) fn check_commands(release: Release, program: &str) {
                 None => continue,
             },
         };
-        if let Err(problem) = checked {
+        // CHANGELOG.md has the upgrade step of each.
+        let removed = include_str!("../../f01e182c/upgrade/removed-flags.txt");
+        let is_removed = removed.lines().any(|it| it == format!("{program}{line}"));
+        assert!(!is_removed || checked.is_err(), "`{program}{line}` still exists");
+        if let Err(problem) = checked
+            && !is_removed
+        {
             gone.push(format!("`{program}{line}`: {}", problem.lines().next().unwrap_or_default()));
         }
     }

@@ -68,6 +68,10 @@ fn only_the_rows_from_before_a_push_read_its_default() {
     let database = rusqlite::Connection::open(project.path("shop.sqlite")).unwrap();
     let query = "SELECT group_concat(sku) FROM items WHERE tax = 'full'";
     assert_eq!(database.query_row(query, [], |it| it.get::<_, String>(0)).unwrap(), "saw");
+
+    project.run_at(&server, "backup --to backup").unwrap();
+    project.run("restore --from backup --staging --data staging").unwrap();
+    check(&project.serve(&["--data", "staging"], &[]));
 }
 
 #[test]
@@ -143,4 +147,34 @@ fn a_trial_hides_no_run_of_another_tenant_from_the_next_push() {
     project.run_at(&server, "push --unchecked --tenants acme").unwrap();
     project.edit(CODE, "700", "701");
     check_error(project.run_at(&server, "push --unchecked"), "--accept-loss=runs:Pay");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_result_of_a_transaction_counts_whatever_its_type() {
+    let (_turn, (project, server)) = (turn(), shop("step-results"));
+    let step =
+        r#"flow.transact("price", Sold, () => ({ sku: "saw", sold: 7 })); await flow.signal"#;
+    project.edit(CODE, "await flow.signal", step);
+    project.run_at(&server, "push --unchecked --accept-loss=runs:Pay").unwrap();
+    server.connect().succeed(&Request::post("/pay", &json!({})));
+    project.edit(PROTO, "uint32 sold = 2;", "reserved 2;");
+    check_error(project.run_at(&server, "push --unchecked"), "runs:Pay.sold");
+
+    project.edit(PROTO, "reserved 2;", "uint32 sold = 2;");
+    project.edit(CODE, r#"Sold, () => ({ sku: "saw", sold: 7 })"#, "SellRequest, () => ({})");
+    project.edit(CODE, "Sell, Sold", "Sell, SellRequest, Sold");
+    check_error(project.run_at(&server, "push --unchecked"), "runs:Pay.pieces");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_timer_is_checked_under_another_name_of_its_method() {
+    let (_turn, (project, server)) = (turn(), shop("renamed-timer"));
+    project.edit(PROTO, "rpc Remind(", "rpc Notify(");
+    project.edit(PROTO, "edition: 2027", r#"edition: 2027 retired_methods: ["Remind"]"#);
+    project.edit(PROTO, "uint32 days = 2;", "reserved 2;");
+    let code = fs::read_to_string(project.path(CODE)).unwrap();
+    project.write(CODE, &code.replace("Remind", "Notify"));
+    check_error(project.run_at(&server, "push --unchecked"), "timers:Remind.days");
 }

@@ -24,7 +24,7 @@ possible loss. A node also checks [the keys of timers](../build/timers.md#change
 const KEY: &str = r#""items" key: ["sku"]"#;
 
 /// The description, the old text and the new text.
-const CHANGES: [(&str, &str, &str); 28] = [
+const CHANGES: [(&str, &str, &str); 27] = [
     ("row: a new field", "size = 5;", "size = 5; Size box = 6;"),
     (
         "row: a new field with `backfill`",
@@ -68,7 +68,6 @@ const CHANGES: [(&str, &str, &str); 28] = [
         "reserved 1; uint64 cents = 3;",
     ),
     ("response: a removed field", "uint32 total = 1;", "reserved 1;"),
-    ("response: a replaced field", "uint32 total = 1;", "reserved 1; uint64 cents = 3;"),
 ];
 
 #[test]

@@ -249,7 +249,7 @@ impl LayoutChange {
                     Effect::Relabelled => "the label",
                     Effect::Retyped => "the type",
                     Effect::Reused => "the removal",
-                    Effect::Removed { is_reserved: false, .. } if !self.is_rollback => {
+                    Effect::Removed { is_reserved: false } if !self.is_rollback => {
                         "the declaration"
                     }
                     _ => continue,

@@ -110,16 +110,23 @@ impl TablePlan {
         );
         keys.extend(only_in(new, old).iter().map(|index| format!("new {index}")));
         keys.extend(only_in(old, new).iter().map(|index| format!("drops the {index}")));
-        keys.push(match (old.id == new.id, keys.is_empty()) {
-            (true, true) => return,
-            (true, false) => format!("reads {}", survey.rows(old)),
-            (false, false) => format!("copies {}", survey.rows(old)),
-            (false, true) => format!(
-                "copies {}, because schema.lock has another id for it; after an undone edit, \
+        let has_other_presence = |number: &u32| {
+            old.field(*number).map(|it| it.has_presence)
+                != new.field(*number).map(|it| it.has_presence)
+        };
+        let is_relabelled = new.keys.iter().flat_map(|it| &it.fields).any(has_other_presence);
+        keys.push(
+            match (old.id == new.id, keys.is_empty() && (old.id == new.id || !is_relabelled)) {
+                (true, true) => return,
+                (true, false) => format!("reads {}", survey.rows(old)),
+                (false, false) => format!("copies {}", survey.rows(old)),
+                (false, true) => format!(
+                    "copies {}, because schema.lock has another id for it; after an undone edit, \
                  restore that file, too",
-                survey.rows(old)
-            ),
-        });
+                    survey.rows(old)
+                ),
+            },
+        );
         self.add(new, keys.join("; "));
     }
 

@@ -33,7 +33,9 @@ fn push_and_send_mails(machine: &mut Machine) -> Vec<Request> {
     let push = format!("push --accept-loss --at http://{}", client.address);
     let refusal = machine.try_run(&push).expect_err("the push would park a run");
     assert!(refusal.contains("has seen personal values in clear text"), "{refusal}");
-    run_at(machine, &client, "push --accept-loss --unchecked");
+    let (_, names) = refusal.rsplit_once("--accept-loss=").expect("the refusal has the flag");
+    let names = names.split_whitespace().next().expect("the flag has names");
+    run_at(machine, &client, &format!("push --accept-loss={names} --unchecked"));
     compare_answers_below("/v1/members/", machine, &client, Origin::Restored);
     // The visits are from before the migration, and from during it.
     for tenant in TENANTS {
