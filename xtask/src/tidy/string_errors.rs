@@ -1,7 +1,7 @@
 //! Keeps the number of results with a `String` as their error from growing.
 
 /// The number in all Rust files that are not frozen. Lower it when such results go; never raise it.
-const COUNT: usize = 1439;
+const COUNT: usize = 1437;
 
 /// Counts the results with a `String` as their error, also nested ones and those on several lines.
 pub(super) fn count(source: &str) -> usize {

@@ -41,7 +41,7 @@ impl Plan {
         tables.fills_tables = fill.is_some();
         if let Some(fill) = &fill {
             let running = Vec::from_iter(was.tables.iter().map(Table::outline));
-            tables.add_space(fill, &running, &mut survey);
+            tables.add_space(&fill::with_defaults(fill.clone(), now), &running, &mut survey);
         }
         for fate in fates(was, now) {
             if let Fate::Kept([old, new]) = fate {

@@ -99,7 +99,7 @@ apply(Edited, (rows, event) => {
   rows.orders.update(id, { ...event, other: 1 }); // 'never'
 });
 
-apply(Edited, (rows, { id, contact, line, ...rest }) => {
+apply(Edited, (rows, { id, contact, line: _line, ...rest }) => {
   rows.customers.update(id, { city: contact }); // 'undefined' is not assignable
   rows.customers.update(id, { ...rest, city: contact }); // 'undefined' is not assignable
 });
