@@ -333,6 +333,12 @@ impl Pushed for PushedService {
         let fill = way_back::fill(version.loaded, self.serving(space)?.loaded);
         let fill = fill
             .map_err(|table| Failure::Bug(format!("the former rows of table {table} are lost")))?;
+        if fill.tables.iter().any(fill::is_of_format_7) {
+            let feature = "the rollback of a change of `optional` or of an enum";
+            format::active(space)?.require(Format::V7, feature).map_err(|why| {
+                Failure::Refused(Refusal::platform(Code::FailedPrecondition, why))
+            })?;
+        }
         Ok(Fill { module: base.0.to_vec(), ..fill })
     }
 

@@ -239,10 +239,14 @@ fn gains_versioned_index(was: &LoadedSchema, fate: Fate<'_>) -> Option<&'static 
     new.index_versions.iter().any(|it| it > was.versions.end()).then_some(new.info.name)
 }
 
+/// Returns true if a node of format 6 would ignore a part of the work, and so write other rows.
+pub(crate) fn is_of_format_7(table: &FilledTable) -> bool {
+    table.is_checked || table.skips_rows || !table.defaults.is_empty()
+}
+
 /// Returns true if a node of format 6 would not load `now`, or would derive no fill for it.
 pub(crate) fn needs_format_7(was: &LoadedSchema, now: &LoadedSchema) -> bool {
-    let is_new = |it: &FilledTable| it.is_checked || !it.defaults.is_empty();
-    let is_unknown = |fill: Fill| is_versioned(was, now) || fill.tables.iter().any(is_new);
+    let is_unknown = |fill: Fill| is_versioned(was, now) || fill.tables.iter().any(is_of_format_7);
     now.needs_format_7 || between(was, now).ok().flatten().is_some_and(is_unknown)
 }
 

@@ -131,19 +131,22 @@ fn of_tables(schemas @ [was, now]: [&LoadedSchema; 2]) -> Vec<Loss> {
     let of_rows = |old: &Table, fate: &str| {
         Loss::new(old.info.name, format!("the rows of table {} are {fate}", old.info.name))
     };
+    let of_fields = |old: &Table, new: &Table| {
+        // A conversion can move the values to another field or table. Only its author knows which.
+        let unless = if is_source(old) { ", unless `convert` copies them" } else { "" };
+        let changes = difference(schemas, [&old.layout.row, &new.layout.row]).changes;
+        let removed = changes.iter().filter(|it| matches!(it.effect, Effect::Removed { .. }));
+        Vec::from_iter(removed.map(|it| {
+            let name = format!("{}.{}", old.info.name, it.path);
+            Loss::new(&name, format!("the values of {name} are deleted{unless}"))
+        }))
+    };
     for &fate in &fates {
         match fate {
             Fate::Dropped(old) => losses.push(of_rows(old, "deleted")),
             Fate::Kept([old, new]) => {
                 losses.extend(other_table(old, new));
-                // A split can move the values to another table. Only its author knows which.
-                let unless = if is_source(old) { ", unless `convert` copies them" } else { "" };
-                for change in difference(schemas, [&old.layout.row, &new.layout.row]).changes {
-                    let name = format!("{}.{}", old.info.name, change.path);
-                    let text = format!("the values of {name} are deleted{unless}");
-                    let is_removed = matches!(change.effect, Effect::Removed { .. });
-                    losses.extend(is_removed.then(|| Loss::new(name, text)));
-                }
+                losses.extend(of_fields(old, new));
             }
             Fate::Replayed(Some(old), new) => {
                 losses.extend(other_table(old, new));
@@ -160,7 +163,11 @@ fn of_tables(schemas @ [was, now]: [&LoadedSchema; 2]) -> Vec<Loss> {
             Fate::Converted { source, old: Some(old), new } => {
                 losses.extend(other_table(old, new));
                 let is_own = source.is_some_and(|it| it.info.id == old.info.id);
-                losses.extend((!is_own).then(|| of_rows(old, "replaced")));
+                losses.extend(if is_own {
+                    of_fields(old, new)
+                } else {
+                    vec![of_rows(old, "replaced")]
+                });
             }
             Fate::Replayed(None, _) | Fate::Converted { old: None, .. } | Fate::New(_) => {}
         }

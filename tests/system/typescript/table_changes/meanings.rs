@@ -122,6 +122,10 @@ fn a_cluster_that_has_missed_a_conversion_refuses_the_next_one() {
         let code = format!("{imports} convert(Item, (old) => ({{ ...old, stock: {stock} }}));");
         project.write("src/convert.ts", &code);
     };
+    convert("old.stock");
+    project.edit(PROTO, "optional uint32 shelf = 3;", "reserved 3;");
+    check_error(project.run_at(&current, "push --unchecked"), "--accept-loss=items.shelf");
+    project.edit(PROTO, "reserved 3;", "optional uint32 shelf = 3;");
     convert("old.stock.missing.value");
     check_error(project.run_at(&current, "push --unchecked --dry-run"), "fails on the row");
     convert("old.stock * 100");
