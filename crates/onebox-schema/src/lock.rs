@@ -25,6 +25,7 @@
 //!   key order product
 //!   declared 5
 //!   from_events 255
+//!   source 254 0
 //!   backfilled 4
 //!   renamed 3 amount
 //! removed_table 1

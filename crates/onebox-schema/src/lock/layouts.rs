@@ -105,7 +105,9 @@ pub(crate) fn advance(old: &LockFile, now: &mut Lock) {
         .tables
         .iter()
         .any(|(id, it)| !was.tables.contains_key(id) && (is_open || it.declared_id != *id));
-    if changes_table || adds_table || changes_event || alters_values(was, now) {
+    let replaces_field =
+        old.release.as_ref().is_some_and(|it| replaced(it, was) != replaced(it, now));
+    if changes_table || adds_table || changes_event || alters_values(was, now) || replaces_field {
         let mut hasher = DefaultHasher::new();
         now.declarations().hash(&mut hasher);
         now.layouts.push(hasher.finish().max(1));
@@ -178,6 +180,28 @@ fn alters_values(was: &Lock, now: &Lock) -> bool {
         _ => false,
     };
     pairs.any(|names| changes(names, &has_other_width)) || kept.any(|it| changes(it, &is_altered))
+}
+
+/// Lists the fields that the messages of writing methods have lost since the release, while they have
+/// gained another one. Stored timers, runs and responses lack the value of the successor.
+fn replaced(release: &Lock, lock: &Lock) -> Vec<(String, u32)> {
+    let (types, mut fields) = ([release, lock].map(Lock::types), Vec::new());
+    let calls =
+        release.methods.iter().filter_map(|it| it.stored().zip(lock.method(&it.name)?.stored()));
+    for (old, new) in calls.flat_map(|(old, new)| old.messages().into_iter().zip(new.messages())) {
+        let changes = Difference::between(types.each_ref(), [old, new]).changes;
+        for removed in changes.iter().filter(|it| matches!(it.effect, Effect::Removed { .. })) {
+            let follows =
+                |it: &Change<'_>| it.effect == Effect::Added && it.messages == removed.messages;
+            fields.extend(
+                changes
+                    .iter()
+                    .any(follows)
+                    .then(|| (removed.messages[0].to_owned(), removed.number)),
+            );
+        }
+    }
+    fields
 }
 
 fn has_change(locks: [&Lock; 2], names: [&String; 2], test: fn(&Change<'_>) -> bool) -> bool {

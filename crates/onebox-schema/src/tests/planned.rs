@@ -216,3 +216,16 @@ fn an_event_gets_a_field_without_a_version_only_with_a_new_layout() {
     assert_eq!(compile_text(&longer, Some(&second)).unwrap().lock.matches("\nlayout ").count(), 2);
     check_error(compile_text(&longer, Some(&release(&second))), "since_version");
 }
+
+#[test]
+fn a_replaced_field_of_a_released_request_needs_a_deployment() {
+    let schema = |fields: &str| {
+        let service = "service Shop { rpc Pay(PayRequest) returns (PayResponse); }";
+        format!("{service} message PayResponse {{}} message PayRequest {{ {fields} }}")
+    };
+    let mut lock = release(&compile_text(&schema("int32 amount = 1;"), None).unwrap().lock);
+    for (fields, layouts) in [("reserved 1;", 0), ("reserved 1; uint64 cents = 2;", 1)] {
+        lock = compile_text(&schema(fields), Some(&lock)).unwrap().lock;
+        assert_eq!(lock.matches("\nlayout ").count(), layouts, "{fields}");
+    }
+}
