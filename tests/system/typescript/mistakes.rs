@@ -97,25 +97,16 @@ fn the_check_names_the_state_and_the_clock_of_a_module() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn the_engine_refuses_a_surplus_property_beside_a_missing_field() {
+fn a_request_runs_code_that_the_types_accept_but_no_lookup_of_a_handle() {
     let _turn = turn();
     let (_project, server) = serve("mistakes-engine");
-    let surplus = "has the property amount, which is no field, and lacks";
-    let renamed = "has the property quantity, which is no field, and lacks count;";
     for (code, expected) in [
-        ("tx.record(Paid, payment)", &format!("Paid {surplus} cents;")[..]),
-        ("tx.schedule(tx.now(), Remind, payment)", &format!("RemindRequest {surplus} text;")[..]),
-        ("tx.send(Remind, payment)", &format!("RemindRequest {surplus} text;")[..]),
-        ("tx.callEndpoint(SendMail, { amount: 1 }, { reply: [Mailed] })", surplus),
-        ("tx.record(Placed, { lines: [{ quantity: 1, cents: 2 }] })", renamed),
-        ("tx.record(Edited, { id: 'a' })", &format!("Order.line {renamed}")[..]),
         ("tx.record(Patched, { id: 'a' })", "apply cannot look up a personal value"),
-        ("tx.record(Paid, { ...payment, cents: 1 })", "accepted"),
-        ("tx.record(Paid, { ...payment, amount: undefined })", "accepted"),
+        (
+            "tx.record(Paid, { ...payment, ...(payment.amount > 900 ? { cents: 1 } : {}) })",
+            "accepted",
+        ),
         ("tx.record(Paid, {})", "accepted"),
-        ("tx.record(Tagged, { ...request, id: 'a' })", "accepted"),
-        ("tx.send(Remind, { id: 'a' }, { reply: [Mailed, payment] })", "accepted"),
-        ("tx.cancel(Remind, payment)", "accepted"),
     ] {
         let result =
             evaluate(&server, &format!("const payment = {{ id: 'a', amount: 1 }}; {code}"));

@@ -61,11 +61,11 @@ impl BundleCheck {
     pub(super) async fn run(check: Option<Arc<BundleCheck>>) {
         if let Some(check) = check {
             let registry = check.settled_registry().await;
-            if !has(&registry, check.bundle) {
-                if !check.is_excused(&registry) {
-                    check.refusal.get_or_init(|| check.describe(&registry));
-                    return;
-                }
+            if !has(&registry, check.bundle) && !check.is_excused(&registry) {
+                check.refusal.get_or_init(|| check.describe(&registry));
+                return;
+            }
+            if registry.serving_module().is_none_or(|it| it.id() != check.bundle) {
                 warn(&registry, check.bundle);
             }
             let (data, bundle) = (check.data.clone(), check.bundle);
@@ -150,7 +150,7 @@ fn warn(registry: &Registry, bundle: ModuleId) {
     tracing::warn!(
         %bundle,
         version,
-        "the bundle is none of the cluster's versions, and does not run; `onebox push` deploys it"
+        "the bundle is not the active version, and does not run; `onebox push` deploys it"
     );
 }
 

@@ -103,6 +103,11 @@ fn compare(
             conflicts.partition(|(_, it)| it.change == Change::Missing);
         let kept = previous.into_iter().filter(|it| missing.contains_key(&it.request));
         unknown.extend(kept.map(|it| (it.request.clone(), it)));
+        // Another node can lead with the previous build, and set such a timer after this check.
+        let other_keys = conflicts.values().filter(|it| matches!(it.change, Change::OtherKey(_)));
+        for conflict in other_keys.filter(|_| settings.data.join("cluster").exists()) {
+            add_loss("a cluster whose other nodes can still set them", conflict);
+        }
         if !conflicts.is_empty() {
             let mut logged = LoggedTimers { conflicts: &conflicts, waiting: BTreeMap::new() };
             visit_log(replica, |record| _ = logged.follow(record))?;

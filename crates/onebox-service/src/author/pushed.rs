@@ -143,6 +143,10 @@ pub enum StoredAs {
     StepResult = 8,
     /// The result of a completed run.
     Output = 9,
+    /// An idempotency key, which has only the hash of a request of an unknown method.
+    KeyedRequest = 10,
+    /// An import, whose marks have such hashes.
+    ImportedRequests = 11,
 }
 
 /// The bundled function of a repair.

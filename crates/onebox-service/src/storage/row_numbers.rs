@@ -101,15 +101,15 @@ row_numbers! {
     /// The keys of the old rows that are outdated during a conversion.
     OUTDATED_ROW = 51 => Stays, Deleted, Impersonal, Skipped, Free, Unaffected, Kept;
     /// The imports, by name.
-    IMPORT = 57 => Moves, Deleted, FreeText, Skipped, Free, Unaffected, Reported("imports");
+    IMPORT = 57 => Moves, Deleted, FreeText, Skipped, Free, Imports, Reported("imports");
     /// The mark of each imported row, by import and row.
-    IMPORT_MARK = 58 => Moves, Deleted, FreeText, Skipped, Free, Unaffected, Dropped;
+    IMPORT_MARK = 58 => Moves, Deleted, FreeText, Skipped, Free, WithParent, Dropped;
     /// The number of marks that the tenant's imports have reserved.
     IMPORT_RESERVATION = 59 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
     /// The runs of workflows, by id.
     WORKFLOW_RUN = 60 => Moves, Deleted, Sealed, Runs, Counted, Runs, Reported("runs of workflows");
     /// The journals of the runs, by run and number.
-    WORKFLOW_ENTRY = 61 => Moves, Deleted, Sealed, Runs, Counted, WithRun, Dropped;
+    WORKFLOW_ENTRY = 61 => Moves, Deleted, Sealed, Runs, Counted, WithParent, Dropped;
     /// The runs that have not ended, the parked ones last.
     OPEN_WORKFLOW_RUN = 62 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
     /// The counts of outside calls, by endpoint.

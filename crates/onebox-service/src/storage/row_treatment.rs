@@ -90,10 +90,12 @@ pub enum Push {
     Unaffected,
     /// The row has responses to the requests that are under way, and ends with them.
     UnderWay,
-    /// The check reads the row together with its run.
-    WithRun,
-    /// The response to an idempotency key.
+    /// The check reads the row together with its run or its import.
+    WithParent,
+    /// The response to an idempotency key, and the hash of its request.
     Responses,
+    /// The hashes of the imported requests.
+    Imports,
     /// The response to a message of another service.
     Receipts,
     /// The request of a timer.

@@ -92,7 +92,7 @@ impl Session {
     ) -> Result<(&'static EventInfo, Vec<u8>), Stopped> {
         let position = self.event_position(&arguments[0])?;
         let (event, info) = (&self.schema.events[position], &self.schema.info.events[position]);
-        let bytes = self.encode_stored(&event.shape, &arguments[1])?;
+        let bytes = self.encode(&event.shape, &arguments[1])?;
         let needed = event.shape.needed_version(&bytes).max(event.since_version);
         let sealed = untyped::seal(tx, info, &bytes);
         let stored = sealed.as_ref().unwrap_or(&bytes);
@@ -117,7 +117,7 @@ impl Session {
         arguments: &[Js<'m>],
     ) -> Result<(&'static Target, AnyRequest), Stopped> {
         let target = self.target(&arguments[0])?;
-        let bytes = self.encode_stored(&target.request, &arguments[1])?;
+        let bytes = self.encode(&target.request, &arguments[1])?;
         Ok((target, AnyRequest::new(&target.request.public_full_name, bytes)))
     }
 
@@ -144,14 +144,12 @@ impl Session {
         })
     }
 
-    /// Takes a method and a request, of which only the key counts.
+    /// Takes a method and a request.
     pub(super) fn timer_identity<'m>(
         &'m self,
         arguments: &[Js<'m>],
     ) -> Result<AnyRequest, Stopped> {
-        let target = self.target(&arguments[0])?;
-        let bytes = self.encode(&target.request, &arguments[1])?;
-        let request = AnyRequest::new(&target.request.public_full_name, bytes);
+        let (target, request) = self.request(arguments)?;
         Ok(request.identity(target.timer_key.as_deref()))
     }
 

@@ -74,10 +74,6 @@ impl Session {
         let is_omitted = span.is_empty() && field.has_presence() && !field.is_inherited;
         if is_omitted {
             self.absent_fields.insert(field);
-            let mut omitted = self.omitted_properties.borrow_mut();
-            if !omitted.contains(&field.property) {
-                omitted.push(field.property);
-            }
         }
         is_omitted
     }

@@ -112,7 +112,7 @@ impl Session {
         if action == "last" {
             return group.last_encoded(id).map_or(Ok(nothing), |last| self.decode(shape, &last));
         }
-        group.push_encoded((id, self.encode_stored(shape, event)?));
+        group.push_encoded((id, self.encode(shape, event)?));
         Ok(nothing)
     }
 

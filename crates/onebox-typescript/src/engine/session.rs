@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use onebox_quickjs::{Cause, Machine, Stopped, Value as Js};
 use onebox_service::{Code, Outcome, Read, Refusal, Rows, Tx, untyped};
-use smallvec::SmallVec;
 
 use super::flow::FlowState;
 use super::host::Scope;
@@ -33,16 +32,13 @@ pub(crate) struct Session {
     pub(super) program: Arc<Program>,
     /// `None` only during the drop.
     machine: Option<Machine>,
-    /// False for the engine of specs and workloads, which serves no request.
-    pub(super) is_borrowed: bool,
+    is_borrowed: bool,
     /// The refusal with which the last call has ended, or that its `catch` could not undo.
     pub(super) refusal: Cell<Option<Refusal>>,
     pub(super) has_read_version: Cell<bool>,
     /// True in a workload, which refuses for the imported services.
     pub(crate) plays_others: Cell<bool>,
     pub(super) absent_fields: AbsentFields,
-    /// The properties that any received message has lacked, because their fields were absent.
-    pub(super) omitted_properties: RefCell<SmallVec<[usize; 8]>>,
     /// The script has received a row of another version.
     pub(super) converts_row: Cell<bool>,
     /// The last conversion has ended at bytes that are no message, and not at a stop.
@@ -71,7 +67,6 @@ impl Session {
             has_read_version: Cell::default(),
             plays_others: Cell::default(),
             absent_fields: AbsentFields::default(),
-            omitted_properties: RefCell::default(),
             converts_row: Cell::default(),
             has_met_invalid_bytes: Cell::default(),
             spare_key: Cell::default(),

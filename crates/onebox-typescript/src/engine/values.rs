@@ -29,15 +29,6 @@ const FLOAT_INTEGER_MAX: f32 = 16_777_216.0;
 
 type Places = SmallVec<[Range<usize>; INLINE_FIELDS]>;
 
-/// The messages in which a surplus property beside a missing field is an error.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum NameCheck {
-    Never,
-    /// A row has its own rules for its fields.
-    Nested,
-    All,
-}
-
 /// An encoded message.
 pub(super) struct Encoded {
     pub(super) bytes: Vec<u8>,
@@ -60,42 +51,18 @@ impl Session {
     pub(crate) fn encode<'m>(&'m self, shape: &Shape, object: &Js<'m>) -> Result<Vec<u8>, Stopped> {
         match object.kind() {
             JsKind::Absent => Ok(Vec::new()),
-            _ => self.encode_object(shape, object, None, NameCheck::Never).map(|it| it.bytes),
+            _ => self.encode_fields(shape, object, None).map(|it| it.bytes),
         }
     }
 
-    /// Like [`Session::encode`], for an event, or the request of a timer, a message or a call. Specs
-    /// skip the check of names, because a stricter rule must not keep a bundle from loading.
-    pub(super) fn encode_stored<'m>(
-        &'m self,
-        shape: &Shape,
-        object: &Js<'m>,
-    ) -> Result<Vec<u8>, Stopped> {
-        if !self.is_borrowed || object.kind() == JsKind::Absent {
-            return self.encode(shape, object);
-        }
-        self.encode_object(shape, object, None, NameCheck::All).map(|it| it.bytes)
-    }
-
-    /// Encodes a row. With `only`, reads no other fields than those at these positions.
+    /// Encodes an object. With `only`, reads no other fields than those at these positions.
     pub(super) fn encode_fields<'m>(
         &'m self,
         shape: &Shape,
         object: &Js<'m>,
         only: Option<&[usize]>,
     ) -> Result<Encoded, Stopped> {
-        self.encode_object(shape, object, only, NameCheck::Nested)
-    }
-
-    fn encode_object<'m>(
-        &'m self,
-        shape: &Shape,
-        object: &Js<'m>,
-        only: Option<&[usize]>,
-        name_check: NameCheck,
-    ) -> Result<Encoded, Stopped> {
         self.read(&shape.name, |reading| {
-            reading.name_check = name_check;
             reading.out = self.spare_message.take();
             reading.out.clear();
             reading.out.reserve(512);
@@ -173,7 +140,6 @@ struct Reading<'m> {
     out: Vec<u8>,
     depth: usize,
     bytes: usize,
-    name_check: NameCheck,
 }
 
 /// The path and the problem. The box keeps the results of each field small.
@@ -191,7 +157,7 @@ impl From<Stopped> for Misfit {
 
 impl<'m> Reading<'m> {
     fn new(session: &'m Session) -> Reading<'m> {
-        Reading { session, out: Vec::new(), depth: 0, bytes: 0, name_check: NameCheck::Never }
+        Reading { session, out: Vec::new(), depth: 0, bytes: 0 }
     }
 
     /// Appends a message, and notes the place of each field that it contains.
@@ -214,13 +180,11 @@ impl<'m> Reading<'m> {
         self.check_other_names(shape, object)?;
         let (start, names) = (self.out.len(), &self.session.schema.shapes.properties);
         let mut found = 0;
-        let mut lacks_field = false;
         for (position, field) in shape.fields.iter().enumerate() {
             if only.is_some_and(|only| !only.contains(&position)) {
                 continue;
             }
             let Some(value) = self.property(object, field)? else {
-                lacks_field |= self.is_expected(field);
                 continue;
             };
             found += 1;
@@ -237,12 +201,9 @@ impl<'m> Reading<'m> {
         if found < shape.fields.len() && (found == 0 || shape.is_map_entry) {
             self.check_omissions(shape, object)?;
         }
-        match self.name_check {
-            NameCheck::Nested if lacks_field && self.depth > 1 => {
-                self.check_names(shape, object)?
-            }
-            NameCheck::All if lacks_field => self.check_names(shape, object)?,
-            NameCheck::Never | NameCheck::Nested | NameCheck::All => {}
+        // The type check covers all other code, and a row has its own rules for its fields.
+        if found < shape.fields.len() && self.depth > 1 && self.session.converts_row.get() {
+            self.check_names(shape, object)?;
         }
         if !shape.wire_order.is_sorted() {
             self.sort_fields(shape, start, places);
@@ -251,28 +212,16 @@ impl<'m> Reading<'m> {
         Ok(())
     }
 
-    /// Returns true if only this check can notice that an object lacks a field. The types notice one
-    /// with presence, except in a conversion, whose old row has no type.
-    #[inline]
-    fn is_expected(&self, field: &Field) -> bool {
-        !field.has_presence() || self.session.converts_row.get()
-    }
-
     /// Fails for an object with a surplus property and a missing field.
     fn check_names(&self, shape: &Shape, object: &Js<'m>) -> Read<()> {
         if object.find_names(|| shape.fields.iter().map(|it| of_property(it.property)), |_| {}) {
             return Ok(());
         }
         let names = &self.session.schema.shapes.properties;
-        let is_reply = shape.fields.iter().any(|it| it.is_reply);
         let mut missing = Vec::new();
-        for field in shape.fields.iter().filter(|it| self.is_expected(it)) {
-            let name = names[field.property].as_str();
-            let is_filled_later = is_reply && matches!(name, "refusal" | "reason");
-            // A copy of a received message has no property for an absent field.
-            let is_absent = self.session.omitted_properties.borrow().contains(&field.property);
-            if !is_filled_later && !is_absent && !object.has(of_property(field.property))? {
-                missing.push(name);
+        for field in &shape.fields {
+            if !object.has(of_property(field.property))? {
+                missing.push(names[field.property].as_str());
             }
         }
         if missing.is_empty() {

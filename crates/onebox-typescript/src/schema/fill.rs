@@ -36,6 +36,7 @@ pub(crate) enum Fate<'s> {
 pub(crate) enum Unsupported {
     VersionedIndex { table: &'static str },
     NewMark,
+    IgnoredBackfill { table: &'static str, field: String },
     LateBackfill { table: &'static str, field: String },
     LostLock { table: &'static str },
     NoSource { table: &'static str, source: String },
@@ -61,6 +62,11 @@ impl fmt::Display for Unsupported {
                 "the field {field} of table {table} has stored values already, so its `backfill` \
                  would have no effect; remove the option, or declare a field with a new name and a \
                  new number"
+            ),
+            Unsupported::IgnoredBackfill { table, field } => write!(
+                f,
+                "the rows of table {table} are computed again, so the `backfill` of {field} would have no \
+                 effect; remove the option, and set the value in `apply` or `convert`"
             ),
             Unsupported::LostLock { table } => write!(
                 f,
@@ -159,6 +165,13 @@ pub(crate) fn between(was: &LoadedSchema, now: &LoadedSchema) -> Result<Option<F
             Fate::Kept([old, new]) => check_past(Some(old), new)?,
             Fate::New(new) => check_past(None, new)?,
             // The rows are computed again, whatever has happened to them before.
+            Fate::Replayed(Some(old), new) | Fate::Converted { old: Some(old), new, .. }
+                if let Some(field) =
+                    new.fields_beyond(old).find(|it| new.backfills.contains_key(&it.number)) =>
+            {
+                let field = field.public_name.clone();
+                return Err(Unsupported::IgnoredBackfill { table: new.info.name, field });
+            }
             Fate::Replayed(..) | Fate::Converted { .. } | Fate::Dropped(_) => {}
         }
         match fate {

@@ -65,6 +65,9 @@ impl<'s> StoredChanges<'s> {
             for role in [StoredAs::Timer, StoredAs::Message, StoredAs::Reply] {
                 add((role, request, 0), name, requests);
             }
+            for role in [StoredAs::KeyedRequest, StoredAs::ImportedRequests] {
+                add((role, "", 0), name, requests);
+            }
             add((StoredAs::Response, "", 0), name, forms.map(|it| &*it.response));
         }
         if was.methods.iter().any(|it| it.output().is_some()) {
@@ -96,6 +99,8 @@ impl<'s> StoredChanges<'s> {
             StoredAs::Message => &[Push::Messages],
             StoredAs::Reply => &[Push::Messages, Push::Calls],
             StoredAs::Response => &[Push::Responses, Push::Receipts],
+            StoredAs::KeyedRequest => &[Push::Responses],
+            StoredAs::ImportedRequests => &[Push::Imports],
             StoredAs::Start
             | StoredAs::CallResult
             | StoredAs::Signal
@@ -107,6 +112,10 @@ impl<'s> StoredChanges<'s> {
 
     fn concerns(&self, role: StoredAs, change: &Change<'_>) -> bool {
         match change.effect {
+            // The same JSON gets other bytes. A removed field or value makes the request invalid.
+            effect if matches!(role, StoredAs::KeyedRequest | StoredAs::ImportedRequests) => {
+                matches!(effect, Effect::GainsPresence | Effect::LosesPresence)
+            }
             // Code would take the zero for the answer of the provider, or for the value of an older row.
             Effect::Added => {
                 let is_answer = matches!(role, StoredAs::CallResult | StoredAs::Message)
@@ -124,11 +133,37 @@ impl<'s> StoredChanges<'s> {
         }
     }
 
+    /// A hash does not show whether its request has had a default, so each change counts.
+    fn of_hashes(&self, stored: &StoredMessage, kind: &str, harm: &str) -> Vec<Loss> {
+        let mut losses = Vec::new();
+        for (method, changes) in self.by_place.get(&(stored.role(), "", 0)).into_iter().flatten() {
+            for change in changes.changes.iter().filter(|it| self.concerns(stored.role(), it)) {
+                let (tenant, path) = (&stored.tenant, &change.path);
+                let text = format!(
+                    "in tenant {tenant}, {harm} if {path} of {method} has its default, because the \
+                     request gets other bytes; keep the declaration beside a new field"
+                );
+                losses.push(Loss::new(format!("{kind}:{method}.{path}"), text));
+            }
+        }
+        losses
+    }
+
     pub(crate) fn losses(&self, stored: &StoredMessage) -> Vec<Loss> {
         let (role, schema, mut losses) = (stored.role(), &self.running.info, Vec::new());
         let workflow = schema.feature_of_request(&stored.workflow).map(|it| schema.info(it).name);
         let (kind, holder, until) = match role {
             StoredAs::Row => return losses,
+            StoredAs::KeyedRequest => {
+                return self.of_hashes(stored, "retries", "a retry with a stored key is refused");
+            }
+            StoredAs::ImportedRequests => {
+                return self.of_hashes(
+                    stored,
+                    "imports",
+                    "a repeated import does not find its rows",
+                );
+            }
             StoredAs::Timer => ("timers", "a timer", "the timers have ended"),
             StoredAs::Message | StoredAs::Reply => ("messages", "a waiting message", "it has run"),
             StoredAs::Response => ("responses", "a stored response", "its key has expired"),

@@ -225,6 +225,9 @@ fn print_next_steps<S>(
     source: &str,
     services: &[RestoredService<'_, S>],
 ) -> Result<ExitCode, String> {
+    // The usual bundle can be newer than the restored moment.
+    let is_pushed = services.iter().any(|it| it.service.pushed().is_some());
+    let code = if is_pushed { ", ONEBOX_SERVICE=stored" } else { "" };
     let data = data.display();
     let keyring = match services.iter().any(|it| it.service.personal_fields().is_some()) {
         true => {
@@ -233,7 +236,7 @@ fn print_next_steps<S>(
         false => "",
     };
     print(&format!(
-        "restored {data} from {source}{keyring}Start the node with its usual command line and --data \
+        "restored {data} from {source}{keyring}Start the node with its usual command line{code} and --data \
          {data}\nOutgoing work is paused until: {program} resume --at {data}\n"
     ))?;
     Ok(ExitCode::SUCCESS)

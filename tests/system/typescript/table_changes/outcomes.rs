@@ -24,7 +24,7 @@ possible loss. A node also checks [the keys of timers](../build/timers.md#change
 const KEY: &str = r#""items" key: ["sku"]"#;
 
 /// The description, the old text and the new text.
-const CHANGES: [(&str, &str, &str); 27] = [
+const CHANGES: [(&str, &str, &str); 29] = [
     ("row: a new field", "size = 5;", "size = 5; Size box = 6;"),
     (
         "row: a new field with `backfill`",
@@ -52,6 +52,11 @@ const CHANGES: [(&str, &str, &str); 27] = [
     ("row: a new enum value", "HIDDEN = 2;", "HIDDEN = 2; GONE = 3;"),
     ("row: a removed enum value that no row has", "HIDDEN = 2;", "reserved 2;"),
     ("row: a removed enum value that a row has", "LISTED = 1;", "reserved 1;"),
+    (
+        "table: a replay, and a new field with `backfill`",
+        "key: [\"sku\"] };\n  string sku = 1;\n  uint32 stock",
+        "key: [\"sku\"] from_events: true }; uint32 tax = 6 [(onebox.field).backfill = \"19\"]; string sku = 1; uint32 stock",
+    ),
     ("table: a new index", KEY, r#""items" key: ["sku"] index: { fields: ["stock"] }"#),
     ("table: another key", KEY, r#""items" key: ["stock", "sku"]"#),
     ("table: dropped", r#"option (onebox.table) = { id: 2 name: "leads" key: ["name"] };"#, ""),
@@ -67,6 +72,7 @@ const CHANGES: [(&str, &str, &str); 27] = [
         "uint32 amount = 1;",
         "reserved 1; uint64 cents = 3;",
     ),
+    ("request: gains `optional`", "uint32 pieces", "optional uint32 pieces"),
     ("response: a removed field", "uint32 total = 1;", "reserved 1;"),
 ];
 
@@ -88,6 +94,7 @@ fn the_reference_has_the_outcome_of_each_kind_of_change() {
             Err(ref text) if let Some((_, names)) = text.split_once("--accept-loss=") => {
                 format!("`{}`", names.lines().next().unwrap())
             }
+            Err(text) if text.contains("would have no effect") => "refused".to_owned(),
             Err(text) if text.contains("does not fit") => "refused, with the row".to_owned(),
             Err(text) if text.contains(PROTO) => "refused by the build".to_owned(),
             Err(text) => panic!("{change}: {text}"),

@@ -119,13 +119,15 @@ impl Reader<'_> {
             return Ok(());
         }
         match row_numbers::treatment(key.index).map_or(Push::Unaffected, |it| it.push) {
-            Push::Unaffected | Push::UnderWay | Push::WithRun => {}
+            Push::Unaffected | Push::UnderWay | Push::WithParent => {}
             Push::Responses => {
+                self.add_hash(StoredAs::KeyedRequest);
                 let stored = IdempotencyRow::decode(row);
                 if !stored.is_refused {
                     self.add_sealed(StoredAs::Response, "", &stored.response)?;
                 }
             }
+            Push::Imports => self.add_hash(StoredAs::ImportedRequests),
             Push::Receipts => {
                 let receipt: Receipt = decode(row)?;
                 if receipt.refusal.is_empty() {
@@ -153,6 +155,10 @@ impl Reader<'_> {
             Push::Runs => self.add_run(decode(row)?)?,
         }
         Ok(())
+    }
+
+    fn add_hash(&mut self, role: StoredAs) {
+        self.found.push(StoredMessage { role: role.into(), ..StoredMessage::default() });
     }
 
     fn add_reply(&mut self, request: &AnyRequest<Sealed>) -> Result<(), Fault> {
