@@ -21,6 +21,8 @@ pub(crate) struct TimerKey {
     pub(crate) request: String,
     /// One word. FORMAT.md describes it.
     pub(crate) layout: String,
+    /// The method has the option `timer`, so its build can set timers.
+    pub(crate) is_declared: bool,
 }
 
 /// The reason why a schema does not fit the stored timers of a method.
@@ -134,7 +136,12 @@ fn key_of(method: &MethodDescriptor) -> TimerKey {
         names.as_ref().is_none_or(|names| names.iter().any(|name| name == field.name()))
     };
     let layout = layout_of(request.fields().filter(is_in_key).collect());
-    TimerKey { method: method.name().to_owned(), request: request.full_name().to_owned(), layout }
+    TimerKey {
+        method: method.name().to_owned(),
+        request: request.full_name().to_owned(),
+        layout,
+        is_declared: declared_key(method).is_some(),
+    }
 }
 
 /// Describes these fields, and then each message below them once.

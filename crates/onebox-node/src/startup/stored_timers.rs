@@ -47,7 +47,10 @@ pub(super) fn check(
     let build = TimerKeys::of(service.schema());
     let mut keys = build.all();
     keys.extend(compare(settings, &build, file.as_deref(), partitions)?);
-    let lines = keys.iter().map(|it| format!("{} {} {}\n", it.method, it.request, it.layout));
+    let lines = keys.iter().map(|it| {
+        let mark = if it.is_declared { " timer" } else { "" };
+        format!("{} {} {}{mark}\n", it.method, it.request, it.layout)
+    });
     let text = String::from_iter(lines);
     // A node with a full disk must still start.
     if text != file.unwrap_or_default()
@@ -101,12 +104,15 @@ fn compare(
         let conflicts = build.conflicts(&previous).into_iter();
         let (missing, conflicts): (BTreeMap<_, _>, BTreeMap<_, _>) =
             conflicts.partition(|(_, it)| it.change == Change::Missing);
-        let kept = previous.into_iter().filter(|it| missing.contains_key(&it.request));
+        let kept = previous.iter().filter(|it| missing.contains_key(&it.request)).cloned();
         unknown.extend(kept.map(|it| (it.request.clone(), it)));
         // Another node can lead with the previous build, and set such a timer after this check.
-        let other_keys = conflicts.values().filter(|it| matches!(it.change, Change::OtherKey(_)));
-        for conflict in other_keys.filter(|_| settings.data.join("cluster").exists()) {
-            add_loss("a cluster whose other nodes can still set them", conflict);
+        let declared =
+            previous.iter().filter(|it| it.is_declared && settings.data.join("cluster").exists());
+        for conflict in declared.filter_map(|it| conflicts.get(&it.request)) {
+            if matches!(conflict.change, Change::OtherKey(_)) {
+                add_loss("a cluster whose other nodes can still set them", conflict);
+            }
         }
         if !conflicts.is_empty() {
             let mut logged = LoggedTimers { conflicts: &conflicts, waiting: BTreeMap::new() };
@@ -130,7 +136,12 @@ fn compare(
 
 fn parse(line: &str) -> Option<TimerKey> {
     let mut words = line.split(' ').map(str::to_owned);
-    Some(TimerKey { method: words.next()?, request: words.next()?, layout: words.next()? })
+    Some(TimerKey {
+        method: words.next()?,
+        request: words.next()?,
+        layout: words.next()?,
+        is_declared: words.next().is_some(),
+    })
 }
 
 /// Returns the keys of the last leader, also if they are newer than the checkpoint.

@@ -189,9 +189,11 @@ fn push(project: &Project, flags: &Flags, is_sent: &mut bool) -> Result<(), Push
         rollback::abandon(cluster, next)?;
     }
     let fill = planned.map(|it| it.id).zip(plan.fill.clone());
+    if fill.is_some() {
+        check_code(project, (active.as_deref(), flags))?;
+    }
     let accepted = flags.accept(plan)?;
     if let Some((base, fill)) = fill {
-        check_code(project, (active.as_deref(), flags))?;
         confirm(flags)?;
         *is_sent = true;
         let ends_migration =

@@ -1,8 +1,8 @@
 //! A build starts only if it can find the stored timers.
 
-use test_harness::succeed;
+use test_harness::{Cluster, TestFolder, succeed};
 
-use crate::node::Node;
+use crate::node::{Node, command};
 
 #[test]
 fn a_new_field_in_the_request_of_a_stored_timer_stays_out_of_its_key() {
@@ -63,4 +63,15 @@ fn a_timer_that_only_the_log_has_needs_its_key_too() {
     let log = Node::start("timed_wider", folder.path()).unwrap_err();
     assert!(log.contains("the stored timers of Sell would have another key"), "{log}");
     Node::start("timed_keyed", folder.path()).unwrap();
+}
+
+#[test]
+fn a_member_refuses_another_key_although_no_timer_exists_yet() {
+    let folder = TestFolder::new("timer-keys-of-members");
+    let mut cluster = Cluster::new(&folder, command("timed")).with_reserved_ports().start();
+    drop(cluster.take(2));
+    cluster.spawn_node(2, command("timed_wider"));
+    let refused = cluster.take(2);
+    assert!(refused.await_address().is_none());
+    assert!(refused.log().contains("other nodes can still set them"), "{}", refused.log());
 }

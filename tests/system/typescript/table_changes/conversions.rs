@@ -20,7 +20,7 @@ fn one_push_splits_a_table_and_changes_a_type() {
     let (_turn, project) = (turn(), notes("split-table"));
     let server = project.serve(&["--data", "data"], &[]);
     let send = |request: Request| server.connect().succeed(&request);
-    let push = || project.run_at(&server, "push --unchecked");
+    let push = || project.run_at(&server, "push --unchecked --accept-loss=notes.title");
     for (id, title) in (0..).zip(["a b", "", "c"]) {
         send(write(id, 0, title));
     }
@@ -39,7 +39,7 @@ fn one_push_splits_a_table_and_changes_a_type() {
     project.edit(CODE, "apply(", functions);
     check_error(push(), "the old row has no field titel, only id, shelf, title, stars");
     project.edit(CODE, "titel", "title");
-    project.run_at(&server, "push").unwrap();
+    project.run_at(&server, "push --accept-loss=notes.title").unwrap();
     assert_eq!(
         send(sql("SELECT id, word FROM words"))["rows"],
         json!([[0, "a"], [0, "b"], [2, "c"]])
