@@ -4,6 +4,7 @@ package forms
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 )
 
@@ -17,6 +18,12 @@ func tableLosses(a *author, next *program) (all []Intent) {
 		}
 		t := next.Tables[i]
 		all = append(all, a.fieldLosses(old, t)...)
+		// The requests of the readers number the fields of the key.
+		if key := old.Indexes[0]; !reflect.DeepEqual(key, t.Indexes[0]) {
+			for _, verb := range []string{"Find", "Scan", "Total"} {
+				all = append(all, lossOf("queries:"+old.reader(verb, key)))
+			}
+		}
 		// A rollback may delete a table that follows from events or from other rows.
 		isPush := !a.isRollback(next)
 		if old.CountID != 0 && old.CountID != t.CountID {

@@ -23,8 +23,8 @@ type Refusal struct {
 var (
 	flag      = regexp.MustCompile(`(?i)to accept this, add (--accept-loss(?:=(\S+))?)`)
 	qualifier = regexp.MustCompile(`\w+\.v\d+\.(\w+/)?`)
-	// A method has no fields in the name of a loss, so only its last word counts.
-	service = regexp.MustCompile(`^(timers|runs|responses|messages):.*\.`)
+	// The model judges the losses of a method together, whichever fields they name.
+	method = regexp.MustCompile(`^((?:timers|runs|responses|messages|retries):\w+)\..*`)
 )
 
 // Read finds the losses in the output of a verb. A loss that only the flag names has no text.
@@ -47,7 +47,7 @@ func Read(output string) (r Refusal) {
 }
 
 func shorten(name string) string {
-	return service.ReplaceAllString(qualifier.ReplaceAllString(name, ""), "$1:")
+	return method.ReplaceAllString(qualifier.ReplaceAllString(name, ""), "$1")
 }
 
 // The refusals of release 0.4.0, which have no names.
