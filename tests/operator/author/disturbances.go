@@ -66,7 +66,7 @@ func (e *execution) attemptDisturbed(folder, verb string) (refusal string, err e
 	return e.awaitSwitch(folder, verb, seen.Filling)
 }
 
-// awaitSwitch repeats a verb only to learn why its version does not serve.
+// awaitSwitch repeats a verb to learn why its version does not serve, or because a restore has cancelled it.
 func (e *execution) awaitSwitch(folder, verb, version string) (refusal string, err error) {
 	var list versionList
 	err = e.Await(func() (err error) {
@@ -80,7 +80,8 @@ func (e *execution) awaitSwitch(folder, verb, version string) (refusal string, e
 		return "", cmp.Or(err, e.Await(func() error { return e.hasPublished(version) }))
 	}
 	refusal, err = e.judge(e.RunAt(inProject(folder), verb))
-	return refusal, cmp.Or(err, report.Expect(refusal != "", "the cluster has given up a valid fill"))
+	mayCancel := e.circumstances.Disturbance == forms.RestoreFill
+	return refusal, cmp.Or(err, report.Expect(refusal != "" || mayCancel, "the cluster has given up a valid fill"))
 }
 
 func (e *execution) hasPublished(version string) error {

@@ -18,7 +18,7 @@ func init() {
 	register(fills,
 		form{name: unreleased, percent: 50},
 		form{name: "fill-index", edit: planned(fillIndex), weight: 2},
-		form{name: "remove-index", edit: planned(removeIndex)},
+		form{name: "remove-index", edit: retireIndex},
 		form{name: "backfill", edit: planned(backfill), weight: 2},
 		form{name: "count-history", edit: planned(countHistory), audit: auditCounts,
 			write: perTable(writeCounts), isBasic: true},
@@ -95,6 +95,28 @@ func (t *table) copyRows() {
 	for _, x := range t.Indexes {
 		x.Since = 0
 	}
+}
+
+// retireIndex removes an index. A released schema must also retire the methods that read it.
+func retireIndex(a *author, next *program) bool {
+	return planned(func(a *author, t *table) bool {
+		before := slices.Clone(t.Indexes)
+		isRemoved := removeIndex(a, t)
+		for _, x := range before {
+			if a.releases() && !slices.Contains(t.Indexes, x) {
+				next.RetiredMethods = append(next.RetiredMethods, t.readers(x)...)
+			}
+		}
+		return isRemoved
+	})(a, next)
+}
+
+// readers returns the names that the methods for an index can have.
+func (t *table) readers(x *index) (names []string) {
+	for _, verb := range []string{"Read", "Find", "Scan", "Total", "Select"} {
+		names = append(names, t.reader(verb, x))
+	}
+	return names
 }
 
 func removeIndex(a *author, t *table) bool {

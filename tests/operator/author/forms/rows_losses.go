@@ -20,8 +20,8 @@ func tableLosses(a *author, next *program) (all []Intent) {
 		all = append(all, a.fieldLosses(old, t)...)
 		// The requests of the readers number the fields of the key.
 		if key := old.Indexes[0]; !reflect.DeepEqual(key, t.Indexes[0]) {
-			for _, verb := range []string{"Find", "Scan", "Total"} {
-				all = append(all, lossOf("queries:"+old.reader(verb, key)))
+			for _, name := range old.readers(key) {
+				all = append(all, lossOf("queries:"+name))
 			}
 		}
 		// A rollback may delete a table that follows from events or from other rows.
