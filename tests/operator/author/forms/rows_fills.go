@@ -24,7 +24,6 @@ func init() {
 			write: perTable(writeCounts), isBasic: true},
 		form{name: "convert-rows", edit: planned(convertRows), write: perTable(writeConversion), weight: 2},
 		form{name: "several-fills", edit: planned(severalFills), weight: 2},
-		form{name: "widen-field", edit: planned(widenField)},
 		form{name: "split-table", edit: planned(splitTable), write: perTable(writeParts), audit: auditParts},
 		form{name: "drop-table", edit: planned(dropTable)},
 		form{name: "mirror", excludes: []string{persons}, percent: 50, auditsLast: true,
@@ -39,8 +38,11 @@ func init() {
 		form{name: RestoreFill, percent: 50},
 		form{name: MoveInFill, percent: 50},
 	)
-	// The requests of the scans change with the key, which a release forbids.
-	register(unreleased, form{name: "reverse-key", edit: planned(reverseKey), weight: 2})
+	// Both change requests, which a release forbids.
+	register(unreleased,
+		form{name: "reverse-key", edit: planned(reverseKey), weight: 2},
+		form{name: "widen-field", edit: planned(widenField)},
+	)
 }
 
 // parts is a table with two rows for each row that its source had at the push.
@@ -256,7 +258,9 @@ func dropTable(a *author, t *table) bool {
 func severalFills(a *author, t *table) bool {
 	backfill(a, t)
 	fillIndex(a, t)
-	reverseKey(a, t)
+	if !a.releases() {
+		reverseKey(a, t)
+	}
 	t.CountID = a.newNumber()
 	return true
 }
