@@ -1,13 +1,15 @@
 //! The rules of `buf.validate` and `google.api.field_behavior` for the requests of a method.
 //!
 //! `read` turns the options of messages into a `plan`, with the checks of `value` and `formats`.
-//! `clear` and `check` then walk over the encoded request, without building a message. `findings`
-//! lists the rules that have no effect.
+//! `clear` and `check` then walk over the encoded request, without building a message. Only
+//! `expression` decodes one, for the rules in CEL. `findings` lists the rules that have no effect.
 //!
 //! Invariant: an error never contains the value of a field, which may be secret.
 
 mod check;
 mod clear;
+mod expression;
+mod expression_values;
 mod findings;
 mod formats;
 mod mask;

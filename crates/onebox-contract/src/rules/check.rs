@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use prost_reflect::FieldDescriptor;
+use prost_reflect::{DynamicMessage, FieldDescriptor};
 
 use super::Violation;
 use super::mask::Mask;
@@ -45,10 +45,17 @@ impl Checker<'_> {
             let checked = checker.field(message, field, bytes, mask);
             checked.map_err(|violation| violation.within(field.descriptor.json_name()))?;
         }
-        let applies = |group: &&Group| {
-            self.part == Part::All || group.has_secret == (self.part == Part::Secret)
-        };
-        message.groups.iter().filter(applies).try_for_each(|it| check_group(it, bytes, mask))
+        let applies =
+            |has_secret| self.part == Part::All || has_secret == (self.part == Part::Secret);
+        let mut groups = message.groups.iter().filter(|it| applies(it.has_secret));
+        groups.try_for_each(|it| check_group(it, bytes, mask))?;
+        if message.expressions.is_empty() {
+            return Ok(());
+        }
+        let decoded = DynamicMessage::decode(message.descriptor.clone(), bytes);
+        let decoded = decoded.map_err(|_| Violation::new("is not a valid message"))?;
+        let mut expressions = message.expressions.iter().filter(|it| applies(it.has_secret));
+        expressions.try_for_each(|it| it.check(&decoded, self.now))
     }
 
     fn deeper(self) -> Result<Self, Violation> {

@@ -5,15 +5,19 @@ use prost_reflect::{
 };
 
 use super::{are_enforced, has_callers, read};
-use crate::options::items;
+use crate::options::{self, items};
 
 const BEHAVIOR: &str = "google.api.field_behavior";
 /// These behaviors demand nothing.
 const DESCRIPTIONS: [&str; 4] =
     ["FIELD_BEHAVIOR_UNSPECIFIED", "OPTIONAL", "UNORDERED_LIST", "NON_EMPTY_DEFAULT"];
-const UNSUPPORTED: &str = "onebox does not support it; implement it in the service's code";
+const UNSUPPORTED: &str =
+    "onebox does not support it; remove it, and check this in the service's code";
 const DISABLED: &str = "remove `validate: false` from the option (onebox.service)";
 const OUTSIDE_OF_REQUESTS: &str = "onebox checks only the requests of callers";
+
+const UNCHECKED_INPUT: &str =
+    "onebox cannot refuse a response; remove it, and check this in the code";
 
 /// A rule that has no effect.
 #[derive(Debug, Clone)]
@@ -24,7 +28,7 @@ pub struct Finding {
     pub path: Vec<i32>,
     /// The rule, the cause and the remedy.
     pub message: String,
-    /// True if the rule is wrong, and not merely unsupported.
+    /// True if the rule is wrong, or if data could enter the service without it.
     pub is_error: bool,
 }
 
@@ -41,9 +45,12 @@ pub fn findings(service: &ServiceDescriptor) -> Vec<Finding> {
     if in_requests.is_some() {
         all.retain(|finding| !finding.is_error);
     }
+    let incoming = call_responses(service);
     for message in service.parent_pool().all_messages() {
         let cause = if plan.messages.iter().any(|it| it.descriptor == message) {
             in_requests
+        } else if are_enforced(service) && incoming.contains(&message) {
+            Some(UNCHECKED_INPUT)
         } else if message.package_name() == service.package_name() && !is_copied(&message, service)
         {
             Some(OUTSIDE_OF_REQUESTS)
@@ -61,6 +68,19 @@ pub fn findings(service: &ServiceDescriptor) -> Vec<Finding> {
         }
     }
     all
+}
+
+/// Returns the responses of the service's outside calls, and the messages in them.
+fn call_responses(service: &ServiceDescriptor) -> Vec<MessageDescriptor> {
+    let pool = service.parent_pool();
+    let response = |request: MessageDescriptor| {
+        let options = request.options();
+        let name =
+            options::member(options::message(&options, "onebox.call")?, "returns")?.as_str()?;
+        pool.get_message_by_name(&format!("{}.{name}", service.package_name()))
+    };
+    let (plan, _) = read::plan(pool.all_messages().filter_map(response));
+    plan.messages.into_iter().map(|it| it.descriptor).collect()
 }
 
 /// The build replaces a request that several methods share by copies, which have its rules.
@@ -99,7 +119,8 @@ impl Place {
     }
 
     pub(super) fn unsupported(&self, rule: &str) -> Finding {
-        self.ignored(&format!("the rule {rule} of buf.validate"), UNSUPPORTED)
+        let finding = self.ignored(&format!("the rule {rule} of buf.validate"), UNSUPPORTED);
+        Finding { is_error: true, ..finding }
     }
 
     pub(super) fn invalid(&self, rule: &str, problem: &str) -> Finding {
@@ -116,12 +137,14 @@ impl Place {
     fn ignored_options(&self, options: &DynamicMessage, cause: Option<&str>) -> Vec<Finding> {
         let mut all = Vec::new();
         for (option, _) in options.extensions() {
+            let is_error = matches!(cause, None | Some(UNCHECKED_INPUT));
             let cause = match option.package_name() {
                 "buf.validate" => cause,
                 "validate" | "validator" => Some("write the rule with buf.validate"),
                 _ => None,
             };
-            all.extend(cause.map(|it| self.ignored(&format!("({})", option.full_name()), it)));
+            let finding = cause.map(|it| self.ignored(&format!("({})", option.full_name()), it));
+            all.extend(finding.map(|it| Finding { is_error, ..it }));
         }
         for behavior in behaviors(options) {
             let cause = match behavior.as_str() {
@@ -129,7 +152,7 @@ impl Place {
                 "REQUIRED" => cause,
                 "INPUT_ONLY" => Some(UNSUPPORTED),
                 // No caller can set the field.
-                _ if cause == Some(OUTSIDE_OF_REQUESTS) => None,
+                _ if matches!(cause, Some(OUTSIDE_OF_REQUESTS | UNCHECKED_INPUT)) => None,
                 "OUTPUT_ONLY" => cause,
                 _ => Some(UNSUPPORTED),
             };

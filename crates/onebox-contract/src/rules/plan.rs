@@ -2,6 +2,7 @@
 
 use prost_reflect::{FieldDescriptor, MessageDescriptor};
 
+use super::expression::Expression;
 use super::value::Check;
 use super::wire::Encoding;
 
@@ -18,6 +19,7 @@ pub(super) struct Message {
     pub(super) descriptor: MessageDescriptor,
     pub(super) fields: Vec<Field>,
     pub(super) groups: Vec<Group>,
+    pub(super) expressions: Vec<Expression>,
     pub(super) update: Option<Update>,
 }
 
@@ -72,9 +74,11 @@ impl Plan {
     pub(super) fn new(mut messages: Vec<Message>) -> Plan {
         let mut is_needed = vec![false; messages.len()];
         while let Some(position) = (0..messages.len()).find(|&position| {
-            let Message { fields, groups, .. } = &messages[position];
+            let Message { fields, groups, expressions, .. } = &messages[position];
             !is_needed[position]
-                && (!groups.is_empty() || fields.iter().any(|it| it.leads_to_rule(&is_needed)))
+                && (!groups.is_empty()
+                    || !expressions.is_empty()
+                    || fields.iter().any(|it| it.leads_to_rule(&is_needed)))
         }) {
             is_needed[position] = true;
         }
@@ -96,7 +100,7 @@ impl Plan {
 
 impl Message {
     pub(super) fn has_rules(&self) -> bool {
-        !self.fields.is_empty() || !self.groups.is_empty()
+        !self.fields.is_empty() || !self.groups.is_empty() || !self.expressions.is_empty()
     }
 
     /// Returns the update whose resource is in this field.

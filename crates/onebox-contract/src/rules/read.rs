@@ -4,12 +4,15 @@
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 
+use super::expression::{self, Expression, Subject};
 use super::findings::{Finding, Place, behaviors};
 use super::plan::{Element, Field, Group, Message, Need, Plan, Update};
 use super::value::{self, Unsupported};
 use super::wire::Encoding;
 use crate::options::{self, flag, items, member};
 use crate::routes::nested_message;
+
+const EXPRESSIONS: [&str; 2] = ["cel", "cel_expression"];
 
 /// The plan begins with the first of the requests.
 pub(super) fn plan(requests: impl IntoIterator<Item = MessageDescriptor>) -> (Plan, Vec<Finding>) {
@@ -37,16 +40,25 @@ enum Ignore {
 impl Reader {
     fn message(&mut self, descriptor: MessageDescriptor) -> Message {
         let update = update(&descriptor);
-        let mut message = Message { descriptor, fields: Vec::new(), groups: Vec::new(), update };
+        let mut message = Message {
+            descriptor,
+            fields: Vec::new(),
+            groups: Vec::new(),
+            expressions: Vec::new(),
+            update,
+        };
         let descriptor = &message.descriptor;
         message.groups = self.declared_groups(descriptor);
         for field in descriptor.fields() {
             let is_grouped = message.groups.iter().any(|group| group.fields.contains(&field));
             let ignore = if is_grouped { Ignore::IfZero } else { Ignore::IfAbsent };
             if !is_from_platform(&field) {
-                message.fields.push(self.field(field, ignore));
+                let field = self.field(field, ignore);
+                message.expressions.extend(self.expressions(descriptor, Some(&field)));
+                message.fields.push(field);
             }
         }
+        message.expressions.extend(self.expressions(descriptor, None));
         for oneof in descriptor.oneofs().filter(|oneof| !oneof.is_synthetic()) {
             if flag(&oneof.options(), "buf.validate.oneof", "required") {
                 message.groups.push(group(oneof.fields().collect(), Need::Always));
@@ -57,6 +69,28 @@ impl Reader {
         message
     }
 
+    /// Reads the rules in CEL of a message, or of one of its fields.
+    fn expressions(
+        &mut self,
+        message: &MessageDescriptor,
+        field: Option<&Field>,
+    ) -> Vec<Expression> {
+        let skips_absent = field.is_some_and(|it| it.skips_absent || it.is_output_only);
+        let field = field.map(|it| &it.descriptor);
+        let (options, name, place) = match field {
+            Some(field) => (field.options(), "buf.validate.field", Place::of_field(field)),
+            None => (message.options(), "buf.validate.message", Place::of_message(message)),
+        };
+        let rules =
+            options::message(&options, name).filter(|it| ignore(it) != Some(Ignore::Always));
+        let Some(rules) = rules else { return Vec::new() };
+        let has_secret =
+            reaches_secret(field.map_or_else(|| message.fields().collect(), |it| vec![it.clone()]));
+        let all = expression::read(rules, Subject { message, field, skips_absent, has_secret });
+        let mut report = |problem: String| self.findings.push(place.invalid("cel", &problem));
+        all.into_iter().filter_map(|it| it.map_err(&mut report).ok()).collect()
+    }
+
     /// Reads the option `buf.validate.message`.
     fn declared_groups(&mut self, message: &MessageDescriptor) -> Vec<Group> {
         let options = message.options();
@@ -64,7 +98,8 @@ impl Reader {
             return Vec::new();
         };
         let place = Place::of_message(message);
-        let others = members(rules).filter(|(name, _)| name != "oneof");
+        let others =
+            members(rules).filter(|(name, _)| name != "oneof" && !EXPRESSIONS.contains(&&name[..]));
         self.findings.extend(others.map(|(name, _)| place.unsupported(&name)));
         let mut groups = Vec::new();
         for rule in items(member(rules, "oneof")).iter().filter_map(Value::as_message) {
@@ -160,6 +195,10 @@ impl Reader {
 
     fn add_item_rules(&mut self, item: &mut Element, rules: &DynamicMessage, place: &Place) {
         item.skips_zero = ignore(rules) == Some(Ignore::IfZero);
+        if members(rules).any(|(name, _)| EXPRESSIONS.contains(&&name[..])) {
+            let problem = "cannot apply to single items; write `this.all(item, …)` for the field";
+            self.findings.push(place.invalid("cel", problem));
+        }
         if ignore(rules) == Some(Ignore::Always) {
             item.message = None;
         } else {
@@ -193,7 +232,8 @@ impl Reader {
         place: &Place,
     ) -> Option<&'r DynamicMessage> {
         for (name, value) in members(rules) {
-            if [family, "required", "ignore", "ignore_empty", "skipped"].contains(&name.as_str()) {
+            let others = [family, "required", "ignore", "ignore_empty", "skipped"];
+            if others.contains(&&name[..]) || EXPRESSIONS.contains(&&name[..]) {
                 continue;
             }
             self.findings.push(match value {
@@ -236,6 +276,20 @@ fn has_behavior(field: &FieldDescriptor, name: &str) -> bool {
 fn has_inputs(field: &FieldDescriptor) -> bool {
     let is_input = |it| !has_behavior(&it, "OUTPUT_ONLY") && !has_behavior(&it, "IDENTIFIER");
     nested_message(field).is_some_and(|message| message.fields().any(is_input))
+}
+
+fn reaches_secret(mut pending: Vec<FieldDescriptor>) -> bool {
+    let mut seen = Vec::new();
+    while let Some(field) = pending.pop() {
+        if is_secret(&field) {
+            return true;
+        }
+        if let Some(message) = field.kind().as_message().filter(|it| !seen.contains(*it)) {
+            pending.extend(message.fields());
+            seen.push(message.clone());
+        }
+    }
+    false
 }
 
 fn is_secret(field: &FieldDescriptor) -> bool {
