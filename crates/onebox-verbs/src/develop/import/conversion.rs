@@ -4,12 +4,18 @@
 //! depend on how the file was saved, and the log gets no hash of a password.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use onebox_service::{BadRequest, MethodId, Service};
 use onebox_spreadsheets::{Row, Table};
 use onebox_web::formats;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::reading::Reading;
+
+/// The rows that [`Conversion::hash_fields`] reads.
+const HASHED_ROWS_MAX: usize = 10_000;
 
 pub(super) struct Conversion<'s> {
     pub(super) table: Table,
@@ -18,6 +24,8 @@ pub(super) struct Conversion<'s> {
     method: MethodId,
     json: String,
 }
+
+pub(super) type FieldHashes = BTreeMap<u32, u64>;
 
 pub(super) struct Content {
     pub(super) bytes: Vec<u8>,
@@ -71,6 +79,24 @@ impl Conversion<'_> {
         content: &Content,
     ) -> Result<Result<String, String>, String> {
         self.table.identify(row, &self.reading.method, &content.bytes)
+    }
+
+    /// Returns a hash for each field that the first rows fill, by its number. The order of these rows
+    /// does not matter.
+    pub(super) fn hash_fields(&mut self) -> Result<FieldHashes, String> {
+        let mut hashes = FieldHashes::new();
+        for _ in 0..HASHED_ROWS_MAX {
+            let Some(row) = self.table.next_row()? else { break };
+            let Ok(Content { bytes, .. }) = self.content(&row) else { continue };
+            let mut rest = &bytes[..];
+            while let (field, Ok((number, wire_type))) = (rest, decode_key(&mut rest))
+                && skip_field(wire_type, number, &mut rest, DecodeContext::default()).is_ok()
+            {
+                let sum = hashes.entry(number).or_default();
+                *sum = sum.wrapping_add(xxh3_64(&field[..field.len() - rest.len()]));
+            }
+        }
+        self.table.rewind().map(|()| hashes)
     }
 
     /// Returns the identities of at most `count` rows: the first ones, which an interrupted import

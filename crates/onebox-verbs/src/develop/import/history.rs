@@ -111,9 +111,13 @@ impl Run<'_, '_> {
                 notes.accepted = Some(hash(contrast));
             }
         }
+        if file.is_some() && notes::is_public(self.source) {
+            notes.fields = self.current.hash_fields()?;
+        }
         if evidence.comparison.explained == 0
             && file.is_some()
-            && let Some(original) = original::find(import, self.source, &reading, &self.sample)?
+            && let Some(original) =
+                original::find(import, self.source, &reading, (&self.sample, &notes.fields))?
         {
             Doubt::Copy { original }.settle(self.if_seen)?;
         }

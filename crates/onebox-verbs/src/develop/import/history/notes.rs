@@ -10,6 +10,7 @@ use onebox_admin::ImportState;
 use serde::{Deserialize, Serialize};
 
 use super::hash;
+use crate::develop::import::conversion::FieldHashes;
 use crate::develop::import::reading::Reading;
 use crate::develop::import::source::Source;
 use crate::terminal::grouped;
@@ -36,6 +37,9 @@ pub(super) struct Notes {
     /// A hash for each of the last files for which [`needs_first_rows`] holds, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) first_rows: Vec<u64>,
+    /// The fields of the last file, if [`is_public`] holds.
+    #[serde(default, skip_serializing_if = "FieldHashes::is_empty")]
+    pub(super) fields: FieldHashes,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +90,14 @@ impl Notes {
     pub(super) fn excludes(&self, current: &Reading) -> bool {
         self.readings.get(self.latest) != Some(current)
             && !self.readings_of(&current.method).iter().all(|it| it.agrees_with(current))
+    }
+
+    /// Returns true if one of two files only adds fields to the rows of the other.
+    pub(super) fn shares_rows_with(&self, fields: &FieldHashes) -> bool {
+        let is_within = |narrow: &FieldHashes, wide: &FieldHashes| {
+            !narrow.is_empty() && narrow.iter().all(|(number, hash)| wide.get(number) == Some(hash))
+        };
+        is_within(&self.fields, fields) || is_within(fields, &self.fields)
     }
 
     pub(super) fn add_first_rows(&mut self, hash: u64) {
@@ -163,7 +175,8 @@ pub(super) fn needs_first_rows(source: &Source<'_>) -> bool {
     source.options.key.is_none() && !source.options.set.is_empty() && is_public(source)
 }
 
-fn is_public(source: &Source<'_>) -> bool {
+/// Returns true if the notes may have hashes of the values in a file.
+pub(super) fn is_public(source: &Source<'_>) -> bool {
     !source.has_secrets() && !source.has_personal_fields()
 }
 

@@ -2,13 +2,13 @@
 //!
 //! Marks depend on the key and the options of their run, so the file is also read as the other
 //! imports read theirs. The values of `--set` are not stored. A hash of the first rows replaces the
-//! marks that depend on them.
+//! marks that depend on them. Hashes of single fields reveal a copy with more or fewer columns.
 
 use onebox_admin::ImportState;
 
 use super::notes::Notes;
 use super::remote::RemoteImport;
-use crate::develop::import::conversion::Conversion;
+use crate::develop::import::conversion::{Conversion, FieldHashes};
 use crate::develop::import::reading::Reading;
 use crate::develop::import::source::Source;
 use crate::process::logging::print_error;
@@ -30,13 +30,21 @@ pub(super) fn find(
     import: RemoteImport<'_>,
     source: &Source<'_>,
     current: &Reading,
-    sample: &[String],
+    (sample, fields): (&[String], &FieldHashes),
 ) -> Result<Option<String>, String> {
     if let Some(name) = import.find_original(&current.method, sample)? {
         return Ok(Some(name));
     }
     let head = source.head()?;
     let others = import.search(&current.method, &[])?;
+    let has_rows = |it: &&ImportState| {
+        it.marks > 0
+            && it.name != import.name
+            && Notes::of(it).is_ok_and(|it| it.shares_rows_with(fields))
+    };
+    if let Some(other) = others.iter().find(has_rows) {
+        return Ok(Some(other.name.clone()));
+    }
     for former in keyed_readings(&others, current, source.options.key.as_deref()) {
         let is_current = former.reading == *current && former.key == source.options.key;
         if is_current && source.options.set.is_empty() {
