@@ -1,7 +1,8 @@
 //! Adapts the JSON of a third party to a message of the schema. A third party adds fields and enum
 //! values at any time, and does not follow the JSON mapping of protobuf.
 //!
-//! Invariant: a value of the wrong type stays, so that the strict parser reports it.
+//! Invariant: a value of the wrong type stays, so that the strict parser reports it. So does an
+//! unknown enum value, unless the enum has a value for it.
 
 mod syntax;
 
@@ -14,6 +15,7 @@ pub use self::syntax::{parse_foreign_json, remove_unreadable};
 
 const VALUE: &str = "google.protobuf.Value";
 const LIST_VALUE: &str = "google.protobuf.ListValue";
+const PLACEHOLDERS: [&str; 5] = ["UNSPECIFIED", "UNKNOWN", "UNRECOGNIZED", "UNSET", "OTHER"];
 
 /// Reduces the result of [`parse_foreign_json`] to the fields of a message, in their proto3 forms.
 ///
@@ -30,7 +32,7 @@ pub fn keep_declared(message: &MessageDescriptor, json: &mut Value) -> Result<()
     })
 }
 
-/// Removes unknown fields, unknown enum values and nulls. Converts the spellings of enum values,
+/// Removes unknown fields and nulls. Converts the spellings of enum values,
 /// times, booleans and empty collections, and integers in a string.
 fn keep_known(message: &MessageDescriptor, json: &mut Value) {
     if syntax::is_unreadable(json) {
@@ -91,9 +93,16 @@ fn adapt_field(field: &FieldDescriptor, json: &mut Value) -> bool {
 fn adapt_value(kind: &Kind, json: &mut Value) -> bool {
     match (&unwrapped(kind.clone()), &*json) {
         (Kind::Message(message), _) => keep_known(message, json),
-        (Kind::Enum(values), Value::String(text)) => *json = name_in(values, text).into(),
-        (Kind::Enum(values), Value::Number(number)) => {
-            return values.values().any(|it| number.as_i64() == Some(it.number().into()));
+        (Kind::Enum(values), Value::String(text)) => {
+            *json = name_in(values, text)
+                .or_else(|| placeholder(values))
+                .map_or(json.clone(), Value::from);
+        }
+        (Kind::Enum(values), Value::Number(number))
+            if values.values().all(|it| number.as_i64() != Some(it.number().into())) =>
+        {
+            // The parser accepts any number, but no unknown name.
+            *json = placeholder(values).unwrap_or_else(|| number.to_string()).into();
         }
         (Kind::Bool, Value::String(text)) if text == "true" || text == "false" => {
             *json = (text == "true").into();
@@ -123,6 +132,13 @@ fn name_in(values: &EnumDescriptor, text: &str) -> Option<String> {
     let found = values.get_value_by_name(text).or_else(|| values.get_value_by_name(&upper));
     let found = found.or_else(|| values.values().find(|value| is_prefixed(value.name())));
     found.map(|value| value.name().to_owned())
+}
+
+/// Returns the name of the value 0, if that name shows that it has no meaning.
+fn placeholder(values: &EnumDescriptor) -> Option<String> {
+    let name = values.get_value(0)?.name().to_owned();
+    let is_vague = |word: &str| PLACEHOLDERS.iter().any(|it| it.eq_ignore_ascii_case(word));
+    name.split('_').any(is_vague).then_some(name)
 }
 
 /// A `Struct` refuses an integer that it would round, and the sender cannot add the quotes.
