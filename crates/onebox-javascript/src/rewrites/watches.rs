@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 
+use oxc_ast::ast::ClassElement;
 use oxc_span::GetSpan;
 
 use crate::edits::{Edits, quoted};
@@ -15,13 +16,19 @@ use crate::phases::ITERATIONS;
 use crate::script::Script;
 use crate::syntax::{Node, is_among};
 
-const WATCH_CLASS: &str = " static { globalThis.onebox.watchClass(this); }";
 /// These also run their callbacks themselves.
 const PLAIN_CALLS: &str = "Promise catch compensate finally then undoWith workflow";
 
 pub(super) fn add(script: &Script<'_>, edits: &mut Edits<'_>) {
     for body in script.own_nodes().filter_map(Node::as_class_body) {
-        edits.insert(body.span.start + 1, WATCH_CLASS);
+        let fields = body.body.iter().filter_map(|member| match member {
+            ClassElement::PropertyDefinition(it) if !it.r#static => it.key.private_name(),
+            _ => None,
+        });
+        let reads = String::from_iter(fields.map(|name| format!("#{name} in it && it.#{name}, ")));
+        let reader = if reads.is_empty() { reads } else { format!(", (it) => [{reads}]") };
+        let watch = format!(" static {{ globalThis.onebox.watchClass(this{reader}); }}");
+        edits.insert(body.span.start + 1, &watch);
     }
     if !script.own_nodes().any(|it| script.called_name(it) == "transact") {
         return;

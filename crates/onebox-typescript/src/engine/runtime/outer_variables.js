@@ -15,6 +15,8 @@
   const watches = new WeakMap();
   /** The instances of other classes are skipped, because libraries keep caches in them. */
   const prototypes = new Set([null, Object.prototype]);
+  /** Only code inside of a class can read its `#` fields. @type {Map<object, Code>} */
+  const privateFields = new Map();
   /** Listing the keys of a large object is slow. @type {WeakMap<object, number>} */
   const keyCounts = new WeakMap();
   /** @type {Map<string, number>} */
@@ -31,7 +33,10 @@
     }
     return work;
   };
-  api.watchClass = (type) => prototypes.add(type.prototype);
+  api.watchClass = (type, readPrivateFields) => {
+    prototypes.add(type.prototype);
+    if (readPrivateFields) privateFields.set(type.prototype, readPrivateFields);
+  };
 
   /** A variable throws before its declaration. @param {Code} getter */
   const readVariable = (getter) => {
@@ -56,6 +61,9 @@
     if (keys.length > VALUES_MIN) keyCounts.set(object, keys.length);
     /** @type {Foreign[]} */
     const parts = [keys.join()];
+    for (let it = Object.getPrototypeOf(object); it; it = Object.getPrototypeOf(it)) {
+      parts.push(...(privateFields.get(it)?.(object) ?? []));
+    }
     for (let at = 0; at < keys.length && at < count; at++) {
       // A getter could have effects, or return a new object each time.
       parts.push(lookUpGetter.call(object, keys[at]) ?? object[keys[at]]);
