@@ -76,6 +76,10 @@ pub struct CallDeclaration {
     pub retry_if: &'static [&'static str],
     /// See [`HttpCall::at_most_once`].
     pub at_most_once: bool,
+    /// See [`HttpCall::key_seconds`].
+    pub key_seconds: u32,
+    /// See [`HttpCall::needs_undo`].
+    pub needs_undo: bool,
     /// The spelling of lists in a form or a query.
     pub lists: Lists,
     /// The spelling of times.
@@ -148,6 +152,8 @@ impl CallDeclaration {
             retry_header: self.retry_header.to_owned(),
             retry_if: self.retry_if.iter().map(|it| (*it).to_owned()).collect(),
             at_most_once: self.at_most_once,
+            key_seconds: self.key_seconds,
+            needs_undo: self.needs_undo,
         })
     }
 

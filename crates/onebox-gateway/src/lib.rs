@@ -59,6 +59,7 @@ pub use dispatch::http_router::HttpRouter;
 pub use dispatch::router::router;
 pub use onebox_service::identifiers::check_tenant_name;
 pub use platform_routes::basic::process_name;
+pub use request::call_response::{UnreadableResponse, read_call_response, with_named_list};
 pub use request::caller_names::{KEY_PREFIX, has_logins, name_of_new_key};
 pub use request::foreign_fields::{NoMatchingField, match_json_fields, match_protobuf_fields};
 pub use request::foreign_json::{keep_declared, parse_foreign_json, remove_unreadable};

@@ -12,6 +12,7 @@ pub(crate) mod health_and_reflection;
 pub(crate) mod messages;
 pub(crate) mod metrics_page;
 pub(crate) mod pages;
+mod parked_calls;
 pub(crate) mod specs;
 pub(crate) mod subscriptions;
 pub(crate) mod tenant_request;

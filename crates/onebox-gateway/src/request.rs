@@ -5,6 +5,7 @@
 
 pub(crate) mod body;
 pub(crate) mod caching;
+pub(crate) mod call_response;
 pub(crate) mod caller_names;
 pub(crate) mod compression;
 pub(crate) mod conventions;

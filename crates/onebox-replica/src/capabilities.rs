@@ -85,6 +85,8 @@ command_list::declare! {
         PauseOutgoing(timelines::PauseOutgoing) = 1,
         /// Counts the tenants.
         CountTenants(growth::CountTenants) = 8,
+        /// Counts the outgoing work that waits.
+        CountBacklog(deliveries::backlog::CountBacklog) = 30,
     }
     unnumbered {
         /// Activates the newest version of `apply` that the leader's build supports.

@@ -213,6 +213,11 @@ pub const SESSIONS_SKIPPED: u64 = 1 << 32;
 pub const TIME_RESET_KEYS_MAX: usize = 1_024;
 /// The persons with one idempotency key whose requests are compared with that of a stranger.
 pub(crate) const PERSONS_PER_KEY_MAX: usize = 64;
+/// Idempotency keys that a tenant remembers after their responses have expired. From half of this
+/// number on, a new key can push out an old one.
+pub const USED_KEYS_MAX: u64 = 8 * 1024 * 1024;
+/// Days for which such a key is remembered.
+pub const USED_KEY_DAYS: u64 = 400;
 /// Named subscriptions of one tenant.
 pub const SUBSCRIPTIONS_MAX: usize = 100;
 /// Parked events of one subscription. The next rejected event blocks the subscription.
@@ -227,6 +232,8 @@ pub const PARALLEL_ACTIONS_MAX: usize = 512;
 pub const RETRY_AFTER_MAX: u64 = 3_600 * SECOND;
 /// Bytes of an error in the row of a subscription, an outbox or a receipt.
 pub const DELIVERY_ERROR_BYTES_MAX: usize = 300;
+/// Timers, outboxes and calls of a partition that `resume` counts, of each kind.
+pub const BACKLOG_ROWS_MAX: usize = 20_000;
 /// Failing steps and results that a tenant sets aside. Further ones stop its own outbox.
 pub const PARKED_MESSAGES_MAX: u64 = 1_000;
 /// Outboxes that a partition delivers at a time. Webhooks, followed services and consumers each have

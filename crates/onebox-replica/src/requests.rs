@@ -15,6 +15,7 @@ pub(crate) mod import_notes;
 pub(crate) mod request_hashes;
 pub mod request_ids;
 mod responses;
+mod used_keys;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

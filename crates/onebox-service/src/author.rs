@@ -6,6 +6,7 @@
 //! its tables.
 
 pub mod added_index;
+pub(crate) mod causes;
 pub mod compaction;
 pub(crate) mod context;
 pub mod expected_keys;

@@ -13,14 +13,14 @@ pub mod outside_call;
 use prost::bytes::Bytes;
 use prost::{Message, Oneof};
 
-use crate::Address;
 use crate::delivery::kafka::{Consumer, ConsumerCommand, ParkedRecord, Partitioning};
 use crate::delivery::message::{Outbox, Receipt};
 use crate::delivery::ordering::{
     OpenValue, OrderingField, Parallel, PullValues, PulledValues, ValueProgress,
 };
-use crate::delivery::outside_call::CallResults;
+use crate::delivery::outside_call::{CallDecision, CallResults};
 use crate::timer::AnyRequest;
+use crate::{Address, Cause, Timestamp};
 
 /// Bytes of an encoded command.
 pub const COMMAND_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -52,7 +52,7 @@ pub struct DeliveryCommand {
     #[prost(string, tag = "1")]
     pub name: String,
     /// The operation. `None` if a newer build sent an unknown one.
-    #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 6, 7, 10")]
+    #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 6, 7, 10, 11")]
     pub operation: Option<Operation>,
 }
 
@@ -80,6 +80,9 @@ pub enum Operation {
     /// Reads or changes a Kafka consumer.
     #[prost(message, tag = "10")]
     Consumer(ConsumerCommand),
+    /// Continues or ends parked calls to the endpoint with this name.
+    #[prost(message, tag = "11")]
+    DecideCalls(CallDecision),
 }
 
 impl DeliveryCommand {
@@ -136,6 +139,12 @@ pub struct DeliveryResponse {
     /// The numbers of the outside calls that the sender of the command may send once.
     #[prost(uint64, repeated, tag = "20")]
     pub claimed_calls: Vec<u64>,
+    /// The numbers of the calls that a [`CallDecision`] has concerned.
+    #[prost(uint64, repeated, tag = "21")]
+    pub decided_calls: Vec<u64>,
+    /// The full name of the response of the last such call.
+    #[prost(string, tag = "22")]
+    pub returns: String,
 }
 
 // ---- events ----
@@ -209,6 +218,9 @@ pub struct CommittedEvent {
     /// Present if the event has personal values. It never leaves the cluster.
     #[prost(message, optional, boxed, tag = "6")]
     pub sealed: Option<Box<SealedEvent>>,
+    /// The log time, which unlike the id survives a restore. Only followers receive it.
+    #[prost(uint64, tag = "7")]
+    pub time: u64,
 }
 
 /// An event with personal values, as the log has it.
@@ -226,6 +238,16 @@ pub struct SealedEvent {
 }
 
 impl CommittedEvent {
+    /// Removes the JSON, which a follower does not need, and keeps the time in it.
+    pub fn reduce_for_follower(&mut self) {
+        let json = std::mem::take(&mut self.json);
+        let time = || {
+            let (_, rest) = str::from_utf8(&json).ok()?.split_once(r#","time":""#)?;
+            rest.split_once('"')?.0.parse::<Timestamp>().ok()?.to_log_time()
+        };
+        self.time = time().map_or(self.time, |time| time.0);
+    }
+
     /// Returns the position after this event.
     #[must_use]
     pub fn position(&self) -> String {
@@ -483,6 +505,9 @@ pub struct BatchedMessage {
     /// The log time at which the message was sent.
     #[prost(uint64, tag = "3")]
     pub sent_at: u64,
+    /// Absent before format 7.
+    #[prost(message, optional, tag = "4")]
+    pub cause: Option<Cause>,
 }
 
 /// The row that a destination keeps for each outbox of a sender.

@@ -66,6 +66,7 @@ mod values;
 pub mod workflow;
 
 pub use author::added_index::AddedIndex;
+pub use author::causes::{ClientRequest, Trigger};
 pub use author::compaction::{Compact, CompactionRule, Compactor};
 pub use author::context::Context;
 pub use author::expected_keys;
@@ -106,6 +107,7 @@ pub use timer::calendar::{self, Calendar, Weekday};
 pub use values::backoff::Backoff;
 pub use values::budget::{Budget, MethodLimits, Resource, RowCounts};
 pub use values::caller::{ANONYMOUS, Address, Caller};
+pub use values::cause::Cause;
 pub use values::failure::Failure;
 pub use values::fault::{Fault, FaultKind};
 pub use values::identifiers::{EventId, MethodId, TenantId, Time};

@@ -37,7 +37,7 @@ pub use crate::storage::person::owners::OWNERS_MAX;
 pub use crate::storage::person::respelling::{ErasedValues, Respelled, Respelling};
 use crate::storage::person::sealer::AfterErasure;
 pub use crate::storage::person::sealer::{SEALING_BYTES_MAX, Sealer};
-use crate::{BadRequest, Failure, Fault, Keyspace, MethodId, Read, Service, TenantId, Tx};
+use crate::{BadRequest, Failure, Fault, Keyspace, MethodId, Read, Service, TenantId, Time, Tx};
 
 /// Like [`Service::request_from_binary`], for a stored request. An envelope stays sealed. No rule
 /// applies after an erasure, because a result must not be lost over an empty field.
@@ -49,16 +49,26 @@ pub fn check_rules(
     method: MethodId,
     (space, tenant): (&dyn Keyspace, TenantId),
     request: &[u8],
+    now: Time,
 ) -> Result<Result<Vec<u8>, BadRequest>, Fault> {
+    let check = |clear: &[u8]| {
+        let request = service.request_from_binary(method, clear)?;
+        let admitted = service.request_rules(method).map(|rules| rules.admit(&request, now));
+        match admitted.transpose() {
+            Err(broken) => {
+                Err(BadRequest { field: String::new(), problem: broken.message, at: None })
+            }
+            // The service itself may set the fields that a client cannot.
+            Ok(_) => Ok(request),
+        }
+    };
     let Some(fields) = service.personal_fields().filter(|_| is_envelope(request)) else {
         let clear = is_envelope(request).then(|| open_stored(space, tenant, request.to_vec()));
-        return Ok(
-            service.request_from_binary(method, clear.transpose()?.as_deref().unwrap_or(request))
-        );
+        return Ok(check(clear.transpose()?.as_deref().unwrap_or(request)));
     };
     let mut sealer = Sealer::new(fields, tenant);
     let clear = sealer.open(space, request)?;
-    Ok(match service.request_from_binary(method, &clear) {
+    Ok(match check(&clear) {
         Err(bad) if !sealer.has_missed_values() => {
             Err(BadRequest { problem: sealer.scrub(&bad.problem), ..bad })
         }

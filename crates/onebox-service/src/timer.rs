@@ -30,7 +30,7 @@ pub use crate::storage::row_numbers::{DUE, TIMER};
 use crate::values::encoding;
 pub use crate::values::identifiers::PLATFORM_EVENT_ID_MIN;
 use crate::{
-    Apply, Backoff, Calendar, Code, Duration, Fault, FaultKind, Feature, Keyspace, Outcome,
+    Apply, Backoff, Calendar, Cause, Code, Duration, Fault, FaultKind, Feature, Keyspace, Outcome,
     Payload, Read, Reason, Refusal, Sealed, TenantId, Time, Timestamp,
 };
 
@@ -117,6 +117,9 @@ pub struct TimerSet {
     /// The identity, unless it equals the request.
     #[prost(message, optional, boxed, tag = "6")]
     pub key: Option<Box<AnyRequest>>,
+    /// Absent before format 7, and for the wake of a run.
+    #[prost(message, optional, tag = "7")]
+    pub cause: Option<Cause>,
 }
 
 /// The event that removes a timer before it is due.
@@ -201,6 +204,12 @@ pub struct Timer {
     /// See [`TimerSet::key`].
     #[prost(message, optional, boxed, tag = "10")]
     pub key: Option<Box<AnyRequest<Sealed>>>,
+    /// See [`TimerSet::cause`].
+    #[prost(message, optional, tag = "11")]
+    pub cause: Option<Cause>,
+    /// A timer with a cause has passed its first time.
+    #[prost(bool, tag = "12")]
+    pub has_repeated: bool,
 }
 
 /// Identifies a timer within its tenant: a hash of its identity.
@@ -383,7 +392,14 @@ impl TimerSet {
 
     /// Records the event.
     pub fn record(self, tx: &mut Tx<'_>) {
-        tx.record(self);
+        let delay = self.planned().saturating_sub(tx.now().0);
+        let name = self.request.as_ref().map_or("", AnyRequest::name);
+        let cause = tx.next_cause("timer", name).map(|it| it.delayed(delay));
+        tx.record(TimerSet { cause, ..self });
+    }
+
+    fn planned(&self) -> u64 {
+        self.at.and_then(Timestamp::to_log_time).unwrap_or_default().0
     }
 
     /// Records the timer of [`Tx::continue_with`]. With a declared key, even a step with another
@@ -414,6 +430,7 @@ impl TimerSet {
             catches_up,
             calendar,
             key: key.map(|it| Box::new(it.map(Sealed::into_stored))),
+            cause: None,
         })
     }
 }
@@ -436,6 +453,38 @@ impl Timer {
     #[must_use]
     pub fn repeats(&self) -> bool {
         self.every_micros > 0 || self.calendar.is_some()
+    }
+
+    /// Returns the cause of the next execution, unless the timer has none. The first time of a timer
+    /// can depend on the clock, so it is no part of the cause.
+    #[must_use]
+    pub fn cause_of_execution(&self) -> Option<Cause> {
+        let mut cause = self.cause?;
+        if !self.has_repeated && self.calendar.is_none() {
+            return Some(cause);
+        }
+        cause.due = self.planned;
+        Some(cause.child(&[&self.planned.to_le_bytes()]))
+    }
+
+    /// Returns this timer with its next planned time.
+    fn planned_for(self, planned: u64) -> Timer {
+        let has_repeated = self.has_repeated || (self.cause.is_some() && planned != self.planned);
+        Timer { planned, has_repeated, ..self }
+    }
+
+    /// Takes over the cause of the timer that this one replaces, because a restore can lose the
+    /// replacement. A time that the former timer may have had needs the new cause.
+    fn replacing(self, former: Option<&Timer>, now: Time) -> Timer {
+        let former = former.filter(|it| !it.has_repeated || self.planned > now.0);
+        let (Some(new), Some(&Timer { cause: Some(mut kept), has_repeated, .. })) =
+            (self.cause, former)
+        else {
+            return self;
+        };
+        kept.due = new.due;
+        kept.may_be_resent |= new.may_be_resent;
+        Timer { cause: Some(kept), has_repeated, ..self }
     }
 
     /// Returns the event for a success at the log time `now`.
@@ -504,7 +553,7 @@ impl Apply for TimerSet {
         if mutant("key of a timer ignored") {
             self.key = None;
         }
-        let planned = self.at.and_then(Timestamp::to_log_time).unwrap_or_default().0;
+        let planned = self.planned();
         let id = TimerId::of(&self.identity());
         let before = find(rows, id);
         let timer = Timer {
@@ -515,8 +564,10 @@ impl Apply for TimerSet {
             catches_up: self.catches_up,
             calendar: self.calendar,
             key: self.key.map(|it| Box::new(it.map(Sealed::from_stored))),
+            cause: self.cause,
             ..Timer::default()
         };
+        let timer = timer.replacing(before.as_ref(), rows.now());
         replace(rows, id, before.as_ref(), Some(timer));
     }
 }
@@ -534,7 +585,8 @@ impl Apply for TimerFired {
             0 if mutant("timer fires twice") => Some(timer),
             0 => None,
             due => {
-                Some(Timer { due, planned, failures: 0, code: 0, message: String::new(), ..timer })
+                let next = timer.planned_for(planned);
+                Some(Timer { due, failures: 0, code: 0, message: String::new(), ..next })
             }
         });
     }
@@ -545,7 +597,7 @@ impl Apply for TimerFailed {
         let TimerFailed { request, code, message, due, planned } = self;
         update(rows, request, |timer| {
             let failures = timer.failures.saturating_add(1);
-            Some(Timer { due, planned, failures, code, message, ..timer })
+            Some(Timer { due, failures, code, message, ..timer.planned_for(planned) })
         });
     }
 }

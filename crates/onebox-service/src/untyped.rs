@@ -11,7 +11,7 @@ use crate::author::table::{
 };
 pub use crate::author::unguessable::{SECRET_OF_SPECS, derive_hash_key, draw_entropy};
 use crate::delivery::message::MessageSent;
-use crate::delivery::outside_call::{EndpointCalled, prepared_request, record_call};
+use crate::delivery::outside_call::{CallKey, EndpointCalled, prepared_request, record_call};
 use crate::storage::keyspace::{self, Direction};
 use crate::timer::AnyRequest;
 pub use crate::values::failure::is_value_taken;
@@ -257,9 +257,8 @@ pub fn call_endpoint(
 ) {
     let value = std::mem::take(&mut request.value);
     request.value = prepared_request(tx, request.name(), value);
-    let call = call(request);
-    let key = (tx.now(), tx.random());
-    record_call(tx, call, key);
+    let key = CallKey::next(tx, request.name());
+    record_call(tx, call(request), key);
 }
 
 /// Ends the request with a refusal.

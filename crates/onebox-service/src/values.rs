@@ -6,6 +6,7 @@
 pub(crate) mod backoff;
 pub mod budget;
 pub mod caller;
+pub(crate) mod cause;
 pub mod delimited;
 pub(crate) mod encoding;
 pub(crate) mod failure;

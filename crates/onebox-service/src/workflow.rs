@@ -6,11 +6,14 @@
 //!
 //! Reading order: `flow` and `step` are the author's API, `replay` compares steps with the journal,
 //! `driver` polls the function and its compensations, `requests` starts and resumes runs, `inbox`
-//! orders their inputs, and `wake` is the request that resumes one.
+//! orders their inputs, and `wake` is the request that resumes one. `causes` and `effects` keep an
+//! outside call from happening twice, and from outliving a failed run.
 
+mod causes;
 pub mod dialogue;
 mod draws;
 mod driver;
+mod effects;
 mod erased_calls;
 mod error;
 mod flow;

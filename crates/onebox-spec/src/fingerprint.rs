@@ -111,6 +111,7 @@ impl Run<'_> {
             seed: 1,
             budget,
             caller: &onebox_service::ANONYMOUS,
+            trigger: onebox_service::Trigger::None,
         };
         for (position, given) in self.spec.given.iter().enumerate() {
             match given {

@@ -120,7 +120,14 @@ impl Run<'_> {
         request: &[u8],
     ) -> Result<Vec<u8>, Failure> {
         let now = self.spec.at;
-        let context = Context { tenant: TENANT, now, seed: 1, budget: self.budget, caller };
+        let context = Context {
+            tenant: TENANT,
+            now,
+            seed: 1,
+            budget: self.budget,
+            caller,
+            trigger: onebox_service::Trigger::None,
+        };
         if self.service.schema().info(method).read_only {
             return execute::query(self.service, method, request, &self.rows, &context);
         }

@@ -604,7 +604,14 @@ impl Sandbox {
             return Ok(service.redact_request(method, request).into_owned());
         }
         let (now, budget) = (self.executor.entry_time(), self.limits.query_budget);
-        let context = Context { tenant: tenant.id, now, seed: SEED, budget, caller };
+        let context = Context {
+            tenant: tenant.id,
+            now,
+            seed: SEED,
+            budget,
+            caller,
+            trigger: onebox_service::Trigger::None,
+        };
         // As in a gateway, this removes the fields that a caller cannot set.
         let parsed = service.request_from_binary(method, request);
         let request = parsed.as_deref().unwrap_or(request);
@@ -657,6 +664,7 @@ impl Sandbox {
             seed: SEED,
             budget: self.limits.query_budget,
             caller: &spec.sender(),
+            trigger: onebox_service::Trigger::None,
         };
         match execute::query_and_count(
             &*self.service,

@@ -190,7 +190,7 @@ fn log_in(name: &str, password: &str) -> Request {
 /// Returns the delivery of an empty request from another service.
 fn message(name: &str) -> Request {
     let request = AnyRequest { type_url: format!("type.googleapis.com/{name}"), value: Vec::new() };
-    let messages = vec![BatchedMessage { request, has_reply: true, sent_at: 1 }];
+    let messages = vec![BatchedMessage { cause: None, request, has_reply: true, sent_at: 1 }];
     let mut batch =
         MessageBatch { from: Address::new("shop", "default"), messages, ..Default::default() };
     (batch.outbox.to, batch.outbox.epoch, batch.outbox.sent) = (Address::new("auth", ""), 1, 1);

@@ -183,6 +183,7 @@ fn effects(service: &dyn Service, space: &mut Space, request: &[u8]) -> String {
         seed: 1,
         budget: BUDGET,
         caller: &ANONYMOUS,
+        trigger: onebox_service::Trigger::None,
     };
     let mut events = RecordedEvents::default();
     let response = execute::execute(service, STORE, request, space, &context, &mut events).unwrap();

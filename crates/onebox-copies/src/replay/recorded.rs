@@ -13,13 +13,17 @@ use onebox_service::attempt::{RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::journal::WorkflowAdvanced;
 use onebox_service::message::DeliveryRefused;
+use onebox_service::message::MessageSent;
+use onebox_service::outside_call::EndpointCalled;
 use onebox_service::spec::Then;
+use onebox_service::timer::TimerSet;
 use onebox_service::timer::{self, Timer, TimerFailed, TimerFired, TimerId};
 use onebox_service::workflow::Wake;
 use onebox_service::{
     Caller, Code, EncodedEvent, Event, EventId, Fault, Keyspace, KeyspaceMut, MethodId, Outcome,
     Refusal, Schema, Sealed, Service, TenantId, Time, personal,
 };
+use onebox_service::{Cause, Trigger};
 use prost::Message;
 
 use super::{Case, Change};
@@ -122,7 +126,9 @@ impl<'r> Recorded<'r> {
         let Recorded { tenant, now, seed, ref caller, .. } = *self;
         let is_query = service.schema().info(method).read_only;
         let budget = if is_query { limits.query_budget } else { limits.budget };
-        let context = Context { tenant, now, seed, budget, caller };
+        // The log lacks the cause of a request, so the comparison ignores causes and keys.
+        let trigger = Trigger::Work(Cause::default());
+        let context = Context { tenant, now, seed, budget, caller, trigger };
         events.clear();
         let result = match &self.timer {
             Some(timer) => execute::fire(service, method, timer, space, &context, events),
@@ -162,7 +168,8 @@ impl<'r> Recorded<'r> {
             // The rules would reject the secret fields, which are empty after `prepare`.
             return Ok(Ok(self.body.to_vec()));
         }
-        let body = personal::check_rules(service, method, (space, self.tenant), self.body)?;
+        let body =
+            personal::check_rules(service, method, (space, self.tenant), self.body, self.now)?;
         Ok(body.map_err(|bad| Refusal::platform(Code::InvalidArgument, bad.to_string())))
     }
 
@@ -208,7 +215,9 @@ impl<'r> Success<'r> {
     fn has_events(&self, got: &RecordedEvents) -> bool {
         let [recorded, got] = [Vec::from_iter(self.events()), Vec::from_iter(got.iter())];
         recorded.len() == got.len()
-            && recorded.into_iter().zip(got).all(|(old, new)| old == new || is_same_step(old, new))
+            && recorded.into_iter().zip(got).all(|(old, new)| {
+                old == new || (old.0 == new.0 && is_same_work(old, new.1)) || is_same_step(old, new)
+            })
     }
 
     fn events(&self) -> impl Iterator<Item = (EventId, &'r [u8])> {
@@ -256,6 +265,7 @@ fn is_same_step(recorded: (EventId, &[u8]), got: (EventId, &[u8])) -> bool {
         (id == WorkflowAdvanced::ID).then(|| WorkflowAdvanced::decode(bytes).ok()).flatten()
     };
     let (Some(mut old), Some(new)) = (decode(recorded), decode(got)) else { return false };
+    (old.run.cause, old.run.keyed_request) = (new.run.cause, new.run.keyed_request);
     old.run.edition = new.run.edition;
     old.run.has_handles = new.run.has_handles;
     // Release 0.2.0 has stored neither field.
@@ -264,6 +274,23 @@ fn is_same_step(recorded: (EventId, &[u8]), got: (EventId, &[u8])) -> bool {
         old.run.compensations = new.run.compensations;
     }
     old.encode_to_vec() == new.encode_to_vec()
+}
+
+/// Returns true for two timers, messages or calls that differ only in their causes.
+fn is_same_work((id, old): (EventId, &[u8]), new: &[u8]) -> bool {
+    fn equal<E: Message + Default + PartialEq>(pair: [&[u8]; 2], clear: impl Fn(E) -> E) -> bool {
+        let [old, new] = pair.map(|bytes| E::decode(bytes).ok().map(&clear));
+        old.is_some() && old == new
+    }
+    match id {
+        TimerSet::ID => equal([old, new], |it| TimerSet { cause: None, ..it }),
+        MessageSent::ID => equal([old, new], |it: MessageSent| MessageSent { cause: None, ..it }),
+        EndpointCalled::ID => equal([old, new], |it: EndpointCalled| match it.cause {
+            Some(_) => EndpointCalled { cause: None, key: String::new(), ..it },
+            None => it,
+        }),
+        EventId(_) => false,
+    }
 }
 
 /// Returns a result without the event that fires a timer, because no feature records that event.

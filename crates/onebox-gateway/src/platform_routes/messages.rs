@@ -4,14 +4,15 @@
 use onebox_admin::{MessageStatus, Messages, Outbox, Seek, Skip, Source};
 use onebox_service::Code;
 use onebox_service::delivery::{
-    BATCH_BYTES, DeliveryCommand, DeliveryResponse, MessageBatch, Operation, ProgressAction,
+    BATCH_BYTES, CommittedEvent, DeliveryCommand, DeliveryResponse, MessageBatch, Operation,
+    ProgressAction,
 };
 use onebox_service::identifiers::check_tenant_name;
 use onebox_service::workflow::Wake;
 use prost::Message;
 
-use crate::platform_routes::events;
 use crate::platform_routes::tenant_request::{Permission, TenantRequest, check_position_length};
+use crate::platform_routes::{events, parked_calls};
 use crate::protocols::json::RoutedRequest;
 use crate::request::headers::shown;
 use crate::request::permissions::check_role;
@@ -27,6 +28,7 @@ pub(crate) async fn handle(
     let request = TenantRequest::of_operation(gateway, request, route.declaration()).await?;
     let progress = |action| DeliveryCommand::progress(&request.name, action);
     let command = match route {
+        Messages::DecideCalls => return parked_calls::decide(request).await,
         Messages::ListMessages => DeliveryCommand::new("", Operation::List(())),
         Messages::SkipMessages => progress(ProgressAction::Skip(request.json::<Skip>()?.through)),
         Messages::ResetOutbox => progress(ProgressAction::Reset(())),
@@ -51,7 +53,7 @@ pub(crate) async fn read_events(
     let request = TenantRequest::read(gateway, request, Permission::Role(events::ROLE)).await?;
     let query = events::query_of(gateway, request.protobuf()?, BATCH_BYTES)?;
     let mut page = events::read(gateway, &request.headers.tenant, query).await?;
-    page.events.iter_mut().for_each(|event| event.json.clear());
+    page.events.iter_mut().for_each(CommittedEvent::reduce_for_follower);
     Ok(Reply { replaceable: true, ..request.reply(page.encode_to_vec()) })
 }
 

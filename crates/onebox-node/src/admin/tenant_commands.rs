@@ -25,6 +25,17 @@ impl Operator<'_> {
     ) -> Result<R, OperationError> {
         decode(&complete(send(self, command.into()))?)
     }
+
+    /// Like [`Self::command`], for the leader of a partition.
+    pub(super) fn command_in<R: Message + Default>(
+        &self,
+        partition: u32,
+        command: PartitionCommand,
+    ) -> Result<R, OperationError> {
+        let client = self.client_of(partition);
+        let reply = complete(client.ask_leader(&self.at, &command.into()))?;
+        decode(&client.response_of(Some(reply))?)
+    }
 }
 
 pub(super) async fn send(

@@ -6,11 +6,10 @@
 use std::cell::LazyCell;
 
 use http::{HeaderMap, StatusCode};
-use onebox_gateway::{NoMatchingField, keep_declared, match_json_fields, parse_foreign_json};
+use onebox_gateway::{parse_foreign_json, read_call_response};
 use onebox_replica::capabilities::deliveries::dispatcher::{Advice, Answer};
 use onebox_service::outside_call::HttpCall;
-use prost::Message;
-use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor};
+use prost_reflect::MessageDescriptor;
 use serde_json::Value;
 
 use super::reason;
@@ -75,12 +74,8 @@ impl CallResponse {
             return Ok(Vec::new());
         }
         self.check_size()?;
-        let response = parse_foreign_json(&self.body).map_err(|error| error.to_string());
-        let response = response.and_then(|json| {
-            let json = self.without_secrets(json);
-            check_fields(&json, returns).map_err(|error| error.to_string())?;
-            encoded(json, returns)
-        });
+        let json = parse_foreign_json(&self.body).map_err(Into::into);
+        let response = json.and_then(|it| read_call_response(self.without_secrets(it), returns));
         response.map_err(|error| format!("the body is no {}: {error}", returns.name()))
     }
 
@@ -135,56 +130,5 @@ fn has_value(json: &Value, path: &str, expected: &str) -> bool {
         _ if !path.is_empty() => json.get(name).is_some_and(|it| has_value(it, rest, expected)),
         Value::String(text) => text == expected,
         other => expected.parse().is_ok_and(|expected: Value| expected == *other),
-    }
-}
-
-/// Refuses an object that has only undeclared fields, because it would become an empty message.
-fn check_fields(json: &Value, returns: &MessageDescriptor) -> Result<(), NoMatchingField> {
-    match match_json_fields(returns, json) {
-        Err(_) if may_be_empty(returns) => Ok(()),
-        result => result,
-    }
-}
-
-/// Returns true if each field can be absent. Many providers omit an empty list or map.
-fn may_be_empty(message: &MessageDescriptor) -> bool {
-    // An `optional` field has a oneof of its own.
-    let is_optional = |field: FieldDescriptor| field.field_descriptor_proto().oneof_index.is_some();
-    message.fields().filter(|it| !it.is_list() && !it.is_map()).all(is_optional)
-}
-
-fn encoded(json: Value, returns: &MessageDescriptor) -> Result<Vec<u8>, String> {
-    let mut json = with_named_list(json, returns);
-    keep_declared(returns, &mut json)?;
-    let mut track = serde_path_to_error::Track::new();
-    let json = serde_path_to_error::Deserializer::new(json, &mut track);
-    let response = DynamicMessage::deserialize(returns.clone(), json);
-    response.map(|it| it.encode_to_vec()).map_err(|error| match track.path() {
-        path if path.iter().len() == 0 => error.to_string(),
-        path => format!("{error}, in the field {path}"),
-    })
-}
-
-/// A message cannot be a list, so its only field receives the list. Go writes no items as null.
-pub(super) fn with_named_list(json: Value, message: &MessageDescriptor) -> Value {
-    match &Vec::from_iter(message.fields())[..] {
-        [field] if field.is_list() && (json.is_array() || json.is_null()) => {
-            Value::from_iter([(field.name(), json)])
-        }
-        _ => json,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use prost_reflect::DescriptorPool;
-
-    #[test]
-    fn a_response_can_omit_lists_and_maps_but_not_all_plain_fields() {
-        for (name, expected) in [("FieldMask", true), ("Struct", true), ("Type", false)] {
-            let name = format!("google.protobuf.{name}");
-            let message = DescriptorPool::global().get_message_by_name(&name).unwrap();
-            assert_eq!(super::may_be_empty(&message), expected, "{name}");
-        }
     }
 }

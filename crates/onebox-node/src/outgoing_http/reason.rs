@@ -6,8 +6,6 @@ use onebox_replica::capabilities::deliveries::dispatcher::CALL_REASON_BYTES_MAX;
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor};
 use serde_json::{Map, Value};
 
-use super::call_response::with_named_list;
-
 /// Ends a text that was cut.
 const ELLIPSIS: char = '…';
 
@@ -23,7 +21,7 @@ pub(super) fn of_body(text: String) -> String {
 /// personal.
 pub(super) fn of_fields(text: &str, message: Option<MessageDescriptor>) -> String {
     let fields = message.and_then(|message| {
-        let mut json = with_named_list(text.parse().ok()?, &message);
+        let mut json = onebox_gateway::with_named_list(text.parse().ok()?, &message);
         onebox_gateway::keep_declared(&message, &mut json).ok()?;
         remove_mistyped(&message, &mut json);
         hide_personal(&message, &mut json);

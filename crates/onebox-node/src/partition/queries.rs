@@ -257,7 +257,14 @@ pub fn run_query(
     let outcome = match onebox_replica::tenant(view, tenant) {
         Ok(Some(id)) => {
             running.begin(tenant, service.schema().info(method).name, body, None);
-            let context = Context { tenant: id, now, seed: 0, budget, caller };
+            let context = Context {
+                tenant: id,
+                now,
+                seed: 0,
+                budget,
+                caller,
+                trigger: onebox_service::Trigger::None,
+            };
             let outcome;
             (outcome, used) = execute::query_and_count(service, method, body, view, &context);
             running.end();

@@ -4,6 +4,7 @@
 //! replicas write the same rows. These changes are not events: otherwise the acknowledgement of an
 //! event would be the next event of its subscription.
 
+pub mod backlog;
 pub mod calls;
 mod consumers;
 pub mod dispatcher;
@@ -14,6 +15,8 @@ pub(super) mod monitors;
 mod open_values;
 pub(crate) mod outboxes;
 mod parking;
+mod refused;
+mod repetition;
 mod replies;
 pub(crate) mod subscriptions;
 pub mod topic_reader;

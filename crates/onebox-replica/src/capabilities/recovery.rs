@@ -7,7 +7,7 @@
 #![allow(missing_docs, reason = "some items are public only for onebox-copies")]
 
 use onebox_service::attempt::Reply;
-use onebox_service::{Code, Fault, Format, Keyspace, TenantId, row_numbers};
+use onebox_service::{Code, Fault, Format, Keyspace, TenantId, Time, row_numbers};
 use onebox_store::LogIndex;
 use onebox_store::state::View;
 use prost::Message;
@@ -175,6 +175,9 @@ pub(crate) struct Recovered {
     /// The entry after the last such one.
     #[prost(uint64, tag = "3")]
     until: u64,
+    /// The log time of the last entry that the leader had applied. 0 before format 7.
+    #[prost(uint64, tag = "4")]
+    lost_from: u64,
 }
 
 impl Recovered {
@@ -197,7 +200,7 @@ impl MessageRecord for Recovered {
         let version = (api_keys::version(space)? + API_KEY_VERSIONS_SKIPPED).to_be_bytes();
         rows::put(space, TenantId::PLATFORM, row_numbers::API_KEYS_VERSION, &(), &version)?;
         requests::skip_sessions(space)?;
-        timelines::restore_time::record(space, place.time)?;
+        timelines::restore_time::record(space, Time(self.lost_from), place.time)?;
         timelines::pause(space)
     }
 }
@@ -215,7 +218,10 @@ pub(crate) fn step(leader: &mut impl LeaderContext) -> Result<(), Fault> {
     let from = leader.consensus().first_entry_after(Generation(previous)).0;
     let until = leader.consensus().last_index().0;
     let mut entry = leader.begin_entry()?;
-    entry.log(TenantId::PLATFORM, &Recovered { generation, from, until })?;
+    // Release 0.4.0 would drop the field from the row.
+    let has_field = entry.writer.active_format()? >= Format::V7;
+    let lost_from = if has_field { entry.writer.state.applied().time.0 } else { 0 };
+    entry.log(TenantId::PLATFORM, &Recovered { generation, from, until, lost_from })?;
     removal::erase_unreadable_tenants(&mut entry)?;
     lost_ids::skip_lost_ids(&mut entry)
 }

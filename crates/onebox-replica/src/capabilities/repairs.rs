@@ -233,7 +233,14 @@ impl RecordRepair {
         let writer = &mut *entry.writer;
         let last_id = repair::last_id(&writer.state, tenant)?;
         let budget = writer.limits.budget;
-        let context = Context { tenant, now: place.time, seed: 0, budget, caller: &ANONYMOUS };
+        let context = Context {
+            tenant,
+            now: place.time,
+            seed: 0,
+            budget,
+            caller: &ANONYMOUS,
+            trigger: onebox_service::Trigger::None,
+        };
         let mut recorded = RecordedEvents::default();
         if mutant("repair loses its events") && self.expected.values.is_none() {
             return Ok(recorded);

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use onebox_service::attempt::{Attempt, ImportRow, Reply};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
+use onebox_service::journal::RunOfKey;
 use onebox_service::login;
 use onebox_service::login::retry::Retry;
 use onebox_service::mutant::mutant;
@@ -11,7 +12,8 @@ use onebox_service::personal::{Opener, Sealer, Stored};
 use onebox_service::pushed::{check_again, with_active};
 use onebox_service::table::INDEX_LOADING;
 use onebox_service::{
-    Caller, Code, Fault, MethodId, Reason, Refusal, Sealed, TenantId, function, webhook,
+    Caller, ClientRequest, Code, Fault, MethodId, Reason, Refusal, Sealed, TenantId, Trigger,
+    function, webhook,
 };
 use onebox_store::state::Savepoint;
 use prost::Message;
@@ -101,7 +103,15 @@ impl Executor {
                 (identity, known)
             }
             (Some(key), None) => {
-                let (identity, known) = self.recognize(&keyed(key))?;
+                let (identity, mut known) = self.recognize(&keyed(key))?;
+                if known == KnownKey::Expired {
+                    let request = client_request(
+                        tenant_name,
+                        Some(&identity.key),
+                        Some(identity.fingerprint),
+                    );
+                    known = self.run_of_key(tenant, caller, request)?;
+                }
                 (identity, self.outcome_of_key(known, tenant_name))
             }
         };
@@ -159,7 +169,15 @@ impl Executor {
                 it.redact_request(id, body)
             })?,
         };
+        // The epoch and the former key of a row can differ in a later run of its import.
+        let key_of_row = row.map(|it| {
+            let (column, value) = it.column_and_value();
+            ImportRow { row: &format!("{column}:{value}"), former_key: "", ..it }.encode()
+        });
+        let of_key = key_of_refusals.map(|_| fingerprint);
+        let request = client_request(tenant_name, key_of_row.as_deref().or(key), of_key);
         let context = Context {
+            trigger: Trigger::Request(request),
             tenant,
             now: self.writer.open.time,
             seed: self
@@ -222,7 +240,11 @@ impl Executor {
                 )?;
                 let mut inputs = Vec::new();
                 if !has_secrets && matches!(logged_response, Cow::Borrowed(_)) {
-                    inputs = self.writer.reexecution.inputs(tenant_name, &context, &recorded);
+                    inputs = self.writer.reexecution.inputs(
+                        (self.writer.service.schema().name, tenant_name),
+                        &context,
+                        &recorded,
+                    );
                 }
                 let is_wrong = !inputs.is_empty() && self.writer.reexecution.decides_wrongly();
                 let (request, mut logged_response) = match recorded.sealer.take() {
@@ -294,6 +316,21 @@ impl Executor {
         };
         self.writer.open.recorded = recorded;
         Ok(outcome)
+    }
+
+    /// Lets a request with an expired key execute if its run exists, because it then returns that run.
+    fn run_of_key(
+        &self,
+        tenant: TenantId,
+        caller: &Caller,
+        request: ClientRequest<'_>,
+    ) -> Result<KnownKey, Fault> {
+        let (service, now) = (self.writer.service.schema().name, self.writer.open.time);
+        let cause = Trigger::Request(request).cause(service, caller, now, 0);
+        Ok(match RunOfKey::find(&self.writer.state, tenant, cause.unwrap_or_default())? {
+            Some(run) if run.fingerprint == request.fingerprint => KnownKey::New,
+            Some(_) | None => KnownKey::Expired,
+        })
     }
 
     /// Returns true if the call that has just run has freed more bytes of rows than it would log.
@@ -405,6 +442,7 @@ impl Executor {
                     KnownKey::Answered(response) => return Ok(done(response, true)),
                     KnownKey::Unconfirmed => return Ok(unconfirmed_reply()),
                     KnownKey::New
+                    | KnownKey::Expired
                     | KnownKey::Refused(_)
                     | KnownKey::DifferentRequest
                     | KnownKey::OtherCaller
@@ -443,7 +481,11 @@ impl Executor {
         if mutant("webhook id ignored") {
             return Ok(None);
         }
-        let known = self.look_up_key(tenant, key, (0, None))?;
+        let known = match self.look_up_key(tenant, key, (0, None))? {
+            // The sender repeats a webhook until it succeeds.
+            KnownKey::Expired => KnownKey::Answered(Vec::new()),
+            known => known,
+        };
         Ok(self.outcome_of_key(known, name))
     }
 
@@ -460,6 +502,12 @@ impl Executor {
                 Code::Aborted,
                 "this Idempotency-Key was used for a different request; use a new key for each \
                  request. If this is a retry, the first attempt may have taken effect",
+            ),
+            KnownKey::Expired => refuse(
+                Code::Aborted,
+                "a request has taken effect under this Idempotency-Key, and its response has \
+                 expired; read its result instead of sending it again, or use a new key for a new \
+                 request",
             ),
             KnownKey::OtherCaller => refuse(
                 Code::Aborted,
@@ -501,6 +549,15 @@ impl Executor {
         self.entry().add_record(record, recorded)?;
         Ok(CallRecord::Added)
     }
+}
+
+/// Only a request with a fingerprint finds its run again.
+fn client_request<'r>(
+    tenant: &'r str,
+    key: Option<&'r str>,
+    fingerprint: Option<u128>,
+) -> ClientRequest<'r> {
+    ClientRequest { tenant, key, fingerprint: fingerprint.map_or(0, |it| (it >> 64) as u64 | 1) }
 }
 
 /// Whether a successful call was added to the open entry.

@@ -34,7 +34,14 @@ impl PrefetchJob {
             // Ignore faults: the execution of the request will report them.
             let Ok(Some(tenant)) = directory::tenant(&self.view, tenant) else { continue };
             let (budget, caller) = (self.budget, &onebox_service::ANONYMOUS);
-            let context = Context { tenant, now, seed: 0, budget, caller };
+            let context = Context {
+                tenant,
+                now,
+                seed: 0,
+                budget,
+                caller,
+                trigger: onebox_service::Trigger::None,
+            };
             prefetch::prefetch(&*self.service, *method, body, &self.view, &context);
         }
     }

@@ -8,7 +8,7 @@ use onebox_service::personal::{Opener, open_fingerprint};
 use onebox_service::webhook::{self, WEBHOOK_ID_RETENTION_MICROS};
 use onebox_service::{Fault, Keyspace, KeyspaceMut, Sealed, TenantId, Time, row_numbers};
 
-use super::{Expired, RequestTable, expired};
+use super::{Expired, RequestTable, expired, used_keys};
 use crate::limits::{EXPIRED_PER_ENTRY_MAX, PERSONS_PER_KEY_MAX, TIME_RESET_KEYS_MAX};
 use crate::log::entry::Retention;
 use crate::log::rows::{IdempotencyRow, TenantRow, delete, key, put, unpack};
@@ -28,6 +28,8 @@ pub(crate) enum KnownKey {
     Refused(Vec<u8>),
     /// The key was used for the same request, whose result no majority has confirmed.
     Unconfirmed,
+    /// A request has taken effect under the key, and its response has expired.
+    Expired,
     /// The key was used for a different request.
     DifferentRequest,
     /// The key is new for this caller, but the same request has taken effect for a stranger or a person.
@@ -70,6 +72,9 @@ impl RequestTable {
                 false => KnownKey::DifferentRequest,
             });
         }
+        if used_keys::has(space, tenant, key, now)? {
+            return Ok(KnownKey::Expired);
+        }
         let quota = quotas::maximum(self.tenants.quota(space, tenant)?.keys);
         let max = quota.min(self.limits.idempotency_keys_max);
         let is_full = match self.tenants.get(space, tenant)? {
@@ -96,6 +101,9 @@ impl RequestTable {
         let expires = now.plus_micros(retention.idempotency_micros.max(micros_min));
         let row = IdempotencyRow { fingerprint, expires, is_refused, response: response.to_vec() };
         put(space, tenant, row_numbers::KEY, &key, &row.encode())?;
+        if !is_refused {
+            used_keys::add(space, tenant, key, now)?;
+        }
         put(space, tenant, row_numbers::KEY_EXPIRY, &(expires.0, key), &[])?;
         let tenant_row = self.tenants.get_mut(space, tenant)?;
         tenant_row.idempotency_keys += 1;

@@ -11,7 +11,7 @@ use onebox_service::function::registry::{self, Registry};
 use onebox_service::function::{self};
 use onebox_service::personal::Opener;
 use onebox_service::timer::{self, Timer, TimerFired, TimerId};
-use onebox_service::{Fault, Keyspace, Reason, Schema, TenantId, Time};
+use onebox_service::{Cause, Fault, Keyspace, Reason, Schema, TenantId, Time, Trigger};
 use prost::Message;
 
 use super::StateWriter;
@@ -34,6 +34,8 @@ struct ExecutionInputs {
     /// The watchdog identifies a request by the name of its tenant.
     #[prost(string, tag = "3")]
     tenant_name: String,
+    #[prost(message, optional, tag = "4")]
+    cause: Option<Cause>,
 }
 
 /// A request whose logged result this replica has not reproduced.
@@ -66,7 +68,7 @@ impl Reexecution {
     /// Encodes the inputs of a request for its record. Returns no bytes under other ack policies.
     pub(crate) fn inputs(
         &self,
-        tenant_name: &str,
+        (service, tenant_name): (&str, &str),
         context: &Context<'_>,
         recorded: &RecordedEvents,
     ) -> Vec<u8> {
@@ -74,9 +76,9 @@ impl Reexecution {
         let Some(build) = self.build.filter(|_| !recorded.has_run_script()) else {
             return Vec::new();
         };
-        let inputs =
-            ExecutionInputs { build, seed: context.seed, tenant_name: tenant_name.to_owned() };
-        inputs.encode_to_vec()
+        let Context { now, seed, caller, trigger, .. } = *context;
+        let cause = trigger.cause(service, caller, now, seed);
+        ExecutionInputs { build, seed, tenant_name: tenant_name.to_owned(), cause }.encode_to_vec()
     }
 
     /// Sometimes returns true in simulations. The leader then appends [`WRONG_RESPONSE_SUFFIX`].
@@ -138,7 +140,7 @@ fn find_difference(
     record: &Record<'_>,
     private: &Private<'_>,
 ) -> Result<Option<&'static str>, Fault> {
-    let ExecutionInputs { build: _, seed, tenant_name } = inputs;
+    let ExecutionInputs { build: _, seed, tenant_name, cause } = inputs;
     let (schema, tenant) = (writer.service.schema(), record.tenant);
     let Some(method) = schema.method(record.method) else {
         return Ok(Some("the method does not exist"));
@@ -149,7 +151,9 @@ fn find_difference(
         return Ok(Some("the timer does not exist"));
     }
     let caller = private.caller(record.caller);
-    let context = Context { tenant, now, seed, budget: writer.limits.budget, caller: &caller };
+    let trigger = cause.map_or(Trigger::None, Trigger::Work);
+    let budget = writer.limits.budget;
+    let context = Context { tenant, now, seed, budget, caller: &caller, trigger };
     let (session, sequence) = (SessionId(record.session), Sequence(record.sequence));
     let id = RequestId { session, sequence, not_after: now };
     let (service, state) = (&*writer.service, &mut writer.state);

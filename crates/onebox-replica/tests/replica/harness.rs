@@ -525,6 +525,7 @@ pub(crate) fn query(
         seed: 0,
         caller: &onebox_service::ANONYMOUS,
         budget: limits.query_budget,
+        trigger: onebox_service::Trigger::None,
     };
     let response =
         execute::query(&Cells(Replay::Correct), method, &request.encode_to_vec(), view, &context)?;

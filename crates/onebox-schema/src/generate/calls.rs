@@ -13,6 +13,8 @@ pub(crate) fn text(model: &Model, public: &Model) -> String {
             retry_header,
             retry_if,
             at_most_once,
+            key_seconds,
+            needs_undo,
             lists,
             times,
             body,
@@ -32,6 +34,7 @@ pub(crate) fn text(model: &Model, public: &Model) -> String {
              returns: {returns:?}, refusals: &{refusals:?}, deadline_seconds: {deadline_seconds}, \
              error: {error:?}, headers: &{headers:?}, retry_header: {retry_header:?}, \
              retry_if: &{retry_if:?}, at_most_once: {at_most_once}, body: {body:?}, \
+             key_seconds: {key_seconds}, needs_undo: {needs_undo}, \
              lists: onebox_private::Lists::{lists:?}, times: onebox_private::CallTimes::{times:?}, \
              omit: &{omit:?}, with_json_name: &{renamed:?} }}.encode(&CALL_DESCRIPTORS, self)\n}}\n}}\n{parser}",
             parser = error_parser(model, call, error),

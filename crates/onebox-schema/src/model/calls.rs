@@ -30,6 +30,8 @@ pub struct OutsideCall {
     pub retry_header: String,
     pub retry_if: Vec<String>,
     pub at_most_once: bool,
+    pub key_seconds: u32,
+    pub needs_undo: bool,
     pub lists: Lists,
     pub times: Times,
     pub body: String,
@@ -41,8 +43,10 @@ pub(super) fn read(
     messages: &[MessageDescriptor],
     errors: &mut Vec<SchemaError>,
 ) -> Vec<OutsideCall> {
+    let all = Vec::from_iter(messages.iter().filter_map(options::call));
     let read = |request: &MessageDescriptor| {
-        let call = read_call(request, options::call(request)?).map_err(|it| error(request, &it));
+        let call =
+            read_call(request, options::call(request)?, &all).map_err(|it| error(request, &it));
         keep(call, errors)
     };
     messages.iter().filter_map(read).collect()
@@ -70,7 +74,14 @@ pub fn nested_fields(message: &MessageDescriptor) -> Vec<FieldDescriptor> {
     found
 }
 
-fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<OutsideCall, String> {
+fn read_call(
+    request: &MessageDescriptor,
+    options: CallOptions,
+    all: &[CallOptions],
+) -> Result<OutsideCall, String> {
+    // Without another call that changes something, no code could undo this one.
+    let is_write = |it: &&CallOptions| it.endpoint == options.endpoint && it.get.is_empty();
+    let has_other_write = all.iter().filter(is_write).count() > 1;
     let lists =
         if options.lists.is_none() && !options.form { Lists::Repeated } else { options.lists() };
     let times = options.times();
@@ -103,6 +114,8 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
         retry_header: options.retry_header,
         retry_if: options.retry_if,
         at_most_once: options.at_most_once,
+        key_seconds: options.key_seconds,
+        needs_undo: options.needs_undo.unwrap_or(verb != "GET" && has_other_write),
         lists,
         times,
         body: options.body,
@@ -113,6 +126,9 @@ fn read_call(request: &MessageDescriptor, options: CallOptions) -> Result<Outsid
 fn check_call(call: &OutsideCall) -> Result<(), String> {
     let OutsideCall { request, response, endpoint, refusals, .. } = call;
     check_retries(call)?;
+    if (1..call.deadline_seconds).contains(&call.key_seconds) {
+        return Err("its attempts would outlast its key; lower `deadline_seconds`".into());
+    }
     call.headers.iter().try_for_each(|line| check_header(line, request))?;
     if endpoint.is_empty() || !names::is_snake_case(endpoint) {
         return Err("name its endpoint in lower_snake_case, like `endpoint: \"stripe\"`".into());

@@ -62,6 +62,7 @@ fn context() -> Context<'static> {
         seed: 0,
         budget,
         caller: &onebox_service::ANONYMOUS,
+        trigger: onebox_service::Trigger::None,
     }
 }
 

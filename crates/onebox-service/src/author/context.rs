@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::storage::person::sealer::Sealer;
 use crate::values::budget::UNLIMITED;
-use crate::{ANONYMOUS, Budget, Caller, EventId, RowCounts, TenantId, Time};
+use crate::{ANONYMOUS, Budget, Caller, EventId, RowCounts, TenantId, Time, Trigger};
 
 /// The bytes that cost as much as one row.
 pub const BYTES_PER_COST: u64 = 256;
@@ -28,11 +28,13 @@ pub struct Context<'c> {
     pub budget: Budget,
     /// The sender of the request.
     pub caller: &'c Caller,
+    /// The source of the causes of timers, messages and outside calls.
+    pub trigger: Trigger<'c>,
 }
 
 /// Returns the context of `apply` for committed events.
 pub(crate) fn unlimited(tenant: TenantId, now: Time) -> Context<'static> {
-    Context { tenant, now, seed: 0, budget: UNLIMITED, caller: &ANONYMOUS }
+    Context { tenant, now, seed: 0, budget: UNLIMITED, caller: &ANONYMOUS, trigger: Trigger::None }
 }
 
 /// The encoded events of one request, in the order in which they were recorded. Callers can reuse

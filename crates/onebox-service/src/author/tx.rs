@@ -13,11 +13,13 @@ use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 
 use crate::author::added_index::AddedIndex;
+use crate::author::causes::{Causes, Places};
 use crate::author::context::{Context, RecordedEvents};
 use crate::author::personal_access::{PersonalAccess, RowUser};
 use crate::author::table::{self, Key, OlderEntries, Row};
 use crate::storage::keyspace::{self, Bytes, Direction, EachRow, PLATFORM_TABLE};
 use crate::storage::person::comparisons::Replayed;
+use crate::storage::restore_time::last_lost_id;
 use crate::storage::row_numbers::ID_COUNTER;
 use crate::storage::version::{self, FIRST_VERSION};
 use crate::values::budget::{Meter, MethodLimits, Resource};
@@ -423,6 +425,7 @@ pub struct Tx<'a> {
     ids: Ids,
     seed: u64,
     random_calls: u64,
+    pub(crate) causes: Causes<'a>,
     /// The planned time of the timer that has sent the request.
     pub(crate) planned: Option<Time>,
     pub(crate) recorded: &'a mut RecordedEvents,
@@ -433,6 +436,7 @@ pub(crate) struct ForkProgress {
     access: Access,
     ids: Ids,
     random_calls: u64,
+    places: Places,
 }
 
 impl<'a> Tx<'a> {
@@ -451,6 +455,7 @@ impl<'a> Tx<'a> {
             ids: Ids::default(),
             seed: context.seed,
             random_calls: 0,
+            causes: Causes { trigger: context.trigger, places: Places::default() },
             planned: None,
             recorded,
         }
@@ -473,7 +478,8 @@ impl<'a> Tx<'a> {
         let access = Access { meter, personal, ..Access::new(&context, self.access.version.get()) };
         let Tx { service, caller, seed, random_calls, planned, .. } = *self;
         let ids = self.ids.clone();
-        Tx { service, caller, keyspace, access, ids, seed, random_calls, planned, recorded }
+        let causes = self.causes.clone();
+        Tx { service, caller, keyspace, access, ids, seed, random_calls, causes, planned, recorded }
     }
 
     #[inline]
@@ -486,11 +492,16 @@ impl<'a> Tx<'a> {
     }
 
     pub(crate) fn into_progress(self) -> ForkProgress {
-        ForkProgress { access: self.access, ids: self.ids, random_calls: self.random_calls }
+        let Tx { access, ids, random_calls, causes, .. } = self;
+        ForkProgress { access, ids, random_calls, places: causes.places }
     }
 
     /// Continues where a fork has ended. The caller copies its rows and events.
-    pub(crate) fn adopt(&mut self, ForkProgress { access, ids, random_calls }: ForkProgress) {
+    pub(crate) fn adopt(
+        &mut self,
+        ForkProgress { access, ids, random_calls, places }: ForkProgress,
+    ) {
+        self.causes.places = places;
         if access.newest_event().0 > self.access.newest_event().0 {
             self.access.newest_event = access.newest_event;
         }
@@ -537,7 +548,7 @@ impl<'a> Tx<'a> {
         }
     }
 
-    /// Returns a new id, starting at 1 and unique within the tenant.
+    /// Returns a new id, starting at 1 and unique within the tenant. A restore skips ids.
     ///
     /// The request must record the id in an event, in a field marked `new_id`. Otherwise the
     /// request fails with INTERNAL, because the id could be assigned again.
@@ -546,7 +557,9 @@ impl<'a> Tx<'a> {
         let keyspace: &dyn Keyspace = &*self.keyspace;
         let stored = *self.ids.stored.get_or_insert_with(|| stored_counter(&self.access, keyspace));
         let last = self.ids.unrecorded.last().copied().unwrap_or(0);
+        let lost = *self.ids.lost.get_or_insert_with(|| or_abort(last_lost_id(keyspace)));
         let mut id = stored
+            .max(lost)
             .max(self.ids.created_max)
             .max(last)
             .checked_add(1)
@@ -579,6 +592,10 @@ impl<'a> Tx<'a> {
     pub(crate) fn finish(&mut self) -> Option<u64> {
         self.rows().finish();
         self.ids.unrecorded.first().copied()
+    }
+
+    pub(crate) fn seed(&self) -> u64 {
+        self.seed
     }
 
     /// Returns the short name of the service.
@@ -858,6 +875,8 @@ read_through!(Rows, Apply, self => &*self.keyspace);
 /// The new ids of one request, and the id counter of its tenant.
 #[derive(Clone, Default)]
 pub(crate) struct Ids {
+    /// The last id that a restore may have lost. `None` until the request reads it.
+    lost: Option<u64>,
     /// The id counter of the tenant before this request. `None` until it has been read.
     stored: Option<u64>,
     /// The highest new id in the events of this request, or 0.

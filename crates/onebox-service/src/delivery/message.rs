@@ -17,8 +17,8 @@ pub use crate::values::caller::Address;
 use crate::values::failure::{Abort, or_abort};
 use crate::values::identifiers::check_tenant_name;
 use crate::{
-    Apply, Code, Fault, Keyspace, KeyspaceMut, Outcome, Payload, Read, Reason, Refusal, Request,
-    Rows, Sealed, TenantId, Time,
+    Apply, Cause, Code, Fault, Keyspace, KeyspaceMut, Outcome, Payload, Read, Reason, Refusal,
+    Request, Rows, Sealed, TenantId, Time,
 };
 
 /// Bytes of a message with its reply request, and of the response in a reply.
@@ -84,9 +84,18 @@ pub struct MessageSent<P: Payload = Vec<u8>> {
     /// living person's. Only the row has it.
     #[prost(bool, tag = "6")]
     pub is_released: bool,
+    /// Absent before format 7.
+    #[prost(message, optional, tag = "7")]
+    pub cause: Option<Cause>,
+    /// The refusal of a message that is [set aside](Address::refused). Only the row has it.
+    #[prost(string, tag = "8")]
+    pub refusal: String,
+    /// The followed service, if the request is a refused event of it. Only the row has it.
+    #[prost(string, tag = "9")]
+    pub source: String,
 }
 
-/// The cause of a message.
+/// The kind of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Origin {
@@ -225,6 +234,12 @@ impl Outbox {
         self.sent - self.delivered
     }
 
+    /// Returns true if the dispatcher has messages to deliver.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.waiting() > 0 && !self.to.is_of_refused()
+    }
+
     /// Returns true if the destination has reported that it has no such tenant.
     #[must_use]
     pub fn lacks_tenant(&self) -> bool {
@@ -247,9 +262,17 @@ impl<P: Payload> MessageSent<P> {
     /// Converts the request and the reply.
     #[must_use]
     pub fn map<Q: Payload>(self, convert: impl Fn(P) -> Q) -> MessageSent<Q> {
-        let MessageSent { to, request, reply, sent_at, origin, is_released } = self;
-        let reply = reply.map(|reply| reply.map(&convert));
-        MessageSent { to, request: request.map(convert), reply, sent_at, origin, is_released }
+        MessageSent {
+            to: self.to,
+            reply: self.reply.map(|reply| reply.map(&convert)),
+            request: self.request.map(convert),
+            sent_at: self.sent_at,
+            origin: self.origin,
+            is_released: self.is_released,
+            cause: self.cause,
+            refusal: self.refusal,
+            source: self.source,
+        }
     }
 }
 
@@ -331,21 +354,36 @@ impl MessageSent<Sealed> {
         tenant: TenantId,
         now: Time,
     ) -> Result<(), Fault> {
-        let name = self.to.to_string();
+        let to = self.to.clone();
+        self.append(to, space, tenant, now).map(drop)
+    }
+
+    /// Appends this message to the outbox with an address, and returns that outbox.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn append(
+        self,
+        to: Address,
+        space: &mut dyn KeyspaceMut,
+        tenant: TenantId,
+        now: Time,
+    ) -> Result<Outbox, Fault> {
+        let name = to.to_string();
         let mut outbox = match Outbox::get(space, tenant, &name)? {
             Some(outbox) => outbox,
             None => {
                 let count = OutboxCount::of(space, tenant)? + 1;
                 OutboxCount { count }.put(space, tenant, &0)?;
-                Outbox { to: self.to.clone(), epoch: now.0, ..Outbox::default() }
+                Outbox { to, epoch: now.0, ..Outbox::default() }
             }
         };
-        if outbox.sent == outbox.delivered {
+        if outbox.sent == outbox.delivered && !outbox.to.is_of_refused() {
             delivery_rows::activate::<Outbox>(space, tenant, &name)?;
         }
         outbox.sent += 1;
         MessageSent { sent_at: now.0, ..self }.put(space, tenant, &(&name, outbox.sent))?;
-        outbox.put(space, tenant, &name)
+        outbox.put(space, tenant, &name).map(|()| outbox)
     }
 }
 
@@ -406,7 +444,8 @@ impl Tx<'_> {
         if let Some(refusal) = or_abort(message.exceeded_limit(self.keyspace(), sender)) {
             resume_unwind(Box::new(Abort::Refused(refusal)));
         }
-        self.record(message);
+        let cause = self.next_cause("message", message.request.name());
+        self.record(MessageSent { cause, ..message });
     }
 }
 

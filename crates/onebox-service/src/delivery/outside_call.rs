@@ -14,14 +14,17 @@ use crate::storage::row_numbers;
 use crate::timer::AnyRequest;
 use crate::values::failure::{Abort, or_abort};
 use crate::{
-    Apply, Code, Fault, KeyspaceMut, Outcome, Payload, Read, Refusal, ReplyRequest, Rows, Sealed,
-    TenantId, Time, Tx,
+    Apply, Cause, Code, Fault, KeyspaceMut, Outcome, Payload, Read, Refusal, ReplyRequest, Rows,
+    Sealed, TenantId, Time, Tx,
 };
 
 /// Bytes of an outside call: its request as protobuf and as text, and its reply request.
 pub const OUTSIDE_CALL_BYTES_MAX: usize = 256 * 1024;
 /// Calls of one tenant that wait for one endpoint.
 pub const WAITING_OUTSIDE_CALLS_MAX: u64 = 10_000_000;
+
+/// Seconds for which a provider remembers an idempotency key, unless the schema declares them.
+pub const KEY_SECONDS_DEFAULT: u32 = 24 * 3_600;
 
 /// A message with the option `(onebox.call)`. Generated code implements this trait.
 pub trait EndpointRequest: Message + Default {
@@ -79,6 +82,12 @@ pub struct HttpCall {
     /// No attempt follows one that may have taken effect.
     #[prost(bool, tag = "12")]
     pub at_most_once: bool,
+    /// The time for which the provider remembers a key. 0 for [`KEY_SECONDS_DEFAULT`].
+    #[prost(uint32, tag = "13")]
+    pub key_seconds: u32,
+    /// A failed run must undo the call. Only its journal stores this.
+    #[prost(bool, tag = "14")]
+    pub needs_undo: bool,
 }
 
 /// The event that makes an outside call. With [`Sealed`], it is the row of the call, which never
@@ -97,12 +106,15 @@ pub struct EndpointCalled<P: Payload = Vec<u8>> {
     /// The request as the endpoint receives it.
     #[prost(message, required, tag = "4")]
     pub http: HttpCall,
-    /// The idempotency key. It is random, because a restored cluster uses ids and numbers again.
+    /// The idempotency key.
     #[prost(string, tag = "5")]
     pub key: String,
-    /// The log time from which no attempt begins. Only the row has it.
+    /// The log time of the event, plus [`HttpCall::deadline_seconds`]. Only the row has it.
     #[prost(uint64, tag = "6")]
     pub deadline: u64,
+    /// The source of the key. Absent before format 7, whose keys are random.
+    #[prost(message, optional, tag = "7")]
+    pub cause: Option<Cause>,
 }
 
 /// The row that counts the calls of a tenant to an endpoint.
@@ -146,6 +158,12 @@ pub struct DueCall {
     /// A dispatcher has received the only permission for this attempt.
     #[prost(bool, tag = "7")]
     pub is_claimed: bool,
+    /// The log time from which no attempt begins. 0 until a failure is stored.
+    #[prost(uint64, tag = "8")]
+    pub deadline: u64,
+    /// An operator has allowed further attempts of a parked call.
+    #[prost(bool, tag = "9")]
+    pub is_released: bool,
 }
 
 /// The command that stores the results of attempts.
@@ -180,6 +198,42 @@ pub struct CallResult {
     /// The attempt has not begun. The dispatcher requests the only permission for it.
     #[prost(bool, tag = "7")]
     pub is_claim: bool,
+    /// See [`DueCall::deadline`].
+    #[prost(uint64, tag = "8")]
+    pub deadline: u64,
+    /// The call waits for an operator, for the reason in `error`.
+    #[prost(bool, tag = "9")]
+    pub parks: bool,
+}
+
+/// The command of an operator about parked calls.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallDecision {
+    /// The number of the call. 0 selects the first calls.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// A [`CallAction`].
+    #[prost(enumeration = "CallAction", tag = "2")]
+    pub action: i32,
+    /// The encoded response for [`CallAction::Complete`].
+    #[prost(bytes = "vec", tag = "3")]
+    pub response: Vec<u8>,
+}
+
+/// The action of a [`CallDecision`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum CallAction {
+    /// Changes nothing.
+    Inspect = 0,
+    /// Sends the call again, with its key.
+    Retry = 1,
+    /// Ends the call with a response.
+    Complete = 2,
+    /// Ends the call with ABORTED, because it has had no effect.
+    Refuse = 3,
+    /// Ends the call with UNKNOWN.
+    GiveUp = 4,
 }
 
 impl DeliveryRow for CallQueue {
@@ -206,6 +260,15 @@ pub(crate) fn may_be_withdrawn(refusal: &str) -> bool {
 }
 
 impl DueCall {
+    /// The time of a call that waits for an operator.
+    pub const PARKED: u64 = u64::MAX;
+
+    /// Returns true if the call waits for an operator.
+    #[must_use]
+    pub fn is_parked(&self) -> bool {
+        self.due == DueCall::PARKED
+    }
+
     /// Returns the fields of the row's key.
     #[must_use]
     pub fn key(&self) -> (&str, u64, u64) {
@@ -246,9 +309,13 @@ impl EndpointCalled {
 }
 
 impl<P: Payload> EndpointCalled<P> {
-    /// Returns the time in the key: that of the request, or of the start of the run.
+    /// Returns the earliest time at which any cluster can have made this call. A random key has the
+    /// time of its request, or of the start of its run.
     #[must_use]
-    pub fn key_time(&self) -> Option<Time> {
+    pub fn due(&self) -> Option<Time> {
+        if let Some(cause) = self.cause {
+            return Some(Time(cause.due));
+        }
         let digits = |from: usize, to| u64::from_str_radix(self.key.get(from..to)?, 16).ok();
         Some(Time(((digits(0, 8)? << 16) | digits(9, 13)?) * 1_000 + digits(15, 18)?))
     }
@@ -256,9 +323,9 @@ impl<P: Payload> EndpointCalled<P> {
     /// Converts the request and the reply.
     #[must_use]
     pub fn map<Q: Payload>(self, convert: impl Fn(P) -> Q) -> EndpointCalled<Q> {
-        let EndpointCalled { endpoint, request, reply, http, key, deadline } = self;
+        let EndpointCalled { endpoint, request, reply, http, key, deadline, cause } = self;
         let (request, reply) = (request.map(&convert), reply.map(convert));
-        EndpointCalled { endpoint, request, reply, http, key, deadline }
+        EndpointCalled { endpoint, request, reply, http, key, deadline, cause }
     }
 }
 
@@ -296,7 +363,7 @@ impl Tx<'_> {
         request: &R,
         reply: &Q,
     ) {
-        let key = (self.now(), self.random());
+        let key = CallKey::next(self, R::FULL_NAME);
         let reply = ReplyTemplate::new(AnyRequest::of(reply), Q::FIELDS);
         let call = typed_call(self, request, reply);
         record_call(self, call, key);
@@ -326,16 +393,54 @@ pub(crate) fn typed_call<R: EndpointRequest>(
     EndpointCalled::new(&R::decode(&clear[..]).expect("a value has the type of its field"), reply)
 }
 
-/// Records a call, or ends the request with a refusal. The time and the number form its key.
+/// The source of the idempotency key of a call.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct CallKey {
+    pub(crate) cause: Option<Cause>,
+    /// Replaces [`Cause::due`] with `at_most_once`, for which a signal may be a repetition, too.
+    pub(crate) due_without_signals: u64,
+    /// The time and the number that form the key without a cause.
+    pub(crate) random: (Time, u64),
+}
+
+impl CallKey {
+    /// Returns the key for the next call of a feature.
+    pub(crate) fn next(tx: &mut Tx<'_>, name: &str) -> CallKey {
+        let cause = tx.next_cause("call", name);
+        let due_without_signals = cause.map_or(0, |it| it.due);
+        CallKey { cause, due_without_signals, random: (tx.now(), tx.random()) }
+    }
+}
+
+/// The facts about an outside call that the end of its run needs.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct CallEffect {
+    /// Empty unless the call can change something at an endpoint.
+    pub(crate) endpoint: String,
+    pub(crate) needs_undo: bool,
+}
+
+/// Records a call, or ends the request with a refusal.
 pub(crate) fn record_call(
     tx: &mut Tx<'_>,
     call: Outcome<EndpointCalled>,
-    (time, random): (Time, u64),
-) {
+    CallKey { mut cause, due_without_signals, random: (time, random) }: CallKey,
+) -> CallEffect {
     let call = checked_call(tx, call);
-    let call = call.unwrap_or_else(|refusal| resume_unwind(Box::new(Abort::Refused(refusal))));
-    let key = uuid(time, random);
-    tx.record(EndpointCalled { key, ..call });
+    let mut call = call.unwrap_or_else(|refusal| resume_unwind(Box::new(Abort::Refused(refusal))));
+    let endpoint = if call.http.verb == "GET" { String::new() } else { call.endpoint.clone() };
+    let effect = CallEffect { endpoint, needs_undo: std::mem::take(&mut call.http.needs_undo) };
+    match &mut cause {
+        Some(cause) if call.http.at_most_once => cause.due = due_without_signals,
+        Some(_) => {}
+        // Release 0.4.0 would drop the field from the row.
+        None => call.http.key_seconds = 0,
+    }
+    let key = cause.map_or_else(|| uuid(time, random), Cause::idempotency_key);
+    tx.record(EndpointCalled { key, cause, ..call });
+    effect
 }
 
 fn checked_call(tx: &Tx<'_>, call: Outcome<EndpointCalled>) -> Outcome<EndpointCalled> {

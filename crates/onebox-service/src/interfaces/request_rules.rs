@@ -1,8 +1,8 @@
 //! The rules that the option `validate` enforces on new requests.
 //!
 //! The leader applies them after it has looked up the idempotency key, so a retry of an accepted
-//! request gets its response even if a rule has become stricter. Replays, timers and messages never
-//! pass them.
+//! request gets its response even if a rule has become stricter. Timers and messages pass them when
+//! they execute.
 
 use crate::{Code, Refusal, Time};
 

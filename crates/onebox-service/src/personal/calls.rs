@@ -229,6 +229,9 @@ impl Sealer {
     pub fn scrub_foreign(&self, text: &str) -> String {
         match text {
             "" | RETURNED => text.to_owned(),
+            // Code parses the reason of a refusal with a body in JSON.
+            _ if self.has_missed_values() && text.starts_with('{') => "{}".to_owned(),
+            _ if self.has_missed_values() && text.starts_with('[') => "[]".to_owned(),
             _ if self.has_missed_values() => "a person of the request is erased".to_owned(),
             _ => self.scrub(text),
         }

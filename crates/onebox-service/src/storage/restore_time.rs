@@ -1,11 +1,49 @@
-//! Reads the log time of the last restore, recovery or promotion.
+//! Reads the log times of the last restore, recovery or promotion, and of the last pause.
 //!
 //! Invariant: work of a tenant that began after this time exists in no lost entry. Earlier work may
 //! have continued in the original cluster without a trace in this log.
 
+use prost::Message;
+
 use super::keyspace::{self, PLATFORM_TABLE};
-use super::row_numbers::RESTORED_AT;
+use super::row_numbers::{INTERRUPTION, RESTORED_AT};
 use crate::{Fault, Keyspace, TenantId, Time};
+
+/// The row of a partition about its last loss and its last pause, from format 7 on.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Interruption {
+    /// The log time of the last entry before the loss.
+    #[prost(uint64, tag = "1")]
+    pub lost_from: u64,
+    /// No lost entry has given a higher id to any tenant.
+    #[prost(uint64, tag = "2")]
+    pub last_lost_id: u64,
+    /// The log time at which the last pause of outgoing work began.
+    #[prost(uint64, tag = "3")]
+    pub paused_at: u64,
+    /// The log time at which the last pause ended.
+    #[prost(uint64, tag = "4")]
+    pub resumed_at: u64,
+}
+
+impl Interruption {
+    /// Reads the row. All fields are 0 without one.
+    ///
+    /// # Errors
+    /// As for [`of`].
+    ///
+    /// # Panics
+    /// The row is invalid.
+    pub fn read(space: &dyn Keyspace) -> Result<Interruption, Fault> {
+        let key = keyspace::key(TenantId::PLATFORM, PLATFORM_TABLE, INTERRUPTION, &());
+        let row = space.get(&key)?.unwrap_or_default();
+        Ok(Interruption::decode(&row[..]).expect("rows of the platform are valid"))
+    }
+}
+
+pub(crate) fn last_lost_id(space: &dyn Keyspace) -> Result<u64, Fault> {
+    Ok(Interruption::read(space)?.last_lost_id)
+}
 
 /// Returns the time that applies to a tenant.
 ///

@@ -150,6 +150,10 @@ row_numbers! {
     LAST_LOGIN = 106 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
     /// The key of the page tokens of a tenant that has moved.
     PAGE_KEY = 107 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
+    /// Short hashes of the idempotency keys that have taken effect, by bucket.
+    USED_KEYS = 111 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
+    /// The run that a request with an idempotency key has started, by the cause of that request.
+    RUN_OF_KEY = 112 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
 
     // Rows of the platform's tenant, which belong to the whole partition.
 
@@ -255,4 +259,6 @@ row_numbers! {
     ROW_DEFAULTS = 108 => Stays, Remains, Impersonal, Skipped, Free, Unaffected, Dropped;
     /// The keys of the timers of the last Rust build that has led.
     TIMER_KEYS = 109 => Stays, Remains, Impersonal, Skipped, Free, Unaffected, Kept;
+    /// The beginning of the last loss, the last lost id, and the times of the last pause.
+    INTERRUPTION = 110 => Stays, Remains, Impersonal, Skipped, Free, Unaffected, Kept;
 }

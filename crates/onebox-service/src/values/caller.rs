@@ -86,6 +86,7 @@ pub fn is_own_role(role: &str) -> bool {
 const SERVICE_PREFIX: &str = "service:";
 
 const PARKED_TENANT: &str = ".parked";
+const REFUSED_TENANT: &str = ".refused";
 
 /// A tenant of a service.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
@@ -111,10 +112,21 @@ impl Address {
         Address::new(service, PARKED_TENANT)
     }
 
+    /// Returns the name of the outbox in which a tenant keeps the refused messages that have no reply.
+    /// Nothing delivers them.
+    pub fn refused(service: &str) -> Address {
+        Address::new(service, REFUSED_TENANT)
+    }
+
+    /// Returns true for the result of [`Address::refused`].
+    pub fn is_of_refused(&self) -> bool {
+        self.tenant == REFUSED_TENANT
+    }
+
     /// Returns the tenant that receives the messages of `sender` to this destination.
     pub fn receiver<'a>(&'a self, sender: &'a str) -> &'a str {
         match &self.tenant[..] {
-            "" | PARKED_TENANT => sender,
+            "" | PARKED_TENANT | REFUSED_TENANT => sender,
             name => name,
         }
     }

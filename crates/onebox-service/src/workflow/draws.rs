@@ -42,7 +42,7 @@ pub(super) struct Purpose<'p> {
     pub(super) clear: &'p [u8],
     /// The data without its personal values.
     pub(super) blank: &'p [u8],
-    /// The form of the data that determines a new number: blank, by the marks of that time.
+    /// The part of the data that determines a new number. Only a run without a cause has one.
     pub(super) source: &'p [u8],
     /// A hash of the persons of its values, if each value has exactly one.
     pub(super) persons: Option<u64>,

@@ -6,6 +6,7 @@ use std::cell::RefMut;
 use std::pin::{Pin, pin};
 use std::task::{Context, Waker};
 
+use super::effects::{self, Debts};
 use super::erased_calls;
 use super::error::{FlowError, FlowResult};
 use super::flow::Flow;
@@ -15,7 +16,7 @@ use super::wake::{Wake, WakeAction};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::person::comparisons::Replayed;
 use crate::workflow::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
-use crate::{Code, Duration, Read, Refusal, Time, Tx};
+use crate::{Duration, Read, Refusal, Time, Tx};
 
 /// The execution of a workflow's function. Its result is encoded.
 pub type Execution<'f> = Pin<Box<dyn Future<Output = FlowResult<Vec<u8>>> + 'f>>;
@@ -28,7 +29,8 @@ pub struct Definition<'d> {
     pub retention: Duration,
     /// Begins the function with the first entry of the journal.
     pub function: &'d dyn for<'f> Fn(&'f Flow<'_>, Entry) -> Execution<'f>,
-    /// Takes the last steps of a cancelled function, before the compensations.
+    /// Takes the last steps of a cancelled function, before the compensations. Returns its result if
+    /// the function has needed no further wait.
     pub clean_up: &'d dyn for<'f> Fn(&'f Flow<'_>) -> Execution<'f>,
 }
 
@@ -67,6 +69,7 @@ pub(super) fn advance<'t>(
         tx.cancel_encoded(Wake::request(&event.run, WakeAction::Result, step));
     }
     if let Some(request) = continuation {
+        event.run.cause = flow.causes.into_inner().of_run().map(|it| it.child(&[b"next run"]));
         event = continued(event.run, tx.now(), request, received.untaken.into_iter().chain(inputs));
         tx.record(Wake::timer(&event.run, WakeAction::Continue, tx.now()));
     }
@@ -121,6 +124,8 @@ fn feed(flow: &Flow<'_>, mut future: Pin<&mut dyn Future<Output = ()>>) {
     loop {
         flow.replay.borrow().check_wait(flow.compensations.registered.get());
         let Some(input) = flow.replay.borrow_mut().next_input() else { return };
+        flow.causes.borrow_mut().note_input(&input);
+        flow.effects.borrow_mut().note_input(&input);
         flow.received.borrow_mut().add(input);
         if future.as_mut().poll(context).is_ready() || continues(flow) {
             break;
@@ -136,31 +141,67 @@ fn feed(flow: &Flow<'_>, mut future: Pin<&mut dyn Future<Output = ()>>) {
 /// function without a wait would otherwise never receive it.
 fn continues(flow: &Flow<'_>) -> bool {
     let mut continuation = flow.continuation.borrow_mut();
-    let inputs = &flow.replay.borrow().inputs;
-    continuation.take_if(|_| inputs.iter().any(|input| input.kind() == EntryKind::Cancel));
+    continuation.take_if(|_| flow.replay.borrow().is_cancellation_waiting());
     continuation.is_some()
 }
 
 async fn drive(workflow: &Definition<'_>, flow: &Flow<'_>) {
     let function = (workflow.function)(flow, input(flow, &[EntryKind::Start]).await);
     let end = first(input(flow, &[EntryKind::Cancel]), function).await;
-    match end {
+    let error = match end {
         Either::Left(_) => {
-            fail(flow, FlowError::new(Code::Aborted.name(), "the run was cancelled"));
-            // The run ends as cancelled, also after a refused step of its cleanup.
-            drop((workflow.clean_up)(flow).await);
+            fail(flow, FlowError::cancelled());
+            match (workflow.clean_up)(flow).await {
+                // A stored run that has not ended here is from release 0.4.0, and compensates.
+                Ok(response) if !flow.replay.borrow().is_replaying() => {
+                    return complete(flow, response);
+                }
+                // The run ends as cancelled, also after a refused step of its cleanup.
+                Ok(_) | Err(_) => FlowError::cancelled(),
+            }
         }
         Either::Right(Err(error)) => {
             erased_calls::check(flow, &error);
-            fail(flow, error);
+            fail(flow, error.clone());
+            error
         }
-        Either::Right(Ok(response)) => {
-            run_of(flow).response = response;
-            return run_of(flow).set_state(RunState::Completed);
+        Either::Right(Ok(response)) => return complete(flow, response),
+    };
+    let debts = flow.effects.borrow().debts(&error, &flow.received.borrow());
+    if !compensate(flow).await {
+        settle(flow, &debts).await;
+    }
+    run_of(flow).set_state(RunState::Failed);
+}
+
+fn complete(flow: &Flow<'_>, response: Vec<u8>) {
+    let run = &mut *run_of(flow);
+    (run.refusal, run.reason) = Default::default();
+    run.response = response;
+    run.set_state(RunState::Completed);
+}
+
+/// Parks a failed run whose call is still in effect, until an operator skips that call.
+async fn settle(flow: &Flow<'_>, debts: &Debts) {
+    loop {
+        let unpaid = flow.effects.borrow().unpaid(debts, &flow.received.borrow());
+        let is_waiting = |number: &u64| !flow.received.borrow().results.contains_key(number);
+        if let Some(number) = unpaid.iter().map(|(number, _)| *number).find(is_waiting) {
+            drop(flow.step::<()>(number).await);
+        } else if unpaid.is_empty() || is_skipped(flow, effects::problem(&unpaid)).await {
+            return;
         }
     }
-    compensate(flow).await;
-    run_of(flow).set_state(RunState::Failed);
+}
+
+/// Parks a compensating run until an operator decides. Returns false after a retry.
+async fn is_skipped(flow: &Flow<'_>, problem: String) -> bool {
+    run_of(flow).problem = problem;
+    run_of(flow).has_failed_compensation = true;
+    run_of(flow).set_state(RunState::Parked);
+    let decision = input(flow, &[EntryKind::Retry, EntryKind::Skip]).await;
+    unpark(&mut run_of(flow), RunState::Compensating);
+    decision.kind() == EntryKind::Skip
 }
 
 fn fail(flow: &Flow<'_>, error: FlowError) {
@@ -186,7 +227,9 @@ fn without_handles(tx: &Tx<'_>, mut refusal: Refusal) -> Refusal {
     refusal
 }
 
-async fn compensate(flow: &Flow<'_>) {
+/// Returns true if an operator has skipped a compensation, and has thus taken over the cleanup.
+async fn compensate(flow: &Flow<'_>) -> bool {
+    let mut has_skipped = false;
     while let Some((number, undo)) = flow.compensations.pop() {
         if number == 1 && mutant("compensation skipped") {
             continue;
@@ -195,18 +238,15 @@ async fn compensate(flow: &Flow<'_>) {
         loop {
             flow.mark(Entry::new(EntryKind::Compensation, &number.to_string()));
             let Err(error) = undo(flow).await else { break };
-            run_of(flow).problem = format!("compensation {number} has failed with {error}");
-            run_of(flow).has_failed_compensation = true;
-            run_of(flow).set_state(RunState::Parked);
-            let decision = input(flow, &[EntryKind::Retry, EntryKind::Skip]).await;
-            unpark(&mut run_of(flow), RunState::Compensating);
-            if decision.kind() == EntryKind::Skip {
+            if is_skipped(flow, format!("compensation {number} has failed with {error}")).await {
+                has_skipped = true;
                 break;
             }
             let was_refused = |step| flow.received.borrow().was_refused(step);
             flow.replay.borrow_mut().draws.retry_compensation(was_refused);
         }
     }
+    has_skipped
 }
 
 /// Returns the event that replaces a journal by a new request and the unread signals.

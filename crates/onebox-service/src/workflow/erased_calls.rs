@@ -20,7 +20,7 @@ use crate::{Fault, Keyspace, Reason, Sealed};
 /// Ends the execution if the function has failed with the error of such a call.
 pub(super) fn check(flow: &Flow<'_>, error: &FlowError) {
     let replay = flow.replay.borrow();
-    if replay.is_replaying() || replay.inputs.iter().any(|it| it.kind() == EntryKind::Cancel) {
+    if replay.is_replaying() || replay.is_cancellation_waiting() {
         return;
     }
     let received = flow.received.borrow();

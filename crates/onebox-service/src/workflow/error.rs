@@ -8,6 +8,9 @@ use crate::{Code, Refusal, RefusalMessage};
 /// The result of a step, a compensation or a workflow.
 pub type FlowResult<T> = Result<T, FlowError>;
 
+/// The reason of the error with which `within` ends.
+pub(super) const DEADLINE_PASSED: &str = "a deadline of the workflow has passed";
+
 /// A refusal as a journal stores it. `into()` converts a refusal of the schema.
 #[derive(Clone)]
 pub struct FlowError {
@@ -22,6 +25,10 @@ pub struct FlowError {
 impl FlowError {
     pub(super) fn new(refusal: &str, reason: &str) -> FlowError {
         FlowError { refusal: refusal.to_owned(), reason: reason.to_owned(), original: None }
+    }
+
+    pub(super) fn cancelled() -> FlowError {
+        FlowError::new(Code::Aborted.name(), "the run was cancelled")
     }
 
     /// Returns true for this refusal of a schema: `error.is::<NotEnoughStock>()`.

@@ -11,6 +11,8 @@ use std::rc::Rc;
 
 use prost::Message;
 
+use super::causes::StepCauses;
+use super::effects::Effects;
 use super::error::{FlowError, FlowResult};
 use super::personal::{open_request, seal_result};
 use super::replay::{Replay, stop};
@@ -19,12 +21,16 @@ use super::uncertain_keys;
 use super::wake::{Wake, WakeAction};
 use crate::author::nested;
 use crate::delivery::message::{MessageSent, ReplyTemplate};
-use crate::delivery::outside_call::{EndpointCalled, EndpointRequest, record_call, typed_call};
+use crate::delivery::outside_call::{
+    CallEffect, CallKey, EndpointCalled, EndpointRequest, record_call, typed_call,
+};
+use crate::simulation_hooks::mutant::mutant;
 use crate::timer::TimerSet;
 use crate::values::failure::catch_value_taken;
 use crate::workflow::journal::{Entry, EntryKind, Run, RunState};
 use crate::{
-    Apply, Caller, Duration, Event, Outcome, Read, Request, Sendable, Time, Timestamp, To, Tx,
+    Apply, Caller, Code, Duration, Event, Format, Outcome, Read, Refusal, Request, Sendable, Time,
+    Timestamp, To, Tx,
 };
 
 /// A request that [`Flow::call`] accepts. The compiler infers `Via`.
@@ -36,9 +42,9 @@ pub trait Callable<Via>: Message + Sized {
     /// True for the request of an endpoint.
     #[doc(hidden)]
     const IS_OUTSIDE: bool = false;
-    /// Sends the request. `key` is for an idempotency key.
+    /// Sends the request.
     #[doc(hidden)]
-    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64));
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: CallKey) -> CallEffect;
     /// Calls another tenant. An endpoint has no tenants.
     #[doc(hidden)]
     fn call_tenant<'f>(&self, flow: &'f Flow<'_>, _tenant: &str) -> Step<'f, Self::Response> {
@@ -49,8 +55,9 @@ pub trait Callable<Via>: Message + Sized {
 impl<R: Sendable<Response: Message + Default + 'static>> Callable<MessageSent> for R {
     type Response = R::Response;
     const CALL_NAME: &'static str = R::FULL_NAME;
-    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, _: (Time, u64)) {
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, _: CallKey) -> CallEffect {
         send_message(tx, To::SameTenant, self, reply);
+        CallEffect::default()
     }
     fn call_tenant<'f>(&self, flow: &'f Flow<'_>, tenant: &str) -> Step<'f, Self::Response> {
         flow.call_tenant(tenant, self)
@@ -61,9 +68,9 @@ impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     type Response = R::Response;
     const CALL_NAME: &'static str = R::FULL_NAME;
     const IS_OUTSIDE: bool = true;
-    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: (Time, u64)) {
+    fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: CallKey) -> CallEffect {
         let call = typed_call(tx, self, reply);
-        record_call(tx, call, key);
+        record_call(tx, call, key)
     }
 }
 
@@ -105,6 +112,10 @@ impl Compensations {
         }));
     }
 
+    fn has_waiting(&self) -> bool {
+        !self.waiting.borrow().is_empty()
+    }
+
     /// Removes the newest compensation, and returns it with its number.
     pub(super) fn pop(&self) -> Option<(usize, Compensation)> {
         let mut all = self.waiting.borrow_mut();
@@ -120,6 +131,8 @@ pub struct Flow<'a> {
     pub(super) replay: RefCell<Replay>,
     pub(super) received: RefCell<Received>,
     pub(super) compensations: Compensations,
+    pub(super) causes: RefCell<StepCauses>,
+    pub(super) effects: RefCell<Effects>,
     /// The entries of all sleeps.
     pub(super) sleeps: RefCell<Vec<u64>>,
     /// Those of them for which the function has stopped waiting in this execution.
@@ -135,6 +148,8 @@ impl<'a> Flow<'a> {
         Flow {
             id: replay.event.run.id,
             caller: tx.caller(),
+            causes: RefCell::new(StepCauses::new(replay.event.run.cause)),
+            effects: RefCell::default(),
             tx: RefCell::new(tx),
             replay: RefCell::new(replay),
             received: RefCell::default(),
@@ -170,17 +185,32 @@ impl<'a> Flow<'a> {
         &self,
         mut step: Entry,
         is_outside: bool,
-        send: impl FnOnce(&mut Tx<'_>, ReplyTemplate, (Time, u64)),
+        send: impl FnOnce(&mut Tx<'_>, ReplyTemplate, CallKey) -> CallEffect,
     ) -> u64 {
-        let random = {
+        let number = {
             let tx = self.transaction();
             self.replay.borrow_mut().draw_key(&tx, &mut step)
         };
         if is_outside {
-            uncertain_keys::check(&self.transaction(), &self.replay.borrow(), &step);
+            uncertain_keys::check(self, &self.transaction(), &step);
         }
-        let entry = self.take_step(step, |tx, run, _| {
-            send(tx, Wake::reply(run), (Time(run.started_at), random));
+        let entry = self.take_step(step, |tx, run, step| {
+            let causes = self.causes.borrow();
+            // The retry of a compensation draws the number of its earlier call again.
+            let place = [step.name.as_bytes(), &number.to_le_bytes()];
+            let mut cause = causes.of_run().map(|it| it.child(&place));
+            if mutant("key depends on the time of its step") {
+                cause = cause.map(|it| it.child(&[&tx.now().0.to_le_bytes()]));
+            }
+            let key = CallKey {
+                cause,
+                due_without_signals: causes.due_without_signals,
+                random: (Time(run.started_at), number),
+            };
+            let effect = send(tx, Wake::reply(run), key);
+            if run.format >= Format::V7.0 {
+                CallEffect { endpoint: step.endpoint, needs_undo: step.needs_undo } = effect;
+            }
         });
         entry.number
     }
@@ -313,6 +343,13 @@ impl<'a> Flow<'a> {
         self.compensations.add(undo);
     }
 
+    /// Declares that the effects so far stay, even if the run fails later. Drops the compensations
+    /// that are registered.
+    pub fn keep_effects(&self) {
+        self.compensations.waiting.borrow_mut().clear();
+        self.effects.borrow_mut().keep();
+    }
+
     /// Returns the error with which the function has failed. Only a compensation sees one.
     pub fn failure(&self) -> Option<FlowError> {
         let run = &self.replay.borrow().event.run;
@@ -332,7 +369,8 @@ impl<'a> Flow<'a> {
     }
 
     /// Begins the function again with this request and an empty journal. The run keeps its id and
-    /// its unread signals. It drops its compensations, and the results of unfinished calls.
+    /// its unread signals, and drops the results of unfinished calls. It is parked if it has
+    /// compensations, so call [`Flow::keep_effects`] first.
     ///
     /// # Errors
     /// None, because the future never completes.
@@ -348,6 +386,15 @@ impl<'a> Flow<'a> {
         let run = &self.replay.borrow().event.run;
         assert_eq!(name, run.workflow, "a run can continue only as its own workflow");
         assert!(run.state() == RunState::Running, "a compensation cannot continue as a new run");
+        let is_cancelled = self.replay.borrow().is_cancellation_waiting();
+        if self.compensations.has_waiting() && !is_cancelled && !self.replay.borrow().is_replaying()
+        {
+            stop(Refusal::platform(
+                Code::FailedPrecondition,
+                "a new run would drop the compensations of this one; if its effects stay, call \
+                 `flow.keep_effects()` before `continue_as` (`keepEffects` in TypeScript)",
+            ));
+        }
         self.continuation.replace(Some(request));
     }
 
@@ -394,6 +441,7 @@ impl<'a> Flow<'a> {
             tx.record(TimerSet { at: Some(at.into()), request, ..TimerSet::default() });
         });
         self.sleeps.borrow_mut().push(entry.number);
+        self.causes.borrow_mut().note_sleep(&entry);
         entry.number
     }
 
@@ -405,11 +453,15 @@ impl<'a> Flow<'a> {
     ) -> Entry {
         let mut tx = self.transaction();
         self.replay.borrow().align(&tx, &mut step);
-        if let Some(stored) = self.replay.borrow_mut().stored(&step) {
-            return stored;
-        }
-        effect(&mut tx, &self.replay.borrow().event.run, &mut step);
-        self.replay.borrow_mut().append(tx.now(), step)
+        let stored = self.replay.borrow_mut().stored(&step);
+        let cause = self.causes.borrow_mut().take_place(&step, stored.is_none());
+        let entry = stored.unwrap_or_else(|| {
+            tx.set_cause(cause);
+            effect(&mut tx, &self.replay.borrow().event.run, &mut step);
+            self.replay.borrow_mut().append(tx.now(), step)
+        });
+        self.effects.borrow_mut().note_step(&entry);
+        entry
     }
 
     fn transaction(&self) -> RefMut<'_, Tx<'a>> {

@@ -9,8 +9,8 @@ use crate::delivery::delivery_rows::DeliveryRow;
 use crate::storage::row_numbers;
 use crate::values::identifiers::PLATFORM_EVENT_ID_MIN;
 use crate::{
-    Apply, Caller, Event, EventId, Fault, Keyspace, KeyspaceMut, Payload, Read, Reason, Rows,
-    Sealed, TenantId,
+    Apply, Caller, Cause, Event, EventId, Fault, Keyspace, KeyspaceMut, Payload, Read, Reason,
+    Rows, Sealed, TenantId,
 };
 
 /// Entries in the journal of a workflow's run. Compensations may use as many again.
@@ -95,7 +95,7 @@ pub struct Run<P: Payload = Vec<u8>> {
     /// True if the run is parked because a compensation has failed.
     #[prost(bool, tag = "16")]
     pub has_failed_compensation: bool,
-    /// The source of the run's random numbers and idempotency keys.
+    /// The source of the run's random numbers.
     #[prost(fixed64, tag = "17")]
     pub seed: u64,
     /// The format in which the run began, or 0 if it has only taken steps under the rules of release
@@ -117,6 +117,12 @@ pub struct Run<P: Payload = Vec<u8>> {
     /// False if an older release has shown clear personal values to the function, and not handles.
     #[prost(bool, tag = "23")]
     pub has_handles: bool,
+    /// The source of the keys of its calls. A run from before format 7 derives them from `seed`.
+    #[prost(message, optional, tag = "24")]
+    pub cause: Option<Cause>,
+    /// The cause of the request that has started the run, if it had an idempotency key.
+    #[prost(message, optional, tag = "25")]
+    pub keyed_request: Option<Cause>,
 }
 
 /// The kind of an entry. An *input* comes from outside, and a *step* from the function.
@@ -183,6 +189,12 @@ pub struct Entry<P: Payload = Vec<u8>> {
     /// The number of inputs that the function had received before a step.
     #[prost(uint64, tag = "12")]
     pub inputs: u64,
+    /// The endpoint at which a call can change something. Empty in a run from before format 7.
+    #[prost(string, tag = "13")]
+    pub endpoint: String,
+    /// See [`HttpCall::needs_undo`](crate::outside_call::HttpCall::needs_undo).
+    #[prost(bool, tag = "14")]
+    pub needs_undo: bool,
 }
 
 /// A row of the index of the runs that have not ended. Its key is `(is_parked, id)`.
@@ -191,6 +203,35 @@ pub struct OpenRun {
     /// The id of the run.
     #[prost(uint64, tag = "1")]
     pub id: u64,
+}
+
+/// The row that finds a run by its [`Run::keyed_request`], for as long as the run exists.
+#[derive(Clone, PartialEq, Message)]
+pub struct RunOfKey {
+    /// The id of the run.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// See [`Cause::fingerprint`].
+    #[prost(fixed64, tag = "2")]
+    pub fingerprint: u64,
+}
+
+impl DeliveryRow for RunOfKey {
+    const INDEX: u32 = row_numbers::RUN_OF_KEY;
+}
+
+impl RunOfKey {
+    /// Returns the row for the cause of a request.
+    ///
+    /// # Errors
+    /// The fault of reading a row.
+    pub fn find(space: &dyn Keyspace, tenant: TenantId, of: Cause) -> Result<Option<Self>, Fault> {
+        RunOfKey::get(space, tenant, &RunOfKey::key(of))
+    }
+
+    fn key(cause: Cause) -> (u64, u64) {
+        ((cause.id() >> 64) as u64, cause.id() as u64)
+    }
 }
 
 /// The event that stores a run, and appends to its journal.
@@ -263,6 +304,8 @@ impl<P: Payload> Run<P> {
             accepted_restore: self.accepted_restore,
             edition: self.edition,
             has_handles: self.has_handles,
+            cause: self.cause,
+            keyed_request: self.keyed_request,
         }
     }
 
@@ -329,6 +372,8 @@ impl<P: Payload> Entry<P> {
             until: self.until,
             tenant: self.tenant,
             inputs: self.inputs,
+            endpoint: self.endpoint,
+            needs_undo: self.needs_undo,
         }
     }
 
@@ -366,6 +411,10 @@ impl WorkflowAdvanced {
     pub(crate) fn write(self, space: &mut dyn KeyspaceMut, tenant: TenantId) -> Result<(), Fault> {
         let (id, run) = (self.run.id, self.run.map(Sealed::from_stored));
         let before = Run::get(space, tenant, &id)?;
+        if let Some(cause) = run.keyed_request.filter(|_| before.is_none()) {
+            let row = RunOfKey { id, fingerprint: cause.fingerprint };
+            row.put(space, tenant, &RunOfKey::key(cause))?;
+        }
         let mut dropped = before.as_ref().map_or(0..0, |it| it.first..it.next.min(run.first));
         dropped.try_for_each(|number| Entry::delete(space, tenant, &(id, number)))?;
         let (old_key, new_key) = (before.and_then(|it| it.index_key()), run.index_key());
@@ -396,10 +445,15 @@ impl Apply for WorkflowAdvanced {
 
 impl Apply for WorkflowExpired {
     fn apply(self, rows: &mut Rows<'_>) {
-        let Some(Run { id, first, next, .. }) = find_run(rows, self.run) else { return };
+        let Some(Run { id, first, next, keyed_request, .. }) = find_run(rows, self.run) else {
+            return;
+        };
         let tenant = rows.tenant();
         rows.write_directly((next - first + 1) as usize, |space| {
             (first..next).try_for_each(|number| Entry::delete(space, tenant, &(id, number)))?;
+            if let Some(cause) = keyed_request {
+                RunOfKey::delete(space, tenant, &RunOfKey::key(cause))?;
+            }
             Run::delete(space, tenant, &id)
         });
     }

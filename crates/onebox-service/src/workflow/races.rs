@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
-use super::error::FlowResult;
+use super::error::{DEADLINE_PASSED, FlowResult};
 use super::flow::Flow;
 use super::step::{Either, first};
 use crate::{Code, Duration, Refusal, Time};
@@ -56,8 +56,7 @@ impl Flow<'_> {
             match winner.await {
                 Either::Left(result) => Ok(result),
                 Either::Right(()) => {
-                    let reason = "a deadline of the workflow has passed";
-                    Err(Refusal::platform(Code::DeadlineExceeded, reason).into())
+                    Err(Refusal::platform(Code::DeadlineExceeded, DEADLINE_PASSED).into())
                 }
             }
         }

@@ -59,6 +59,10 @@ impl Replay {
         self.received <= self.event.run.consumed
     }
 
+    pub(super) fn is_cancellation_waiting(&self) -> bool {
+        self.inputs.iter().any(|input| input.kind() == EntryKind::Cancel)
+    }
+
     /// Returns a random number for the next step.
     pub(super) fn draw(&mut self, name: &str) -> u64 {
         let step = self.due_step().map_or(self.event.run.next, |step| step.number);
@@ -69,7 +73,12 @@ impl Replay {
     pub(super) fn draw_key(&mut self, tx: &Tx<'_>, call: &mut Entry) -> u64 {
         let is_replaying = self.is_replaying();
         let step = self.due_step().map_or(self.event.run.next, |step| step.number);
-        let draw = |purpose: Purpose<'_>| self.draws.draw(self.event.run.seed, step, purpose);
+        let run = &self.event.run;
+        let draw = |purpose: Purpose<'_>| match run.cause {
+            // The data can have a new id, so only the number of earlier calls of the type counts.
+            Some(_) => self.draws.draw(0, step, Purpose { source: &[], ..purpose }),
+            None => self.draws.draw(run.seed, step, purpose),
+        };
         if is_replaying {
             self.sealed.draw_stored(self.steps.front().unwrap_or(call), draw)
         } else {

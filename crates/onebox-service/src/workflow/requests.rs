@@ -10,6 +10,7 @@ use prost::Message;
 use prost::encoding::{self, bytes, string, uint64};
 
 use super::driver::{Definition, Execution};
+use super::error::FlowError;
 use super::flow::Flow;
 use super::replay::stop;
 use super::step::data_of;
@@ -17,15 +18,17 @@ use super::wake::{Wake, WakeAction};
 use super::{Workflow, WorkflowMethod, driver, inbox, opening, uncertain_keys};
 use crate::author::context::RecordedEvents;
 use crate::author::nested;
+use crate::author::tx::Access;
 use crate::storage::overlay::Overlay;
 use crate::storage::person::older::Unnamed;
 use crate::storage::person::sealer::Sealer;
 use crate::values::failure::{Abort, guarded, or_abort};
 use crate::workflow::journal::{
-    Entry, EntryKind, Room, Run, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
+    Entry, EntryKind, Room, Run, RunOfKey, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
 };
 use crate::{
-    Apply, Code, Failure, Outcome, Read, Reader, Reason, Refusal, Request, Sealed, Time, Tx, format,
+    Apply, Cause, Code, Failure, Keyspace, Outcome, Read, Reader, Reason, Refusal, Request, Sealed,
+    TenantId, Time, Tx, format,
 };
 
 /// Microseconds until a run that a temporary refusal or a full outbox has parked tries again.
@@ -47,7 +50,7 @@ fn definition<W: Workflow>() -> Definition<'static> {
         Box::pin(async move { Ok(run.await?.encode_to_vec()) })
     }
     fn clean_up<'f>(_: &'f Flow<'_>) -> Execution<'f> {
-        Box::pin(async { Ok(Vec::new()) })
+        Box::pin(async { Err(FlowError::cancelled()) })
     }
     Definition {
         request: W::Request::NAME,
@@ -59,6 +62,11 @@ fn definition<W: Workflow>() -> Definition<'static> {
 
 /// Like [`start`], with an encoded request.
 pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> Run {
+    let cause = tx.cause();
+    let keyed_request = cause.filter(|it| it.fingerprint != 0);
+    if let Some(run) = keyed_request.and_then(|it| earlier_run(tx, it)) {
+        return run;
+    }
     let format = or_abort(format::active(tx.keyspace()));
     let caller = tx.caller();
     let mut event = WorkflowAdvanced::of(Run {
@@ -71,6 +79,8 @@ pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> R
         seed: tx.random(),
         format: format.0,
         has_handles: true,
+        cause: cause.map(|it| it.child(&[b"run"])),
+        keyed_request,
         ..Run::default()
     });
     event.append(tx.now(), Entry { data, ..Entry::new(EntryKind::Start, "") });
@@ -78,6 +88,18 @@ pub fn start_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, data: Vec<u8>) -> R
         nested::run(tx, caller, |tx| Ok::<_, Infallible>(driver::advance(workflow, tx, event)));
     let Ok(run) = advance;
     run
+}
+
+/// Returns the run of a request whose stored response has expired.
+fn earlier_run(tx: &Tx<'_>, request: Cause) -> Option<Run> {
+    let row = or_abort(RunOfKey::find(tx.keyspace(), tx.tenant(), request))?;
+    Some(opened(tx.access(), (tx.keyspace(), tx.tenant()), find_run(tx, row.id)?))
+}
+
+fn opened(access: &Access, place: (&dyn Keyspace, TenantId), run: Run<Sealed>) -> Run {
+    let fields = access.personal.as_ref().map(|it| it.sealer.borrow().fields);
+    let mut sealer = fields.map(|fields| Sealer::new(fields, place.1));
+    or_abort(opening::open_run(sealer.as_mut(), place, Unnamed::Show, (run, Vec::new()))).0
 }
 
 /// Executes a wake.
@@ -193,12 +215,7 @@ pub fn visible_run(reader: &Reader<'_>, (method, request): (&str, &str), id: u64
         let is_own = !caller.name.is_empty() && run.caller == caller.name;
         run.workflow == request && (is_own || caller.has_role("admin"))
     };
-    let opened = |run| {
-        let fields = reader.access().personal.as_ref().map(|it| it.sealer.borrow().fields);
-        let mut sealer = fields.map(|fields| Sealer::new(fields, reader.tenant()));
-        let place = (reader.keyspace(), reader.tenant());
-        or_abort(opening::open_run(sealer.as_mut(), place, Unnamed::Show, (run, Vec::new()))).0
-    };
+    let opened = |run| opened(reader.access(), (reader.keyspace(), reader.tenant()), run);
     find_run(reader, id).filter(is_visible).map(opened).ok_or_else(|| {
         let message = format!("{method} has no run {id} of this caller; it may have expired");
         Refusal::platform(Code::NotFound, message)

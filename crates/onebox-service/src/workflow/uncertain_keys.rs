@@ -1,10 +1,14 @@
 //! Parks a restored run before a call whose idempotency key may differ from that of the lost call.
 //!
-//! Calls that differ only in personal values receive their keys by order, which a restore can change.
-//! Invariant: until an operator accepts the risk, a restored run sends at most the first of them, and
-//! only if its person is certain, and no erasure has changed its body.
+//! The calls of one type receive their keys by order. Results can arrive in another order after a
+//! restore, so two concurrent helpers could swap their keys. In a run from before format 7, this
+//! concerns only the calls that differ in nothing but personal values.
+//!
+//! Invariant: until an operator accepts the risk, a restored run sends a call only if its order and its
+//! person are certain, and no erasure has changed its body.
 
-use super::replay::{Replay, stop};
+use super::flow::Flow;
+use super::replay::stop;
 use crate::person::erased_at;
 use crate::storage::person::envelope::{is_envelope, without_header};
 use crate::storage::person::sealer::Sealer;
@@ -13,12 +17,24 @@ use crate::workflow::journal::{Entry, Run};
 use crate::{Failure, Fault, Keyspace, Read, Reason, Time, Tx, restore_time};
 
 /// Ends the execution unless the key that the run has just drawn for an outside call is safe.
-pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
+pub(super) fn check(flow: &Flow<'_>, tx: &Tx<'_>, call: &Entry) {
+    let replay = flow.replay.borrow();
     let run = &replay.event.run;
-    if replay.is_replaying() || !(replay.draws.depends_on_order || is_envelope(&call.data)) {
+    if replay.is_replaying() {
         return;
     }
-    let Some(restored_at) = unaccepted_restore(tx, run) else { return };
+    let depends_on_order = match run.cause {
+        Some(_) => {
+            flow.effects.borrow().has_overtaken_call(replay.received, &flow.received.borrow())
+        }
+        None => replay.draws.depends_on_order,
+    };
+    if !depends_on_order && !is_envelope(&call.data) {
+        return;
+    }
+    let causes = flow.causes.borrow();
+    let is_lost = |restored_at: &Time| causes.due_without_signals <= restored_at.0;
+    let Some(restored_at) = unaccepted_restore(tx, run).filter(is_lost) else { return };
     if tx.with_sealer(|sealer, space| Ok(has_lost_a_person(sealer, space, call, restored_at)?))
         == Some(true)
     {
@@ -29,11 +45,11 @@ pub(super) fn check(tx: &Tx<'_>, replay: &Replay, call: &Entry) {
             call.name
         )));
     }
-    if replay.draws.depends_on_order {
+    if depends_on_order {
         stop(Reason::CallKeysUncertain.refusal(format!(
-            "the calls `{}` of this run differ only in personal values, so a restore may have \
+            "the keys of the calls `{}` depend on the order of results, so a restore may have \
              swapped their idempotency keys; look up the lost calls at the provider; `retry` this \
-             run by its id if it makes them for the same persons in the same order, or else \
+             run by its id if there are none, or if it makes them in the same order, or else \
              `abandon` it",
             call.name
         )));

@@ -15,7 +15,7 @@ pub use super::requests::{encode_response, resume_run, start_run, visible_run};
 use super::step::check_success;
 use super::wake::Wake;
 use crate::delivery::message::{MessageSent, ReplyTemplate};
-use crate::delivery::outside_call::{EndpointCalled, prepared_request, record_call};
+use crate::delivery::outside_call::{CallEffect, EndpointCalled, prepared_request, record_call};
 use crate::timer::AnyRequest;
 use crate::workflow::journal::{Entry, EntryKind};
 use crate::{EventInfo, Outcome, Time, To, Tx};
@@ -25,7 +25,10 @@ pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
     let step = Entry { tenant: message.to.tenant.clone(), ..call_entry(&message.request) };
     let send = |tx: &mut Tx<'_>, reply| send_encoded(tx, to, message, reply);
     match to {
-        To::SameTenant => flow.take_call(step, false, |tx, reply, _| send(tx, reply)),
+        To::SameTenant => flow.take_call(step, false, |tx, reply, _| {
+            send(tx, reply);
+            CallEffect::default()
+        }),
         To::Tenant(_) => flow.take_step(step, |tx, run, _| send(tx, Wake::reply(run))).number,
     }
 }
@@ -38,7 +41,7 @@ pub fn call_endpoint(
 ) -> u64 {
     flow.take_call(call_entry(request), true, |tx, reply, key| {
         let value = prepared_request(tx, request.name(), request.value.clone());
-        record_call(tx, call(AnyRequest::new(request.name(), value), reply), key);
+        record_call(tx, call(AnyRequest::new(request.name(), value), reply), key)
     })
 }
 

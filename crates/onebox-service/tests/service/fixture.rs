@@ -187,7 +187,14 @@ pub(crate) const UNLIMITED: Budget = Budget {
 
 pub(crate) fn context(budget: Budget) -> Context<'static> {
     let caller = &onebox_service::ANONYMOUS;
-    Context { tenant: TenantId(3), now: Time(1000), seed: 42, budget, caller }
+    Context {
+        tenant: TenantId(3),
+        now: Time(1000),
+        seed: 42,
+        budget,
+        caller,
+        trigger: onebox_service::Trigger::None,
+    }
 }
 
 /// Runs a feature and returns its outcome and its events. Does not undo writes after a failure.

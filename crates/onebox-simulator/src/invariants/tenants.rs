@@ -10,6 +10,7 @@ pub(crate) mod clear_values;
 pub(crate) mod history;
 pub(crate) mod keys_live_their_time;
 pub(crate) mod messages_execute_once;
+pub(crate) mod money_moves_once;
 pub(crate) mod persons;
 pub(crate) mod records_execute_once;
 pub(crate) mod runs_continue;
@@ -137,8 +138,8 @@ impl Tenant {
             Told::Provide(key, ..) => self.history.outside_calls.has(key),
             Told::Completed(_) | Told::Respond(..) => *at < lost_at,
         });
-        let Provider { unclear, spent, .. } = std::mem::take(&mut self.provider);
-        self.provider = Provider { unclear, spent, ..Provider::default() };
+        let Provider { unclear, spent, books, .. } = std::mem::take(&mut self.provider);
+        self.provider = Provider { unclear, spent, books, ..Provider::default() };
         let mut receipts = std::mem::take(&mut self.receipts);
         for (_, told) in &self.journal {
             if let Told::NextCall(_, operation, _) | Told::Completed(operation) = told {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_service::webhook;
 
+use crate::invariants::tenants::money_moves_once::Books;
 use crate::random::Random;
 use crate::workload::{Call, ProviderCall, ProviderResponse, Workload};
 
@@ -18,6 +19,7 @@ pub(crate) struct Provider {
     pub(crate) unclear: BTreeSet<String>,
     /// The keys of the calls with `at_most_once` that must not arrive again, even after a restore.
     pub(crate) spent: BTreeSet<String>,
+    pub(crate) books: Books,
     /// The webhooks that the provider will send, by the key that a gateway derives from their id.
     pub(crate) webhooks: BTreeMap<String, PendingWebhook>,
     /// The provider has given up a webhook that a quota keeps out.

@@ -89,7 +89,14 @@ impl Request {
         space: &dyn Keyspace,
     ) -> Option<Outcome<Vec<u8>>> {
         let tenant = onebox_replica::tenant(space, &self.tenant).ok()??;
-        let context = Context { tenant, now: self.now, seed: 0, budget, caller: &self.caller };
+        let context = Context {
+            tenant,
+            now: self.now,
+            seed: 0,
+            budget,
+            caller: &self.caller,
+            trigger: onebox_service::Trigger::None,
+        };
         match execute::query(service, self.method, &self.body, space, &context) {
             Ok(response) => Some(Ok(response)),
             Err(Failure::Refused(refusal)) if !refusal.kind.is_empty() => Some(Err(refusal)),

@@ -73,10 +73,9 @@ impl Session {
         })
     }
 
-    /// Runs the `finally` blocks of a cancelled function.
+    /// Lets a cancelled function receive the results of its calls, and runs its `finally` blocks.
     fn clean_up<'f>(self: Rc<Self>, flow: &'f Flow<'_>) -> Execution<'f> {
         Box::pin(async move {
-            self.flow.borrow_mut().output = None;
             let begun = self.enter(Entry::CleanUp, [], &mut Scope::Workflow(flow)).map(drop);
             self.finish(flow, begun).await
         })
@@ -177,6 +176,7 @@ impl Session {
             }
             Operation::Failure => return self.settled(flow.failure().map(Err), None),
             Operation::HasChange => return Ok(machine.boolean(flow.has_change(&self.text(first)?))),
+            Operation::KeepEffects => flow.keep_effects(),
             Operation::ContinueAs => untyped::continue_as(flow, &self.request(arguments)?.1),
             Operation::Complete => {
                 let output = self.flow.borrow().output;

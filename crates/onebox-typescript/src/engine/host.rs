@@ -194,7 +194,7 @@ impl Session {
             },
             (
                 RunId | Call | Sleep | Result | Transact | ExpectSignal | TakeSignal | Compensate
-                | Failure | HasChange | ContinueAs | Complete | Fail | ResultArrival
+                | Failure | HasChange | KeepEffects | ContinueAs | Complete | Fail | ResultArrival
                 | SignalArrival | DropSleep | Rejections,
                 scope,
             ) => match scope {

@@ -26,7 +26,7 @@ functions! {
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased
     OpenPersonal ContinueWith Group LogIn LogOut EndLogins
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
-    HasChange ContinueAs Complete Fail
+    HasChange KeepEffects ContinueAs Complete Fail
     ResultArrival SignalArrival DropSleep Rejections
 }
 

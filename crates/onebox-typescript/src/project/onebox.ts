@@ -305,8 +305,9 @@ export type TimerKey<Key> = { readonly timerKey: Key };
 type Timed<T, Key> = Method<T, unknown> & { readonly timer?: "declared"; readonly timerKey?: Key };
 /** The default of an omitted field would select another timer. */
 type WithKey<T, Key> = Input<T> & NoInfer<{ [Field in Key & string]: unknown }>;
-/** `every` repeats a timer. With `catchUp`, it also fires for each time that it has missed. */
-type Repetition = { every?: Duration; catchUp?: boolean };
+/** After an outage, a timer with `catchUp` fires for each missed time, and otherwise once. */
+type Missed = { catchUp: boolean };
+type Repetition = { every?: Duration } & Partial<Missed>;
 export type Weekday = `${"mon" | "tues" | "wednes" | "thurs" | "fri" | "satur" | "sun"}day`;
 /** Local times, such as `at: "09:30"`. A month that lacks a day uses its last day. */
 export type Calendar = { at: string; timeZone: string } & (
@@ -346,7 +347,7 @@ export interface Tx extends Reader {
     calendar: Calendar,
     method: Timed<T, Key>,
     request: Stored<T, Given, WithKey<T, Key>>,
-    how?: { catchUp?: boolean },
+    how: Missed,
   ): Timestamp;
   /** Cancels the timer with the key of this request. */
   cancel<T, Key = never>(method: Timed<T, Key>, request: WithKey<T, Key>): void;
@@ -485,10 +486,12 @@ export interface Flow {
   ): Step<{ [Name in keyof S]?: Awaited<S[Name]> extends void ? true : Awaited<S[Name]> }>;
   /** Registers work for a failed or cancelled run. The newest runs first. */
   compensate(undo: () => unknown): void;
+  /** Lets the effects so far stay, even if the run fails later, and drops the compensations. */
+  keepEffects(): void;
   failure(): FlowError | undefined;
   /** Returns false if the run has passed this place with code that lacked this call. */
   hasChange(name: string): boolean;
-  /** Begins the run again with an empty journal. */
+  /** Begins the run again with an empty journal. With compensations, call `keepEffects` first. */
   continueAs<T, Given = unknown>(
     method: Method<T, unknown>,
     request: Stored<T, Given>,

@@ -76,6 +76,8 @@ pub(super) fn load(model: &Model, public: &Model, shapes: &mut Shapes) -> BTreeM
             retry_header: leak(&public.retry_header),
             retry_if: Vec::from_iter(public.retry_if.iter().map(|it| leak(it))).leak(),
             at_most_once: public.at_most_once,
+            key_seconds: public.key_seconds,
+            needs_undo: public.needs_undo,
             lists: lists_of(public.lists),
             times: times_of(public.times),
             body: leak(&public.body),

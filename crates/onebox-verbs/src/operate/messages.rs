@@ -7,6 +7,8 @@ use onebox_admin::{
     ReturnMessages, Seek, SeekSource, Skip, SkipMessages, Source,
 };
 
+use onebox_service::Address;
+
 use crate::admin_api::AdminApi;
 use crate::context::Context;
 use crate::target::TenantTarget;
@@ -27,7 +29,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Action {
-    /// Makes the destination refuse the waiting messages up to a number
+    /// Gives up the waiting or refused messages up to a number
     Skip {
         #[arg(help = DESTINATION)]
         destination: String,
@@ -45,7 +47,7 @@ enum Action {
         #[arg(long, conflicts_with = "destination")]
         missing: bool,
     },
-    /// Continues a delivery that is parked, because its request did not end
+    /// Continues a parked delivery, or sends the first 256 refused messages again
     Retry {
         #[arg(help = DESTINATION)]
         destination: String,
@@ -100,7 +102,11 @@ fn refuse<O>(api: &AdminApi, operation: O, name: &str, through: u64) -> Result<O
 where
     O: Operation<Request = Skip, Response = MessageStatus>,
 {
-    let is_returning = |row: &Outbox| O::NAME == ReturnMessages::NAME || row.is_tenant_missing;
+    let is_returning = |row: &Outbox| {
+        O::NAME == ReturnMessages::NAME
+            || row.is_tenant_missing
+            || Address::parse(&row.to).is_of_refused()
+    };
     loop {
         let status = api.call_for(name, operation, &Skip { through })?;
         if status.outboxes.first().is_none_or(|row| !is_returning(row) || row.delivered >= through)

@@ -1,27 +1,83 @@
-//! `outside-calls`: lists the calls of a tenant that wait for their endpoints.
+//! `outside-calls`: lists the calls of a tenant that wait for their endpoints, and decides parked ones.
 
 use std::process::ExitCode;
 
-use onebox_admin::{Empty, ListOutsideCalls, OutsideCallList};
+use onebox_admin::{
+    CallDecision, CallDecisionAction, DecideCalls, DecidedCalls, Empty, ListOutsideCalls,
+    OutsideCall, OutsideCallList,
+};
 
+use crate::admin_api::AdminApi;
 use crate::context::Context;
-use crate::target::Target;
-use crate::terminal::{Form, grouped, table};
+use crate::target::TenantTarget;
+use crate::terminal::{Form, grouped, table, with_details};
 
-/// Lists the calls that wait for outside endpoints
+/// Lists the calls that wait for outside endpoints, and decides parked ones
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     form: Form,
-    /// Tenant of the calls
-    #[arg(long, default_value = "default")]
-    tenant: String,
     #[command(flatten)]
-    target: Target,
+    target: TenantTarget,
+    #[command(subcommand)]
+    action: Option<Action>,
+}
+
+#[derive(clap::Subcommand)]
+enum Action {
+    /// Ends a parked call that the provider has executed
+    Complete {
+        /// The name of the endpoint
+        endpoint: String,
+        /// The number of the call, as listed
+        number: u64,
+        /// The provider's JSON of the result
+        #[arg(long)]
+        response: String,
+    },
+    /// Sends parked calls that the provider has not executed
+    Retry(Calls),
+    /// Ends parked calls that the provider has not executed, with ABORTED
+    Refuse(Calls),
+    /// Ends parked calls with UNKNOWN, after which their runs can compensate
+    GiveUp(Calls),
+}
+
+#[derive(clap::Args)]
+struct Calls {
+    /// The name of the endpoint
+    endpoint: String,
+    /// The number of the call, as listed
+    #[arg(required_unless_present = "all")]
+    number: Option<u64>,
+    /// The first 256 parked calls to the endpoint
+    #[arg(long, conflicts_with = "number")]
+    all: bool,
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let operator = arguments.target.operator(context, &arguments.tenant)?;
+    let of = |action, Calls { endpoint, number, .. }: &Calls| {
+        (endpoint.clone(), CallDecision { action, number: *number, response: None })
+    };
+    let (endpoint, decision) = match &arguments.action {
+        None => return list(context, arguments),
+        Some(Action::Retry(calls)) => of(CallDecisionAction::Retry, calls),
+        Some(Action::Refuse(calls)) => of(CallDecisionAction::Refuse, calls),
+        Some(Action::GiveUp(calls)) => of(CallDecisionAction::GiveUp, calls),
+        Some(Action::Complete { endpoint, number, response }) => {
+            let (action, response) = (CallDecisionAction::Complete, Some(response.clone()));
+            (endpoint.clone(), CallDecision { action, number: Some(*number), response })
+        }
+    };
+    let api = AdminApi::new(context, &arguments.target)?;
+    let decided: DecidedCalls = api.call_for(&endpoint, DecideCalls, &decision)?;
+    arguments.form.print(&decided, || format!("decided calls: {}\n", decided.numbers.len()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn list(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
+    let TenantTarget { node, tenant } = &arguments.target;
+    let operator = node.operator(context, tenant.as_deref().unwrap_or("default"))?;
     let list = operator.call(ListOutsideCalls, Empty {})?;
     arguments.form.print(&list, || as_text(&list))?;
     Ok(ExitCode::SUCCESS)
@@ -32,15 +88,23 @@ fn as_text(list: &OutsideCallList) -> String {
         .endpoints
         .iter()
         .map(|it| [it.name.clone(), grouped(it.calls), grouped(it.waiting), grouped(it.unknown)]);
-    let queues = table(["endpoint", "calls", "waiting", "outcome unknown"], queues);
-    if list.calls.is_empty() {
-        return queues;
+    let mut text = table(["endpoint", "calls", "waiting", "outcome unknown"], queues);
+    let (parked, due): (Vec<_>, Vec<_>) = list.calls.iter().cloned().partition(|it| it.is_parked);
+    if !parked.is_empty() {
+        text += "\nThe first parked calls. Look up each key at the provider, and `complete`, `retry` \
+                 or `refuse` the call:\n";
     }
-    let calls = list
-        .calls
-        .iter()
-        .cloned()
-        .map(|it| [it.request, it.key, it.deadline, it.failures.to_string(), it.error]);
-    let calls = table(["request", "key", "deadline", "failures", "last error"], calls);
-    format!("{queues}\nThe calls that are due first:\n{calls}")
+    for OutsideCall { endpoint, number, request, key, content, error, .. } in parked {
+        let details = [("request", content), ("cause", error)];
+        text +=
+            &with_details(format!("{endpoint} {number}: {request} with the key {key}"), &details);
+    }
+    if !due.is_empty() {
+        let calls = due
+            .into_iter()
+            .map(|it| [it.request, it.key, it.deadline, it.failures.to_string(), it.error]);
+        let calls = table(["request", "key", "deadline", "failures", "last error"], calls);
+        text += &format!("\nThe calls that are due first:\n{calls}");
+    }
+    text
 }

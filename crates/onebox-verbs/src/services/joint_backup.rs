@@ -63,7 +63,14 @@ pub(super) fn run(
         Verb::Backup(arguments) => return back_up(&members, arguments),
         Verb::Restore(arguments) => return restore(program, members, arguments),
         Verb::Pause(it) => (&it.target, |it| it.call(PauseOutgoing, Empty {}), pause::PAUSED),
-        Verb::Resume(it) => (&it.target, |it| it.call(ResumeOutgoing, Empty {}), pause::RESUMED),
+        Verb::Resume(it) if it.dry_run => {
+            (&it.target, |it| pause::list_backlog(it).map(|()| Empty {}), "")
+        }
+        Verb::Resume(it) => (
+            &it.target,
+            |it| pause::list_backlog(it).and_then(|()| it.call(ResumeOutgoing, Empty {})),
+            pause::RESUMED,
+        ),
     };
     for ((service, settings), at) in members.iter().zip(addresses(&members, target)?) {
         command(&Operator::new(service.schema(), settings, at)).map_err(of(service))?;

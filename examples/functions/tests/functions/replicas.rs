@@ -87,7 +87,14 @@ impl Replicas {
         let response = if self.service.schema().info(M::ID).read_only {
             let tenant = onebox_replica::tenant(self.state(), self.tenant).unwrap().unwrap();
             let budget = Limits::default().query_budget;
-            let context = Context { tenant, now: NOW, seed: 0, budget, caller: &self.caller };
+            let context = Context {
+                tenant,
+                now: NOW,
+                seed: 0,
+                budget,
+                caller: &self.caller,
+                trigger: onebox_service::Trigger::None,
+            };
             match execute::query(&*self.service, M::ID, &body, self.state(), &context) {
                 Ok(response) => Ok(response),
                 Err(Failure::Refused(refusal)) => Err(refusal),

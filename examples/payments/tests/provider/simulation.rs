@@ -73,6 +73,19 @@ fn the_simulation_finds_a_second_attempt_of_a_call_that_is_sent_at_most_once() {
     }
 }
 
+#[test]
+fn the_books_reveal_a_new_key_after_a_restore() {
+    enable_mutant("key depends on the time of its step");
+    let found = (1..=100).find_map(|seed| match simulate(seed, &[Disaster]).verdict {
+        Verdict::Passed => None,
+        Verdict::Violated(failed) | Verdict::Stuck(failed) => Some((seed, failed)),
+    });
+    enable_mutant("");
+    let (seed, failed) = found.expect("a restore loses the call of a run");
+    assert_eq!(failed.invariant, "money moves once", "seed {seed}: {}", failed.message);
+    assert_eq!(simulate(seed, &[Disaster]).verdict, Verdict::Passed, "seed {seed}");
+}
+
 #[expect(clippy::disallowed_types, reason = "the test starts the binary")]
 fn assert_passes_through(seed: u64, path: &str) {
     let line = format!("simulate --seed {seed} --seeds 1 --duration 10s --rate 60");

@@ -30,6 +30,7 @@ const CONTEXT: Context = Context {
         new_ids_max: 10_000,
         key_bytes_max: 1024,
     },
+    trigger: onebox_service::Trigger::None,
 };
 
 /// A method whose messages implement `Debug` and can be compared.

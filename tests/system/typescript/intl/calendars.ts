@@ -7,7 +7,7 @@ const calendar: Calendar = { every: "week", on: "sunday", at: "02:30", timeZone:
 const request = { text: "bill" };
 
 feature(Pay, (tx, { text }) => ({
-  text: `${tx.scheduleOn(tx.now(), { ...calendar, timeZone: text }, Note, request)}`,
+  text: `${tx.scheduleOn(tx.now(), { ...calendar, timeZone: text }, Note, request, { catchUp: false })}`,
 }));
 
 const first = time("2024-03-31T01:30:00Z");

@@ -68,7 +68,14 @@ impl Club {
         let request =
             service.request_from_json(method, request.to_string().as_bytes(), &[]).unwrap();
         let budget = onebox_node::Settings::default().limits().budget;
-        let context = Context { tenant: TENANT, now: Time(1), seed: 0, budget, caller: &ANONYMOUS };
+        let context = Context {
+            tenant: TENANT,
+            now: Time(1),
+            seed: 0,
+            budget,
+            caller: &ANONYMOUS,
+            trigger: onebox_service::Trigger::None,
+        };
         let mut rows = self.rows.clone();
         let recorded = &mut RecordedEvents::default();
         let response = execute::execute(service, method, &request, &mut rows, &context, recorded)?;

@@ -72,6 +72,7 @@ impl Preview {
             seed: 0,
             budget: self.limits.budget,
             caller: &caller,
+            trigger: onebox_service::Trigger::None,
         };
         Trial { preview: self, schema, types: EventTypes::of(schema), context }.run()
     }

@@ -229,6 +229,7 @@ impl<'f> Formatter<'f> {
             Box::new(SealedEvent { id: event.id.0, data: data.clone(), persons: Vec::new() })
         });
         Ok(Some(Box::new(CommittedEvent {
+            time: 0,
             json: self.cloud_event(event, &id, &name, &json).into(),
             id: id.into(),
             sequence: event.number,

@@ -4,15 +4,17 @@
 //! further result finds no call, so there is exactly one reply.
 
 mod claims;
+pub(crate) mod decisions;
 
 use onebox_service::delivery::DeliveryResponse;
 use onebox_service::delivery_rows::{DeliveryRow, deactivate};
 use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::{Code, KeyspaceMut, Service};
+use onebox_service::{Code, KeyspaceMut, Sealed, Service};
 use prost::Message;
 
+use self::claims::Claim;
 use super::replies::Replies;
 use super::{Scope, shortened};
 use crate::capabilities::seam::{
@@ -38,7 +40,7 @@ pub struct CallList {
     /// The endpoints that the tenant has called.
     #[prost(message, repeated, tag = "1")]
     pub queues: Vec<CallQueue>,
-    /// The calls of each endpoint that are due first.
+    /// The first parked calls of each endpoint, and those that are due first.
     #[prost(message, repeated, tag = "2")]
     pub calls: Vec<ListedCall>,
 }
@@ -55,9 +57,12 @@ pub struct ListedCall {
     /// The idempotency key.
     #[prost(string, tag = "3")]
     pub key: String,
-    /// The log time of the deadline.
+    /// The log time of the deadline, or 0 if it has not begun.
     #[prost(uint64, tag = "4")]
     pub deadline: u64,
+    /// The clear request as the endpoint receives it, if the call is parked and has no personal values.
+    #[prost(string, tag = "5")]
+    pub content: String,
 }
 
 impl Command for ListCalls {
@@ -77,11 +82,20 @@ impl Command for ListCalls {
         // The schema bounds the number of endpoints.
         let (queues, mut calls) = (CallQueue::all(state, tenant, usize::MAX)?, Vec::new());
         for CallQueue { endpoint, .. } in &queues {
-            let all = (&(endpoint, 0_u64), &(endpoint, u64::MAX));
-            for next in DueCall::range(state, tenant, all, LISTED_CALLS_MAX)? {
+            let due = (&(endpoint, 0_u64), &(endpoint, DueCall::PARKED));
+            let mut rows = decisions::parked(state, (tenant, endpoint), 0, LISTED_CALLS_MAX)?;
+            rows.extend(DueCall::range(state, tenant, due, LISTED_CALLS_MAX)?);
+            for next in rows {
                 let call = EndpointCalled::get(state, tenant, &(endpoint, next.number))?;
-                let EndpointCalled { request, key, deadline, .. } = call.unwrap_or_default();
-                calls.push(ListedCall { next, request: request.name().to_owned(), key, deadline });
+                let EndpointCalled { request, key, http, .. } = call.unwrap_or_default();
+                let content = match next.is_parked() && !http.path.is_empty() {
+                    true => {
+                        shortened(format!("{} {} {}", http.verb, http.path, http.body).trim_end())
+                    }
+                    false => String::new(),
+                };
+                let (request, deadline) = (request.name().to_owned(), next.deadline);
+                calls.push(ListedCall { next, request, key, deadline, content });
             }
         }
         Ok(Response::done(&CallList { queues, calls }))
@@ -104,14 +118,15 @@ pub(crate) fn store_results(
     let waited = queue.waiting;
     let reply = |space: &mut dyn KeyspaceMut, replies: &mut Replies, call, receipt: &Receipt| {
         let origin = replies.origin_of(space, tenant, &call, receipt)?;
-        let EndpointCalled { request, reply, http, .. } = call;
-        let sent = MessageSent { request, reply: Some(reply), ..MessageSent::default() };
+        let EndpointCalled { request, reply, http, cause, .. } = call;
+        let sent = MessageSent { request, reply: Some(reply), cause, ..MessageSent::default() };
         let reply =
             replies.reply_to(space, (service, tenant), (sent, Some(&http.returns)), receipt)?;
         replies.send(space, scope, reply.expect("a call has a reply"), origin)
     };
     let mut claimed_calls = Vec::new();
-    for CallResult { number, due, key, receipt, error, delay, is_claim } in results {
+    for result in results {
+        let CallResult { number, due, key, mut receipt, mut error, delay, mut parks, .. } = result;
         // After a restore, another call can have the same number.
         let call = EndpointCalled::get(space, tenant, &(name, number))?;
         let Some(call) = call.filter(|call| call.key == key) else { continue };
@@ -122,28 +137,37 @@ pub(crate) fn store_results(
             }
             continue;
         };
-        let receipt = if is_claim { claims::refusal(space, scope, &call, &row)? } else { receipt };
-        if is_claim && receipt.is_none() {
-            let row = DueCall { is_claimed: true, ..row };
-            row.put(space, tenant, &row.key())?;
-            claimed_calls.push(number);
-            continue;
+        match result.is_claim.then(|| claims::decide(space, scope, &call, &row)).transpose()? {
+            None => {}
+            Some(Claim::Ends(result)) => receipt = Some(result),
+            Some(Claim::Parks(reason)) => (parks, error) = (true, reason.to_owned()),
+            Some(Claim::Granted) => {
+                let row = DueCall { is_claimed: true, ..row };
+                row.put(space, tenant, &row.key())?;
+                claimed_calls.push(number);
+                continue;
+            }
         }
+        // A dispatcher of release 0.4.0 sends no deadline.
+        let deadline = if result.deadline == 0 { call.deadline } else { result.deadline };
         DueCall::delete(space, tenant, &row.key())?;
         let is_outdated = receipt.as_ref().is_some_and(|it| {
             it.refusal.is_empty()
                 && !call.http.at_most_once
-                && now.0.saturating_add(delay) < call.deadline
+                && !row.is_parked()
+                && now.0.saturating_add(delay) < deadline
                 && !active.can_read_result(call.request.name(), &it.response)
         });
         let error = if is_outdated { OUTDATED_RESULT } else { &error };
         let Some(receipt) = receipt.filter(|_| !is_outdated) else {
-            let next = now.0.saturating_add(delay).min(call.deadline).max(now.0);
+            let next = now.0.saturating_add(delay).min(deadline).max(now.0);
             // The time identifies the attempt, so it must change.
-            let (due, failures) = (next + u64::from(next == due), row.failures.saturating_add(1));
+            let due = if parks { DueCall::PARKED } else { next + u64::from(next == due) };
+            let failures = row.failures.saturating_add(1);
             let row = DueCall {
                 due,
                 failures,
+                deadline,
                 error: shortened(&replies.scrub(space, tenant, &call, error)?),
                 stored_at: now.0,
                 is_claimed: false,
@@ -167,4 +191,10 @@ pub(crate) fn store_results(
         }
     }
     Ok(DeliveryResponse { claimed_calls, ..DeliveryResponse::default() })
+}
+
+/// Returns the result of a call that may have taken effect.
+fn unknown_outcome(call: &EndpointCalled<Sealed>, cause: &str) -> Receipt {
+    let reason = format!("the call {} may have taken effect: {cause}", call.key);
+    Receipt { refusal: Code::Unknown.name().to_owned(), reason, ..Receipt::default() }
 }

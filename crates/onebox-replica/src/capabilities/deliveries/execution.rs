@@ -21,18 +21,20 @@ use onebox_service::message::{
 use onebox_service::mutant::mutant;
 use onebox_service::personal::{self, Opener, Sealer};
 use onebox_service::pushed::with_active;
+use onebox_service::timer::AnyRequest;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use onebox_service::workflow::Wake;
 use onebox_service::{
-    Address, Caller, Code, Event, Fault, MethodId, Reason, Refusal, Sealed, TenantId,
+    Address, Caller, Cause, Code, Event, Fault, MethodId, Reason, Refusal, Sealed, TenantId, Time,
+    Trigger,
 };
 use prost::Message;
 
 use super::inboxes::OpenInbox;
 use super::parking::Parking;
 use super::replies::Replies;
-use super::{Scope, calls, consumers, doubts, outboxes, shortened, subscriptions};
+use super::{Scope, calls, consumers, doubts, outboxes, refused, shortened, subscriptions};
 use crate::capabilities::seam::{CommandError, EntryContext, refuse, refuse_for};
 use crate::limits::{SUBSCRIPTIONS_MAX, TURN_MICROS_MAX};
 use crate::log::entry::NewRecord;
@@ -53,7 +55,11 @@ pub(super) struct Incoming<'i> {
     pub(super) tenant: TenantId,
     pub(super) tenant_name: &'i str,
     pub(super) from: &'i Address,
+    /// The followed service, if the tenant repeats a refused event of it. Otherwise empty.
+    pub(super) source: &'i str,
     pub(super) number: u64,
+    /// Identifies the request among those of its sender.
+    pub(super) cause: Cause,
     /// The full name of the request.
     pub(super) name: &'i str,
     pub(super) body: &'i [u8],
@@ -160,8 +166,8 @@ fn run_operation(
     match operation {
         Some(Operation::List(())) => Ok(DeliveryResponse {
             subscriptions: Subscription::all(space, scope.tenant, SUBSCRIPTIONS_MAX)?,
-            // The outboxes of replies and of parked messages can exceed the limit.
-            outboxes: Outbox::all(space, scope.tenant, OUTBOXES_MAX + 2)?,
+            // The outboxes of replies, of parked and of refused messages can exceed the limit.
+            outboxes: Outbox::all(space, scope.tenant, OUTBOXES_MAX + 3)?,
             sources: Source::all(space, scope.tenant, usize::MAX)?,
             ..DeliveryResponse::default()
         }),
@@ -195,6 +201,9 @@ fn run_operation(
         },
         Some(Operation::CallResults(results)) => {
             calls::store_results(space, scope, (&*entry.writer.service, replies), results)
+        }
+        Some(Operation::DecideCalls(decision)) => {
+            calls::decisions::execute(space, scope, (&*entry.writer.service, replies), decision)
         }
         Some(Operation::Receive(batch)) => receive(entry, scope, &batch, log, replies),
         Some(Operation::Follow(events)) => follow(entry, scope, events, log),
@@ -250,7 +259,12 @@ fn receive(
             tenant,
             tenant_name,
             from: &batch.from,
+            source: &row.source,
             number,
+            cause: message.cause.unwrap_or_else(|| {
+                let [number, time] = [number, message.sent_at].map(u64::to_le_bytes);
+                Cause::new(&[outbox_name.as_bytes(), &number, &time], Time(message.sent_at))
+            }),
             name: message.request.name(),
             // The row also has the persons of the values.
             body: match personal::is_envelope(row.request.value.as_stored()) {
@@ -339,22 +353,32 @@ fn follow(
     }
     let from = Address::new(scope.name, scope.tenant_name);
     let (mut executed, rows_before) = (0, entry.writer.rows_used);
+    let mut refused = Vec::new();
     for event in page.events.iter().take(BATCH_MAX) {
         let incoming = Incoming {
             tenant: scope.tenant,
             tenant_name: scope.tenant_name,
             from: &from,
+            source: "",
             number: event.sequence,
+            // A restored service gives the sequences of its lost events to new ones.
+            cause: Cause::resendable(
+                &[b"event", &event.sequence.to_le_bytes(), &event.time.to_le_bytes()],
+                if event.time == 0 { scope.now } else { scope.now.min(Time(event.time)) },
+            ),
             name: &String::from_utf8_lossy(&event.name),
             body: &event.data,
             has_reply: false,
             origin: Origin::Sent,
             skip: None,
         };
-        match execute_incoming(entry, &incoming) {
+        let receipt = match execute_incoming(entry, &incoming) {
             Err(CommandError::Refused(_)) if executed > 0 => break,
             receipt => receipt?,
         };
+        if !receipt.refusal.is_empty() {
+            refused.push((as_message(entry, &incoming)?, receipt));
+        }
         executed += 1;
         if must_end_batch(entry, rows_before) {
             break;
@@ -364,7 +388,29 @@ fn follow(
     let position = if is_complete { page.next } else { page.events[executed - 1].position() };
     let mut source = Source { position, ..Source::default() };
     source.set_error(shortened(&error), reason_number);
-    store_source(&mut LoggedKeyspace { space: &mut entry.writer.state, log }, scope, source)
+    let service = entry.writer.service.schema().name;
+    let space = &mut LoggedKeyspace { space: &mut entry.writer.state, log };
+    for (message, receipt) in refused {
+        refused::keep(space, (service, scope), message, &receipt)?;
+    }
+    store_source(space, scope, source)
+}
+
+/// Returns a followed event as a message of the tenant to itself.
+fn as_message(
+    entry: &EntryContext<'_>,
+    event: &Incoming<'_>,
+) -> Result<MessageSent<Sealed>, Fault> {
+    let schema = entry.writer.service.schema();
+    let method = schema.feature_of_request(event.name).expect("its feature has refused the event");
+    let request = logged_request(entry, event, method, None, None)?.into_stored().into_owned();
+    Ok(MessageSent {
+        to: Address::new(schema.name, ""),
+        request: AnyRequest::new(event.name, request).map(Sealed::from_stored),
+        cause: Some(event.cause),
+        source: event.from.service.clone(),
+        ..MessageSent::default()
+    })
 }
 
 /// Returns true if the entry is full, or if the batch has used the time or the rows of a turn.
@@ -383,7 +429,11 @@ pub(super) fn execute_incoming(
     incoming: &Incoming<'_>,
 ) -> Result<Receipt, CommandError> {
     let Incoming { tenant, from, number, name, .. } = *incoming;
-    let (caller, savepoint) = (from.caller(), entry.writer.state.savepoint());
+    let caller = match incoming.source {
+        "" => from.caller(),
+        source => Address::new(source, incoming.tenant_name).caller(),
+    };
+    let savepoint = entry.writer.state.savepoint();
     let mut recorded = RecordedEvents::default();
     let (method, mut result) = if let Some(refusal) = incoming.skip.clone() {
         (None, Err(Failure::Refused(refusal)))
@@ -521,6 +571,7 @@ fn run_incoming(
         let message = format!("{} is a webhook, and cannot be a message", incoming.name);
         return Err(refused(Code::PermissionDenied, message));
     }
+    let now = entry.writer.open.time;
     // No gateway has checked the rules of the fields.
     let body = match incoming.is_wake(entry.writer.service.schema().name) {
         true => Ok(incoming.body.to_vec()),
@@ -528,7 +579,7 @@ fn run_incoming(
             let state = &entry.writer.state;
             with_active(&*entry.writer.service, state, method, |service, method| {
                 let request = incoming.request(service.schema().name);
-                personal::check_rules(service, method, (state, incoming.tenant), request)
+                personal::check_rules(service, method, (state, incoming.tenant), request, now)
             })??
         }
     };
@@ -536,12 +587,14 @@ fn run_incoming(
         Origin::CallResult | Origin::DoubtfulResult => Failure::Bug(bad.to_string()),
         Origin::Sent | Origin::Reply => refused(Code::InvalidArgument, bad.to_string()),
     })?;
-    let now = entry.writer.open.time;
     // The size of the entry so far distinguishes the requests in it.
     let sequence = Sequence(entry.writer.open_bytes() as u64);
     let id = RequestId { session: SessionId(0), sequence, not_after: now };
     let (seed, budget) = (request_seed(entry.writer.open.seed, id), entry.writer.limits.budget);
-    let context = Context { tenant: incoming.tenant, now, seed, budget, caller };
+    // A sender chooses the cause, and must not choose that of another one.
+    let receiver = [entry.writer.service.schema().name, incoming.tenant_name, &caller.name];
+    let trigger = Trigger::Work(incoming.cause.child(&receiver.map(str::as_bytes)));
+    let context = Context { tenant: incoming.tenant, now, seed, budget, caller, trigger };
     let name = entry.writer.service.schema().info(method).name;
     entry.writer.running.begin(incoming.tenant_name, name, incoming.body, Some(id));
     let result = execute::execute(

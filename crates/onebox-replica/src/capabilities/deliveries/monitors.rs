@@ -25,7 +25,7 @@ pub(crate) const OUTBOXES: Monitor<Outbox> = Monitor {
         },
         Gauge {
             name: "outboxes_stuck",
-            about: "Outboxes whose last delivery failed",
+            about: "Outboxes whose last delivery failed, or that keep refused messages",
             value: |it| is_stuck_outbox(it).into(),
         },
     ],
@@ -37,6 +37,16 @@ fn is_stuck_outbox(row: &Outbox) -> bool {
 }
 
 fn of_outbox(row @ Outbox { to, error, delivered, .. }: &Outbox, tenant: &str) -> Problem {
+    if to.is_of_refused() {
+        return Problem {
+            kind: "messagesRefused",
+            title: format!("The tenant {tenant} has refused messages: {}", row.waiting()),
+            advice: format!(
+                "The first: {error}. Give it up with `messages skip`, or correct the cause, and retry:"
+            ),
+            remedy: format!("messages retry {to}"),
+        };
+    }
     let (advice, words) = match row.reason() {
         Some(Reason::TenantMissing) => (
             "Create the tenant, or return the messages to their sender:",
@@ -172,13 +182,25 @@ pub(crate) const CALLS: Monitor<DueCall> = Monitor {
     part: Part::Few,
     gauges: &[Gauge {
         name: "outside_calls_stuck",
-        about: "Waiting calls with five or more failures",
-        value: |it| u64::from(it.failures >= STUCK_CALL_FAILURES),
+        about: "Calls that are parked, or have five or more failures",
+        value: |it| is_stuck_call(it).into(),
     }],
-    problem: |row, tenant| (row.failures >= STUCK_CALL_FAILURES).then(|| of_call(row, tenant)),
+    problem: |row, tenant| is_stuck_call(row).then(|| of_call(row, tenant)),
 };
 
-fn of_call(DueCall { endpoint, error, .. }: &DueCall, tenant: &str) -> Problem {
+fn is_stuck_call(row: &DueCall) -> bool {
+    row.is_parked() || row.failures >= STUCK_CALL_FAILURES
+}
+
+fn of_call(row @ DueCall { endpoint, error, .. }: &DueCall, tenant: &str) -> Problem {
+    if row.is_parked() {
+        return Problem {
+            kind: "outsideCallParked",
+            title: format!("A call of the tenant {tenant} to the endpoint {endpoint} is parked"),
+            advice: format!("Cause: {error}. Look it up at the provider by its key, and decide:"),
+            remedy: "outside-calls".into(),
+        };
+    }
     Problem {
         kind: "outsideCallStuck",
         title: format!("A call of the tenant {tenant} to the endpoint {endpoint} keeps failing"),
@@ -200,7 +222,7 @@ pub(crate) const CONSUMERS: Monitor<Consumer> = Monitor {
         },
         Gauge {
             name: "kafka_records_parked",
-            about: "Records that consumers could not read",
+            about: "Records that consumers could not read, or that were refused",
             value: |it| it.parked.into(),
         },
         Gauge {

@@ -2,7 +2,8 @@
 //! operators.
 //!
 //! Invariant: a message leaves its outbox only with a receipt of its destination, or because an
-//! operator returns it. The same entry sends its reply, so there is exactly one reply.
+//! operator returns it. The same entry sends its reply, so there is exactly one reply. Without a
+//! reply, it keeps a [refused] message.
 
 use onebox_service::delivery::DeliveryResponse;
 use onebox_service::delivery_rows::{DeliveryRow, LastError, deactivate};
@@ -10,6 +11,7 @@ use onebox_service::message::{MessageSent, Origin, Outbox, RETURNED, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Reason, Refusal};
 
+use super::refused::{self, Removal};
 use super::replies::Replies;
 use super::{Scope, doubts, shortened};
 use crate::capabilities::seam::{CommandError, refuse};
@@ -52,7 +54,11 @@ fn complete(
         MessageSent::delete(space, tenant, &key)?;
         outbox.delivered += 1;
         outbox.execution = receipt.execution;
-        results.extend(replies.reply_to(space, (service, tenant), (message, None), receipt)?);
+        if message.reply.is_some() {
+            results.extend(replies.reply_to(space, (service, tenant), (message, None), receipt)?);
+        } else if receipt.number > outbox.skipped && receipt.reason != RETURNED {
+            refused::keep(space, (service, scope), message, receipt)?;
+        }
     }
     if outbox.delivered == outbox.sent || mutant("outbox with messages deactivated") {
         deactivate::<Outbox>(space, tenant, name)?;
@@ -75,7 +81,7 @@ pub(crate) fn skip(
     number: u64,
 ) -> Result<DeliveryResponse, CommandError> {
     let outbox = find_with_message(space, scope, number)?;
-    if outbox.lacks_tenant() {
+    if outbox.lacks_tenant() || outbox.to.is_of_refused() {
         return give_back(space, scope, (service, replies), number);
     }
     let outbox = if outbox.is_parked() { outbox.without_error() } else { outbox };
@@ -93,6 +99,9 @@ pub(crate) fn give_back(
     number: u64,
 ) -> Result<DeliveryResponse, CommandError> {
     let outbox = find_with_message(space, scope, number)?;
+    if outbox.to.is_of_refused() {
+        return Ok(refused::remove(space, scope, outbox, Removal::SkipThrough(number))?);
+    }
     if number <= outbox.delivered {
         return Ok(response(outbox));
     }
@@ -122,11 +131,15 @@ pub(crate) fn give_back(
 }
 
 /// Lets the dispatcher try a parked outbox again, and releases a doubtful message at its head.
+/// Sends refused messages again.
 pub(crate) fn retry(
     space: &mut dyn KeyspaceMut,
     scope: Scope<'_>,
 ) -> Result<DeliveryResponse, CommandError> {
     match find(space, scope)? {
+        outbox if outbox.to.is_of_refused() => {
+            Ok(refused::remove(space, scope, outbox, Removal::Retry)?)
+        }
         outbox if outbox.is_parked() => {
             doubts::release(space, scope.tenant, (scope.name, outbox.delivered + 1))?;
             store(space, scope, outbox.without_error())

@@ -36,7 +36,9 @@ impl Replies {
         sent: (MessageSent<Sealed>, Option<&str>),
         receipt: &Receipt,
     ) -> Result<Option<MessageSent<Sealed>>, Fault> {
-        seal_reply(self.fields, space, (service, tenant), sent, receipt)
+        let cause = sent.0.cause.map(|it| it.child(&[b"reply"]));
+        let reply = seal_reply(self.fields, space, (service, tenant), sent, receipt)?;
+        Ok(reply.map(|reply| MessageSent { cause, ..reply }))
     }
 
     /// Returns the origin of the reply to an outside call.

@@ -230,6 +230,7 @@ pub(crate) fn compare_read(
             seed: 0,
             budget: entry.writer.limits.budget,
             caller: &read.caller,
+            trigger: onebox_service::Trigger::None,
         };
         compare_versions(entry, (&read.tenant, read.method, &read.body), &context)?;
     }

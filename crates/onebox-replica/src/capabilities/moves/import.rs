@@ -63,10 +63,7 @@ fn index_head(tenant: TenantId, index: u32, row: &[u8]) -> Option<Vec<u8>> {
             let Timer { due, .. } = decode(row);
             (due > 0).then(|| rows::key(TenantId::PLATFORM, DUE, &(due, tenant.0)))
         }
-        Outbox::INDEX => {
-            let Outbox { sent, delivered, .. } = decode(row);
-            (sent > delivered).then(active)
-        }
+        Outbox::INDEX => decode::<Outbox>(row).is_active().then(active),
         CallQueue::INDEX => {
             let CallQueue { waiting, .. } = decode(row);
             (waiting > 0).then(active)

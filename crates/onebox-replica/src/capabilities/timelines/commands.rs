@@ -73,7 +73,9 @@ impl PlatformRecord for EndedTimeline {
     }
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
-        super::restore_time::record(&mut entry.writer.state, place.time)?;
+        // The only member has committed all earlier entries.
+        let last_entry = entry.writer.state.applied().time;
+        super::restore_time::record(&mut entry.writer.state, last_entry, place.time)?;
         super::begin(&mut entry.writer.state, *self)?;
         growth::begin_timeline(&mut entry.writer.state)?;
         requests::skip_sessions(&mut entry.writer.state)
@@ -163,8 +165,12 @@ impl PlatformRecord for PauseOutgoing {
         Ok(PauseOutgoing)
     }
 
-    fn apply(&self, entry: &mut EntryContext<'_>, _: Place) -> Result<(), Fault> {
-        super::pause(&mut entry.writer.state)
+    fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
+        let state = &mut entry.writer.state;
+        if !super::is_paused(state)? {
+            super::restore_time::update(state, |it| it.paused_at = place.time.0)?;
+        }
+        super::pause(state)
     }
 }
 
@@ -208,6 +214,10 @@ impl PlatformRecord for ResumeOutgoing {
             .timelines
             .paused_after
             .take_if(|last| place.index.is_none_or(|index| index > *last));
-        super::resume(&mut entry.writer.state)
+        let state = &mut entry.writer.state;
+        if super::is_paused(state)? {
+            super::restore_time::update(state, |it| it.resumed_at = place.time.0)?;
+        }
+        super::resume(state)
     }
 }

@@ -8,9 +8,13 @@ use std::collections::{BTreeMap, VecDeque};
 use onebox_service::attempt::{Reply, RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::mutant::mutant;
+use onebox_service::personal;
+use onebox_service::pushed::with_active;
 use onebox_service::timer::{self, DueTimer, Timer, TimerFailed, TimerId};
+use onebox_service::workflow::Wake;
 use onebox_service::{
-    ANONYMOUS, Code, Event, EventId, Fault, FaultKind, MethodId, Refusal, TenantId, Time,
+    ANONYMOUS, Cause, Code, Event, EventId, Fault, FaultKind, MethodId, Refusal, TenantId, Time,
+    Trigger,
 };
 use prost::Message;
 
@@ -337,6 +341,11 @@ fn run_timer(
     };
     let method = MethodId(position as u16);
     let name = schema.info(method).name;
+    let checked = check_rules(entry, tenant, method, request.value.as_stored());
+    let cause = match checked.and_then(|()| Ok(cause_of(entry, tenant, timer)?)) {
+        Ok(cause) => cause,
+        Err(failure) => return (name, Err(failure)),
+    };
     let tenant_name = tenant.to_string();
     let seed = timer_seed(entry.writer.open.seed, id, entry.writer.open_bytes());
     let sequence = Sequence(id.0 as u64);
@@ -347,6 +356,7 @@ fn run_timer(
         seed,
         budget: entry.writer.limits.budget,
         caller: &ANONYMOUS,
+        trigger: cause.map_or(Trigger::None, Trigger::Work),
     };
     entry.writer.running.begin(&tenant_name, name, request.value.as_stored(), Some(id));
     let result = execute::fire(
@@ -360,5 +370,43 @@ fn run_timer(
     entry.writer.running.end();
     entry.writer.rows_used += recorded.rows_used();
     entry.writer.other_cost += recorded.other_cost();
-    (name, result.map(|_| entry.writer.reexecution.inputs(&tenant_name, &context, recorded)))
+    (
+        name,
+        result.map(|_| {
+            entry.writer.reexecution.inputs((schema.name, &tenant_name), &context, recorded)
+        }),
+    )
+}
+
+/// A timer from before format 7 has no stored cause. A run has its own.
+fn cause_of(
+    entry: &EntryContext<'_>,
+    tenant: TenantId,
+    timer: &Timer,
+) -> Result<Option<Cause>, Fault> {
+    if timer.cause.is_some() || timer.request.as_ref().and_then(Wake::in_request).is_some() {
+        return Ok(timer.cause_of_execution());
+    }
+    let service = entry.writer.service.schema().name;
+    let tenant = directory::tenant_name(&entry.writer.state, tenant)?;
+    let (id, planned) = (timer.id().0.to_le_bytes(), timer.planned.to_le_bytes());
+    let parts = [&b"timer"[..], service.as_bytes(), tenant.as_bytes(), &id, &planned];
+    Ok(Some(Cause::new(&parts, Time(timer.planned))))
+}
+
+/// A broken rule is a failure, and no refusal, so that a repeating timer skips no time.
+fn check_rules(
+    entry: &EntryContext<'_>,
+    tenant: TenantId,
+    method: MethodId,
+    request: &[u8],
+) -> Result<(), Failure> {
+    let (state, now) = (&entry.writer.state, entry.writer.open.time);
+    if Wake::of(request).is_some() {
+        return Ok(());
+    }
+    let checked = with_active(&*entry.writer.service, state, method, |service, method| {
+        personal::check_rules(service, method, (state, tenant), request, now)
+    })??;
+    checked.map(drop).map_err(|bad| Failure::Bug(format!("the request breaks a rule: {bad}")))
 }

@@ -217,6 +217,7 @@ fn recorded(events: &[schema::Event]) -> RecordedEvents {
         seed: 0,
         budget,
         caller: &onebox_service::ANONYMOUS,
+        trigger: onebox_service::Trigger::None,
     };
     execute::execute(&Recorder, MethodId(0), &request, &mut NoRows, &context, &mut recorded)
         .expect("recording events does not fail");

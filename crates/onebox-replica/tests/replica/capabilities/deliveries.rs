@@ -51,6 +51,7 @@ pub(crate) fn deliver(
     let message = |key: &&str| {
         let request = Request { key: (*key).to_owned(), ..Request::default() }.encode_to_vec();
         BatchedMessage {
+            cause: None,
             request: AnyRequest::new("Request", request),
             has_reply: false,
             sent_at: 0,

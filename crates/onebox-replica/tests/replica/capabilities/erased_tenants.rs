@@ -28,7 +28,7 @@ fn erase(harness: &mut Harness, name: &str) {
 fn receive(harness: &mut Harness, from: &str, epoch: u64) -> Result<(), Code> {
     let request = Request { key: "a".to_owned(), ..Request::default() }.encode_to_vec();
     let request = AnyRequest::new("Request", request);
-    let messages = vec![BatchedMessage { request, has_reply: false, sent_at: 0 }];
+    let messages = vec![BatchedMessage { cause: None, request, has_reply: false, sent_at: 0 }];
     let outbox = Outbox { epoch, ..Outbox::default() };
     let batch = MessageBatch { from: Address::parse(from), outbox, messages };
     execute(harness, &DeliveryCommand::new("", Operation::Receive(batch))).map(drop)

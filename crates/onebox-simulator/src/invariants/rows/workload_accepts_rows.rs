@@ -19,7 +19,14 @@ pub(super) fn check(rows: &TenantRows<'_>) -> Result<(), Violation> {
     let budget =
         Budget { rows_read_max: u32::MAX, scan_steps_max: u32::MAX, bytes_max: u32::MAX, ..budget };
     let (now, caller) = (view.position().time, &onebox_service::ANONYMOUS);
-    let context = Context { tenant: id, now, seed: 0, budget, caller };
+    let context = Context {
+        tenant: id,
+        now,
+        seed: 0,
+        budget,
+        caller,
+        trigger: onebox_service::Trigger::None,
+    };
     let check = |reader: &Reader<'_>| {
         tenant.workload.check_state(reader)?;
         let is_settled = rows.is_final && !tenant.provider.has_given_up;

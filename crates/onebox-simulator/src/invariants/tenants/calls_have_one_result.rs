@@ -30,6 +30,10 @@ pub(crate) struct OutsideCalls {
     by_key: BTreeMap<String, EndpointCalled>,
     /// By the type and the bytes of their reply without a result.
     by_reply: BTreeMap<String, BTreeMap<Vec<u8>, Group>>,
+    /// The keys for each endpoint, in the order of their numbers.
+    by_endpoint: BTreeMap<String, Vec<String>>,
+    /// The endpoints and the numbers of the parked calls. Only the operator reads them.
+    parked: BTreeSet<(String, u64)>,
     /// The entry of the last retry of a compensation, by run.
     retries: BTreeMap<u64, u64>,
     /// The number of executed replies.
@@ -58,6 +62,7 @@ impl OutsideCalls {
             let mut call = <EndpointCalled>::decode(event.data.into_stored())
                 .expect("a replica has applied the event");
             call.reply.request.value = blank_envelope(&call.reply.request.value);
+            self.by_endpoint.entry(call.endpoint.clone()).or_default().push(call.key.clone());
             let reply = &call.reply.request;
             let groups =
                 self.by_reply.entry(type_of(reply.name(), &reply.value).to_owned()).or_default();
@@ -153,6 +158,22 @@ impl OutsideCalls {
                 Err((ONE_KEY, format!("{name} is sent with {key}, which is in no committed event")))
             }
         }
+    }
+
+    pub(crate) fn set_parked(&mut self, call: (String, u64), is_parked: bool) {
+        if is_parked {
+            self.parked.insert(call);
+        } else {
+            self.parked.remove(&call);
+        }
+    }
+
+    /// Returns the parked calls with their numbers.
+    pub(crate) fn parked(&self) -> impl Iterator<Item = (u64, &EndpointCalled)> {
+        let key = |endpoint: &String, number: u64| &self.by_endpoint[endpoint][number as usize - 1];
+        self.parked
+            .iter()
+            .map(move |(endpoint, number)| (*number, &self.by_key[key(endpoint, *number)]))
     }
 
     pub(crate) fn has(&self, key: &str) -> bool {

@@ -12,6 +12,7 @@ use onebox_service::delivery::{ParkedEvent, Subscription};
 use onebox_service::delivery_rows::DeliveryRow;
 use onebox_service::kafka::Consumer;
 use onebox_service::message::Outbox;
+use onebox_service::outside_call::DueCall;
 use onebox_service::{Address, TenantId, Time, keyspace};
 use onebox_store::LogIndex;
 use prost::Message;
@@ -145,6 +146,14 @@ impl History {
         for change in &rows.changes {
             let parts = keyspace::split(&change.key).filter(|parts| parts.tenant == id);
             let Some(mut parts) = parts else { continue };
+            if parts.index == DueCall::INDEX {
+                let endpoint = keyspace::unpack_first::<String>(&mut parts.fields).expect(VALID);
+                let [due, number] = [(); 2]
+                    .map(|()| keyspace::unpack_first::<u64>(&mut parts.fields).expect(VALID));
+                if due == DueCall::PARKED {
+                    self.outside_calls.set_parked((endpoint, number), change.value.is_some());
+                }
+            }
             let Some(value) = change.value.as_deref() else {
                 let name = keyspace::unpack_first::<String>(&mut parts.fields);
                 let name = name.filter(|_| parts.index == Outbox::INDEX);

@@ -62,8 +62,9 @@ impl Timers {
         let id = |request: Option<AnyRequest>| TimerId::of(&request.unwrap_or_default());
         for event in private.events() {
             if event.id == TimerSet::ID {
-                let TimerSet { at, request, every_micros: every, catches_up, calendar, key } =
-                    decode(event.data.into_stored())?;
+                let TimerSet {
+                    at, request, every_micros: every, catches_up, calendar, key, ..
+                } = decode(event.data.into_stored())?;
                 let at = at.and_then(|at| at.to_log_time()).unwrap_or_default();
                 if let Some(calendar) = &calendar
                     && calendar_times::next(calendar, at.0.saturating_sub(1)) != at.0

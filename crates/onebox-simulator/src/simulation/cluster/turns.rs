@@ -382,6 +382,7 @@ impl Simulation {
             seed: 0,
             budget: self.plan.limits.query_budget,
             caller: &caller,
+            trigger: onebox_service::Trigger::None,
         };
         match execute::query_and_count(
             &**self.reading_build(machine),

@@ -147,6 +147,7 @@ impl Simulation {
             let event = source[sequence as usize - 1].clone();
             let (id, name) = (sequence.to_string().into(), event.name().to_owned().into());
             CommittedEvent {
+                time: 0,
                 id,
                 sequence,
                 name,

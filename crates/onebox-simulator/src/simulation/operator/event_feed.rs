@@ -226,7 +226,15 @@ impl Simulation {
                     add_ordering_field(sequence, &mut data);
                 }
                 let (data, json) = (data.into(), "{}".into());
-                search.events.push(CommittedEvent { id, sequence, name, data, json, sealed: None });
+                search.events.push(CommittedEvent {
+                    time: 0,
+                    id,
+                    sequence,
+                    name,
+                    data,
+                    json,
+                    sealed: None,
+                });
                 Some(1)
             },
         );

@@ -3,7 +3,9 @@
 
 use onebox_replica::capabilities::deliveries::dispatcher::{Answer, Completion};
 use onebox_service::attempt::Command;
-use onebox_service::outside_call::EndpointCalled;
+use onebox_service::delivery::{DeliveryCommand, Operation};
+use onebox_service::message::MESSAGE_BYTES_MAX;
+use onebox_service::outside_call::{CallAction, CallDecision, EndpointCalled};
 use onebox_service::{Code, webhook};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -13,7 +15,7 @@ use crate::report::trace::Location;
 use crate::report::verdict::Violation;
 use crate::simulation::event::Event;
 use crate::simulation::{Phase, Simulation};
-use crate::workload::{Call, CallResult, ProviderCall};
+use crate::workload::{Call, CallResult, ProviderCall, ProviderResponse};
 use crate::world::callers::Origin;
 use crate::world::gateway::{self, Purpose, Request};
 
@@ -77,6 +79,13 @@ impl Simulation {
             provider,
             workload.service().personal_fields(),
         ));
+        if self.tenants.all[tenant].provider.books.conflicts_with(call) {
+            self.tally.reach("provider: another body under a known key");
+            let body = Err("another body".to_owned());
+            let answer =
+                Completion::Answered(Answer { status: 422, body, retry_after: 0, advice: None });
+            return self.at(self.now, Event::ActionCompleted(Box::new((origin, answer))));
+        }
         self.check_owner_of_key(tenant, call);
         let conduct = self.draw_conduct(&call.key, is_repeated);
         self.note(Location::Cluster, format!("{note}: {conduct:?}"));
@@ -138,6 +147,9 @@ impl Simulation {
     }
 
     fn execute_call(&mut self, tenant: usize, called: &EndpointCalled) {
+        let Tenant { provider, history, .. } = &mut self.tenants.all[tenant];
+        let booked = provider.books.add(called, &history.outside_calls);
+        self.require(booked);
         let Tenant { workload, provider, journal, .. } = &mut self.tenants.all[tenant];
         let (key, call) = (&called.key, ProviderCall::of(called));
         journal.push((self.now, Told::Provide(key.clone(), call.clone(), self.random.clone())));
@@ -152,9 +164,43 @@ impl Simulation {
         }
     }
 
-    /// Sends the webhooks that are due.
+    /// Decides the parked calls of a tenant as a person would, by the provider's records.
+    fn decide_parked_calls(&mut self, tenant: usize) {
+        let Tenant { provider, history, is_doomed: false, .. } = &mut self.tenants.all[tenant]
+        else {
+            return;
+        };
+        let decide = |(number, call): (u64, &EndpointCalled)| {
+            let (action, response) = match provider.responses.get(&call.key) {
+                Some(ProviderResponse(Ok(it))) if it.len() <= MESSAGE_BYTES_MAX => {
+                    (CallAction::Complete, it.clone())
+                }
+                None if !provider.spent.contains(&call.key)
+                    && !call.http.at_most_once
+                    && !provider.books.has(&call.key) =>
+                {
+                    (CallAction::Retry, Vec::new())
+                }
+                Some(_) | None => {
+                    provider.unclear.insert(call.key.clone());
+                    (CallAction::GiveUp, Vec::new())
+                }
+            };
+            let decision = CallDecision { number, action: action.into(), response };
+            (action, DeliveryCommand::new(&call.endpoint, Operation::DecideCalls(decision)))
+        };
+        for (action, command) in
+            Vec::from_iter(history.outside_calls.parked().take(WEBHOOKS_AT_ONCE).map(decide))
+        {
+            self.tally.reach(&format!("parked calls: {action:?}"));
+            self.command_deliveries(tenant, &command);
+        }
+    }
+
+    /// Decides the parked calls, and sends the webhooks that are due.
     pub(crate) fn operate_provider(&mut self) {
         for tenant in 0..self.tenants.all.len() {
+            self.decide_parked_calls(tenant);
             let Tenant { provider, is_doomed: false, .. } = &self.tenants.all[tenant] else {
                 continue;
             };

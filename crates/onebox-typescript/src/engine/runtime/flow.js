@@ -17,6 +17,8 @@ let isContinuing = false;
 /** Nothing is stored or sent before the first wait of a run that continues no other. */
 let hasWaited = false;
 let isCancelled = false;
+/** The result of the function, once it has returned. @type {[Foreign] | undefined} */
+let returnedByFunction;
 /** A waiting cancellation overrides `continueAs`. @type {Code | undefined} */
 let revokeContinuation;
 /** Counts the calls of `drive`. Only the newest one reports its result. */
@@ -182,6 +184,7 @@ const flow = {
   newId: host.NewId,
   random: host.Random,
   hasChange: host.HasChange,
+  keepEffects: host.KeepEffects,
   call(method, request, how) {
     const step = resultOf(host.Call(method, request, how?.tenant), method);
     step.tenant = how?.tenant;
@@ -221,7 +224,8 @@ const flow = {
   },
   compensate: (undo) => host.Compensate(compensations.push(undo) - 1),
   failure() {
-    const failed = host.Failure();
+    // The run can still complete, so no `finally` block must undo its work.
+    const failed = mayStillComplete() ? undefined : host.Failure();
     return failed && new FlowError(failed);
   },
   continueAs(method, request) {
@@ -278,8 +282,11 @@ function isExpectedSleep({ isSleep, owner }) {
   return isSleep && !!owner && !isStopped(owner) && !hasLost(owner) && !isUnobserved(owner);
 }
 
-/** Runs the function, its cancellation or a compensation. @param {Code} code */
-async function drive(code) {
+/**
+ * Runs the function, its cancellation or a compensation.
+ * @param {Code} code @param {Code} [end]
+ */
+async function drive(code, end = host.Complete) {
   const number = ++driveCount;
   begunCalls = [];
   isContinuing = false;
@@ -289,10 +296,11 @@ async function drive(code) {
     const main = unsettled.get(returned);
     if (main) main.isMain = true;
     const result = await returned;
+    if (number === 1) returnedByFunction = [result];
     if (number === driveCount) await finishCalls(earlier);
     if (number !== driveCount) return;
     if (unsettled.size > 0) await stopCode({ hasFailed: false });
-    host.Complete(result);
+    end(result);
   } catch (thrown) {
     const error = causeOf(thrown);
     if (number !== driveCount && isFailureOfRun(error)) return;

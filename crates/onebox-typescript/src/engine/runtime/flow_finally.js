@@ -32,6 +32,8 @@ function cutsCleanup(error) {
 /** Each has the line of `flow.compensate`. @type {Map<Code, Error>} */
 const compensationErrors = new Map();
 let stopCount = 0;
+/** The stop has kept code from a step for which the end of the function would have waited. */
+let hasCutWork = false;
 /** Present while stopped code ends. @type {{ finish: Code, awaitsCalls: boolean } | undefined} */
 let currentStop;
 /** Also has those whose handler has turned the `Abort` into a value. @type {Set<unknown>} */
@@ -45,6 +47,16 @@ function isStopped(promise) {
 /** @param {Wait} wait */
 function isOfStoppedCode({ owner }) {
   return !!owner && isStopped(owner);
+}
+
+/** @param {TrackedPromise} promise */
+function noteCut(promise) {
+  hasCutWork ||= !hasLost(promise) && !isUnobserved(promise);
+}
+
+/** Returns true if the running code continues after a cancellation as it would without one. */
+function mayStillComplete() {
+  return isCancelled && !!currentStop && !hasCutWork && !runningPromise?.isAborted;
 }
 
 /** Returns true if the running code can take no step at all. */
@@ -70,6 +82,7 @@ function guardSteps() {
       if (runningPromise && isStopped(runningPromise) && waiting.includes(name)) {
         if (mayBegin(name, values)) return take(...values);
         runningPromise.skippedSteps++;
+        noteCut(runningPromise);
         // A retry loop would catch an exception forever.
         return new AbortedStep();
       }
@@ -245,7 +258,10 @@ function abortWaits() {
   const isAborted = (/** @type {Wait} */ it) => !it.isCall && isOfStoppedCode(it);
   const aborted = waits.filter(isAborted);
   waits = waits.filter((it) => !isAborted(it));
-  for (const wait of aborted) wait.settle(STOPPED);
+  for (const { owner, isSleep, settle } of aborted) {
+    if (owner && (isSleep || !returnedByFunction)) noteCut(owner);
+    settle(STOPPED);
+  }
   return aborted.length > 0;
 }
 
@@ -279,5 +295,13 @@ api.beginFinally = () => new CleanupBlock();
 root.CleanUp = () => {
   isCancelled = true;
   revokeContinuation?.();
-  drive(() => stopCode({ hasFailed: true }));
+  const forgottenCalls = begunCalls;
+  const isComplete = () => !!returnedByFunction && !hasCutWork;
+  const stop = async () => {
+    await stopCode({ hasFailed: true });
+    if (isComplete()) begunCalls.push(...forgottenCalls);
+  };
+  drive(stop, () =>
+    isComplete() ? host.Complete(returnedByFunction?.[0]) : host.Refuse("ABORTED", "cancelled"),
+  );
 };

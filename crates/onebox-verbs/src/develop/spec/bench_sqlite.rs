@@ -139,6 +139,7 @@ fn trace(
         seed: 1,
         budget,
         caller: &spec.sender(),
+        trigger: onebox_service::Trigger::None,
     };
     let reads = Context { budget: query_budget, ..context };
     let mut recorded = RecordedEvents::default();

@@ -82,7 +82,14 @@ impl Tenant {
         };
         let read = onebox_tools::read_offline(service, data, settings, name, |view, tenant| {
             let now = view.position().time;
-            let context = Context { tenant, now, seed: 0, budget, caller: &ANONYMOUS };
+            let context = Context {
+                tenant,
+                now,
+                seed: 0,
+                budget,
+                caller: &ANONYMOUS,
+                trigger: onebox_service::Trigger::None,
+            };
             match execute::with_reader(&**service, view, &context, |state| {
                 workload.check_state(state)
             }) {

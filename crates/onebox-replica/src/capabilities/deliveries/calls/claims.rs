@@ -10,26 +10,31 @@
 use onebox_service::message::Receipt;
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{DueCall, EndpointCalled};
-use onebox_service::{Code, Fault, Keyspace, Sealed, restore_time};
+use onebox_service::{Fault, Keyspace, Sealed};
 
 use crate::capabilities::deliveries::Scope;
+use crate::capabilities::deliveries::repetition::Terms;
 
-/// Returns the result of a call that must not be sent.
-pub(super) fn refusal(
+/// The answer to a claim.
+pub(super) enum Claim {
+    Granted,
+    Ends(Receipt),
+    /// The call waits for an operator, for this reason.
+    Parks(&'static str),
+}
+
+pub(super) fn decide(
     space: &dyn Keyspace,
     Scope { tenant, now, .. }: Scope<'_>,
     call: &EndpointCalled<Sealed>,
     row: &DueCall,
-) -> Result<Option<Receipt>, Fault> {
-    let began = call.key_time().unwrap_or_default();
-    let is_restored = restore_time::since(space, tenant, began, now)?.is_some();
-    let cause = if row.is_claimed && !mutant("call claimed twice") {
-        "its only attempt was interrupted"
-    } else if is_restored && !mutant("restored call sent again") {
-        "the cluster before a restore may have sent it"
-    } else {
-        return Ok(None);
-    };
-    let reason = format!("the call {} may have taken effect: {cause}", call.key);
-    Ok(Some(Receipt { refusal: Code::Unknown.name().to_owned(), reason, ..Receipt::default() }))
+) -> Result<Claim, Fault> {
+    let terms = Terms::of((space, tenant), (row, call), now.0)?;
+    if terms.may_be_spent && !mutant("restored call sent again") {
+        return Ok(Claim::Parks("the cluster before a restore may have sent it"));
+    }
+    if !row.is_claimed || mutant("call claimed twice") {
+        return Ok(Claim::Granted);
+    }
+    Ok(Claim::Ends(super::unknown_outcome(call, "its only attempt was interrupted")))
 }

@@ -10,12 +10,12 @@ use onebox_service::kafka::{
     CONSUMER_SERIES_MAX, Consumer, FetchedRecord, FetchedRecords, PARKED_RECORDS_MAX, ParkedRecord,
     RecordContent, RecordId, SeriesMark,
 };
-use onebox_service::message::Origin;
+use onebox_service::message::{Origin, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::pushed::with_active;
 use onebox_service::request_rules::BrokenRule;
 use onebox_service::timer::AnyRequest;
-use onebox_service::{Code, Refusal};
+use onebox_service::{Cause, Code, Refusal, Time};
 
 use super::{parked, parked_key, store};
 use crate::capabilities::deliveries::execution::{Incoming, execute_incoming, must_end_batch};
@@ -149,7 +149,7 @@ impl Progress<'_> {
         record: &FetchedRecord,
     ) -> Result<(), CommandError> {
         match &record.content {
-            Some(RecordContent::Request(request)) => self.execute(entry, record.id, request)?,
+            Some(RecordContent::Request(request)) => self.execute(entry, record, request)?,
             Some(RecordContent::Unreadable(error)) => self.park(record.id, error)?,
             None => self.row.ignored += 1,
         }
@@ -159,9 +159,13 @@ impl Progress<'_> {
     fn execute(
         &mut self,
         entry: &mut EntryContext<'_>,
-        id: RecordId,
+        record: &FetchedRecord,
         request: &AnyRequest,
     ) -> Result<(), CommandError> {
+        let (id, time_ms, now) = (record.id, record.fingerprint.time_ms, self.scope.now);
+        // A topic that was created again has other records at the same offsets.
+        let place = [id.partition.into(), id.offset, time_ms].map(u64::to_le_bytes);
+        let due = if time_ms == 0 { now } else { now.min(Time(time_ms.saturating_mul(1_000))) };
         let cleared = match admit(entry, request)? {
             Ok(cleared) => cleared,
             Err(broken) => return self.park(id, &broken.message),
@@ -170,25 +174,37 @@ impl Progress<'_> {
             tenant: self.scope.tenant,
             tenant_name: self.scope.tenant_name,
             from: &self.row.sender(),
+            source: "",
             number: id.offset,
+            cause: Cause::resendable(&[self.scope.name.as_bytes(), place.as_flattened()], due),
             name: request.name(),
             body: cleared.as_deref().unwrap_or(&request.value),
             has_reply: false,
             origin: Origin::Sent,
             skip: None,
         };
-        execute_incoming(entry, &incoming)?;
+        // The command cannot fail after it has logged a refusal.
+        self.check_room()?;
+        let Receipt { refusal, reason, .. } = execute_incoming(entry, &incoming)?;
+        if !refusal.is_empty() {
+            return self.park(id, &format!("{refusal}: {reason}"));
+        }
         self.row.executed += 1;
         Ok(())
     }
 
-    fn park(&mut self, id: RecordId, error: &str) -> Result<(), CommandError> {
+    fn check_room(&self) -> Result<(), CommandError> {
         if self.row.parked as usize >= PARKED_RECORDS_MAX {
             let message = format!(
                 "{PARKED_RECORDS_MAX} records are parked; use `consumer retry` or `consumer discard`"
             );
             return refuse(Code::ResourceExhausted, message);
         }
+        Ok(())
+    }
+
+    fn park(&mut self, id: RecordId, error: &str) -> Result<(), CommandError> {
+        self.check_room()?;
         self.row.parked += 1;
         self.parked.push(ParkedRecord { id, error: shortened(error) });
         Ok(())
@@ -203,7 +219,7 @@ fn follows(event: SeriesMark, last: SeriesMark) -> bool {
     event.sequence > last.sequence || event.time > last.time
 }
 
-/// Applies the request rules, because a record comes from outside, unlike a message.
+/// Applies the request rules, and clears the fields that no outside sender can set.
 fn admit(
     entry: &EntryContext<'_>,
     request: &AnyRequest,

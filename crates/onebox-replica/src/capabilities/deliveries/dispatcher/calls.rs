@@ -204,11 +204,11 @@ impl Endpoint {
             queue.take(poll, tenant, self.turns, free_slots)?
         };
         match next {
-            Next::Send(call) => {
+            Next::Send { call, micros_left } => {
                 self.in_progress += 1;
                 self.ready.set(tenant, queue.rank());
                 let name = format!("{endpoint}/{}", self.turns);
-                let action = Action::Call { micros_left: call.deadline - poll.log_time, call };
+                let action = Action::Call { micros_left, call };
                 perform(TaskId { kind: TaskKind::Call, tenant, name }, action);
             }
             Next::Store => {

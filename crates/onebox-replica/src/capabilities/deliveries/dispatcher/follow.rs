@@ -90,7 +90,7 @@ impl Task for FollowTask {
                 if page.events.is_empty() && self.row.error.is_empty() && !is_due {
                     self.searched = page.next;
                 } else {
-                    page.events.iter_mut().for_each(|event| event.json.clear());
+                    page.events.iter_mut().for_each(|event| event.reduce_for_follower());
                     self.store(now, page, None);
                 }
             }

@@ -127,6 +127,7 @@ fn oldest_messages(
             request: opener.open_message(message.request)?,
             has_reply,
             sent_at: message.sent_at,
+            cause: message.cause,
         });
     }
     Ok((messages, None))

@@ -60,7 +60,10 @@ impl ReceivedKeys {
         }
         self.first.insert(key.clone(), attempt.clone());
         let Some(Wake { run, .. }) = Wake::of(&sent.reply.request.value) else { return Ok(()) };
-        let keys = self.of_runs.entry((run, sent.key_time(), attempt.clone())).or_default();
+        let keys = self
+            .of_runs
+            .entry((run, sent.due().filter(|_| sent.cause.is_none()), attempt.clone()))
+            .or_default();
         let lost = keys.iter().find(|key| !history.outside_calls.has(key)).cloned();
         keys.push(key.clone());
         match lost.filter(|_| model.runs.has_erased_person(&model.owners, run)) {

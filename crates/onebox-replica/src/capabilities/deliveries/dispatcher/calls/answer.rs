@@ -8,7 +8,8 @@
 //! leader 2: POST ──► 401 from an expired token, or 404 from a proxy
 //! ```
 //!
-//! An error is therefore a refusal only if the schema lists its status.
+//! An error is therefore a refusal only if the schema lists its status. After a restore, a call that
+//! gets no clear result is parked, because the lost cluster may have completed it.
 
 use onebox_service::message::{MESSAGE_BYTES_MAX, Receipt};
 use onebox_service::mutant::mutant;
@@ -17,10 +18,14 @@ use onebox_service::personal::{CallErased, CallValues};
 use onebox_service::{Code, Sealed};
 
 use crate::capabilities::deliveries::dispatcher::{Completion, FailureKind, retry};
+use crate::capabilities::deliveries::repetition::Terms;
 use crate::capabilities::deliveries::shortened;
 
 /// Bytes of an endpoint's error that the `reason` of a reply keeps.
 pub const CALL_REASON_BYTES_MAX: usize = 4 * 1024;
+
+/// The statuses with which providers reject another body under a known key.
+const KEY_CONFLICTS: [u16; 3] = [400, 409, 422];
 
 /// The HTTP response to an attempt.
 #[derive(Debug, Clone)]
@@ -54,19 +59,33 @@ pub(super) struct Attempt {
     refusals: Vec<u32>,
     only_reads: bool,
     at_most_once: bool,
+    may_be_lost: bool,
     /// The provider may quote them.
     pub(super) values: CallValues,
 }
 
 impl Attempt {
-    pub(super) fn new(row: &DueCall, call: &EndpointCalled<Sealed>, delay_max: u64) -> Attempt {
+    pub(super) fn new(
+        row: &DueCall,
+        call: &EndpointCalled<Sealed>,
+        terms: Terms,
+        delay_max: u64,
+    ) -> Attempt {
         let DueCall { number, due, failures, .. } = *row;
         let longest = retry::delay(failures, delay_max);
         // Calls that have failed together do not return together.
         let jitter = xxhash_rust::xxh3::xxh3_64_with_seed(call.key.as_bytes(), due);
         let (key, delay) = (call.key.clone(), longest - jitter % (longest / 4 + 1));
         Attempt {
-            result: CallResult { number, due, key, delay, ..CallResult::default() },
+            result: CallResult {
+                number,
+                due,
+                key,
+                delay,
+                deadline: terms.deadline,
+                ..CallResult::default()
+            },
+            may_be_lost: terms.may_be_lost,
             refusals: call.http.refusals.clone(),
             only_reads: call.http.verb == "GET",
             at_most_once: call.http.at_most_once,
@@ -110,6 +129,15 @@ impl Attempt {
             401 | 403 | 407 if !is_refusal => self.retry(error, retry_after),
             429 if !is_refusal && advice != Some(Advice::Stop) => self.retry(error, retry_after),
             _ if advice == Some(Advice::Retry) => self.repeat(error, retry_after),
+            _ if self.may_be_lost
+                && (is_refusal || is_final)
+                && KEY_CONFLICTS.contains(&status) =>
+            {
+                self.park(&format!(
+                    "the provider may have executed another body under its key, before a restore: \
+                     {error}"
+                ))
+            }
             _ if is_refusal => self.refuse(&refusal_of_status(status), &text),
             200..300 => self.give_up(Code::Unknown, &format!("status {status}, but {text}")),
             _ if is_final => {
@@ -124,9 +152,7 @@ impl Attempt {
     }
 
     pub(super) fn expire(self, last_error: &str) -> CallResult {
-        let none = "none; a pause, an outage or a backlog may have left no time for an attempt";
-        let error = if last_error.is_empty() { none } else { last_error };
-        let reason = format!("no result before its deadline; last error: {error}");
+        let reason = format!("no result before its deadline; last error: {last_error}");
         self.give_up(Code::DeadlineExceeded, &reason)
     }
 
@@ -135,7 +161,10 @@ impl Attempt {
         let reason = "a person of the request is erased";
         match erased {
             CallErased::BeforeCall => self.refuse(Code::FailedPrecondition.name(), reason),
-            CallErased::WhileWaiting => self.give_up(Code::Unknown, reason),
+            // No operator could learn more, because the request is gone.
+            CallErased::WhileWaiting => {
+                Attempt { may_be_lost: false, ..self }.give_up(Code::Unknown, reason)
+            }
         }
     }
 
@@ -152,7 +181,15 @@ impl Attempt {
         CallResult { error: shortened(error), delay, ..self.result }
     }
 
+    pub(super) fn park(self, reason: &str) -> CallResult {
+        CallResult { error: shortened(reason), parks: true, ..self.result }
+    }
+
     fn give_up(self, code: Code, reason: &str) -> CallResult {
+        if self.may_be_lost {
+            return self
+                .park(&format!("the cluster before a restore may have completed it: {reason}"));
+        }
         let reason = format!("the call {} may have taken effect: {reason}", self.result.key);
         self.refuse(code.name(), &reason)
     }

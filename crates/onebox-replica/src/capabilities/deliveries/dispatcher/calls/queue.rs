@@ -19,6 +19,7 @@ use prost::Message;
 use super::Poll;
 use super::answer::Attempt;
 use crate::capabilities::deliveries::dispatcher::{Backoff, Completion, RETRY_FIRST};
+use crate::capabilities::deliveries::repetition::Terms;
 use crate::limits::SECOND;
 use crate::log::rows;
 
@@ -54,7 +55,10 @@ pub(super) struct Queue {
 }
 
 pub(super) enum Next {
-    Send(Box<EndpointCalled>),
+    Send {
+        call: Box<EndpointCalled>,
+        micros_left: u64,
+    },
     /// A call has ended with its deadline, or needs a claim.
     Store,
     /// No call can begin for so many microseconds, unless an entry or a completion changes that.
@@ -109,14 +113,18 @@ impl Queue {
         }
         let found =
             if self.results.len() < RESULTS_MAX { self.search(poll, tenant)? } else { None };
-        let Some((due, number)) = found else { return Ok(Next::After(u64::MAX)) };
+        let Some((due, number)) = found.filter(|(due, _)| *due != DueCall::PARKED) else {
+            return Ok(Next::After(u64::MAX));
+        };
         let rows = read_call(poll, tenant, (due, number))?;
         let (row, call) = rows.expect("the search has found the row in this view");
         // A row from the future is older than a reset of log time.
         if (row.stored_at..due).contains(&log_time) {
             return Ok(Next::After(due - log_time));
         }
-        let is_claim = call.http.at_most_once && log_time < call.deadline;
+        let deadline =
+            || Terms::of((poll.state, tenant), (&row, &call), log_time).map(|it| it.deadline);
+        let is_claim = call.http.at_most_once && log_time < deadline()?;
         let claims = || self.results.iter().filter(|result| result.is_claim).count();
         if is_claim && claims() >= free_slots.min(CLAIMS_MAX) {
             return Ok(Next::After(u64::MAX));
@@ -142,8 +150,14 @@ impl Queue {
         (row, call): (&DueCall, EndpointCalled<Sealed>),
         turn: u64,
     ) -> Result<Next, Fault> {
-        let mut attempt = Attempt::new(row, &call, poll.config.slow_retry_max);
-        if poll.log_time >= call.deadline {
+        let terms = Terms::of((poll.state, tenant), (row, &call), poll.log_time)?;
+        let mut attempt = Attempt::new(row, &call, terms, poll.config.slow_retry_max);
+        if terms.is_key_forgotten {
+            let reason = "the provider may have executed it, and forgotten its key since";
+            self.results.push(attempt.park(reason));
+            return Ok(Next::Store);
+        }
+        if poll.log_time >= terms.deadline {
             self.results.push(attempt.expire(&row.error));
             return Ok(Next::Store);
         }
@@ -161,7 +175,7 @@ impl Queue {
         attempt.values = CallValues::of(poll.personal, &call);
         self.attempts.insert(turn, attempt);
         self.last_turn = turn;
-        Ok(Next::Send(Box::new(call)))
+        Ok(Next::Send { call: Box::new(call), micros_left: terms.deadline - poll.log_time })
     }
 
     /// Returns the first row that has not had its attempt.
@@ -193,7 +207,8 @@ impl Queue {
         if self.storing > 0 || self.results.is_empty() {
             return None;
         }
-        let is_urgent = self.results.iter().any(|it| it.receipt.is_some() || it.is_claim);
+        let is_urgent =
+            self.results.iter().any(|it| it.receipt.is_some() || it.is_claim || it.parks);
         let due = if is_urgent { now } else { self.stored_at + FAILURES_INTERVAL };
         Some(self.backoff.waits_until(now, config.service_retry_max).unwrap_or(due))
     }

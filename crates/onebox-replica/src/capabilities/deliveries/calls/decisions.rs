@@ -1,0 +1,75 @@
+//! Executes the decisions of operators about parked calls.
+//!
+//! Invariant: a decision concerns only a parked call, so no attempt of that call is under way.
+
+use onebox_service::delivery::{BATCH_MAX, DeliveryResponse};
+use onebox_service::delivery_rows::{DeliveryRow, activate};
+use onebox_service::message::Receipt;
+use onebox_service::outside_call::{
+    CallAction, CallDecision, CallQueue, CallResult, CallResults, DueCall, EndpointCalled,
+};
+use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal, Service, TenantId};
+
+use super::{store_results, unknown_outcome};
+use crate::capabilities::deliveries::Scope;
+use crate::capabilities::deliveries::replies::Replies;
+use crate::capabilities::seam::{CommandError, refuse};
+
+/// Returns the parked calls to an endpoint, from a number on.
+pub(super) fn parked(
+    space: &dyn Keyspace,
+    (tenant, endpoint): (TenantId, &str),
+    first: u64,
+    limit: usize,
+) -> Result<Vec<DueCall>, Fault> {
+    let [from, to] = [first, u64::MAX].map(|number| (endpoint, DueCall::PARKED, number));
+    DueCall::range(space, tenant, (&from, &to), limit)
+}
+
+pub(crate) fn execute(
+    space: &mut dyn KeyspaceMut,
+    scope @ Scope { tenant, name, now, .. }: Scope<'_>,
+    (service, replies): (&dyn Service, &mut Replies),
+    decision: CallDecision,
+) -> Result<DeliveryResponse, CommandError> {
+    let (number, action) = (decision.number, decision.action());
+    let mut rows = parked(space, (tenant, name), number, if number == 0 { BATCH_MAX } else { 1 })?;
+    rows.retain(|row| number == 0 || row.number == number);
+    if rows.is_empty() && number > 0 {
+        let message = format!("no call {number} to {name:?} is parked; see `outside-calls`");
+        return refuse(Code::NotFound, message);
+    }
+    if action == CallAction::Complete && number == 0 {
+        return refuse(Code::InvalidArgument, "each call has its own response; name one call");
+    }
+    let decided_calls = rows.iter().map(|row| row.number).collect();
+    let (mut results, mut returns) = (Vec::new(), String::new());
+    for row in rows {
+        let call = EndpointCalled::get(space, tenant, &(name, row.number))?.unwrap_or_default();
+        returns.clone_from(&call.http.returns);
+        let receipt = match action {
+            CallAction::Inspect => continue,
+            CallAction::Retry => {
+                DueCall::delete(space, tenant, &row.key())?;
+                let (due, stored_at) = (now.0, now.0);
+                let row =
+                    DueCall { due, stored_at, failures: 0, deadline: 0, is_released: true, ..row };
+                row.put(space, tenant, &row.key())?;
+                // The dispatcher finds new calls by this write.
+                activate::<CallQueue>(space, tenant, name)?;
+                continue;
+            }
+            CallAction::Complete => Receipt::of(0, Ok(decision.response.clone())),
+            CallAction::Refuse => {
+                let reason = "an operator has found that the call has had no effect";
+                Receipt::of(0, Err(Refusal::platform(Code::Aborted, reason)))
+            }
+            CallAction::GiveUp => unknown_outcome(&call, "an operator has given it up"),
+        };
+        let DueCall { number, due, .. } = row;
+        let receipt = Some(receipt);
+        results.push(CallResult { number, due, key: call.key, receipt, ..CallResult::default() });
+    }
+    store_results(space, scope, (service, replies), CallResults { results })?;
+    Ok(DeliveryResponse { decided_calls, returns, ..DeliveryResponse::default() })
+}

@@ -1,0 +1,74 @@
+//! Decides whether an attempt of a call is safe, and when its attempts end.
+//!
+//! Invariant: no attempt begins after the provider may have forgotten the key, unless an operator has
+//! allowed it. The first attempt that counts may be one of a lost cluster:
+//!
+//! ```text
+//! backup ── POST, charged ── all nodes lost ── restore ── resume ── POST with the same key
+//!           └──────────────── must be shorter than `key_seconds` ───┘
+//! ```
+
+use onebox_service::outside_call::{DueCall, EndpointCalled, KEY_SECONDS_DEFAULT};
+use onebox_service::restore_time::{self, Interruption};
+use onebox_service::{Fault, Keyspace, Sealed, TenantId, Time};
+
+use crate::limits::SECOND;
+
+/// The rules for the next attempt of a call.
+#[derive(Clone, Copy)]
+pub(super) struct Terms {
+    /// The log time from which no attempt begins.
+    pub(super) deadline: u64,
+    /// A lost cluster may have made the call, and may have received a result.
+    pub(super) may_be_lost: bool,
+    /// The call must wait for an operator.
+    pub(super) is_key_forgotten: bool,
+    /// A lost cluster may have made the only attempt that `at_most_once` allows.
+    pub(super) may_be_spent: bool,
+}
+
+impl Terms {
+    pub(super) fn of(
+        (space, tenant): (&dyn Keyspace, TenantId),
+        (row, call): (&DueCall, &EndpointCalled<Sealed>),
+        now: u64,
+    ) -> Result<Terms, Fault> {
+        let http = &call.http;
+        let duration = u64::from(http.deadline_seconds) * SECOND;
+        let key_seconds =
+            if http.key_seconds == 0 { KEY_SECONDS_DEFAULT } else { http.key_seconds };
+        let memory = duration.max(u64::from(key_seconds) * SECOND);
+        let created = call.deadline.saturating_sub(duration);
+        let due = call.due().unwrap_or_default();
+        let Interruption { lost_from, paused_at, resumed_at, .. } = Interruption::read(space)?;
+        let restored_at = restore_time::of(space, tenant)?;
+        let was_due = restore_time::since(space, tenant, due, Time(now))?;
+        let may_be_resent = call.cause.is_some_and(|it| it.may_be_resent)
+            && restored_at.is_some_and(|at| due.0 < at.0.saturating_add(memory));
+
+        let first_attempt = match was_due {
+            Some(restored_at) if created > restored_at.0 => due.0.max(lost_from).min(created),
+            None if (paused_at..resumed_at).contains(&created) && created > paused_at => resumed_at,
+            Some(_) | None => created,
+        };
+        let needs_key = http.verb != "GET" && !http.at_most_once && !row.is_released;
+        let forgotten_at = match needs_key {
+            true => first_attempt.saturating_add(memory),
+            false => u64::MAX,
+        };
+        let continued_at = resumed_at.max(restored_at.unwrap_or_default().0);
+        let has_begun = row.failures > 0 && row.stored_at >= continued_at;
+        let deadline = match row.deadline {
+            _ if !has_begun => now.saturating_add(duration).min(forgotten_at),
+            // Release 0.4.0 has stored the failure.
+            0 => call.deadline,
+            stored => stored,
+        };
+        Ok(Terms {
+            deadline,
+            may_be_lost: http.verb != "GET" && (was_due.is_some() || may_be_resent),
+            may_be_spent: http.at_most_once && was_due.is_some() && !row.is_released,
+            is_key_forgotten: !has_begun && now >= forgotten_at,
+        })
+    }
+}
