@@ -18,6 +18,8 @@ type form struct {
 	percent int
 	// excludes has forms beside which a drawn plan lacks this one.
 	excludes []string
+	// soloSteps gives a part the whole plan, with this number of requests and without edits.
+	soloSteps int
 
 	// draw adds to the first version of the program.
 	draw func(*author)

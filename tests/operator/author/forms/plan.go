@@ -58,6 +58,11 @@ func Draw(seed uint64, mix Mix) Plan {
 		}
 	}
 	drawn := p.pruned().Forms
+	for _, name := range drawn {
+		if steps := find(name).soloSteps; steps > 0 {
+			return drawSolo(seed, within(drawn, name), steps)
+		}
+	}
 	p.Forms = slices.DeleteFunc(slices.Clone(drawn), func(name string) bool {
 		return slices.ContainsFunc(drawn, func(other string) bool {
 			return slices.Contains(find(name).excludes, other)
@@ -109,6 +114,23 @@ func Draw(seed uint64, mix Mix) Plan {
 	}
 	add(1, "advance")
 	return p.pruned()
+}
+
+// drawSolo returns the plan of a part whose steps would break the models of all other parts.
+func drawSolo(seed uint64, names []string, steps int) Plan {
+	var requests []string
+	for _, name := range names {
+		if f := find(name); f.request != nil {
+			requests = append(requests, slices.Repeat([]string{name}, max(1, f.weight))...)
+		}
+	}
+	p := Plan{Seed: seed, Forms: names}
+	random := plan.Random(seed)
+	for range either(requests == nil, 0, steps) {
+		step := plan.Step{Name: plan.Pick(random, requests...), Seed: random.Uint64N(1e6)}
+		p.Steps = append(p.Steps, step)
+	}
+	return p
 }
 
 // within returns the forms that belong to one of the parts.
