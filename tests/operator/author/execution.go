@@ -26,10 +26,11 @@ type execution struct {
 	releases bool
 	*cluster.Cluster
 	*bank
-	provider *outside.Provider
-	node     *cluster.Machine
-	journal  *os.File
-	history  *strings.Builder
+	provider  *outside.Provider
+	processor *processor
+	node      *cluster.Machine
+	journal   *os.File
+	history   *strings.Builder
 	// deployed has the folders of the versions that no rollback has undone, the active one last.
 	deployed           []string
 	versions, requests int
@@ -38,6 +39,7 @@ type execution struct {
 	tenant   string
 	moves    int
 	restores int
+	isPaused bool
 	// circumstances applies to the next push or rollback.
 	circumstances      forms.Circumstances
 	mirror             *cluster.Machine
@@ -66,7 +68,8 @@ func (o options) newExecution(name string) (*execution, error) {
 		return nil, err
 	}
 	return &execution{Cluster: c, bank: newBank(), provider: outside.NewProvider(), journal: journal,
-		history: &strings.Builder{}, tenant: "default", client: newHTTP2Client()}, nil
+		processor: newProcessor(), history: &strings.Builder{}, tenant: "default",
+		client: newHTTP2Client()}, nil
 }
 
 func (e *execution) close() {
@@ -80,6 +83,7 @@ func (e *execution) close() {
 	e.client.CloseIdleConnections()
 	e.bank.Close()
 	e.provider.Close()
+	e.processor.server.Close()
 	e.journal.Close()
 	if e.finding() == nil {
 		os.RemoveAll(e.Folder)
@@ -111,5 +115,8 @@ func (e *execution) finding() *report.Finding {
 }
 
 func (e *execution) narrate(format string, values ...any) {
+	for _, line := range e.processor.takeLog() {
+		fmt.Fprintln(e.history, "    "+line)
+	}
 	fmt.Fprintf(e.history, format+"\n", values...)
 }

@@ -22,7 +22,7 @@ func (e *execution) StartLagging() error {
 	}
 	e.narrate("found the lagging cluster")
 	e.lagging = &execution{Cluster: c, bank: e.bank, provider: e.provider, history: e.history,
-		tenant: "default"}
+		processor: e.processor, tenant: "default"}
 	return e.lagging.found()
 }
 

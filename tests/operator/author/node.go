@@ -32,9 +32,15 @@ func (e *execution) found() (err error) {
 }
 
 func (e *execution) Restart(now time.Time) error {
+	e.setClock(now)
+	return e.Crash()
+}
+
+// setClock takes effect at the next start of the node.
+func (e *execution) setClock(now time.Time) {
 	e.narrate("set the clock to %s", now.Format(time.RFC3339))
 	e.clockAhead = time.Until(now).Truncate(time.Second) + time.Second
-	return e.Crash()
+	e.processor.setClock(now)
 }
 
 // relaunch kills the node, and starts it without waiting for it.
@@ -43,7 +49,8 @@ func (e *execution) relaunch() error {
 	e.node.Kill()
 	e.node.Settings = []string{
 		fmt.Sprintf("ONEBOX_CLOCK_AHEAD_SECONDS=%d", e.clockAhead/time.Second),
-		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL + ",bank=" + e.bank.URL,
+		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL + ",bank=" + e.bank.URL +
+			",processor=" + e.processor.server.URL,
 		"ONEBOX_HEARTBEAT_MS=50",
 		// The plan decides whether and when the node gets a keyring.
 		"ONEBOX_WITHOUT_KEYRING=true",

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"onebox/operator/author/forms"
 	"onebox/operator/cluster"
@@ -44,17 +45,35 @@ func (e *execution) Backup() error {
 
 // Restore keeps the keyring of the node.
 func (e *execution) Restore() error {
+	if err := e.RestorePaused(time.Time{}); err != nil {
+		return err
+	}
+	return e.Resume()
+}
+
+func (e *execution) RestorePaused(now time.Time) error {
 	e.restores++
+	e.isPaused = true
 	e.node.Kill()
+	if time.Until(now) > e.clockAhead {
+		e.setClock(now)
+	}
 	if err := os.RemoveAll(e.node.Data()); err != nil {
 		return err
 	}
 	if err := e.operate("restore", "--from", e.Path("backup"), "--data", e.node.Data()); err != nil {
 		return err
 	}
-	if err := e.Crash(); err != nil {
-		return err
-	}
+	return e.Crash()
+}
+
+func (e *execution) Pause() error {
+	e.isPaused = true
+	return e.operate("pause")
+}
+
+func (e *execution) Resume() error {
+	e.isPaused = false
 	return e.operate("resume")
 }
 

@@ -23,6 +23,7 @@ type program struct {
 	Labels         []*label
 	Persons        personCode
 	Parcels        *parcelCode
+	Books          bookCode
 	// Grants has the access to each method for curious users.
 	Grants map[string]grant
 	// AssignsOuterVariable is a mistake, because the replay of a run skips the assignment.
@@ -47,6 +48,7 @@ type data struct {
 	personData
 	curiousData
 	storedData
+	bookData
 }
 
 type author struct {

@@ -45,6 +45,14 @@ func (r *recorder) HasDelayedDebit() bool         { return true }
 func (r *recorder) ReleaseDebits()                {}
 func (r *recorder) Debits() map[Debit]int         { return nil }
 
+func (r *recorder) RestorePaused(time.Time) error             { return nil }
+func (r *recorder) Pause() error                              { return nil }
+func (r *recorder) Resume() error                             { return nil }
+func (r *recorder) Treat(string, Treatment)                   {}
+func (r *recorder) Release(string)                            {}
+func (r *recorder) RetainKeys(string)                         {}
+func (r *recorder) Survey(func(Survey) error) (Survey, error) { return Survey{}, nil }
+
 func (r *recorder) Tenant() string                                    { return "default" }
 func (r *recorder) AddTenant(string) error                            { return nil }
 func (r *recorder) CreateKey(_, _ string, _ []string) (string, error) { return "", nil }

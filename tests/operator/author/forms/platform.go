@@ -52,6 +52,7 @@ type Platform interface {
 
 	Operator
 	Bank
+	Processor
 	Door
 }
 
@@ -101,6 +102,10 @@ type Operator interface {
 	Backup() error
 	// Restore replaces the data of the node by the last backup.
 	Restore() error
+	// RestorePaused omits `resume`. It advances the clock if the time is in the future.
+	RestorePaused(now time.Time) error
+	Pause() error
+	Resume() error
 	// Restores returns their number, including those during fills.
 	Restores() int
 	// CreateTenant directs all later requests to a tenant that can move.
