@@ -68,6 +68,7 @@ const MUTANTS: &[(&str, u64)] = &[
     ("request id valid for any tenant", 10),
     ("request id valid for any caller", 10),
     ("refusal not stored", 30),
+    ("expired key executes again", 60),
     ("corruption treated as a torn write", 60),
     ("old copy of the data accepted", 60),
     ("states not compared", 60),

@@ -3,6 +3,7 @@
 mod at_most_once;
 mod credentials;
 mod responses;
+mod restores;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -90,8 +91,13 @@ impl Provider {
             json!({ "id": attempt.headers.get("idempotency-key"), "isValid": true, "new": [null] });
         let is_deletion = attempt.line.starts_with("DELETE");
         let earlier = self.attempts(&card).len();
+        let key = attempt.headers.get("idempotency-key");
+        let has_other_body =
+            |it: &Attempt| it.headers.get("idempotency-key") == key && it.body != attempt.body;
+        let is_conflict = key.is_some() && self.attempts.lock().unwrap().iter().any(has_other_body);
         self.attempts.lock().unwrap().push(attempt);
         Some(match (&card[..], earlier) {
+            _ if is_conflict => ("422", "another body under this key".into()),
             ("hangs", _) if !is_repaired => return None,
             ("fails", _) if !is_repaired => ("503", "down".into()),
             ("declined", _) => ("402", format!("no funds for {TOKEN}")),

@@ -22,6 +22,7 @@ mod method_options;
 mod migrated_persons;
 mod migrations;
 mod mistakes;
+mod money;
 mod nodes;
 mod older_values;
 mod outer_variables;

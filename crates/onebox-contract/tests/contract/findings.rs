@@ -37,10 +37,9 @@ fn unsupported_and_wrong_rules_are_named() {
            repeated string c = 3 [$.string.min_len = 1]; }
          message Response { string a = 1 [$.required = true]; string b = 2 [!OUTPUT_ONLY]; }",
         &[
-            "the rule cel of buf.validate is not enforced",
-            "the rule cel_expression of",
-            "the rule string.ip_prefix of",
-            "the rule string.pattern (Unicode",
+            "error: the rule cel of buf.validate cannot apply to single items",
+            "error: the rule string.ip_prefix of",
+            "error: the rule string.pattern (Unicode",
             "error: the rule string of buf.validate does not fit the type; use rules for repeated",
             "(google.api.field_behavior) = IMMUTABLE is not enforced",
             "(buf.validate.field) is not enforced: onebox checks only the requests",
@@ -53,6 +52,20 @@ fn the_rules_of_protoc_gen_validate_are_named() {
     check(
         "package validate; extend google.protobuf.FieldOptions { bool rules = 1071; }
          message R { string a = 1 [(validate.rules) = true]; }",
-        &["(validate.rules) is not enforced: write the rule with buf.validate"],
+        &["error: (validate.rules) is not enforced: write the rule with buf.validate"],
     );
+}
+
+#[test]
+fn an_expression_that_cannot_work_is_an_error() {
+    for (expression, problem) in [
+        ("this >", ""),
+        ("this.isEmail()", "onebox lacks the function isEmail"),
+        ("that != 'a'", "Undeclared reference"),
+        ("size(this)", "its result must be"),
+    ] {
+        let schema = format!("message R {{ string a = 1 [$.cel_expression = {expression:?}]; }}");
+        let start = format!("error: the rule cel of buf.validate ({expression}) is invalid: {problem}");
+        check(&schema, &[&start]);
+    }
 }

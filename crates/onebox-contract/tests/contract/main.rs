@@ -1,6 +1,7 @@
 //! Tests of the rules. The expected results follow the documentation of protovalidate, and AIP-203.
 
 mod behaviors;
+mod expressions;
 mod findings;
 mod values;
 

@@ -72,7 +72,7 @@ impl RequestTable {
                 false => KnownKey::DifferentRequest,
             });
         }
-        if used_keys::has(space, tenant, key, now)? {
+        if used_keys::has(space, tenant, key, now)? && !mutant("expired key executes again") {
             return Ok(KnownKey::Expired);
         }
         let quota = quotas::maximum(self.tenants.quota(space, tenant)?.keys);

@@ -25,6 +25,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 11] = [
         "Tenants and sessions",
         &[
             ("replica", "tenants_max idempotency_keys_max idempotency_retention import_rows_max"),
+            ("replica", "USED_KEYS_MAX USED_KEY_DAYS"),
             ("replica", "sessions_max session_idle_max session_window_max"),
         ],
     ),
@@ -33,7 +34,7 @@ const SECTIONS: [(&str, &[(&str, &str)]); 11] = [
         &[
             ("gateway", "EVENTS_MAX EVENTS_WAIT_SECONDS_MAX LEASE_SECONDS_MAX"),
             ("gateway", "STREAMS_MIN STREAMS_PER_CONNECTION WEBHOOK_URL_BYTES_MAX"),
-            ("replica", "SUBSCRIPTIONS_MAX PARKED_EVENTS_MAX RETRY_AFTER_MAX"),
+            ("replica", "SUBSCRIPTIONS_MAX PARKED_EVENTS_MAX RETRY_AFTER_MAX BACKLOG_ROWS_MAX"),
             ("replica", "OPEN_VALUES_MAX PARALLEL_ACTIONS_MAX"),
             ("service", "message:MESSAGE_BYTES_MAX OUTBOX_MESSAGES_MAX OUTBOXES_MAX"),
             ("service", "CONSUMERS_MAX CONSUMER_TYPES_MAX TOPIC_PARTITIONS_MAX"),

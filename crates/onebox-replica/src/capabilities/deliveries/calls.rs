@@ -11,7 +11,7 @@ use onebox_service::delivery_rows::{DeliveryRow, deactivate};
 use onebox_service::message::{MessageSent, Receipt};
 use onebox_service::mutant::mutant;
 use onebox_service::outside_call::{CallQueue, CallResult, CallResults, DueCall, EndpointCalled};
-use onebox_service::{Code, KeyspaceMut, Sealed, Service};
+use onebox_service::{Code, Format, KeyspaceMut, Sealed, Service, format};
 use prost::Message;
 
 use self::claims::Claim;
@@ -87,14 +87,15 @@ impl Command for ListCalls {
             rows.extend(DueCall::range(state, tenant, due, LISTED_CALLS_MAX)?);
             for next in rows {
                 let call = EndpointCalled::get(state, tenant, &(endpoint, next.number))?;
-                let EndpointCalled { request, key, http, .. } = call.unwrap_or_default();
+                let EndpointCalled { request, key, http, deadline, cause, .. } = call.unwrap_or_default();
                 let content = match next.is_parked() && !http.path.is_empty() {
                     true => {
                         shortened(format!("{} {} {}", http.verb, http.path, http.body).trim_end())
                     }
                     false => String::new(),
                 };
-                let (request, deadline) = (request.name().to_owned(), next.deadline);
+                let deadline = if cause.is_none() && next.deadline == 0 { deadline } else { next.deadline };
+                let request = request.name().to_owned();
                 calls.push(ListedCall { next, request, key, deadline, content });
             }
         }
@@ -164,6 +165,8 @@ pub(crate) fn store_results(
             // The time identifies the attempt, so it must change.
             let due = if parks { DueCall::PARKED } else { next + u64::from(next == due) };
             let failures = row.failures.saturating_add(1);
+            // Format 6 lacks the field, so the time of the call determines its deadline.
+            let deadline = if format::active(space)? >= Format::V7 { deadline } else { 0 };
             let row = DueCall {
                 due,
                 failures,

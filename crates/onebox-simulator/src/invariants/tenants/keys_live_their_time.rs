@@ -1,5 +1,5 @@
 //! An idempotency key has one outcome during its retention, in whichever partition its tenant is.
-//! Afterwards, a request with the key executes again.
+//! Afterwards, the key is refused if it has taken effect in format 7, and otherwise executes again.
 //!
 //! The row of an import lives until the operator forgets the import, and only a success uses it.
 
@@ -35,6 +35,8 @@ pub(crate) struct KeyUse {
     /// The hash of the response. `None` for a refusal.
     pub(crate) response: Option<LoggedResponse>,
     expires: Time,
+    /// The key has taken effect, and stays used after `expires`.
+    is_remembered: bool,
 }
 
 impl KeyUses {
@@ -77,13 +79,18 @@ impl KeyUses {
             None => ("requests take effect once", commit.time.plus_micros(retention)),
         };
         let uses = self.uses.entry(key.to_owned()).or_default();
-        if let Some(last) = uses.last().filter(|last| last.expires > commit.time) {
+        if let Some(last) = uses.last().filter(|last| last.expires > commit.time || last.is_remembered) {
             let message = format!("the key {key:?} is used in {:?} and {commit:?}", last.commit);
             return Err((invariant, message));
         }
         let response = (record.kind == RecordKind::Call)
             .then(|| LoggedResponse::of(private.response.into_stored()));
-        uses.push(KeyUse { commit, response, expires });
+        // Only a fingerprint of format 7 ends with zeros.
+        let is_remembered = response.is_some()
+            && private.fingerprint as u32 == 0
+            && ImportRow::decode(key).is_none()
+            && !webhook::is_key(key);
+        uses.push(KeyUse { commit, response, expires, is_remembered });
         Ok(())
     }
 
@@ -101,6 +108,10 @@ impl KeyUses {
             true => Ok(()),
             false => Err((IMPORTED_ONCE, format!("{key:?} is skipped after {:?}", self.of(key)))),
         }
+    }
+
+    pub(crate) fn has_taken_effect(&self, key: &str) -> bool {
+        self.of(key).iter().any(|it| it.response.is_some())
     }
 
     pub(crate) fn of(&self, key: &str) -> &[KeyUse] {

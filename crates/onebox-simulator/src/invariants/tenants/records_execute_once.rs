@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onebox_replica::entry::{Private, Record};
+use onebox_service::Event;
 use onebox_service::kafka::SeriesMark;
+use onebox_service::message::DeliveryRefused;
 
 use crate::invariants::tenants::history::History;
 use crate::register::notes;
@@ -18,7 +20,11 @@ pub(crate) const TOPIC: &str = "topic";
 
 /// The requests that a consumer has executed in the committed logs, each with its position.
 #[derive(Debug, Default)]
-pub(crate) struct Consumed(BTreeMap<Vec<u8>, usize>);
+pub(crate) struct Consumed {
+    positions: BTreeMap<Vec<u8>, usize>,
+    /// A refused record is parked, so an operator can repeat it until it succeeds.
+    succeeded: BTreeSet<Vec<u8>>,
+}
 
 impl Consumed {
     /// Checks a committed request.
@@ -28,11 +34,17 @@ impl Consumed {
         private: &Private<'_>,
     ) -> Result<(), Violation> {
         let is_consumed = record.caller.strip_prefix("service:kafka/") == Some(TOPIC);
-        if is_consumed
-            && self.0.insert(private.request.as_stored().to_vec(), self.0.len()).is_some()
-        {
+        if !is_consumed {
+            return Ok(());
+        }
+        let (request, position) = (private.request.as_stored().to_vec(), self.positions.len());
+        if self.succeeded.contains(&request) {
             return Err((INVARIANT, format!("offset {} repeats a request", record.sequence)));
         }
+        if private.events().all(|event| event.id != DeliveryRefused::ID) {
+            self.succeeded.insert(request.clone());
+        }
+        self.positions.entry(request).or_insert(position);
         Ok(())
     }
 }
@@ -117,7 +129,7 @@ impl Topic {
             // Compaction can remove the first copy of an event, and the consumer drops a later one.
             it.mark.is_none()
                 && !it.is_fragile()
-                && it.request().is_some_and(|it| !history.consumed.0.contains_key(&it))
+                && it.request().is_some_and(|it| !history.consumed.positions.contains_key(&it))
         };
         if let Some(record) = self.unreported.iter().find(is_missing) {
             return failed(format!("{record:?} has expired in silence"));
@@ -126,7 +138,7 @@ impl Topic {
             let (mut seen, mut last) = (self.deleted.clone(), 0);
             for record in partition.iter().filter(|record| seen.insert(record.number)) {
                 let Some(request) = record.request() else { continue };
-                match history.consumed.0.get(&request) {
+                match history.consumed.positions.get(&request) {
                     None => return failed(format!("{record:?} has not executed")),
                     Some(_) if record.is_fragile() => {}
                     Some(position) if *position >= last => last = *position,

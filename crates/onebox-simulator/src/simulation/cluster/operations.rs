@@ -3,6 +3,7 @@
 use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{AckPolicy, Consistency};
 use onebox_service::Code;
+use onebox_service::Code;
 use onebox_service::attempt::{Command, ImportRow, RequestId};
 use onebox_store::LogIndex;
 
@@ -301,6 +302,12 @@ impl Simulation {
             CallResult::Refused(refusal) if ImportRow::is_imported_earlier(refusal) => {
                 let key = key.as_deref().unwrap_or_default();
                 tenant.history.keys.check_skipped_row(key, sent.began)
+            }
+            CallResult::Refused(refusal)
+                if refusal.code == Code::Aborted
+                    && key.as_ref().is_some_and(|key| tenant.history.keys.has_taken_effect(key)) =>
+            {
+                Ok(())
             }
             CallResult::Refused(refusal) if !tenant.is_doomed => {
                 if self.own_refusals.contains(refusal) {

@@ -8,7 +8,7 @@ use onebox_service::message::Receipt;
 use onebox_service::outside_call::{
     CallAction, CallDecision, CallQueue, CallResult, CallResults, DueCall, EndpointCalled,
 };
-use onebox_service::{Code, Fault, Keyspace, KeyspaceMut, Refusal, Service, TenantId};
+use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Refusal, Service, TenantId, format};
 
 use super::{store_results, unknown_outcome};
 use crate::capabilities::deliveries::Scope;
@@ -41,6 +41,10 @@ pub(crate) fn execute(
     }
     if action == CallAction::Complete && number == 0 {
         return refuse(Code::InvalidArgument, "each call has its own response; name one call");
+    }
+    if action == CallAction::Retry {
+        let required = format::active(space)?.require(Format::V7, "a retry of a parked call");
+        required.or_else(|message| refuse(Code::FailedPrecondition, message))?;
     }
     let decided_calls = rows.iter().map(|row| row.number).collect();
     let (mut results, mut returns) = (Vec::new(), String::new());
