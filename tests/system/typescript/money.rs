@@ -57,15 +57,21 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
         shop.decide(&run, &["cancel"]);
         run
     };
-    assert_eq!([cancelled("undone"), cancelled("kept")].map(|run| shop.result(&run)), ["ABORTED"; 2]);
+    assert_eq!(
+        [cancelled("undone"), cancelled("kept")].map(|run| shop.result(&run)),
+        ["ABORTED"; 2]
+    );
     assert_eq!(shop.result(&shop.order("late-caught")), "DEADLINE_EXCEEDED");
     for run in [cancelled("caught-only"), cancelled("twice"), shop.order("late-bare")] {
-        assert!(await_parked(&shop, &run).contains("no cleanup has undone its call `shop.v1.Charge`"));
+        assert!(
+            await_parked(&shop, &run).contains("no cleanup has undone its call `shop.v1.Charge`")
+        );
         shop.run(&format!("workflows skip {run}")).unwrap();
         assert_ne!(shop.result(&run), "");
     }
     assert!(await_parked(&shop, &shop.order("continued")).contains("keepEffects"));
-    let refunds = ["undone", "late-caught", "twice", ""].map(|it| shop.provider.calls(&format!("back={it}")));
+    let refunds =
+        ["undone", "late-caught", "twice", ""].map(|it| shop.provider.calls(&format!("back={it}")));
     assert_eq!(refunds, [1, 1, 1, 3]);
 }
 
@@ -148,8 +154,12 @@ fn steps_messages_and_timers_repeat_their_keys_after_a_restore() {
     let mut shop = Shop::serve("repeated-keys", project);
     shop.run("backup --to backup").unwrap();
     let order = |shop: &Shop, key: &str, notes: usize| {
-        shop.server.connect().succeed(&Request::post("/orders", &json!({})).with("Idempotency-Key", key));
-        await_condition("both replies have executed", || shop.notes("default").split_whitespace().count() == notes);
+        shop.server
+            .connect()
+            .succeed(&Request::post("/orders", &json!({})).with("Idempotency-Key", key));
+        await_condition("both replies have executed", || {
+            shop.notes("default").split_whitespace().count() == notes
+        });
         ["card=step", "card=visa"].map(|it| shop.provider.calls(it))
     };
     assert_eq!(order(&shop, "a", 2), [2, 2]);

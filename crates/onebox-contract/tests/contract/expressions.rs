@@ -38,9 +38,13 @@ fn expressions_see_presence_times_lists_and_maps() {
         (r#"{"end": "1970-01-01T01:00:00Z"}"#, ""),
         (r#"{"start": "2000-01-01T00:00:00Z"}"#, "start: must satisfy"),
     ] {
-        let request = DynamicMessage::deserialize(method.input(), json.parse::<serde_json::Value>().unwrap());
+        let request =
+            DynamicMessage::deserialize(method.input(), json.parse::<serde_json::Value>().unwrap());
         let broken = rules.admit(&request.unwrap().encode_to_vec(), 1).err();
         let got = broken.map(|it| format!("{}: {}", it.field, it.problem)).unwrap_or_default();
-        assert!(got.starts_with(expected) && got.is_empty() == expected.is_empty(), "{json}: {got}");
+        assert!(
+            got.starts_with(expected) && got.is_empty() == expected.is_empty(),
+            "{json}: {got}"
+        );
     }
 }

@@ -65,7 +65,8 @@ fn an_expression_that_cannot_work_is_an_error() {
         ("size(this)", "its result must be"),
     ] {
         let schema = format!("message R {{ string a = 1 [$.cel_expression = {expression:?}]; }}");
-        let start = format!("error: the rule cel of buf.validate ({expression}) is invalid: {problem}");
+        let start =
+            format!("error: the rule cel of buf.validate ({expression}) is invalid: {problem}");
         check(&schema, &[&start]);
     }
 }

@@ -61,9 +61,16 @@ fn a_retry_after_a_restore_has_the_lost_key_and_a_new_id_parks_it() {
     assert_eq!(server.connect().succeed(&query)["done"], false);
     let complete = |json: &str| {
         let body = json!({ "action": "complete", "number": parked["number"], "response": json });
-        server.connect().send(&Request::post("/onebox/v1/outside-calls/provider:decide", &body)).status
+        server
+            .connect()
+            .send(&Request::post("/onebox/v1/outside-calls/provider:decide", &body))
+            .unwrap()
+            .status
     };
-    assert_eq!([r#"{"other":1}"#, r#"{"id":"ch_1"}"#, r#"{"id":"ch_2"}"#].map(complete), [400, 200, 404]);
+    assert_eq!(
+        [r#"{"other":1}"#, r#"{"id":"ch_1"}"#, r#"{"id":"ch_2"}"#].map(complete),
+        [400, 200, 404]
+    );
     assert_eq!(await_end(&server, &query)["charge"], "ch_1");
 
     // Another key is another payment.
@@ -124,11 +131,16 @@ fn an_expired_key_is_refused_or_returns_its_run() {
     let pay = payment("visa").with("Idempotency-Key", "pay");
     server.connect().succeed(&pay);
     let run = server.connect().succeed(&book("seat"))["run"].take();
-    await_condition("all calls have ended", || site.run_at(&server, "outside-calls --json").contains(r#""calls":[]"#));
+    await_condition("all calls have ended", || {
+        site.run_at(&server, "outside-calls --json").contains(r#""calls":[]"#)
+    });
     server.stop();
 
     let server = site.start("data", &[("ONEBOX_CLOCK_AHEAD_SECONDS", "90000")]);
-    assert_eq!([pay, book("other")].map(|it| server.connect().send(&it).status), [409, 409]);
+    assert_eq!(
+        [pay, book("other")].map(|it| server.connect().send(&it).unwrap().status),
+        [409, 409]
+    );
     assert_eq!(server.connect().succeed(&book("seat"))["run"], run);
     assert_eq!([site.calls("visa"), site.calls("seat")], [1, 1]);
 }

@@ -257,3 +257,20 @@ fn the_notes_have_no_value_and_no_hash_of_a_secret() {
     assert!(notes.contains(r#"["--set","password"]"#) && !notes.contains("sesame"), "{notes}");
     assert!(notes.contains(r#""constants":null"#) && notes.contains(r#""digest":null"#), "{notes}");
 }
+
+#[test]
+fn a_copy_is_noticed_with_more_or_fewer_columns() {
+    let store = Store::new("import-columns");
+    let check = |file: &str, text: &str, code, expected| {
+        store.user.write(file, text);
+        store.user.check(&format!("import AddLocations {file} --if-seen stop"), code, expected);
+    };
+    let parent = store.location;
+    check("names", "name\nA\nB\n", 0, "2 imported");
+    check("other", "name\nA2\nB2\n", 0, "2 imported");
+    let with_parent =
+        |names: [&str; 2]| format!("name,parent\n{},{parent}\n{},{parent}\n", names[0], names[1]);
+    check("wider", &with_parent(["B", "A"]), 1, "--name \"names\"");
+    check("wide", &with_parent(["C", "D"]), 0, "2 imported");
+    check("narrower", "name\nC\nD\n", 1, "--name \"wide\"");
+}

@@ -87,14 +87,16 @@ impl Command for ListCalls {
             rows.extend(DueCall::range(state, tenant, due, LISTED_CALLS_MAX)?);
             for next in rows {
                 let call = EndpointCalled::get(state, tenant, &(endpoint, next.number))?;
-                let EndpointCalled { request, key, http, deadline, cause, .. } = call.unwrap_or_default();
+                let EndpointCalled { request, key, http, deadline, cause, .. } =
+                    call.unwrap_or_default();
                 let content = match next.is_parked() && !http.path.is_empty() {
                     true => {
                         shortened(format!("{} {} {}", http.verb, http.path, http.body).trim_end())
                     }
                     false => String::new(),
                 };
-                let deadline = if cause.is_none() && next.deadline == 0 { deadline } else { next.deadline };
+                let deadline =
+                    if cause.is_none() && next.deadline == 0 { deadline } else { next.deadline };
                 let request = request.name().to_owned();
                 calls.push(ListedCall { next, request, key, deadline, content });
             }

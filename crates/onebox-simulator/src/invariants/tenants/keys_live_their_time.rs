@@ -79,7 +79,9 @@ impl KeyUses {
             None => ("requests take effect once", commit.time.plus_micros(retention)),
         };
         let uses = self.uses.entry(key.to_owned()).or_default();
-        if let Some(last) = uses.last().filter(|last| last.expires > commit.time || last.is_remembered) {
+        if let Some(last) =
+            uses.last().filter(|last| last.expires > commit.time || last.is_remembered)
+        {
             let message = format!("the key {key:?} is used in {:?} and {commit:?}", last.commit);
             return Err((invariant, message));
         }

@@ -3,7 +3,6 @@
 use onebox_replica::request_ids::RequestOwner;
 use onebox_replica::{AckPolicy, Consistency};
 use onebox_service::Code;
-use onebox_service::Code;
 use onebox_service::attempt::{Command, ImportRow, RequestId};
 use onebox_store::LogIndex;
 
@@ -305,7 +304,9 @@ impl Simulation {
             }
             CallResult::Refused(refusal)
                 if refusal.code == Code::Aborted
-                    && key.as_ref().is_some_and(|key| tenant.history.keys.has_taken_effect(key)) =>
+                    && key
+                        .as_ref()
+                        .is_some_and(|key| tenant.history.keys.has_taken_effect(key)) =>
             {
                 Ok(())
             }

@@ -8,7 +8,9 @@ use onebox_service::message::Receipt;
 use onebox_service::outside_call::{
     CallAction, CallDecision, CallQueue, CallResult, CallResults, DueCall, EndpointCalled,
 };
-use onebox_service::{Code, Fault, Format, Keyspace, KeyspaceMut, Refusal, Service, TenantId, format};
+use onebox_service::{
+    Code, Fault, Format, Keyspace, KeyspaceMut, Refusal, Service, TenantId, format,
+};
 
 use super::{store_results, unknown_outcome};
 use crate::capabilities::deliveries::Scope;
