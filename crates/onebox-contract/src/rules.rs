@@ -9,6 +9,7 @@
 mod check;
 mod clear;
 mod expression;
+mod expression_types;
 mod expression_values;
 mod findings;
 mod formats;

@@ -22,6 +22,23 @@ fn start(name: &str, workflow: &str) -> Shop {
     Shop::serve(name, project)
 }
 
+/// Replaces the node by one from the backup, whose clock is so many hours ahead.
+fn restore(shop: &mut Shop, hours: u32) {
+    shop.project.run("restore --from backup --data restored").unwrap();
+    serve_later(shop, hours);
+    shop.run("resume").unwrap();
+}
+
+fn serve_later(shop: &mut Shop, hours: u32) {
+    shop.server.terminate();
+    await_condition("the node has stopped", || !shop.server.is_running());
+    let (endpoints, ahead) = (&shop.provider.endpoints[..], (hours * 3_600).to_string());
+    let settings = [("ONEBOX_ENDPOINTS", endpoints), ("ONEBOX_CLOCK_AHEAD_SECONDS", &ahead)];
+    let mut command = shop.project.command(&settings);
+    command.args("serve --listen 127.0.0.1:0 --data restored".split(' '));
+    shop.server = Server::run(command).until_ready();
+}
+
 fn await_parked(shop: &Shop, run: &str) -> String {
     let show = || shop.admin(&format!("workflows?run={run}"));
     await_condition("the run is parked", || show().contains(r#""state":"parked""#));
@@ -164,15 +181,48 @@ fn steps_messages_and_timers_repeat_their_keys_after_a_restore() {
     };
     assert_eq!(order(&shop, "a", 2), [2, 2]);
 
-    let command = |line: &str| {
-        let mut command = shop.project.command(&[("ONEBOX_ENDPOINTS", &shop.provider.endpoints)]);
-        command.args(line.split(' '));
-        command
-    };
-    onebox_harness::output(&mut command("restore --from backup --data restored")).unwrap();
-    let restored = Server::run(command("serve --listen 127.0.0.1:0 --data restored")).until_ready();
-    std::mem::replace(&mut shop.server, restored).kill();
-    shop.run("resume").unwrap();
+    restore(&mut shop, 0);
     assert_eq!(order(&shop, "a", 2), [2, 2]);
     assert_eq!(order(&shop, "b", 4), [4, 4]);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_restore_parks_a_loop_and_the_refund_after_a_lost_signal() {
+    let _turn = turn();
+    let workflow = r#"
+        if (kind === "waits") {
+          await flow.call(Charge, { card: kind }).undoWith(Refund, () => ({ back: kind }));
+          await flow.within(hours(0.5), flow.signal(Approved));
+        } else {
+          await flow.signal(Approved);
+          flow.transact("bills", (tx) => {
+            for (const card of ["ann", "bob"]) tx.callEndpoint(Charge, { card }, { reply: [Charged, {}] });
+          });
+        }
+        return {};"#;
+    let mut shop = start("lost-signal", workflow);
+    let [resent, lost, bills] = ["waits", "waits", "bills"].map(|kind| shop.order(kind));
+    await_condition("both are charged", || {
+        shop.admin("timers").matches("ends a sleep").count() == 2
+    });
+    shop.run("pause").unwrap();
+    shop.decide(&bills, &["approve"]);
+    shop.run("backup --to backup").unwrap();
+
+    restore(&mut shop, 2);
+    shop.decide(&resent, &["approve"]);
+    assert!(await_parked(&shop, &resent).contains("may have given it up"));
+    shop.run(&format!("workflows retry {resent}")).unwrap();
+    assert_eq!(shop.result(&resent), "");
+    await_condition("the second bill is parked", || {
+        shop.admin("outside-calls").contains("shifted")
+    });
+    await_condition("the first bill is sent", || shop.provider.calls("card=ann") == 1);
+    serve_later(&mut shop, 3);
+    assert!(await_parked(&shop, &lost).contains("may have lost its signal"));
+    assert_eq!(["card=bob", "back="].map(|it| shop.provider.calls(it)), [0, 0]);
+    shop.run(&format!("workflows retry {lost}")).unwrap();
+    assert_eq!(shop.result(&lost), "DEADLINE_EXCEEDED");
+    assert_eq!(shop.provider.calls("back="), 1);
 }

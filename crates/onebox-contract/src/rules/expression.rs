@@ -4,18 +4,17 @@
 
 use std::sync::{Arc, LazyLock};
 
-use cel::common::ast::{CallExpr, EntryExpr, Expr, LiteralValue};
 use cel::{Context, Env, ExecutionError, IdedExpr, RuntimeOptions};
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, Value};
+use regex_lite::Regex;
 
 use super::Violation;
-use super::expression_values::{self, has_field};
+use super::expression_types::{HAS, MATCHES, Preparation, Problem, Type};
+use super::expression_values::{self, Conversion, VALUES_MAX, has_field};
 use crate::options::{items, member};
 
 /// The iterations of all macros, such as `all`, in one expression.
 const ITERATIONS_MAX: u64 = 100_000;
-/// The function that replaces `has`. No expression can have this name.
-const HAS: &str = "#has";
 
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let mut environment = Env::stdlib();
@@ -30,6 +29,11 @@ pub(super) struct Expression {
     skips_absent: bool,
     pub(super) has_secret: bool,
     code: IdedExpr,
+    /// The fields that the code reads, and the levels of absent messages that it can reach.
+    reads: (Vec<FieldDescriptor>, usize),
+    patterns: Arc<[Regex]>,
+    source: String,
+    /// The text of the error, if the rule declares one.
     message: String,
     depends_on_time: bool,
 }
@@ -59,43 +63,55 @@ pub(super) fn read(
     .collect()
 }
 
-fn compile(
-    source: &str,
-    message: &str,
-    subject: Subject<'_>,
-) -> Result<Expression, Box<dyn std::error::Error>> {
+fn compile(source: &str, message: &str, subject: Subject<'_>) -> Result<Expression, Problem> {
     let program = ENVIRONMENT.compile(source).map_err(|errors| errors.to_string())?;
     let references = program.references();
     let is_operator = |name: &str| !name.starts_with(char::is_alphabetic);
-    let is_known = |name: &&str| is_operator(name) || ENVIRONMENT.function(name).is_some();
+    let is_known = |name: &&str| {
+        is_operator(name) || *name == "matches" || ENVIRONMENT.function(name).is_some()
+    };
     if let Some(name) = references.functions().into_iter().filter(|it| !is_known(it)).min() {
         return Err(format!("onebox lacks the function {name}; check this in the code").into());
     }
     let mut code = program.expression().clone();
-    replace_has(&mut code);
+    let this = subject.field.map_or_else(|| Type::Message(subject.message.clone()), Type::of);
+    let mut prepared = Preparation::new(subject.message, this);
+    prepared.prepare(&mut code)?;
+    if prepared.depends_on_time && subject.has_secret {
+        return Err("it cannot have both `now` and a secret field".into());
+    }
     let expression = Expression {
         field: subject.field.cloned(),
         skips_absent: subject.skips_absent,
         has_secret: subject.has_secret,
         code,
-        message: if message.is_empty() { format!("must satisfy {source}") } else { message.into() },
-        depends_on_time: references.has_variable("now"),
+        reads: (prepared.fields, prepared.depth),
+        patterns: prepared.patterns.into(),
+        source: source.to_owned(),
+        message: message.to_owned(),
+        depends_on_time: prepared.depends_on_time,
     };
-    // The library has no type checker. The default value reveals most wrong names and types.
-    match expression.evaluate(&DynamicMessage::new(subject.message.clone()), Some(0)) {
-        Ok(cel::Value::Bool(_) | cel::Value::String(_)) => Ok(expression),
-        Ok(_) => Err("its result must be a bool or a string".into()),
-        Err(ExecutionError::NoSuchKey(_)) if expression_values::has_map(subject.message) => {
-            Ok(expression)
+    // The default value reveals most wrong types of operands.
+    let empty = DynamicMessage::new(subject.message.clone());
+    match expression.evaluate(&empty, Some(0)) {
+        Some(Ok(cel::Value::Bool(_) | cel::Value::String(_))) => Ok(expression),
+        Some(Ok(_)) => Err("its result must be a bool or a string".into()),
+        Some(Err(error)) if is_mistyped(&error) => Err(error.into()),
+        Some(Err(_)) | None => Ok(expression),
+    }
+}
+
+/// An absent wrapper is null, and has no operators.
+fn is_mistyped(error: &ExecutionError) -> bool {
+    match error {
+        ExecutionError::NoSuchOverload(it) => {
+            !it.argument_types().iter().any(|it| it.contains("null"))
         }
-        Err(
-            error @ (ExecutionError::NoSuchKey(_)
-            | ExecutionError::NoSuchOverload(_)
-            | ExecutionError::UndeclaredReference(_)
-            | ExecutionError::ValuesNotComparable(..)
-            | ExecutionError::UnsupportedBinaryOperator(..)),
-        ) => Err(error.into()),
-        Err(_) => Ok(expression),
+        ExecutionError::ValuesNotComparable(one, other)
+        | ExecutionError::UnsupportedBinaryOperator(_, one, other) => {
+            ![one, other].contains(&&cel::Value::Null)
+        }
+        other => matches!(other, ExecutionError::UndeclaredReference(_)),
     }
 }
 
@@ -110,11 +126,13 @@ impl Expression {
             return Ok(());
         }
         let problem = match self.evaluate(message, now) {
-            Ok(cel::Value::Bool(true)) => return Ok(()),
-            Ok(cel::Value::String(text)) if text.is_empty() => return Ok(()),
+            None => format!("has more than {VALUES_MAX} values for the rule {}", self.source),
+            Some(Ok(cel::Value::Bool(true))) => return Ok(()),
+            Some(Ok(cel::Value::String(text))) if text.is_empty() => return Ok(()),
+            Some(_) if !self.message.is_empty() => self.message.clone(),
             // A computed text, or the error of the library, can contain a secret.
-            Ok(cel::Value::String(text)) if !self.has_secret => Arc::unwrap_or_clone(text),
-            Ok(_) | Err(_) => self.message.clone(),
+            Some(Ok(cel::Value::String(text))) if !self.has_secret => Arc::unwrap_or_clone(text),
+            Some(_) => format!("must satisfy {}", self.source),
         };
         let violation =
             Violation { depends_on_time: self.depends_on_time, ..Violation::new(problem) };
@@ -124,45 +142,19 @@ impl Expression {
         })
     }
 
-    fn evaluate(&self, message: &DynamicMessage, now: Option<i128>) -> cel::ResolveResult {
+    /// Returns `None` if the message has too many values.
+    fn evaluate(&self, message: &DynamicMessage, now: Option<i128>) -> Option<cel::ResolveResult> {
+        let this = Conversion::new(&self.reads.0, self.reads.1).of(message, self.field.as_ref())?;
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
-        context
-            .add_variable_from_value("this", expression_values::of(message, self.field.as_ref()));
+        context.add_variable_from_value("this", this);
         if let Some(now) = now.filter(|_| self.depends_on_time) {
             context.add_variable_from_value("now", expression_values::time(now));
         }
-        context.add_function(HAS, has_field).expect("no other function has this name");
-        context.resolve(&self.code)
-    }
-}
-
-/// A message is a map with all its fields, so the library's `has` would always be true.
-fn replace_has(code: &mut IdedExpr) {
-    match &mut code.expr {
-        Expr::Select(select) => {
-            replace_has(&mut select.operand);
-            if select.test {
-                let name = Expr::Literal(LiteralValue::String(select.field.clone().into()));
-                let args = vec![(*select.operand).clone(), IdedExpr { id: code.id, expr: name }];
-                code.expr = Expr::Call(CallExpr { func_name: HAS.to_owned(), target: None, args });
-            }
-        }
-        Expr::Call(call) => {
-            call.target.as_deref_mut().into_iter().chain(&mut call.args).for_each(replace_has);
-        }
-        Expr::Comprehension(it) => {
-            [&mut it.iter_range, &mut it.loop_cond, &mut it.loop_step, &mut it.result]
-                .into_iter()
-                .for_each(replace_has);
-        }
-        Expr::List(list) => list.elements.iter_mut().for_each(replace_has),
-        Expr::Map(map) => {
-            for entry in &mut map.entries {
-                if let EntryExpr::MapEntry(entry) = &mut entry.expr {
-                    replace_has(&mut entry.value);
-                }
-            }
-        }
-        Expr::Unspecified | Expr::Ident(_) | Expr::Literal(_) | Expr::Struct(_) => {}
+        let patterns = Arc::clone(&self.patterns);
+        let matches = move |text: Arc<String>, at: u64| patterns[at as usize].is_match(&text);
+        let added =
+            context.add_function(HAS, has_field).and(context.add_function(MATCHES, matches));
+        added.expect("no other function has these names");
+        Some(context.resolve(&self.code))
     }
 }

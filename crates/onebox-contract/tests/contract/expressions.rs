@@ -17,7 +17,13 @@ const SCHEMA: &str = r#"
       google.protobuf.Timestamp start = 3 [$.cel_expression = "this <= now"];
       google.protobuf.Timestamp end = 4;
       R parent = 5;
-      map<string, string> tags = 6 [$.cel_expression = "!has(this.x) || this.x.matches('^a+$')"];
+      option (buf.validate.message).cel_expression = "this.count == null || this.count > 0";
+      option (buf.validate.message).cel_expression = "this.size != R.Size.HUGE";
+      google.protobuf.Int32Value count = 7;
+      google.protobuf.Struct extra = 8 [$.cel_expression = "!has(this.admin) && this.kind == 'a'"];
+      enum Size { SMALL = 0; HUGE = 1; }
+      Size size = 9;
+      map<string, string> tags = 6 [$.cel_expression = "!has(this.x) || this.x.matches(r'^a+\\d?$')"];
     }"#;
 
 #[test]
@@ -33,7 +39,12 @@ fn expressions_see_presence_times_lists_and_maps() {
         (r#"{"parent": {"cents": 9}}"#, ": rich parent"),
         (r#"{"parts": [0]}"#, "parts: must satisfy"),
         (&many, "parts: must satisfy"),
-        (r#"{"tags": {"x": "b"}}"#, "tags: must satisfy"),
+        (&format!(r#"{{"parts": {:?}}}"#, vec![1; 10_000]), "parts: has more than"),
+        (r#"{"tags": {"x": "a١"}}"#, "tags: must satisfy"),
+        (r#"{"count": 0}"#, ": must satisfy this.count"),
+        (r#"{"size": "HUGE"}"#, ": must satisfy this.size"),
+        (r#"{"extra": {"kind": "a"}}"#, ""),
+        (r#"{"extra": {"kind": "a", "admin": null}}"#, "extra: must satisfy"),
         (r#"{"end": "1970-01-01T00:59:00Z"}"#, ": ends too early"),
         (r#"{"end": "1970-01-01T01:00:00Z"}"#, ""),
         (r#"{"start": "2000-01-01T00:00:00Z"}"#, "start: must satisfy"),

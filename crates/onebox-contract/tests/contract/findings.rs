@@ -61,7 +61,12 @@ fn an_expression_that_cannot_work_is_an_error() {
     for (expression, problem) in [
         ("this >", ""),
         ("this.isEmail()", "onebox lacks the function isEmail"),
-        ("that != 'a'", "Undeclared reference"),
+        ("[1].all(it, that != 'a')", "that is no variable"),
+        ("this.matches('[a')", ""),
+        ("this.matches(this)", "the pattern of"),
+        ("this.size > 0", "only a message has"),
+        ("duration('7 weeks') > duration('1h')", ""),
+        ("this + 1 == 2", ""),
         ("size(this)", "its result must be"),
     ] {
         let schema = format!("message R {{ string a = 1 [$.cel_expression = {expression:?}]; }}");

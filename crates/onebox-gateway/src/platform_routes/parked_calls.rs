@@ -13,13 +13,20 @@ use crate::request::problem::Problem;
 use crate::state::gateway::Reply;
 
 pub(super) async fn decide(request: TenantRequest<'_>) -> Result<Reply, Box<Problem>> {
-    let onebox_admin::CallDecision { action, number, response } = request.json()?;
+    let onebox_admin::CallDecision { action, number, response, status } = request.json()?;
     if number == Some(0) {
         return Err(Problem::invalid("field number: the first call has the number 1"));
     }
+    if status.is_some_and(|it| !(400..500).contains(&it)) {
+        return Err(Problem::invalid("field status: a refusal has a status from 400 to 499"));
+    }
     let execute = async |action: CallAction, response| {
-        let decision =
-            CallDecision { number: number.unwrap_or(0), action: action.into(), response };
+        let decision = CallDecision {
+            number: number.unwrap_or(0),
+            action: action.into(),
+            response,
+            status: status.unwrap_or(0),
+        };
         request.execute(DeliveryCommand::new(&request.name, Operation::DecideCalls(decision))).await
     };
     let decided = match action {

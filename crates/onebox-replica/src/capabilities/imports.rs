@@ -129,6 +129,7 @@ impl MessageRecord for ForgetImport {
 
     fn apply(&self, entry: &mut EntryContext<'_>, place: Place) -> Result<(), Fault> {
         let import = (place.tenant, &self.name[..]);
+        import_marks::note_forgetting(&mut entry.writer.state, place.tenant, place.time)?;
         import_marks::forget(&mut entry.writer.state, import, self.marks as usize)
     }
 }

@@ -28,7 +28,7 @@ use crate::log::refusal_message::RefusalMessage;
 use crate::protocol::room::Room;
 use crate::requests::REFUSED;
 use crate::requests::idempotency_keys::KnownKey;
-use crate::requests::import_marks::{KnownRow, Mark};
+use crate::requests::import_marks::{KnownRow, Mark, cause_of_row};
 use crate::tenants::directory;
 use crate::writer::outcome::{
     ExecutionOutcome, done, no_room, refuse, refuse_for, unconfirmed_reply,
@@ -169,11 +169,7 @@ impl Executor {
                 it.redact_request(id, body)
             })?,
         };
-        // The epoch and the former key of a row can differ in a later run of its import.
-        let key_of_row = row.map(|it| {
-            let (column, value) = it.column_and_value();
-            ImportRow { row: &format!("{column}:{value}"), former_key: "", ..it }.encode()
-        });
+        let key_of_row = row.map(|it| cause_of_row(&self.writer.state, tenant, it)).transpose()?;
         let of_key = key_of_refusals.map(|_| fingerprint);
         let request = client_request(tenant_name, key_of_row.as_deref().or(key), of_key);
         let context = Context {

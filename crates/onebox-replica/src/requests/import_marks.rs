@@ -8,9 +8,9 @@ use std::ops::ControlFlow;
 
 use onebox_service::attempt::ImportRow;
 use onebox_service::mutant::mutant;
-use onebox_service::row_numbers::{IMPORT, IMPORT_MARK, IMPORT_RESERVATION};
+use onebox_service::row_numbers::{IMPORT, IMPORT_MARK, IMPORT_RESERVATION, IMPORTS_FORGOTTEN};
 use onebox_service::{
-    Code, Fault, Keyspace, KeyspaceMut, Reason, Refusal, TenantId, Time, keyspace,
+    Code, Fault, Format, Keyspace, KeyspaceMut, Reason, Refusal, TenantId, Time, format, keyspace,
 };
 use prost::Message;
 
@@ -213,4 +213,29 @@ fn reserve(space: &mut dyn KeyspaceMut, tenant: TenantId, old: u64, new: u64) ->
     }
     let reserved = reservation(space, tenant)? + new - old;
     put(space, tenant, IMPORT_RESERVATION, &(), &reserved.to_be_bytes())
+}
+
+/// Gives the rows that are imported from now on other [causes](cause_of_row).
+pub(crate) fn note_forgetting(
+    space: &mut dyn KeyspaceMut,
+    tenant: TenantId,
+    now: Time,
+) -> Result<(), Fault> {
+    if format::active(space)? < Format::V7 {
+        return Ok(());
+    }
+    put(space, tenant, IMPORTS_FORGOTTEN, &(), &now.0.to_be_bytes())
+}
+
+/// Returns the text that identifies the outside calls of a row. The epoch and the former key can
+/// differ in a later run of the import. After `imports forget`, the same row is a new intent.
+pub(crate) fn cause_of_row(
+    space: &dyn Keyspace,
+    tenant: TenantId,
+    row: ImportRow<'_>,
+) -> Result<String, Fault> {
+    let forgotten = space.get(&key(tenant, IMPORTS_FORGOTTEN, &()))?;
+    let forgotten = forgotten.and_then(|it| it[..].try_into().ok()).map_or(0, u64::from_be_bytes);
+    let (column, value) = row.column_and_value();
+    Ok(ImportRow { row: &format!("{forgotten}:{column}:{value}"), former_key: "", ..row }.encode())
 }

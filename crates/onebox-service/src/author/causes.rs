@@ -1,8 +1,10 @@
 //! Gives each timer, message and outside call of a request its [`Cause`].
 //!
 //! Invariant: the place of such work is its type, and the number of earlier ones of that type. Work
-//! of other types can therefore come and go without a change of its key.
+//! of other types can therefore come and go without a change of its key. A loop over rows shifts
+//! its places if a restore has lost a row, so all places after the first are then uncertain.
 
+use crate::storage::restore_time::{self, RESEND_MICROS};
 use crate::values::failure::or_abort;
 use crate::{Caller, Cause, Format, Read, Time, Tx, format};
 
@@ -87,10 +89,25 @@ impl Tx<'_> {
             .filter(|_| or_abort(format::active(self.keyspace())) >= Format::V7)
     }
 
-    /// Returns the cause of the next timer, message or call with a request of this name.
+    /// Returns the cause of the next timer, message or call with a request of this name. The kind of a
+    /// message is its destination.
     pub(crate) fn next_cause(&mut self, kind: &str, name: &str) -> Option<Cause> {
         let (cause, number) = (self.cause()?, self.causes.places.take(kind, name));
-        Some(cause.child(&[kind.as_bytes(), name.as_bytes(), &number.to_le_bytes()]))
+        let mut child = cause.child(&[kind.as_bytes(), name.as_bytes(), &number.to_le_bytes()]);
+        child.is_uncertain |= number > 1 && self.may_repeat_with_other_rows(cause);
+        Some(child)
+    }
+
+    /// Most requests after a restore are new, so only a scan makes their places uncertain.
+    fn may_repeat_with_other_rows(&self, cause: Cause) -> bool {
+        or_abort(restore_time::of(self.keyspace(), self.tenant())).is_some_and(
+            |Time(restored_at)| {
+                cause.due <= restored_at
+                    || (cause.may_be_resent
+                        && cause.due < restored_at + RESEND_MICROS
+                        && self.access().has_scanned())
+            },
+        )
     }
 
     /// Continues as other work, such as the step of a run.

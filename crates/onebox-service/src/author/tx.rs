@@ -210,6 +210,10 @@ impl Access {
         self.meter.rows()
     }
 
+    pub(crate) fn has_scanned(&self) -> bool {
+        self.meter.has_scanned()
+    }
+
     pub(crate) fn has_read_time(&self) -> bool {
         self.has_read_time.get()
     }

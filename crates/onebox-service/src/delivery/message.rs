@@ -444,7 +444,7 @@ impl Tx<'_> {
         if let Some(refusal) = or_abort(message.exceeded_limit(self.keyspace(), sender)) {
             resume_unwind(Box::new(Abort::Refused(refusal)));
         }
-        let cause = self.next_cause("message", message.request.name());
+        let cause = self.next_cause(&format!("to {}", message.to), message.request.name());
         self.record(MessageSent { cause, ..message });
     }
 }

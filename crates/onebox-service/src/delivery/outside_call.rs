@@ -218,6 +218,9 @@ pub struct CallDecision {
     /// The encoded response for [`CallAction::Complete`].
     #[prost(bytes = "vec", tag = "3")]
     pub response: Vec<u8>,
+    /// The provider's status for [`CallAction::Refuse`], or 0.
+    #[prost(uint32, tag = "4")]
+    pub status: u32,
 }
 
 /// The action of a [`CallDecision`].
@@ -230,7 +233,7 @@ pub enum CallAction {
     Retry = 1,
     /// Ends the call with a response.
     Complete = 2,
-    /// Ends the call with ABORTED, because it has had no effect.
+    /// Ends the call with a status, or else with ABORTED, because it has had no effect.
     Refuse = 3,
     /// Ends the call with UNKNOWN.
     GiveUp = 4,

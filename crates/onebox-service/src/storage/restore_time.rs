@@ -9,6 +9,9 @@ use super::keyspace::{self, PLATFORM_TABLE};
 use super::row_numbers::{INTERRUPTION, RESTORED_AT};
 use crate::{Fault, Keyspace, TenantId, Time};
 
+/// The time after a restore in which a sender can be expected to repeat a lost request.
+pub const RESEND_MICROS: u64 = 24 * 3_600 * 1_000_000;
+
 /// The row of a partition about its last loss and its last pause, from format 7 on.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Interruption {

@@ -152,6 +152,8 @@ row_numbers! {
     PAGE_KEY = 107 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
     /// Short hashes of the idempotency keys that have taken effect, by bucket.
     USED_KEYS = 111 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
+    /// The log time at which the tenant has last forgotten an import.
+    IMPORTS_FORGOTTEN = 113 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
     /// The run that a request with an idempotency key has started, by the cause of that request.
     RUN_OF_KEY = 112 => Moves, Deleted, Impersonal, Skipped, Free, Unaffected, Dropped;
 

@@ -162,6 +162,10 @@ impl Meter {
         RowCounts { read, written: used(Resource::RowsWritten) }
     }
 
+    pub(crate) fn has_scanned(&self) -> bool {
+        self.used[Resource::ScanSteps as usize].get() > 0
+    }
+
     /// Returns true if a charge has been refused.
     pub(crate) fn is_exceeded(&self) -> bool {
         self.used.iter().zip(&self.max).any(|(used, max)| used.get() > max.get())

@@ -30,6 +30,9 @@ pub struct Cause {
     /// A hash of the request with an idempotency key. 0 for all other work.
     #[prost(fixed64, tag = "5")]
     pub fingerprint: u64,
+    /// A lost cluster may have given this place, or one before it, to other work.
+    #[prost(bool, tag = "6")]
+    pub is_uncertain: bool,
 }
 
 impl Cause {
@@ -94,6 +97,6 @@ mod tests {
     #[test]
     fn a_key_never_changes() {
         let key = Cause::new(&[b"request"], Time(1)).child(&[b"call"]).idempotency_key();
-        assert_eq!(key, "KEY");
+        assert_eq!(key, "032d246f-6056-4f03-a1bb-b0966cc683d1");
     }
 }

@@ -23,9 +23,13 @@ pub(super) struct Draws {
     requests: BTreeMap<u64, Option<(u64, Option<u64>)>>,
     /// Only the order distinguishes the last number from that of a call with other personal values.
     pub(super) depends_on_order: bool,
+    /// The attempt has a new id or a new time, so its calls can differ from those that they repeat.
+    pub(super) has_fresh_values: bool,
 }
 
 struct Draw {
+    /// A hash of the type of the call.
+    name: u64,
     /// A hash of the step. It would confirm a guess of a personal value, so it stays in memory.
     request: u64,
     /// The hash without the personal values.
@@ -50,6 +54,8 @@ pub(super) struct Purpose<'p> {
     pub(super) stored: Option<u64>,
     /// True for a new call with personal fields. A call from before their mark keeps the old rules.
     pub(super) is_personal: bool,
+    /// True for the call of a run with a cause.
+    pub(super) is_by_place: bool,
 }
 
 impl<'p> Purpose<'p> {
@@ -63,6 +69,7 @@ impl<'p> Purpose<'p> {
             persons: None,
             stored: None,
             is_personal: false,
+            is_by_place: false,
         }
     }
 }
@@ -75,13 +82,18 @@ impl Draws {
         let hash_of = |data: &[u8]| if data == purpose.clear { request } else { hash(data, seed) };
         let (blank, persons) = (hash_of(purpose.blank), purpose.persons);
         self.stored.extend(purpose.stored);
-        let known = purpose.stored.or_else(|| self.earlier(request, blank, &purpose));
+        let by_order = || {
+            let is_by_order = self.has_fresh_values && purpose.is_by_place;
+            self.repeated.iter().find(|it| is_by_order && it.name == seed).map(|it| it.number)
+        };
+        let known =
+            purpose.stored.or_else(|| self.earlier(request, blank, &purpose)).or_else(by_order);
         let number = known.unwrap_or_else(|| self.unused(hash_of(purpose.source)));
         let only = self.requests.entry(blank).or_insert(Some((request, persons)));
         only.take_if(|it| *it != (request, persons));
         self.depends_on_order = known.is_none() && only.is_none();
         self.repeated.retain(|draw| draw.number != number);
-        self.recent.push(Draw { request, blank, persons, number, step });
+        self.recent.push(Draw { name: seed, request, blank, persons, number, step });
         number
     }
 
@@ -113,6 +125,7 @@ impl Draws {
         self.recent.clear();
         self.repeated.clear();
         self.refused.clear();
+        self.has_fresh_values = false;
     }
 
     /// A call that may have taken effect keeps its key, so that the provider does not refund twice.

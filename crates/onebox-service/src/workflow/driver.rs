@@ -6,13 +6,13 @@ use std::cell::RefMut;
 use std::pin::{Pin, pin};
 use std::task::{Context, Waker};
 
-use super::effects::{self, Debts};
-use super::erased_calls;
+use super::effects::Debts;
 use super::error::{FlowError, FlowResult};
 use super::flow::Flow;
 use super::replay::{Replay, stop};
 use super::step::{Either, Received, first};
 use super::wake::{Wake, WakeAction};
+use super::{erased_calls, legacy, uncertain_keys};
 use crate::simulation_hooks::mutant::mutant;
 use crate::storage::person::comparisons::Replayed;
 use crate::workflow::journal::{self, Entry, EntryKind, Run, RunState, WorkflowAdvanced};
@@ -69,7 +69,9 @@ pub(super) fn advance<'t>(
         tx.cancel_encoded(Wake::request(&event.run, WakeAction::Result, step));
     }
     if let Some(request) = continuation {
-        event.run.cause = flow.causes.into_inner().of_run().map(|it| it.child(&[b"next run"]));
+        let cause =
+            flow.causes.into_inner().of_run().or_else(|| legacy::first_cause(&tx, &mut event.run));
+        event.run.cause = cause.map(|it| it.child(&[b"next run"]));
         event = continued(event.run, tx.now(), request, received.untaken.into_iter().chain(inputs));
         tx.record(Wake::timer(&event.run, WakeAction::Continue, tx.now()));
     }
@@ -125,6 +127,7 @@ fn feed(flow: &Flow<'_>, mut future: Pin<&mut dyn Future<Output = ()>>) {
         flow.replay.borrow().check_wait(flow.compensations.registered.get());
         let Some(input) = flow.replay.borrow_mut().next_input() else { return };
         flow.causes.borrow_mut().note_input(&input);
+        uncertain_keys::check_input(flow);
         flow.effects.borrow_mut().note_input(&input);
         flow.received.borrow_mut().add(input);
         if future.as_mut().poll(context).is_ready() || continues(flow) {
@@ -186,9 +189,12 @@ async fn settle(flow: &Flow<'_>, debts: &Debts) {
     loop {
         let unpaid = flow.effects.borrow().unpaid(debts, &flow.received.borrow());
         let is_waiting = |number: &u64| !flow.received.borrow().results.contains_key(number);
-        if let Some(number) = unpaid.iter().map(|(number, _)| *number).find(is_waiting) {
+        if let Some(number) = unpaid.iter().copied().find(is_waiting) {
             drop(flow.step::<()>(number).await);
-        } else if unpaid.is_empty() || is_skipped(flow, effects::problem(&unpaid)).await {
+            continue;
+        }
+        let problem = flow.effects.borrow().problem(&unpaid);
+        if unpaid.is_empty() || is_skipped(flow, problem).await {
             return;
         }
     }
@@ -230,7 +236,8 @@ fn without_handles(tx: &Tx<'_>, mut refusal: Refusal) -> Refusal {
 /// Returns true if an operator has skipped a compensation, and has thus taken over the cleanup.
 async fn compensate(flow: &Flow<'_>) -> bool {
     let mut has_skipped = false;
-    while let Some((number, undo)) = flow.compensations.pop() {
+    while let Some((number, (undo, call))) = flow.compensations.pop() {
+        flow.effects.borrow_mut().begin_compensation(call);
         if number == 1 && mutant("compensation skipped") {
             continue;
         }

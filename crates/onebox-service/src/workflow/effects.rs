@@ -3,15 +3,19 @@
 //! A cancellation or an uncaught error skips the rest of the function, which may have had a refund.
 //! No analysis of code can find each form of a refund, so this module counts calls instead.
 //!
-//! Invariant: a run fails only if the calls before its error were refused, kept or undone. A call
-//! counts as undone if the run has made another call to its endpoint after the error.
+//! Invariant: a run fails only if each call before its error was refused, kept or undone. `undoWith`
+//! undoes its own call. Any other call after the error undoes one call of each type at its endpoint,
+//! unless its option `needs_undo: false` shows that it is no part of the books.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::{DEADLINE_PASSED, FlowError};
 use super::step::Received;
 use crate::Code;
 use crate::workflow::journal::{Entry, EntryKind};
+
+/// The calls that the problem of a run names.
+const LISTED_MAX: usize = 5;
 
 #[derive(Default)]
 pub(super) struct Effects {
@@ -20,6 +24,12 @@ pub(super) struct Effects {
     errors: Vec<Error>,
     /// The author has kept the effects of the calls before this position.
     kept: usize,
+    /// The entries of the sleeps whose end is an error.
+    deadlines: BTreeSet<u64>,
+    /// The entries of the calls whose own compensation has begun.
+    undone: BTreeSet<u64>,
+    /// Such a compensation is running.
+    is_undoing_one: bool,
 }
 
 struct Call {
@@ -29,6 +39,8 @@ struct Call {
     inputs: u64,
     endpoint: String,
     needs_undo: bool,
+    /// It undoes a known call, and therefore no other one.
+    is_reserved: bool,
 }
 
 struct Error {
@@ -36,8 +48,6 @@ struct Error {
     reason: String,
     /// The number of calls before the error.
     calls: usize,
-    /// The position of the call that has failed.
-    of_call: Option<usize>,
 }
 
 /// The calls that need an undo, by their positions. Each call from `cleanup` on can undo one.
@@ -51,27 +61,47 @@ impl Effects {
         if step.kind() == EntryKind::Call {
             let Entry { number, inputs, needs_undo, .. } = *step;
             let (name, endpoint) = (step.name.clone(), step.endpoint.clone());
-            self.calls.push(Call { number, name, inputs, endpoint, needs_undo });
+            self.calls.push(Call {
+                number,
+                name,
+                inputs,
+                endpoint,
+                needs_undo,
+                is_reserved: self.is_undoing_one,
+            });
         } else if !step.refusal.is_empty() {
-            self.note_error(&step.refusal, &step.reason, None);
+            self.note_error(&step.refusal, &step.reason);
         }
     }
 
     pub(super) fn note_input(&mut self, input: &Entry) {
-        let call = self.calls.binary_search_by_key(&input.step, |it| it.number).ok();
         if input.kind() == EntryKind::Cancel {
             let FlowError { refusal, reason, .. } = FlowError::cancelled();
-            self.note_error(&refusal, &reason, None);
-        } else if input.kind() == EntryKind::Result && call.is_none() {
-            self.note_error(Code::DeadlineExceeded.name(), DEADLINE_PASSED, None);
+            self.note_error(&refusal, &reason);
+        } else if input.kind() == EntryKind::Result && self.deadlines.contains(&input.step) {
+            self.note_error(Code::DeadlineExceeded.name(), DEADLINE_PASSED);
         } else if !input.refusal.is_empty() {
-            self.note_error(&input.refusal, &input.reason, call);
+            self.note_error(&input.refusal, &input.reason);
         }
     }
 
-    fn note_error(&mut self, refusal: &str, reason: &str, of_call: Option<usize>) {
+    fn note_error(&mut self, refusal: &str, reason: &str) {
         let (refusal, reason) = (refusal.to_owned(), reason.to_owned());
-        self.errors.push(Error { refusal, reason, calls: self.calls.len(), of_call });
+        self.errors.push(Error { refusal, reason, calls: self.calls.len() });
+    }
+
+    pub(super) fn mark_deadline(&mut self, sleep: u64) {
+        self.deadlines.insert(sleep);
+    }
+
+    /// `call` is the one call that the compensation undoes, if that is known.
+    pub(super) fn begin_compensation(&mut self, call: Option<u64>) {
+        self.undone.extend(call);
+        self.is_undoing_one = call.is_some();
+    }
+
+    pub(super) fn has_undoable_call(&self) -> bool {
+        self.calls[self.kept..].iter().any(|it| it.needs_undo)
     }
 
     pub(super) fn keep(&mut self) {
@@ -89,44 +119,40 @@ impl Effects {
         let is_same = |it: &&Error| (&it.refusal, &it.reason) == (&error.refusal, &error.reason);
         let of_step = self.errors.iter().rev().find(is_same);
         let cleanup = of_step.map_or(self.calls.len(), |it| it.calls);
-        let refused = of_step.and_then(|it| it.of_call).map(|it| &self.calls[it]);
-        let refused = refused.filter(|it| received.was_refused(it.number));
-        let is_debt = |call: &Call| match of_step {
-            // A provider that declines the confirmation of a payment has ended that payment.
-            Some(_) => {
-                refused.is_none_or(|it| it.endpoint != call.endpoint || it.name == call.name)
-            }
-            // The function has chosen its own refusal, and knew all results that it had received.
-            None => !received.results.contains_key(&call.number),
-        };
+        // A function that has chosen its own refusal knew all results that it had received.
+        let is_debt =
+            |call: &Call| of_step.is_some() || !received.results.contains_key(&call.number);
         let is_open = |at: &usize| self.calls[*at].needs_undo && is_debt(&self.calls[*at]);
         Debts { calls: (self.kept..cleanup).filter(is_open).collect(), cleanup }
     }
 
-    /// Returns the entry and the name of each call that is neither refused nor undone. One call can
-    /// undo several different ones, as a refund undoes an authorization and its capture.
-    pub(super) fn unpaid(&self, debts: &Debts, received: &Received) -> Vec<(u64, String)> {
-        let may_count = |call: &&Call| !received.was_refused(call.number);
+    /// Returns the entries of the calls that are neither refused nor undone. One call can undo several
+    /// different ones, as a refund undoes an authorization and its capture.
+    pub(super) fn unpaid(&self, debts: &Debts, received: &Received) -> Vec<u64> {
+        let may_count = |call: &&Call| {
+            !received.was_refused(call.number) && !self.undone.contains(&call.number)
+        };
         let mut counts = BTreeMap::<&str, usize>::new();
         let open = debts.calls.iter().map(|at| &self.calls[*at]).filter(may_count).filter(|call| {
             let cleanup = self.calls[debts.cleanup..].iter().filter(may_count);
-            let undos = cleanup.filter(|it| it.endpoint == call.endpoint).count();
+            let is_undo =
+                |it: &&Call| it.endpoint == call.endpoint && it.needs_undo && !it.is_reserved;
             let count = counts.entry(&call.name).or_default();
             *count += 1;
-            *count > undos
+            *count > cleanup.filter(is_undo).count()
         });
-        open.map(|call| (call.number, call.name.clone())).collect()
+        open.map(|call| call.number).collect()
     }
-}
 
-/// Returns the problem of a run with the result of [`Effects::unpaid`].
-pub(super) fn problem(unpaid: &[(u64, String)]) -> String {
-    let [(number, name), others @ ..] = unpaid else { unreachable!("a call is unpaid") };
-    let others =
-        if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
-    format!(
-        "the run has failed, and no cleanup has undone its call `{name}` (entry {number}{others}); \
-         undo it at the provider if necessary, and `skip`; in the code, add `undoWith`, or give the \
-         call the option `needs_undo: false`"
-    )
+    /// Returns the problem of a run with the result of [`Effects::unpaid`].
+    pub(super) fn problem(&self, unpaid: &[u64]) -> String {
+        let calls = self.calls.iter().filter(|it| unpaid.contains(&it.number)).take(LISTED_MAX);
+        let calls = Vec::from_iter(calls.map(|it| format!("`{}` (entry {})", it.name, it.number)));
+        format!(
+            "the run has failed, and no cleanup has undone its call {}; undo it at the provider, \
+             unless a later entry of `workflows show` has done that, and `skip`; in the code, add \
+             `undoWith`, or give a call that stays the option `needs_undo: false`",
+            calls.join(", ")
+        )
+    }
 }

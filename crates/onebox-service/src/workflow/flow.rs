@@ -97,19 +97,25 @@ type Compensation =
 /// The compensations that have not run, in the order of their registration.
 #[derive(Default)]
 pub(super) struct Compensations {
-    waiting: RefCell<Vec<Compensation>>,
+    /// Each with the entry of the one call that it undoes, if that is known.
+    waiting: RefCell<Vec<(Compensation, Option<u64>)>>,
     /// Includes those that have run.
     pub(super) registered: Cell<u32>,
 }
 
 impl Compensations {
-    pub(super) fn add(&self, undo: impl AsyncFn(&Flow<'_>) -> FlowResult<()> + 'static) {
+    pub(super) fn add(
+        &self,
+        call: Option<u64>,
+        undo: impl AsyncFn(&Flow<'_>) -> FlowResult<()> + 'static,
+    ) {
         let undo = Rc::new(undo);
         self.registered.update(|count| count + 1);
-        self.waiting.borrow_mut().push(Box::new(move |flow| {
+        let undo: Compensation = Box::new(move |flow| {
             let undo = Rc::clone(&undo);
             Box::pin(async move { undo(flow).await })
-        }));
+        });
+        self.waiting.borrow_mut().push((undo, call));
     }
 
     fn has_waiting(&self) -> bool {
@@ -117,7 +123,7 @@ impl Compensations {
     }
 
     /// Removes the newest compensation, and returns it with its number.
-    pub(super) fn pop(&self) -> Option<(usize, Compensation)> {
+    pub(super) fn pop(&self) -> Option<(usize, (Compensation, Option<u64>))> {
         let mut all = self.waiting.borrow_mut();
         Some((all.len(), all.pop()?))
     }
@@ -148,7 +154,7 @@ impl<'a> Flow<'a> {
         Flow {
             id: replay.event.run.id,
             caller: tx.caller(),
-            causes: RefCell::new(StepCauses::new(replay.event.run.cause)),
+            causes: RefCell::new(StepCauses::new(&replay.event.run)),
             effects: RefCell::default(),
             tx: RefCell::new(tx),
             replay: RefCell::new(replay),
@@ -191,10 +197,10 @@ impl<'a> Flow<'a> {
             let tx = self.transaction();
             self.replay.borrow_mut().draw_key(&tx, &mut step)
         };
-        if is_outside {
-            uncertain_keys::check(self, &self.transaction(), &step);
-        }
         let entry = self.take_step(step, |tx, run, step| {
+            if is_outside {
+                uncertain_keys::check(self, tx, step);
+            }
             let causes = self.causes.borrow();
             // The retry of a compensation draws the number of its earlier call again.
             let place = [step.name.as_bytes(), &number.to_le_bytes()];
@@ -293,6 +299,7 @@ impl<'a> Flow<'a> {
     /// Returns the log time at which the run first reached this step.
     pub fn now(&self) -> Time {
         let inputs = self.replay.borrow().received;
+        self.replay.borrow_mut().draws.has_fresh_values = true;
         let known = self.last_time.get().filter(|(at, _)| *at == inputs);
         let time =
             known.map_or_else(|| Time(self.number("now", |tx| tx.now().0)), |(_, time)| time);
@@ -302,6 +309,7 @@ impl<'a> Flow<'a> {
 
     /// Returns a new id, as [`Tx::new_id`] does.
     pub fn new_id(&self) -> u64 {
+        self.replay.borrow_mut().draws.has_fresh_values = true;
         self.number("new_id", Tx::new_id)
     }
 
@@ -340,7 +348,7 @@ impl<'a> Flow<'a> {
     /// Registers a compensation. If the run fails or is cancelled, its compensations run one after
     /// the other, the newest first. An error of a compensation parks the run.
     pub fn compensate(&self, undo: impl AsyncFn(&Flow<'_>) -> FlowResult<()> + 'static) {
-        self.compensations.add(undo);
+        self.compensations.add(None, undo);
     }
 
     /// Declares that the effects so far stay, even if the run fails later. Drops the compensations
@@ -441,7 +449,6 @@ impl<'a> Flow<'a> {
             tx.record(TimerSet { at: Some(at.into()), request, ..TimerSet::default() });
         });
         self.sleeps.borrow_mut().push(entry.number);
-        self.causes.borrow_mut().note_sleep(&entry);
         entry.number
     }
 
@@ -454,12 +461,17 @@ impl<'a> Flow<'a> {
         let mut tx = self.transaction();
         self.replay.borrow().align(&tx, &mut step);
         let stored = self.replay.borrow_mut().stored(&step);
-        let cause = self.causes.borrow_mut().take_place(&step, stored.is_none());
+        self.causes.borrow_mut().take_place(&step);
         let entry = stored.unwrap_or_else(|| {
+            let cause = self.causes.borrow().of_step(&step).map(|mut cause| {
+                cause.is_uncertain |= uncertain_keys::may_be_shifted(self, &tx);
+                cause
+            });
             tx.set_cause(cause);
             effect(&mut tx, &self.replay.borrow().event.run, &mut step);
             self.replay.borrow_mut().append(tx.now(), step)
         });
+        self.causes.borrow_mut().note_step(&entry);
         self.effects.borrow_mut().note_step(&entry);
         entry
     }

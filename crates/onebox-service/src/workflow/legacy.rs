@@ -9,8 +9,9 @@ use super::replay::stop;
 use super::uncertain_keys;
 use crate::storage::person::envelope::tokens;
 use crate::storage::person::fields::PersonalFields;
+use crate::values::failure::or_abort;
 use crate::workflow::journal::{Entry, EntryKind, Run};
-use crate::{Code, Format, Reason, Refusal, Sealed, Tx};
+use crate::{Cause, Code, Format, Read, Reason, Refusal, Sealed, Tx, format};
 
 /// The remedy for a run that [`adopt`] has taken over, if a step differs.
 pub(super) const REMEDY: &str = "the run began under the rules of an older release; if the code has \
@@ -45,6 +46,16 @@ pub(super) fn adopt(tx: &Tx<'_>, run: &mut Run, stored: &[Entry<Sealed>]) -> boo
     run.has_handles = true;
     run.format = run.format.max(Format::V4.0);
     true
+}
+
+/// Gives a run from before format 7 the rules of that format, when its journal begins again.
+pub(super) fn first_cause(tx: &Tx<'_>, run: &mut Run) -> Option<Cause> {
+    if run.format >= Format::V7.0 || or_abort(format::active(tx.keyspace())) < Format::V7 {
+        return None;
+    }
+    run.format = Format::V7.0;
+    let due = uncertain_keys::unaccepted_restore(tx, run).unwrap_or(tx.now());
+    Some(Cause::new(&[b"run", &run.seed.to_le_bytes(), &run.started_at.to_le_bytes()], due))
 }
 
 /// An unread signal does not count, because an event has always declared the owners of its values.

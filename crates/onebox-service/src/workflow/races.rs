@@ -46,6 +46,7 @@ impl Flow<'_> {
         work: F,
     ) -> impl Future<Output = FlowResult<F::Output>> {
         let sleep = self.take_sleep(|now| Time(now.0.saturating_add(duration.to_micros())));
+        self.effects.borrow_mut().mark_deadline(sleep);
         let race = first(work, self.await_sleep(sleep));
         async move {
             let mut race = pin!(race);

@@ -76,7 +76,9 @@ impl Replay {
         let run = &self.event.run;
         let draw = |purpose: Purpose<'_>| match run.cause {
             // The data can have a new id, so only the number of earlier calls of the type counts.
-            Some(_) => self.draws.draw(0, step, Purpose { source: &[], ..purpose }),
+            Some(_) => {
+                self.draws.draw(0, step, Purpose { source: &[], is_by_place: true, ..purpose })
+            }
             None => self.draws.draw(run.seed, step, purpose),
         };
         if is_replaying {

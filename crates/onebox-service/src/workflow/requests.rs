@@ -22,6 +22,7 @@ use crate::author::tx::Access;
 use crate::storage::overlay::Overlay;
 use crate::storage::person::older::Unnamed;
 use crate::storage::person::sealer::Sealer;
+use crate::timer::TimerSet;
 use crate::values::failure::{Abort, guarded, or_abort};
 use crate::workflow::journal::{
     Entry, EntryKind, Room, Run, RunOfKey, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
@@ -119,6 +120,12 @@ pub fn resume_run(workflow: &Definition<'_>, tx: &mut Tx<'_>, wake: Wake) {
         }
         // The run has continued as a new one.
         WakeAction::Result if wake.step < run.first => return,
+        WakeAction::Result
+            if let Some(end) = uncertain_keys::postponed_end(tx, &run, wake.step) =>
+        {
+            let request = Some(Wake::request(&run, WakeAction::Result, wake.step));
+            return tx.record(TimerSet { at: Some(end.into()), request, ..TimerSet::default() });
+        }
         WakeAction::Result => Some(EntryKind::Result),
         WakeAction::Continue => None,
         WakeAction::Cancel if !inbox::can_cancel(&run) => return,

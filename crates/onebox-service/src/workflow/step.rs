@@ -112,16 +112,18 @@ impl<T: Message + Default + 'static> Step<'_, T> {
     ) -> Self {
         let number = self.number;
         let tenant = self.tenant.clone();
-        self.compensations.add(async move |flow| match flow.step::<T>(number).await {
-            Ok(response) => match flow.call_to_undo(&tenant, &undo(response)).await {
-                Err(error) if !is_accepted(&error) => Err(error),
-                Ok(_) | Err(_) => Ok(()),
-            },
-            Err(error) if error.is_outcome_unknown() => {
-                let reason = format!("the call in entry {number} may have taken effect");
-                Err(FlowError::new(Code::Unknown.name(), &reason))
+        self.compensations.add(Some(number), async move |flow| {
+            match flow.step::<T>(number).await {
+                Ok(response) => match flow.call_to_undo(&tenant, &undo(response)).await {
+                    Err(error) if !is_accepted(&error) => Err(error),
+                    Ok(_) | Err(_) => Ok(()),
+                },
+                Err(error) if error.is_outcome_unknown() => {
+                    let reason = format!("the call in entry {number} may have taken effect");
+                    Err(FlowError::new(Code::Unknown.name(), &reason))
+                }
+                Err(_) => Ok(()),
             }
-            Err(_) => Ok(()),
         });
         self
     }

@@ -45,6 +45,20 @@ pub fn call_endpoint(
     })
 }
 
+/// Like [`Flow::compensate`]. `call` is the one step that the compensation undoes, if that is known.
+pub fn compensate(
+    flow: &Flow<'_>,
+    call: Option<u64>,
+    undo: impl AsyncFn(&Flow<'_>) -> FlowResult<()> + 'static,
+) {
+    flow.compensations.add(call, undo);
+}
+
+/// Notes that the end of a sleep is the error `DEADLINE_EXCEEDED`.
+pub fn mark_deadline(flow: &Flow<'_>, sleep: u64) {
+    flow.effects.borrow_mut().mark_deadline(sleep);
+}
+
 /// Begins a sleep. `until` receives the current time.
 pub fn sleep(flow: &Flow<'_>, until: impl FnOnce(Time) -> Time) -> u64 {
     flow.take_sleep(until)

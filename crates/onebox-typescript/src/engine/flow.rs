@@ -138,6 +138,7 @@ impl Session {
                 let event = &self.schema.info.events[self.event_position(first)?];
                 return Ok(self.arrival(untyped::arrival_of_signal(flow, event)));
             }
+            Operation::MarkDeadline => untyped::mark_deadline(flow, self.unsigned(first)?),
             Operation::DropSleep => untyped::drop_sleep(flow, self.unsigned(first)?),
             Operation::Rejections => return machine.array(machine.unhandled_rejections()),
             Operation::Transact => {
@@ -166,7 +167,8 @@ impl Session {
             }
             Operation::Compensate => {
                 let (session, number) = (Rc::clone(self), self.unsigned(first)? as usize);
-                flow.compensate(async move |flow| {
+                let call = self.optional(second, Self::unsigned)?;
+                untyped::compensate(flow, call, async move |flow| {
                     session.flow.borrow_mut().output = None;
                     let begun = session
                         .enter(Entry::Undo, [&session.number(number)], &mut Scope::Workflow(flow))

@@ -195,7 +195,7 @@ impl Session {
             (
                 RunId | Call | Sleep | Result | Transact | ExpectSignal | TakeSignal | Compensate
                 | Failure | HasChange | KeepEffects | ContinueAs | Complete | Fail | ResultArrival
-                | SignalArrival | DropSleep | Rejections,
+                | SignalArrival | MarkDeadline | DropSleep | Rejections,
                 scope,
             ) => match scope {
                 Scope::Workflow(flow) => self.take_step(flow, operation, arguments),

@@ -27,7 +27,7 @@ functions! {
     OpenPersonal ContinueWith Group LogIn LogOut EndLogins
     RunId Call Sleep Result Transact ExpectSignal TakeSignal Compensate Failure
     HasChange KeepEffects ContinueAs Complete Fail
-    ResultArrival SignalArrival DropSleep Rejections
+    ResultArrival SignalArrival MarkDeadline DropSleep Rejections
 }
 
 functions! {

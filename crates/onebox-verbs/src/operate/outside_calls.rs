@@ -37,8 +37,14 @@ enum Action {
     },
     /// Sends parked calls that the provider has not executed
     Retry(Calls),
-    /// Ends parked calls that the provider has not executed, with ABORTED
-    Refuse(Calls),
+    /// Ends parked calls that the provider has declined, or not executed
+    Refuse {
+        #[command(flatten)]
+        calls: Calls,
+        /// The provider's status, such as 402 [default: the refusal ABORTED]
+        #[arg(long)]
+        status: Option<u32>,
+    },
     /// Ends parked calls with UNKNOWN, after which their runs can compensate
     GiveUp(Calls),
 }
@@ -56,17 +62,20 @@ struct Calls {
 }
 
 pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let of = |action, Calls { endpoint, number, .. }: &Calls| {
-        (endpoint.clone(), CallDecision { action, number: *number, response: None })
+    let of = |action, status, Calls { endpoint, number, .. }: &Calls| {
+        (endpoint.clone(), CallDecision { action, number: *number, response: None, status })
     };
     let (endpoint, decision) = match &arguments.action {
         None => return list(context, arguments),
-        Some(Action::Retry(calls)) => of(CallDecisionAction::Retry, calls),
-        Some(Action::Refuse(calls)) => of(CallDecisionAction::Refuse, calls),
-        Some(Action::GiveUp(calls)) => of(CallDecisionAction::GiveUp, calls),
+        Some(Action::Retry(calls)) => of(CallDecisionAction::Retry, None, calls),
+        Some(Action::Refuse { calls, status }) => of(CallDecisionAction::Refuse, *status, calls),
+        Some(Action::GiveUp(calls)) => of(CallDecisionAction::GiveUp, None, calls),
         Some(Action::Complete { endpoint, number, response }) => {
             let (action, response) = (CallDecisionAction::Complete, Some(response.clone()));
-            (endpoint.clone(), CallDecision { action, number: Some(*number), response })
+            (
+                endpoint.clone(),
+                CallDecision { action, number: Some(*number), response, status: None },
+            )
         }
     };
     let api = AdminApi::new(context, &arguments.target)?;
@@ -91,7 +100,7 @@ fn as_text(list: &OutsideCallList) -> String {
     let mut text = table(["endpoint", "calls", "waiting", "outcome unknown"], queues);
     let (parked, due): (Vec<_>, Vec<_>) = list.calls.iter().cloned().partition(|it| it.is_parked);
     if !parked.is_empty() {
-        text += "\nThe first parked calls. Look up each key at the provider, and `complete`, `retry` \
+        text += "\nThe first parked calls. Look up each at the provider, and `complete`, `retry` \
                  or `refuse` the call:\n";
     }
     for OutsideCall { endpoint, number, request, key, content, error, .. } in parked {

@@ -64,7 +64,7 @@ fn describe(Backlog { timers, messages, calls, is_incomplete }: &Backlog) -> Str
     let bound = if *is_incomplete { "at least " } else { "" };
     let sent = grouped(calls.iter().map(|it| it.to_send).sum::<u64>());
     let mut text = format!(
-        "to send: {bound}{} due timers, {} messages, {sent} outside calls with their former keys\n",
+        "to send: {bound}{} due timers and deadlines, {} messages, {sent} outside calls with their former keys\n",
         grouped(*timers),
         grouped(*messages),
     );

@@ -4,14 +4,14 @@ use onebox::prelude::*;
 
 use crate::{
     Book, BookRequest, Booking, BookingEnded, CreateDebit, Debit, DebitSettled, ReceiveSettlement,
-    Received, SettlementNotice, Tables,
+    Received, SettlementNotice, Tables, UnknownBooking,
 };
 
 impl Feature for ReceiveSettlement {
     fn run(tx: &mut Tx<'_>, SettlementNotice { reference }: SettlementNotice) -> Outcome<Received> {
-        if let Some(booking) = tx.bookings().get(&reference) {
-            tx.signal_workflow(booking.run, DebitSettled { reference });
-        }
+        // After a restore, the webhook can overtake the retry of its booking, and must come again.
+        let Some(booking) = tx.bookings().get(&reference) else { return refuse(UnknownBooking {}) };
+        tx.signal_workflow(booking.run, DebitSettled { reference });
         Ok(Received {})
     }
 

@@ -2,7 +2,7 @@
 
 import { apply, feature, hours, refuse, seconds, specs, workflow } from "#onebox";
 import { Book, BookingEnded, CancelDebit, CreateDebit, DebitSettled } from "#schema";
-import { ReceiveSettlement, ReferenceIsTaken, SeatHeld } from "#schema";
+import { ReceiveSettlement, ReferenceIsTaken, SeatHeld, UnknownBooking } from "#schema";
 
 workflow(Book, async (flow, { reference, patience = 0n }) => {
   flow.transact("is taken", (tx) => {
@@ -18,8 +18,9 @@ workflow(Book, async (flow, { reference, patience = 0n }) => {
 });
 
 feature(ReceiveSettlement, (tx, { reference }) => {
-  const booking = tx.bookings.get(reference);
-  if (booking) tx.signalWorkflow(booking.run, DebitSettled, { reference });
+  // After a restore, the webhook can overtake the retry of its booking, and must come again.
+  const booking = tx.bookings.get(reference) ?? refuse(UnknownBooking, {});
+  tx.signalWorkflow(booking.run, DebitSettled, { reference });
   return {};
 });
 

@@ -104,6 +104,13 @@ fn a_waiting_call_is_asked_again_until_the_provider_may_have_forgotten_its_key()
     site.run_at(&late, "outside-calls retry provider --all");
     assert_eq!(await_end(&late, &query)["refusal"], "");
     assert_eq!(site.calls("fails"), 1);
+    late.stop();
+
+    let declined = site.restore("declined", 25);
+    site.run_at(&declined, "resume");
+    site.await_parked(&declined);
+    site.run_at(&declined, "outside-calls refuse provider 1 --status 402");
+    assert_eq!(await_end(&declined, &query)["refusal"], "http.402");
 }
 
 #[test]
@@ -143,4 +150,17 @@ fn an_expired_key_is_refused_or_returns_its_run() {
     );
     assert_eq!(server.connect().succeed(&book("seat"))["run"], run);
     assert_eq!([site.calls("visa"), site.calls("seat")], [1, 1]);
+}
+
+#[test]
+fn a_row_is_a_new_payment_after_its_import_is_forgotten() {
+    let _turn = turn();
+    let site = Site::new("forgotten-import");
+    let server = site.start("data", &[]);
+    std::fs::write(site.folder.join("cards.csv"), "amount,card\n5,visa\n").unwrap();
+    for payments in [1, 2] {
+        site.run_at(&server, "import Pay cards.csv");
+        await_condition("the card is charged", || site.calls("card=visa") == payments);
+        site.run_at(&server, "imports forget cards.csv");
+    }
 }

@@ -116,7 +116,7 @@ fn count_calls(
         let call =
             EndpointCalled::get(space, tenant, &(&endpoint, row.number))?.unwrap_or_default();
         let terms = Terms::of((space, tenant), (row, &call), now.0)?;
-        to_park += u64::from(row.is_parked() || terms.is_key_forgotten || terms.may_be_spent);
+        to_park += u64::from(row.is_parked() || terms.doubt.is_some() || terms.may_be_spent);
     }
     let (tenant, to_send) = (directory::tenant_name(space, tenant)?, rows.len() as u64 - to_park);
     Ok(WaitingCalls { tenant, endpoint, to_send, to_park })

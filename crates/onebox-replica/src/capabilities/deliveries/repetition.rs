@@ -9,10 +9,14 @@
 //! ```
 
 use onebox_service::outside_call::{DueCall, EndpointCalled, KEY_SECONDS_DEFAULT};
-use onebox_service::restore_time::{self, Interruption};
+use onebox_service::restore_time::{self, Interruption, RESEND_MICROS};
 use onebox_service::{Fault, Keyspace, Sealed, TenantId, Time};
 
 use crate::limits::SECOND;
+
+const SHIFTED: &str = "it is one of several, and a restore may have shifted their keys; search for \
+    its request at the provider, and not for its key";
+const FORGOTTEN: &str = "the provider may have executed it, and forgotten its key since";
 
 /// The rules for the next attempt of a call.
 #[derive(Clone, Copy)]
@@ -21,8 +25,8 @@ pub(super) struct Terms {
     pub(super) deadline: u64,
     /// A lost cluster may have made the call, and may have received a result.
     pub(super) may_be_lost: bool,
-    /// The call must wait for an operator.
-    pub(super) is_key_forgotten: bool,
+    /// The reason why the call must wait for an operator.
+    pub(super) doubt: Option<&'static str>,
     /// A lost cluster may have made the only attempt that `at_most_once` allows.
     pub(super) may_be_spent: bool,
 }
@@ -44,7 +48,7 @@ impl Terms {
         let restored_at = restore_time::of(space, tenant)?;
         let was_due = restore_time::since(space, tenant, due, Time(now))?;
         let may_be_resent = call.cause.is_some_and(|it| it.may_be_resent)
-            && restored_at.is_some_and(|at| due.0 < at.0.saturating_add(memory));
+            && restored_at.is_some_and(|at| due.0 < at.0.saturating_add(memory.max(RESEND_MICROS)));
 
         let first_attempt = match was_due {
             Some(restored_at) if created > restored_at.0 => due.0.max(lost_from).min(created),
@@ -57,18 +61,23 @@ impl Terms {
             false => u64::MAX,
         };
         let continued_at = resumed_at.max(restored_at.unwrap_or_default().0);
-        let has_begun = row.failures > 0 && row.stored_at >= continued_at;
+        // The deadline of a call from before format 7 has begun with the call.
+        let has_begun = (call.cause.is_none() && was_due.is_none() && !row.is_released)
+            || (row.failures > 0 && row.stored_at >= continued_at);
         let deadline = match row.deadline {
             _ if !has_begun => now.saturating_add(duration).min(forgotten_at),
-            // Release 0.4.0 has stored the failure.
             0 => call.deadline,
             stored => stored,
         };
+        let may_be_lost = http.verb != "GET" && (was_due.is_some() || may_be_resent);
+        let is_uncertain = may_be_lost && call.cause.is_some_and(|it| it.is_uncertain);
+        let doubt = is_uncertain.then_some(SHIFTED).or((now >= forgotten_at).then_some(FORGOTTEN));
+        let doubt = doubt.filter(|_| !has_begun && !row.is_released);
         Ok(Terms {
             deadline,
-            may_be_lost: http.verb != "GET" && (was_due.is_some() || may_be_resent),
+            may_be_lost,
+            doubt,
             may_be_spent: http.at_most_once && was_due.is_some() && !row.is_released,
-            is_key_forgotten: !has_begun && now >= forgotten_at,
         })
     }
 }

@@ -186,7 +186,7 @@ impl Simulation {
                     (CallAction::GiveUp, Vec::new())
                 }
             };
-            let decision = CallDecision { number, action: action.into(), response };
+            let decision = CallDecision { number, action: action.into(), response, status: 0 };
             (action, DeliveryCommand::new(&call.endpoint, Operation::DecideCalls(decision)))
         };
         for (action, command) in

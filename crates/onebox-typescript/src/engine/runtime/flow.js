@@ -94,6 +94,8 @@ class Step {
   isDetached = false;
   /** @type {string | undefined} */
   tenant;
+  /** The entry of its call. @type {bigint | undefined} */
+  call;
 
   /** @param {Pollable["poll"]} poll @param {() => number | undefined} arrival */
   constructor(poll, arrival) {
@@ -127,12 +129,12 @@ class Step {
 
   /** @param {string} method @param {Code} request */
   undoWith(method, request) {
-    flow.compensate(() =>
+    const undo = () =>
       this.then(
         (response) => flow.call(method, request(response), this),
         (error) => error.isOutcomeUnknown && api.refuse("UNKNOWN", "a call may have taken effect"),
-      ),
-    );
+      );
+    flow.compensate(undo, this.call);
     return this;
   }
 }
@@ -186,7 +188,9 @@ const flow = {
   hasChange: host.HasChange,
   keepEffects: host.KeepEffects,
   call(method, request, how) {
-    const step = resultOf(host.Call(method, request, how?.tenant), method);
+    const number = host.Call(method, request, how?.tenant);
+    const step = resultOf(number, method);
+    step.call = number;
     step.tenant = how?.tenant;
     step.isCall = true;
     begunCalls.push(step);
@@ -210,6 +214,7 @@ const flow = {
   within(duration, step) {
     checkIsStep(step);
     const sleep = host.Sleep(duration);
+    host.MarkDeadline(sleep);
     return race([step, resultOf(sleep)], (winner, result) => {
       host.DropSleep(sleep);
       return winner === 0 ? result : DEADLINE;
@@ -222,7 +227,8 @@ const flow = {
       result.length === 1 ? [{ [names[winner]]: result[0] ?? true }] : result,
     );
   },
-  compensate: (undo) => host.Compensate(compensations.push(undo) - 1),
+  compensate: (undo, call) =>
+    host.Compensate(compensations.push(undo) - 1, typeof call === "bigint" ? call : undefined),
   failure() {
     // The run can still complete, so no `finally` block must undo its work.
     const failed = mayStillComplete() ? undefined : host.Failure();

@@ -7,6 +7,7 @@ use onebox_service::delivery_rows::{DeliveryRow, activate};
 use onebox_service::message::Receipt;
 use onebox_service::outside_call::{
     CallAction, CallDecision, CallQueue, CallResult, CallResults, DueCall, EndpointCalled,
+    refusal_of_status,
 };
 use onebox_service::{
     Code, Fault, Format, Keyspace, KeyspaceMut, Refusal, Service, TenantId, format,
@@ -66,6 +67,12 @@ pub(crate) fn execute(
                 continue;
             }
             CallAction::Complete => Receipt::of(0, Ok(decision.response.clone())),
+            // Code may parse the reason of such a refusal.
+            CallAction::Refuse if let Ok(status @ 1..) = decision.status.try_into() => Receipt {
+                refusal: refusal_of_status(status),
+                reason: "{}".into(),
+                ..Receipt::default()
+            },
             CallAction::Refuse => {
                 let reason = "an operator has found that the call has had no effect";
                 Receipt::of(0, Err(Refusal::platform(Code::Aborted, reason)))

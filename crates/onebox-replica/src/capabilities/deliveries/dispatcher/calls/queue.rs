@@ -152,8 +152,7 @@ impl Queue {
     ) -> Result<Next, Fault> {
         let terms = Terms::of((poll.state, tenant), (row, &call), poll.log_time)?;
         let mut attempt = Attempt::new(row, &call, terms, poll.config.slow_retry_max);
-        if terms.is_key_forgotten {
-            let reason = "the provider may have executed it, and forgotten its key since";
+        if let Some(reason) = terms.doubt {
             self.results.push(attempt.park(reason));
             return Ok(Next::Store);
         }
