@@ -278,7 +278,7 @@ impl Replay<'_> {
             // Equal values have other bytes after a new mark or a new keyring.
             let case = opened.insert(case());
             is_incomplete = personal::open_case(service, state, case)?;
-            if case.recorded == case.got {
+            if recorded::is_unchanged(case) {
                 return Ok(());
             }
         }

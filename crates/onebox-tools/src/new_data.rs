@@ -92,6 +92,7 @@ impl<'a> NewNode<'a> {
     /// Opens a directory that the caller has locked.
     pub(crate) fn folders(self, keyring: Keyring) -> Result<Folders<'a>, Error> {
         let node = identity::node_id(self.data)?;
+        Clocks::set_ahead(self.settings.clock_ahead_seconds);
         Ok(Folders { new: self, keyring, node, clocks: Clocks::start(), folder_of })
     }
 }

@@ -47,6 +47,12 @@ func (e *execution) setClock(now time.Time) {
 func (e *execution) relaunch() error {
 	e.narrate("start the node")
 	e.node.Kill()
+	e.configureNode()
+	return e.Start(e.node)
+}
+
+// configureNode sets the settings of the node and of its verbs.
+func (e *execution) configureNode() {
 	e.node.Settings = []string{
 		fmt.Sprintf("ONEBOX_CLOCK_AHEAD_SECONDS=%d", e.clockAhead/time.Second),
 		"ONEBOX_ENDPOINTS=provider=" + e.provider.URL + ",bank=" + e.bank.URL +
@@ -58,7 +64,6 @@ func (e *execution) relaunch() error {
 	if e.diskFreeMin != 0 {
 		e.node.Settings = append(e.node.Settings, fmt.Sprint("ONEBOX_DISK_FREE_MIN=", e.diskFreeMin))
 	}
-	return e.Start(e.node)
 }
 
 func (e *execution) Crash() error {

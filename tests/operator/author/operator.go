@@ -58,6 +58,10 @@ func (e *execution) RestorePaused(now time.Time) error {
 	if time.Until(now) > e.clockAhead {
 		e.setClock(now)
 	}
+	// The time passes before every other restore, and otherwise before the start of its node.
+	if e.restores%2 == 1 {
+		e.configureNode()
+	}
 	if err := os.RemoveAll(e.node.Data()); err != nil {
 		return err
 	}

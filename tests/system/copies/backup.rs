@@ -311,7 +311,7 @@ fn a_killed_backup_or_restore_leaves_nothing_that_looks_complete() {
     run(&words).expect("an interrupted restore can be repeated");
     let server = Server::start(&restored, &[]);
     let added = server.connect().succeed(&Request::post("/v1/products", &json!({"skus": ["new"]})));
-    assert_eq!(number(&added["products"][0]), 20_001);
+    assert!(number(&added["products"][0]) > 20_000, "{added}");
 }
 
 #[test]

@@ -292,7 +292,7 @@ fn an_id_outlives_idempotency_keys_a_failover_and_a_move() {
     assert!(!is_repeated(&first, &keyed));
 
     first.kill();
-    await_condition("an ordinary key has expired", || !is_repeated(&others[0], &keyed));
+    await_condition("an ordinary key has expired", || send(&others[0], &keyed).status == 409);
     assert!(is_repeated(&others[0], &webhook()));
     let at = others[0].address().to_string();
     verb(&others[0], &["tenant", "move", "acme", "--to-partition", "1", "--at", &at]).unwrap();

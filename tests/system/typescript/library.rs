@@ -101,14 +101,14 @@ fn clients_the_verb_call_and_the_page_docs_follow_the_routes() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn rules_apply_to_new_requests_and_to_nothing_else() {
+fn rules_apply_to_new_requests_timers_and_messages() {
     let _turn = turn();
     let project = Project::of(FOLDER, "rules");
     assert_contains(project.run("check").unwrap(), "3 specs passed");
     project.edit(PROTO, "edition: 2027", "edition: 2027 validate: false");
     let server = &project.serve(&[], &[]);
     assert_contains(server.log(), "library.proto:49: (buf.validate.field) is not enforced: remove");
-    assert_contains(server.log(), "library.proto:65: the rule cel_expression of buf.validate");
+    assert_contains(server.log(), "(further lines: 65, 70, 72)");
     let send = |request: &Request| server.connect().succeed(request);
     let lend = |who: &str, body| Request::post(format!("/v1/readers/{who}:lend"), &body);
     let invalid = || lend("ann", json!({ "days": -5, "fee": 1 }));
@@ -120,10 +120,11 @@ fn rules_apply_to_new_requests_and_to_nothing_else() {
     check_refused(server, &invalid().keyed("late"), "days", "must be greater than 0");
     let corrected = lend("relay", json!({ "days": 1, "fee": 9 })).keyed("late");
     assert_eq!([&send(&corrected)["fee"], &send(&corrected)["fee"]], [0, 0]);
-    await_condition("the timer and the message run", || {
-        let events = send(&Request::get("/onebox/v1/events")).to_string();
-        events.contains("timer pays") && events.contains("message pays")
+    await_condition("the timer and the message are set aside", || {
+        let listed = |verb| project.run_at(server, verb).unwrap();
+        listed("timers").contains("breaks a rule") && listed("messages").contains("/.refused")
     });
+    assert!(!send(&Request::get("/onebox/v1/events")).to_string().contains(" pays"));
     let past = lend("ann", json!({ "days": 1, "until": "2001-01-01T00:00:00Z" })).keyed("past");
     check_refused(server, &past, "until", "must not be in the past");
     assert!(server.connect().request(&past).repeated());

@@ -1,6 +1,7 @@
 //! A run completes, is undone or is parked; refused work stays visible; keys survive a restore.
 
-use serde_json::json;
+use onebox_harness::output;
+use serde_json::{Value, json};
 use test_harness::{Server, await_condition};
 
 use super::pushes::PROTO;
@@ -24,7 +25,9 @@ fn start(name: &str, workflow: &str) -> Shop {
 
 /// Replaces the node by one from the backup, whose clock is so many hours ahead.
 fn restore(shop: &mut Shop, hours: u32) {
-    shop.project.run("restore --from backup --data restored").unwrap();
+    let ahead = (hours * 3_600).to_string();
+    let mut command = shop.project.command(&[("ONEBOX_CLOCK_AHEAD_SECONDS", &ahead)]);
+    output(command.args("restore --from backup --data restored".split(' '))).unwrap();
     serve_later(shop, hours);
     shop.run("resume").unwrap();
 }
@@ -53,6 +56,8 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
         const charge = flow.call(Charge, { card: kind });
         if (kind === "undone") charge.undoWith(Refund, () => ({ back: kind }));
         await charge;
+        if (kind === "skipped") flow.compensate(() => flow.call(Charge, { card: "declined" }));
+        if (kind === "skipped") await flow.call(Charge, { card: "more" });
         if (kind === "kept") flow.keepEffects();
         if (kind === "twice") await flow.call(Charge, { card: "again" }).undoWith(Refund, () => ({ back: kind }));
         if (kind === "continued") {
@@ -86,6 +91,13 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
         shop.run(&format!("workflows skip {run}")).unwrap();
         assert_ne!(shop.result(&run), "");
     }
+    // The operator takes over one compensation, which cannot have undone two charges.
+    let run = cancelled("skipped");
+    assert!(await_parked(&shop, &run).contains("compensation 1 has failed"));
+    shop.run(&format!("workflows skip {run}")).unwrap();
+    await_condition("the other charge is named", || {
+        await_parked(&shop, &run).contains("no cleanup")
+    });
     assert!(await_parked(&shop, &shop.order("continued")).contains("keepEffects"));
     let refunds =
         ["undone", "late-caught", "twice", ""].map(|it| shop.provider.calls(&format!("back={it}")));
@@ -97,8 +109,16 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
 fn a_run_that_is_cancelled_during_its_last_call_completes() {
     let _turn = turn();
     let workflow = r#"
+        const guard = async () => {
+          try {
+            await flow.sleep(hours(1));
+          } finally {
+            if (flow.failure()) await flow.call(Refund, { back: kind });
+          }
+        };
         try {
-          await flow.call(Charge, { card: kind }).undoWith(Refund, () => ({ back: kind }));
+          const charge = flow.call(Charge, { card: kind }).undoWith(Refund, () => ({ back: kind }));
+          await (kind === "raced" ? Promise.race([charge, guard()]) : charge);
           flow.record(Noted, { text: kind });
           if (kind === "longer") await flow.sleep(hours(1));
           return { text: "paid" };
@@ -107,11 +127,11 @@ fn a_run_that_is_cancelled_during_its_last_call_completes() {
         }"#;
     let shop = start("last-call", workflow);
     shop.run("pause").unwrap();
-    let runs = ["last", "longer"].map(|kind| shop.order(kind));
+    let runs = ["last", "longer", "raced"].map(|kind| shop.order(kind));
     runs.iter().for_each(|run| shop.decide(run, &["cancel"]));
     shop.run("resume").unwrap();
-    assert_eq!(runs.map(|run| shop.result(&run)), ["paid", "ABORTED"]);
-    assert_eq!(["back=last", "back=longer"].map(|it| shop.provider.calls(it)), [0, 1]);
+    assert_eq!(runs.map(|run| shop.result(&run)), ["paid", "ABORTED", "paid"]);
+    assert_eq!(["back=longer", "back="].map(|it| shop.provider.calls(it)), [1, 1]);
     assert_eq!(shop.notes("default").matches("failed").count(), 1);
 }
 
@@ -127,7 +147,9 @@ fn a_refused_message_is_kept_and_a_timer_passes_the_rules() {
         return {};"#;
     let shop = start("refused-message", workflow);
     shop.order("");
-    assert!(await_problem(&shop.server, "messagesRefused").contains("INVALID_ARGUMENT"));
+    assert!(
+        await_problem(&shop.server, "messagesRefused").starts_with("messages retry shop/.refused")
+    );
     await_condition("the timer fails", || shop.admin("timers").contains("breaks a rule"));
     assert_eq!(shop.notes("default"), "short");
 
@@ -150,8 +172,8 @@ fn a_private_field_cannot_change_in_a_transaction() {
         flow.transact("price", () => price(cart));
         return {};"#;
     let shop = start("private-field", workflow);
-    let reply = shop.server.connect().send(&Request::post("/orders", &json!({})));
-    assert!(format!("{reply:?}").contains("changes the outer variable `cart`"), "{reply:?}");
+    assert_eq!(shop.server.connect().request(&Request::post("/orders", &json!({}))).status, 500);
+    shop.server.await_line("changes the outer variable `cart`");
 }
 
 #[test]
@@ -216,7 +238,7 @@ fn a_restore_parks_a_loop_and_the_refund_after_a_lost_signal() {
     shop.run(&format!("workflows retry {resent}")).unwrap();
     assert_eq!(shop.result(&resent), "");
     await_condition("the second bill is parked", || {
-        shop.admin("outside-calls").contains("shifted")
+        shop.admin("outside-calls").contains("another row")
     });
     await_condition("the first bill is sent", || shop.provider.calls("card=ann") == 1);
     serve_later(&mut shop, 3);
@@ -225,4 +247,35 @@ fn a_restore_parks_a_loop_and_the_refund_after_a_lost_signal() {
     shop.run(&format!("workflows retry {lost}")).unwrap();
     assert_eq!(shop.result(&lost), "DEADLINE_EXCEEDED");
     assert_eq!(shop.provider.calls("back="), 1);
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn the_first_call_of_a_scan_is_parked_and_its_retry_has_a_new_key() {
+    let _turn = turn();
+    let workflow = r#"
+        flow.record(Noted, { text: "ann" });
+        await flow.sleep(hours(1));
+        flow.transact("bills", (tx) => {
+          for (const { content: card } of tx.pages.all()) {
+            tx.callEndpoint(Charge, { card }, { reply: [Charged, {}] });
+          }
+        });
+        return {};"#;
+    let mut shop = start("shifted-key", workflow);
+    shop.order("");
+    shop.run("backup --to backup").unwrap();
+    restore(&mut shop, 2);
+    let call = || shop.admin("outside-calls").parse::<Value>().unwrap()["calls"][0].take();
+    await_condition("the bill is parked", || call()["isParked"] == true);
+    let shifted = call()["key"].take();
+
+    shop.run("pause").unwrap();
+    assert!(shop.run("outside-calls retry provder --all").unwrap_err().contains("never called"));
+    shop.run("outside-calls retry provider --all").unwrap();
+    assert_eq!(call()["isParked"], true);
+    shop.run("outside-calls retry provider 1").unwrap();
+    assert!(call()["key"].is_string() && call()["key"] != shifted, "{}", call());
+    shop.run("resume").unwrap();
+    await_condition("the bill is sent", || shop.provider.calls("card=ann") == 1);
 }

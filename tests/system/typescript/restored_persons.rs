@@ -4,7 +4,7 @@ use serde_json::json;
 use test_harness::{Server, await_condition};
 
 use super::{Project, run};
-use crate::setup::client::Request;
+use crate::setup::client::{Request, number};
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
@@ -50,6 +50,7 @@ fn a_restore_neither_revives_an_erased_person_nor_reuses_the_id() {
     let server = serve("restored");
     let name =
         |id| server.connect().succeed(&Request::get(format!("/members/{id}")))["name"].take();
-    assert_eq!(sign_up(&server, "Ann"), "4");
-    assert_eq!([1, 2, 4].map(name), ["", "Bob", "Ann"]);
+    let id = number(&sign_up(&server, "Ann"));
+    assert!(id > 3, "{id}");
+    assert_eq!([1, 2, id].map(name), ["", "Bob", "Ann"]);
 }

@@ -156,9 +156,9 @@ fn a_staging_copy_works_without_personal_values_keys_and_outgoing_work() {
     assert_eq!(copy.connect().request(&add("Annabel")).code(), "ALREADY_EXISTS");
     at_copy("resume").unwrap();
     await_condition("the timers have fired", || names(&copy).len() == 8);
-    let new =
-        ["Annabel", "reminder 5 ()", "reminder 6 ()", "reminder 7 ()", "reminder 8 (Annabel)"];
-    assert_eq!(names(&copy)[3..], new);
+    let without_id = |name: &String| name.replace(char::is_numeric, "");
+    let new = ["Annabel", "reminder  ()", "reminder  ()", "reminder  ()", "reminder  (Annabel)"];
+    assert_eq!(Vec::from_iter(names(&copy)[3..].iter().map(without_id)), new);
     copy.await_line("a delivery failed");
     add_rebuilt_table(&project);
     at_copy("push --unchecked --yes").unwrap();

@@ -23,7 +23,7 @@ const SCHEMA: &str = r#"
       google.protobuf.Struct extra = 8 [$.cel_expression = "!has(this.admin) && this.kind == 'a'"];
       enum Size { SMALL = 0; HUGE = 1; }
       Size size = 9;
-      map<string, string> tags = 6 [$.cel_expression = "!has(this.x) || this.x.matches(r'^a+\\d?$')"];
+      map<string, string> tags = 6 [$.cel_expression = "!has(this.x) || this.x.matches(r'^a+\\d?\\z')"];
     }"#;
 
 #[test]

@@ -61,7 +61,7 @@ fn an_expression_that_cannot_work_is_an_error() {
     for (expression, problem) in [
         ("this >", ""),
         ("this.isEmail()", "onebox lacks the function isEmail"),
-        ("[1].all(it, that != 'a')", "that is no variable"),
+        ("[1].all(it, that == 'a')", "that is no variable"),
         ("this.matches('[a')", ""),
         ("this.matches(this)", "the pattern of"),
         ("this.size > 0", "only a message has"),

@@ -27,11 +27,14 @@ impl FileResolver for Text {
 fn method(text: &str) -> MethodDescriptor {
     let imports = "onebox/options buf/validate/validate google/api/field_behavior \
         google/api/annotations google/protobuf/timestamp google/protobuf/duration \
-        google/protobuf/field_mask google/protobuf/wrappers google/protobuf/descriptor";
+        google/protobuf/field_mask google/protobuf/wrappers google/protobuf/descriptor \
+        google/protobuf/struct";
     let imports = String::from_iter(imports.split(' ').map(|it| format!("import '{it}.proto';")));
     let service = if text.contains("service ") { "" } else { SERVICE };
     let text = text.replace('$', "(buf.validate.field)");
-    let text = text.replace('!', "(google.api.field_behavior) = ");
+    let text = ('A'..='Z').fold(text, |text, first| {
+        text.replace(&format!("!{first}"), &format!("(google.api.field_behavior) = {first}"))
+    });
     let mut files = ChainFileResolver::new();
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../onebox-schema/proto");
     files.add(IncludeFileResolver::new(folder.into()));

@@ -12,18 +12,15 @@ use onebox_replica::{Executor, Limits};
 use onebox_service::attempt::{RequestId, Sequence, SessionId};
 use onebox_service::execute::{self, Context, Failure, RecordedEvents};
 use onebox_service::journal::WorkflowAdvanced;
-use onebox_service::message::DeliveryRefused;
-use onebox_service::message::MessageSent;
+use onebox_service::message::{DeliveryRefused, MessageSent};
 use onebox_service::outside_call::EndpointCalled;
 use onebox_service::spec::Then;
-use onebox_service::timer::TimerSet;
-use onebox_service::timer::{self, Timer, TimerFailed, TimerFired, TimerId};
+use onebox_service::timer::{self, Timer, TimerFailed, TimerFired, TimerId, TimerSet};
 use onebox_service::workflow::Wake;
 use onebox_service::{
-    Caller, Code, EncodedEvent, Event, EventId, Fault, Keyspace, KeyspaceMut, MethodId, Outcome,
-    Refusal, Schema, Sealed, Service, TenantId, Time, personal,
+    Caller, Cause, Code, EncodedEvent, Event, EventId, Fault, Keyspace, KeyspaceMut, MethodId,
+    Outcome, Refusal, Schema, Sealed, Service, TenantId, Time, Trigger, personal,
 };
-use onebox_service::{Cause, Trigger};
 use prost::Message;
 
 use super::{Case, Change};
@@ -213,11 +210,7 @@ impl<'r> Recorded<'r> {
 
 impl<'r> Success<'r> {
     fn has_events(&self, got: &RecordedEvents) -> bool {
-        let [recorded, got] = [Vec::from_iter(self.events()), Vec::from_iter(got.iter())];
-        recorded.len() == got.len()
-            && recorded.into_iter().zip(got).all(|(old, new)| {
-                old == new || (old.0 == new.0 && is_same_work(old, new.1)) || is_same_step(old, new)
-            })
+        are_same_events([Vec::from_iter(self.events()), Vec::from_iter(got.iter())])
     }
 
     fn events(&self) -> impl Iterator<Item = (EventId, &'r [u8])> {
@@ -256,6 +249,25 @@ impl Refused<'_> {
         };
         Refusal::platform(code.unwrap_or(Code::Unknown), message)
     }
+}
+
+/// Returns true if a case with opened values shows no change of behavior.
+pub(super) fn is_unchanged(Case { recorded, got, .. }: &Case) -> bool {
+    let (Then::Returns { response, events }, Then::Returns { response: other, events: others }) =
+        (recorded, got)
+    else {
+        return recorded == got;
+    };
+    let lists =
+        [events, others].map(|all| all.iter().map(|it| (it.event, &it.bytes[..])).collect());
+    response == other && are_same_events(lists)
+}
+
+fn are_same_events([recorded, got]: [Vec<(EventId, &[u8])>; 2]) -> bool {
+    recorded.len() == got.len()
+        && recorded.into_iter().zip(got).all(|(old, new)| {
+            old == new || (old.0 == new.0 && is_same_work(old, new.1)) || is_same_step(old, new)
+        })
 }
 
 /// Returns true if two events advance a run in the same way. The run of an earlier release can differ

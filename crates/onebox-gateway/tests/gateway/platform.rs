@@ -68,6 +68,7 @@ async fn the_index_lists_methods_and_routes() {
                     "POST /onebox/v1/outboxes/{name}:skip",
                     "POST /onebox/v1/outboxes/{name}:reset",
                     "POST /onebox/v1/outboxes/{name}:return",
+                    "POST /onebox/v1/outside-calls/{name}:decide",
                     "POST /onebox/v1/outboxes/{name}:retry",
                     "POST /onebox/v1/sources/{name}:retry",
                     "POST /onebox/v1/sources/{name}:seek",

@@ -28,7 +28,7 @@ impl Clocks {
         Clocks { started: since_boot() }
     }
 
-    pub(crate) fn set_ahead(seconds: u64) {
+    pub fn set_ahead(seconds: u64) {
         AHEAD.store(micros(Duration::from_secs(seconds)), Ordering::Relaxed);
     }
 

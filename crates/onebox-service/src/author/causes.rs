@@ -2,7 +2,7 @@
 //!
 //! Invariant: the place of such work is its type, and the number of earlier ones of that type. Work
 //! of other types can therefore come and go without a change of its key. A loop over rows shifts
-//! its places if a restore has lost a row, so all places after the first are then uncertain.
+//! its places if a restore has lost a row, so its places are then uncertain.
 
 use crate::storage::restore_time::{self, RESEND_MICROS};
 use crate::values::failure::or_abort;
@@ -94,20 +94,20 @@ impl Tx<'_> {
     pub(crate) fn next_cause(&mut self, kind: &str, name: &str) -> Option<Cause> {
         let (cause, number) = (self.cause()?, self.causes.places.take(kind, name));
         let mut child = cause.child(&[kind.as_bytes(), name.as_bytes(), &number.to_le_bytes()]);
-        child.is_uncertain |= number > 1 && self.may_repeat_with_other_rows(cause);
+        child.is_uncertain |= self.may_repeat_with_other_rows(cause, number);
         Some(child)
     }
 
-    /// Most requests after a restore are new, so only a scan makes their places uncertain.
-    fn may_repeat_with_other_rows(&self, cause: Cause) -> bool {
-        or_abort(restore_time::of(self.keyspace(), self.tenant())).is_some_and(
-            |Time(restored_at)| {
-                cause.due <= restored_at
-                    || (cause.may_be_resent
-                        && cause.due < restored_at + RESEND_MICROS
-                        && self.access().has_scanned())
-            },
-        )
+    /// A scan or a second place indicates a loop. Most requests after a restore are new, so their
+    /// places are uncertain only after both.
+    fn may_repeat_with_other_rows(&self, cause: Cause, number: u64) -> bool {
+        let signs = [number > 1, self.access().has_scanned()];
+        let restored_at = || or_abort(restore_time::of(self.keyspace(), self.tenant()));
+        signs.contains(&true)
+            && restored_at().is_some_and(|Time(at)| {
+                let may_be_resent = cause.may_be_resent && cause.due < at + RESEND_MICROS;
+                cause.due <= at || (may_be_resent && signs == [true; 2])
+            })
     }
 
     /// Continues as other work, such as the step of a run.

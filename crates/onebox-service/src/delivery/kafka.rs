@@ -103,7 +103,7 @@ pub struct Consumer {
     /// The parked record that is read again next, before any new record.
     #[prost(message, optional, tag = "12")]
     pub retrying: Option<RecordId>,
-    /// The number of records that a method has executed or refused.
+    /// The number of records that a method has executed.
     #[prost(uint64, tag = "13")]
     pub executed: u64,
     /// The number of records that were dropped, because they repeated an event.

@@ -229,7 +229,7 @@ pub struct CallDecision {
 pub enum CallAction {
     /// Changes nothing.
     Inspect = 0,
-    /// Sends the call again, with its key.
+    /// Sends the call again. Only an uncertain key is replaced.
     Retry = 1,
     /// Ends the call with a response.
     Complete = 2,

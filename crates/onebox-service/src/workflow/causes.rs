@@ -25,6 +25,8 @@ pub(super) struct StepCauses {
     read_at: u64,
     /// The time of the last new id, or reading of the time.
     drawn_at: u64,
+    /// The time of the last signal with values.
+    told_at: u64,
     /// The waits for signals and the calls, less the signals and the results.
     open_waits: i64,
     /// The beginning and the end of each sleep that has ended before a signal or a result.
@@ -51,6 +53,7 @@ impl StepCauses {
             place: 0,
             read_at: 0,
             drawn_at: 0,
+            told_at: 0,
             open_waits: 0,
             timeouts: Vec::new(),
             newest_deadline: None,
@@ -106,6 +109,9 @@ impl StepCauses {
         } else {
             self.open_waits -= i64::from(is_rival);
         }
+        if kind == EntryKind::Signal && !input.data.is_empty() {
+            self.told_at = input.time;
+        }
         let Some(cause) = &mut self.cause else { return };
         if matches!(kind, EntryKind::Signal | EntryKind::Cancel) {
             due = input.time;
@@ -117,6 +123,10 @@ impl StepCauses {
     /// Returns true if the run has read rows, which may lack lost writes, since a restore.
     pub(super) fn has_read_since(&self, Time(restored_at): Time) -> bool {
         self.read_at > restored_at
+    }
+
+    pub(super) fn was_told_since(&self, Time(restored_at): Time) -> bool {
+        self.told_at > restored_at
     }
 
     pub(super) fn has_drawn_since(&self, Time(restored_at): Time) -> bool {

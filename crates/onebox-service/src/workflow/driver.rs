@@ -171,9 +171,8 @@ async fn drive(workflow: &Definition<'_>, flow: &Flow<'_>) {
         Either::Right(Ok(response)) => return complete(flow, response),
     };
     let debts = flow.effects.borrow().debts(&error, &flow.received.borrow());
-    if !compensate(flow).await {
-        settle(flow, &debts).await;
-    }
+    compensate(flow).await;
+    settle(flow, &debts).await;
     run_of(flow).set_state(RunState::Failed);
 }
 
@@ -233,9 +232,7 @@ fn without_handles(tx: &Tx<'_>, mut refusal: Refusal) -> Refusal {
     refusal
 }
 
-/// Returns true if an operator has skipped a compensation, and has thus taken over the cleanup.
-async fn compensate(flow: &Flow<'_>) -> bool {
-    let mut has_skipped = false;
+async fn compensate(flow: &Flow<'_>) {
     while let Some((number, (undo, call))) = flow.compensations.pop() {
         flow.effects.borrow_mut().begin_compensation(call);
         if number == 1 && mutant("compensation skipped") {
@@ -244,16 +241,16 @@ async fn compensate(flow: &Flow<'_>) -> bool {
         flow.replay.borrow_mut().draws.begin_compensation();
         loop {
             flow.mark(Entry::new(EntryKind::Compensation, &number.to_string()));
+            flow.effects.borrow_mut().begin_attempt();
             let Err(error) = undo(flow).await else { break };
             if is_skipped(flow, format!("compensation {number} has failed with {error}")).await {
-                has_skipped = true;
+                flow.effects.borrow_mut().skip_attempt();
                 break;
             }
             let was_refused = |step| flow.received.borrow().was_refused(step);
             flow.replay.borrow_mut().draws.retry_compensation(was_refused);
         }
     }
-    has_skipped
 }
 
 /// Returns the event that replaces a journal by a new request and the unread signals.

@@ -30,6 +30,8 @@ pub(super) struct Effects {
     undone: BTreeSet<u64>,
     /// Such a compensation is running.
     is_undoing_one: bool,
+    /// The number of calls before the newest attempt of a compensation.
+    attempt: usize,
 }
 
 struct Call {
@@ -41,6 +43,8 @@ struct Call {
     needs_undo: bool,
     /// It undoes a known call, and therefore no other one.
     is_reserved: bool,
+    /// An operator has skipped its compensation, and has thus taken it over.
+    is_taken_over: bool,
 }
 
 struct Error {
@@ -68,10 +72,16 @@ impl Effects {
                 endpoint,
                 needs_undo,
                 is_reserved: self.is_undoing_one,
+                is_taken_over: false,
             });
         } else if !step.refusal.is_empty() {
             self.note_error(&step.refusal, &step.reason);
         }
+    }
+
+    /// The journal of a run from before format 7 lacks the options of the newest call.
+    pub(super) fn assume_effect(&mut self) {
+        self.calls.last_mut().expect("the step is noted").needs_undo = true;
     }
 
     pub(super) fn note_input(&mut self, input: &Entry) {
@@ -98,6 +108,14 @@ impl Effects {
     pub(super) fn begin_compensation(&mut self, call: Option<u64>) {
         self.undone.extend(call);
         self.is_undoing_one = call.is_some();
+    }
+
+    pub(super) fn begin_attempt(&mut self) {
+        self.attempt = self.calls.len();
+    }
+
+    pub(super) fn skip_attempt(&mut self) {
+        self.calls[self.attempt..].iter_mut().for_each(|it| it.is_taken_over = true);
     }
 
     pub(super) fn has_undoable_call(&self) -> bool {
@@ -130,7 +148,8 @@ impl Effects {
     /// different ones, as a refund undoes an authorization and its capture.
     pub(super) fn unpaid(&self, debts: &Debts, received: &Received) -> Vec<u64> {
         let may_count = |call: &&Call| {
-            !received.was_refused(call.number) && !self.undone.contains(&call.number)
+            (call.is_taken_over || !received.was_refused(call.number))
+                && !self.undone.contains(&call.number)
         };
         let mut counts = BTreeMap::<&str, usize>::new();
         let open = debts.calls.iter().map(|at| &self.calls[*at]).filter(may_count).filter(|call| {

@@ -26,11 +26,11 @@ use crate::delivery::outside_call::{
 };
 use crate::simulation_hooks::mutant::mutant;
 use crate::timer::TimerSet;
-use crate::values::failure::catch_value_taken;
+use crate::values::failure::{catch_value_taken, or_abort};
 use crate::workflow::journal::{Entry, EntryKind, Run, RunState};
 use crate::{
     Apply, Caller, Code, Duration, Event, Format, Outcome, Read, Refusal, Request, Sendable, Time,
-    Timestamp, To, Tx,
+    Timestamp, To, Tx, format,
 };
 
 /// A request that [`Flow::call`] accepts. The compiler infers `Via`.
@@ -205,6 +205,9 @@ impl<'a> Flow<'a> {
             // The retry of a compensation draws the number of its earlier call again.
             let place = [step.name.as_bytes(), &number.to_le_bytes()];
             let mut cause = causes.of_run().map(|it| it.child(&place));
+            if let Some(cause) = cause.as_mut().filter(|_| is_outside) {
+                cause.is_uncertain |= uncertain_keys::may_have_other_person(self, tx, run, step);
+            }
             if mutant("key depends on the time of its step") {
                 cause = cause.map(|it| it.child(&[&tx.now().0.to_le_bytes()]));
             }
@@ -218,7 +221,16 @@ impl<'a> Flow<'a> {
                 CallEffect { endpoint: step.endpoint, needs_undo: step.needs_undo } = effect;
             }
         });
+        if is_outside && self.replay.borrow().event.run.format < Format::V7.0 && self.has_format_7()
+        {
+            self.effects.borrow_mut().assume_effect();
+        }
         entry.number
+    }
+
+    /// Before its activation, release 0.4.0 may execute the run again, and would not park it.
+    fn has_format_7(&self) -> bool {
+        or_abort(format::active(self.tx.borrow().keyspace())) >= Format::V7
     }
 
     /// Like [`Flow::call`], for the tenant with this name.
@@ -395,8 +407,8 @@ impl<'a> Flow<'a> {
         assert_eq!(name, run.workflow, "a run can continue only as its own workflow");
         assert!(run.state() == RunState::Running, "a compensation cannot continue as a new run");
         let is_cancelled = self.replay.borrow().is_cancellation_waiting();
-        if self.compensations.has_waiting() && !is_cancelled && !self.replay.borrow().is_replaying()
-        {
+        let is_new = !is_cancelled && !self.replay.borrow().is_replaying();
+        if self.compensations.has_waiting() && is_new && self.has_format_7() {
             stop(Refusal::platform(
                 Code::FailedPrecondition,
                 "a new run would drop the compensations of this one; if its effects stay, call \

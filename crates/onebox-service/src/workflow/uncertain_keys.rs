@@ -96,6 +96,12 @@ pub(super) fn may_be_shifted(flow: &Flow<'_>, tx: &Tx<'_>) -> bool {
             .is_some_and(|at| causes.due_without_signals <= at.0 && causes.has_read_since(at))
 }
 
+/// Returns true if a lost signal may have led to the same call for another person.
+pub(super) fn may_have_other_person(flow: &Flow<'_>, tx: &Tx<'_>, run: &Run, call: &Entry) -> bool {
+    is_envelope(&call.data)
+        && last_restore(tx, run).is_some_and(|at| flow.causes.borrow().was_told_since(at))
+}
+
 /// Returns the later time for the end of a sleep that competes with a signal or a call since before a
 /// restore. Providers and clients need time to repeat the lost ones.
 pub(super) fn postponed_end(tx: &Tx<'_>, run: &Run, sleep: u64) -> Option<Time> {

@@ -86,17 +86,17 @@ fn a_fault_ends_the_request_immediately() {
             tx.record(with_new_ids([id]));
             Ok(Vec::new())
         });
-        // Reads one row, then twenty rows, then the id counter.
-        assert_eq!(continued.load(Ordering::Relaxed), reads >= 22, "{reads} reads");
+        // Reads one row, then twenty rows, then the id counter and its floor after a restore.
+        assert_eq!(continued.load(Ordering::Relaxed), reads >= 23, "{reads} reads");
         match ran.outcome {
             Err(failure) => {
                 assert_eq!(failure, Failure::Fault(fault()));
                 faults += 1;
             }
-            Ok(_) => assert!(reads >= 22, "{reads} reads"),
+            Ok(_) => assert!(reads >= 23, "{reads} reads"),
         }
     }
-    assert_eq!(faults, 22);
+    assert_eq!(faults, 23);
     sound.reads_left.set(Some(0));
     let result = run_query(&sound, &context(UNLIMITED), |reader| {
         Ok(vec![items(reader).get(&1u64).is_some().into()])

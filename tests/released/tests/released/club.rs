@@ -15,13 +15,20 @@ use crate::activation::{Format, activate, select_format};
 use crate::answers::{Origin, compare_answers, compare_digests, compare_logs, compare_outputs};
 use crate::http::Client;
 use crate::machine::{Machine, eventually};
-use crate::provider::{Provider, Request};
+use crate::provider::{Provider, Request, give_up_calls};
 use crate::release::Release;
 use crate::strict_reader::StrictReader;
 
 /// The tenants with waiting work. The second one has moved to another partition.
 const TENANTS: [&str; 2] = ["acme", "moved"];
 const ANN: &str = "ann@club.example";
+
+/// The fate of the waiting mails after `resume`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mails {
+    Sent,
+    Parked,
+}
 
 fn unpack(release: Release, fixture: &str) -> Machine {
     Machine::open(release, "club", fixture)
@@ -42,13 +49,13 @@ fn open_and_continue(
     compare_outputs(machine, &node.client());
     compare_logs(machine, "data");
     node.stop();
-    let mails = continue_work(machine, format, more);
+    let mails = continue_work(machine, (format, Mails::Sent), more);
     assert_mails_were_sent_once(machine, &mails);
 }
 
 pub(crate) fn activate_and_continue(machine: &mut Machine) {
     activate(machine);
-    let mails = continue_work(machine, Format::Activated, |_, _| {});
+    let mails = continue_work(machine, (Format::Activated, Mails::Sent), |_, _| {});
     assert_mails_were_sent_once(machine, &mails);
 }
 
@@ -64,7 +71,7 @@ pub(crate) fn continue_restored_staging(machine: &mut Machine) {
 /// Completes the waiting work of `./data`, whose log time is in 2021. Returns the sent mails.
 fn continue_work(
     machine: &mut Machine,
-    format: Format,
+    (format, mails): (Format, Mails),
     more: impl FnOnce(&Machine, &Client),
 ) -> Vec<Request> {
     let provider = Provider::start();
@@ -76,6 +83,9 @@ fn continue_work(
     }
     assert!(provider.requests().is_empty(), "the pause lasts");
     client.call("POST /onebox/v1/admin/resume", "{}");
+    if mails == Mails::Parked {
+        give_up_calls(machine, &client, TENANTS, 0);
+    }
     for tenant in TENANTS {
         wake_runs(&client.of(tenant));
     }

@@ -136,7 +136,8 @@ impl Machine {
         let steps = self.release.frozen(&format!("../upgrade/{name}.patch"));
         if steps.exists() {
             let mut patch = Command::new("patch");
-            output_of(patch.arg("-i").arg(steps).current_dir(self.path(to))).expect("it applies");
+            output_of(patch.args(["-p0", "-i"]).arg(steps).current_dir(self.path(to)))
+                .expect("it applies");
         }
     }
 

@@ -15,7 +15,7 @@ use crate::answers::{Origin, compare_answers, compare_logs, compare_outputs};
 use crate::http::Client;
 use crate::machine::{Machine, Process};
 use crate::metrics;
-use crate::provider::Provider;
+use crate::provider::{Provider, give_up_calls};
 use crate::release::Release;
 use crate::strict_reader::StrictReader;
 
@@ -79,7 +79,11 @@ pub(crate) fn continue_restored_late(machine: &mut Machine) {
     let node = machine.serve("serve");
     select_format(machine, "data", Format::Activated);
     machine.run("resume");
-    finish_too_late(&[node]);
+    give_up_calls(machine, &node.client(), TENANTS, 1);
+    node.stop();
+    // The read has begun again, with a deadline of 30 days.
+    machine.set("ONEBOX_CLOCK_AHEAD_SECONDS", &(31 * 24 * 3_600).to_string());
+    finish_with(&[machine.serve("serve")], "UNKNOWN");
 }
 
 /// Completes the waiting work of `./data`, whose log time is in 2021. Returns the running node.
@@ -110,12 +114,16 @@ fn continue_work(machine: &mut Machine) -> Process {
 
 /// Completes the waiting work of a cluster whose log time has passed all deadlines of 2021.
 pub(crate) fn finish_too_late(nodes: &[Process]) {
+    finish_with(nodes, "DEADLINE_EXCEEDED");
+}
+
+fn finish_with(nodes: &[Process], refusal: &str) {
     for tenant in TENANTS {
         retry_parked_run(&nodes[0].client().of(tenant));
     }
     for node in nodes {
         for client in TENANTS.map(|tenant| node.client().of(tenant)) {
-            client.await_value("/v1/payments/9", "/refusal", "DEADLINE_EXCEEDED");
+            client.await_value("/v1/payments/9", "/refusal", refusal);
             await_counters(&client, &[("released", 3)]);
             await_end_of_runs(&client);
         }

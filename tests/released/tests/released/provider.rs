@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use http::HeaderMap;
 
-use crate::http::read_head;
-use crate::machine::WAIT_MAX;
+use crate::http::{Client, read_head};
+use crate::machine::{Machine, WAIT_MAX, eventually};
+use crate::payments::run_at;
 
 #[derive(Clone)]
 pub(crate) struct Request {
@@ -66,4 +67,19 @@ fn respond(mut stream: &TcpStream, requests: &Mutex<Vec<Request>>) -> Result<(),
     let body = if line.starts_with("GET") { r#"[{"id": "h_1"}]"# } else { r#"{"id": "ch_1"}"# };
     let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
     Ok(write!(stream, "{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len())?)
+}
+
+/// Waits until a restored node has parked all calls of each tenant except so many reads, and ends them
+/// as an operator.
+pub(crate) fn give_up_calls(machine: &Machine, client: &Client, tenants: [&str; 2], reads: usize) {
+    for tenant in tenants {
+        eventually(|| {
+            let list = client.of(tenant).try_get("/onebox/v1/admin/outside-calls")?;
+            let calls = list["calls"].as_array().expect("the response has a list");
+            let parked = calls.iter().filter(|it| it["isParked"] == true).count();
+            let are_parked = parked > 0 && parked + reads == calls.len();
+            are_parked.then_some(()).ok_or_else(|| format!("a call is not parked: {list}"))
+        });
+        run_at(machine, client, &format!("outside-calls give-up provider --all --tenant {tenant}"));
+    }
 }

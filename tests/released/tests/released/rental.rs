@@ -18,7 +18,7 @@ use crate::answers::{Origin, compare_answers, compare_logs, compare_outputs};
 use crate::http::Client;
 use crate::machine::{Machine, Process, eventually};
 use crate::payments::run_at;
-use crate::provider::Provider;
+use crate::provider::{Provider, give_up_calls};
 use crate::real_release;
 use crate::release::F01E182C;
 use crate::strict_reader::StrictReader;
@@ -94,6 +94,8 @@ pub(crate) fn continue_restored(machine: &mut Machine) {
 pub(crate) fn continue_restored_late(machine: &mut Machine) {
     let provider = use_provider(machine);
     let node = machine.serve("serve");
+    machine.run("resume");
+    give_up_calls(machine, &node.client(), TENANTS, 0);
     continue_late(machine, &node.client(), &provider);
 }
 

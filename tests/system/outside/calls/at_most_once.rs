@@ -68,7 +68,7 @@ fn a_restored_cluster_sends_only_the_calls_of_new_work() {
     let server = site.start("new", &[]);
     let new = notify(&server, &notification(&["3"]));
     site.run("resume --at new");
-    for number in ["1", "3"] {
+    for number in [1, 3] {
         assert_eq!(site.await_parked(&server)["number"], number);
         site.run(&format!("outside-calls give-up provider {number} --at new"));
     }

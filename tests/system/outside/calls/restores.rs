@@ -42,7 +42,7 @@ fn a_retry_after_a_restore_has_the_lost_key_and_a_new_id_parks_it() {
     let site = Site::new("lost-charge");
     let server = site.start("data", &[]);
     await_end(&server, &pay(&server, "first"));
-    site.run(&format!("backup --to backup --at {}", server.peer_address()));
+    site.run("backup --to backup --at data");
     let request = payment("visa").with("Idempotency-Key", "pay-1");
     let lost = number(&server.connect().succeed(&request)["payment"]);
     await_end(&server, &Request::get(format!("/v1/payments/{lost}")));
@@ -85,7 +85,7 @@ fn a_waiting_call_is_asked_again_until_the_provider_may_have_forgotten_its_key()
     let server = site.start("data", &[]);
     let query = pay(&server, "fails");
     await_condition("an attempt has failed", || site.provider.attempts("fails").len() > 1);
-    site.run(&format!("backup --to backup --at {}", server.peer_address()));
+    site.run("backup --to backup --at data");
     server.kill();
     site.provider.is_repaired.store(true, Ordering::SeqCst);
 
@@ -133,13 +133,13 @@ fn an_expired_key_is_refused_or_returns_its_run() {
     let server = site.start("data", &[]);
     let book = |reference: &str| {
         let body = json!({ "reference": reference, "patience": "900000s" });
-        Request::post("/onebox/v1/calls/Book", &body).with("Idempotency-Key", "book")
+        Request::post("/v1/bookings", &body).with("Idempotency-Key", "book")
     };
     let pay = payment("visa").with("Idempotency-Key", "pay");
     server.connect().succeed(&pay);
     let run = server.connect().succeed(&book("seat"))["run"].take();
     await_condition("all calls have ended", || {
-        site.run_at(&server, "outside-calls --json").contains(r#""calls":[]"#)
+        site.run_at(&server, "outside-calls --json").parse::<Value>().unwrap()["calls"] == json!([])
     });
     server.stop();
 

@@ -14,7 +14,7 @@ use onebox_service::{Fault, Keyspace, Sealed, TenantId, Time};
 
 use crate::limits::SECOND;
 
-const SHIFTED: &str = "it is one of several, and a restore may have shifted their keys; search for \
+const SHIFTED: &str = "a lost cluster may have used its key for another row or person; search for \
     its request at the provider, and not for its key";
 const FORGOTTEN: &str = "the provider may have executed it, and forgotten its key since";
 

@@ -71,7 +71,8 @@ fn a_panic_blocks_a_consumer_until_a_seek_but_a_refusal_does_not() {
     let (row, error) = consume(harness, &topic);
     assert_eq!((row.offsets[&0], error), (2, Some(Code::Internal)));
     act(harness, ConsumerAction::Seek(RecordId { partition: 0, offset: 3 }));
-    assert_eq!(consume(harness, &topic).0.executed, 3);
+    let row = consume(harness, &topic).0;
+    assert_eq!((row.executed, row.parked), (2, 1));
 }
 
 #[test]

@@ -359,7 +359,8 @@ fn a_parked_event_that_is_given_up_does_not_block_its_webhook() {
     courier.events = vec!["a", REFUSED, REFUSED];
     courier.add_webhook();
     courier.run(15);
-    assert_eq!(courier.problems(), ["The webhook hook of the tenant default has parked events: 2"]);
+    let parked = "The webhook hook of the tenant default has parked events: 2";
+    assert_eq!(courier.problems(), ["The tenant default has refused messages: 2", parked]);
     (courier.events, courier.given_up) = (vec!["a", "b", "c", "d"], 2);
     let resend = |courier: &mut Courier| {
         act(&mut courier.harness, "hook", SubscriptionAction::Resend(())).unwrap();

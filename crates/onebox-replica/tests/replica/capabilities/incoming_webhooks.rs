@@ -11,12 +11,14 @@ fn is_repeated(harness: &mut Harness, body: &[u8]) -> Result<bool, Code> {
 }
 
 #[test]
-fn an_id_is_known_for_31_days_whatever_the_body() {
+fn an_id_is_known_for_400_days_whatever_the_body() {
     let mut harness = Harness::new(Limits::default());
     assert_eq!(is_repeated(&mut harness, b"first"), Ok(false));
     let mut harness = harness.restarted(Limits::default());
     harness.advance_clock((31 * 24 * 3_600 - 60) * SECOND);
     assert_eq!(is_repeated(&mut harness, b"changed"), Ok(true));
     harness.advance_clock(120 * SECOND);
+    assert_eq!(is_repeated(&mut harness, b"first"), Ok(true), "only the response has expired");
+    harness.advance_clock(371 * 24 * 3_600 * SECOND);
     assert_eq!(is_repeated(&mut harness, b"first"), Ok(false));
 }

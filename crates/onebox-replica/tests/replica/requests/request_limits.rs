@@ -226,12 +226,14 @@ fn idempotency_keys_max() {
 }
 
 #[test]
-fn an_expired_key_can_be_reused_even_at_the_limit() {
+fn an_expired_key_makes_room_at_the_limit() {
     let limits =
         Limits { idempotency_keys_max: 1, idempotency_retention: MINUTE, ..Limits::default() };
     let mut harness = Harness::new(limits);
     let session = harness.session();
-    let new_id = |sequence| with_key("only", call(session, sequence, NEW_ID, &Request::default()));
+    let new_id = |sequence: u64| {
+        with_key(&sequence.to_string(), call(session, sequence, NEW_ID, &Request::default()))
+    };
     for sequence in 1..=3 {
         assert_eq!(response_of(&harness.execute(new_id(sequence))).number, sequence);
         assert_eq!(harness.keys(), 1);
@@ -250,14 +252,7 @@ fn idempotency_retention() {
     harness.advance_clock(MINUTE - 1);
     assert_eq!(response_of(&harness.execute(new_id(2))).number, 1, "just before the expiry");
     harness.advance_clock(1);
-    let again = harness.execute(new_id(3));
-    assert_eq!(
-        (response_of(&again).number, was_repeated(&again)),
-        (2, Ok(false)),
-        "the expired key is new again"
-    );
-    assert_eq!((harness.keys(), harness.rows(index::KEY_EXPIRY)), (1, 1));
-    harness.advance_clock(MINUTE);
+    assert_eq!(was_repeated(&harness.execute(new_id(3))), Err(Code::Aborted), "the key stays used");
     harness.set(session, "cell", b"");
     assert_eq!(
         (harness.keys(), harness.rows(index::KEY_EXPIRY)),

@@ -79,9 +79,11 @@ impl KeyUses {
             None => ("requests take effect once", commit.time.plus_micros(retention)),
         };
         let uses = self.uses.entry(key.to_owned()).or_default();
-        if let Some(last) =
-            uses.last().filter(|last| last.expires > commit.time || last.is_remembered)
-        {
+        // A request that finds the run of its key stores its response again, without an event.
+        let has_effect = record.kind != RecordKind::Call || private.events().next().is_some();
+        let is_taken =
+            |last: &&KeyUse| last.expires > commit.time || (last.is_remembered && has_effect);
+        if let Some(last) = uses.last().filter(is_taken) {
             let message = format!("the key {key:?} is used in {:?} and {commit:?}", last.commit);
             return Err((invariant, message));
         }

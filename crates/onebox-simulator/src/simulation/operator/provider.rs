@@ -177,6 +177,8 @@ impl Simulation {
                 }
                 None if !provider.spent.contains(&call.key)
                     && !call.http.at_most_once
+                    // The model cannot follow the new key of such a retry.
+                    && !call.cause.is_some_and(|it| it.is_uncertain)
                     && !provider.books.has(&call.key) =>
                 {
                     (CallAction::Retry, Vec::new())

@@ -31,8 +31,13 @@ impl Simulation {
             run.state() == RunState::Parked
                 && (self.phase == Phase::Faults || !tenant.may_stay_parked(run))
         };
-        if history.runs.open().any(needs_retry) && self.random.one_in(3) {
-            return Some((RunOperation::RetryParked(0), "workflows: retries"));
+        let parked = history.runs.open().find(|run| needs_retry(run));
+        if let Some(run) = parked.filter(|_| self.random.one_in(3)) {
+            let decision = Decision { run: run.id, action: WakeAction::Retry.into(), next: None };
+            return Some(match run.has_uncertain_keys && !tenant.may_stay_parked(run) {
+                true => (RunOperation::Decide(decision), "workflows: retries after a restore"),
+                false => (RunOperation::RetryParked(0), "workflows: retries"),
+            });
         }
         let runs = Vec::from_iter(history.runs.open().map(|run| run.id));
         if !runs.is_empty() && self.fails_one_in(32) {

@@ -232,6 +232,8 @@ const flow = {
   failure() {
     // The run can still complete, so no `finally` block must undo its work.
     const failed = mayStillComplete() ? undefined : host.Failure();
+    // This code may now undo the work, so the run must not complete any more.
+    hasCutWork ||= !!failed;
     return failed && new FlowError(failed);
   },
   continueAs(method, request) {

@@ -56,7 +56,8 @@ function noteCut(promise) {
 
 /** Returns true if the running code continues after a cancellation as it would without one. */
 function mayStillComplete() {
-  return isCancelled && !!currentStop && !hasCutWork && !runningPromise?.isAborted;
+  const isOnItsWay = !!returnedByFunction || !runningPromise?.isAborted;
+  return isCancelled && !!currentStop && !hasCutWork && isOnItsWay;
 }
 
 /** Returns true if the running code can take no step at all. */

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use super::{TENANTS, assert_mails_were_sent_once, continue_work};
+use super::{Mails, TENANTS, assert_mails_were_sent_once, continue_work};
 use crate::activation::{Format, select_format};
 use crate::answers::{Origin, compare_answers_below};
 use crate::http::Client;
@@ -12,16 +12,16 @@ use crate::payments::run_at;
 use crate::provider::Request;
 
 pub(crate) fn push_and_continue(machine: &mut Machine) {
-    let mails = push_and_send_mails(machine);
+    let mails = push_and_resume(machine, Mails::Sent);
     assert_mails_were_sent_once(machine, &mails);
 }
 
 /// The waiting mails have `at_most_once`, and the original of a restored cluster may have sent them.
 pub(crate) fn push_restored(machine: &mut Machine) {
-    assert!(push_and_send_mails(machine).is_empty(), "a mail may have arrived twice");
+    assert!(push_and_resume(machine, Mails::Parked).is_empty(), "a mail may have arrived twice");
 }
 
-fn push_and_send_mails(machine: &mut Machine) -> Vec<Request> {
+fn push_and_resume(machine: &mut Machine, mails: Mails) -> Vec<Request> {
     if !machine.path("keys").exists() {
         machine.set("ONEBOX_WITHOUT_KEYRING", "true");
     }
@@ -47,7 +47,7 @@ fn push_and_send_mails(machine: &mut Machine) -> Vec<Request> {
     check_password(machine, &client);
     repeat_webhook(machine, &client);
     node.stop();
-    continue_work(machine, Format::Activated, |_, _| {})
+    continue_work(machine, (Format::Activated, mails), |_, _| {})
 }
 
 fn check_password(machine: &Machine, client: &Client) {

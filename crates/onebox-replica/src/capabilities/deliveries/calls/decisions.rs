@@ -42,6 +42,10 @@ pub(crate) fn execute(
         let message = format!("no call {number} to {name:?} is parked; see `outside-calls`");
         return refuse(Code::NotFound, message);
     }
+    if rows.is_empty() && CallQueue::get(space, tenant, &name)?.is_none() {
+        let message = format!("the tenant has never called {name:?}; see `outside-calls`");
+        return refuse(Code::NotFound, message);
+    }
     if action == CallAction::Complete && number == 0 {
         return refuse(Code::InvalidArgument, "each call has its own response; name one call");
     }
@@ -49,10 +53,16 @@ pub(crate) fn execute(
         let required = format::active(space)?.require(Format::V7, "a retry of a parked call");
         required.or_else(|message| refuse(Code::FailedPrecondition, message))?;
     }
-    let decided_calls = rows.iter().map(|row| row.number).collect();
-    let (mut results, mut returns) = (Vec::new(), String::new());
+    let (mut decided_calls, mut results, mut returns) = (Vec::new(), Vec::new(), String::new());
     for row in rows {
         let call = EndpointCalled::get(space, tenant, &(name, row.number))?.unwrap_or_default();
+        // The provider may know such a key from the call of another row. A new key would repeat a
+        // call that the provider has executed, so only a decision about the single call draws one.
+        let shifted = call.cause.filter(|it| it.is_uncertain && action == CallAction::Retry);
+        if shifted.is_some() && number == 0 {
+            continue;
+        }
+        decided_calls.push(row.number);
         returns.clone_from(&call.http.returns);
         let receipt = match action {
             CallAction::Inspect => continue,
@@ -62,6 +72,16 @@ pub(crate) fn execute(
                 let row =
                     DueCall { due, stored_at, failures: 0, deadline: 0, is_released: true, ..row };
                 row.put(space, tenant, &row.key())?;
+                if let Some(shifted) = shifted {
+                    let mut cause = shifted.child(&[b"released", &now.0.to_le_bytes()]);
+                    cause.is_uncertain = false;
+                    let (key, cause) = (cause.idempotency_key(), Some(cause));
+                    EndpointCalled { key, cause, ..call }.put(
+                        space,
+                        tenant,
+                        &(name, row.number),
+                    )?;
+                }
                 // The dispatcher finds new calls by this write.
                 activate::<CallQueue>(space, tenant, name)?;
                 continue;

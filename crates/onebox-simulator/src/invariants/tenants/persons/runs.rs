@@ -117,11 +117,11 @@ impl PersonalRuns {
         self.open.get(&run).is_some_and(|journal| owners.count_erased(&journal.persons) > 0)
     }
 
-    /// Returns true if a run waits for an operator, because an erasure or a restore has made its
-    /// next step uncertain.
+    /// Returns true if a run waits for an operator, because an erasure has made its next step
+    /// uncertain.
     pub(crate) fn is_rightly_parked(&self, owners: &Owners, run: &Run) -> bool {
-        run.has_uncertain_keys
-            || (self.has_erased_person(owners, run.id) && run.problem.contains("eras"))
+        (run.has_uncertain_keys || self.has_erased_person(owners, run.id))
+            && run.problem.contains("eras")
     }
 }
 
