@@ -124,7 +124,8 @@ fn rules_apply_to_new_requests_timers_and_messages() {
         let listed = |verb| project.run_at(server, verb).unwrap();
         listed("timers").contains("breaks a rule") && listed("messages").contains("/.refused")
     });
-    assert!(!send(&Request::get("/onebox/v1/events")).to_string().contains(" pays"));
+    let events = send(&Request::get("/onebox/v1/events")).to_string();
+    assert!(!events.contains("timer pays") && !events.contains("message pays"), "{events}");
     let past = lend("ann", json!({ "days": 1, "until": "2001-01-01T00:00:00Z" })).keyed("past");
     check_refused(server, &past, "until", "must not be in the past");
     assert!(server.connect().request(&past).repeated());

@@ -425,6 +425,13 @@ pub struct CallEffect {
     pub(crate) needs_undo: bool,
 }
 
+impl CallEffect {
+    pub(crate) fn of(EndpointCalled { endpoint, http, .. }: &EndpointCalled) -> CallEffect {
+        let endpoint = if http.verb == "GET" { String::new() } else { endpoint.clone() };
+        CallEffect { endpoint, needs_undo: http.needs_undo }
+    }
+}
+
 /// Records a call, or ends the request with a refusal.
 pub(crate) fn record_call(
     tx: &mut Tx<'_>,
@@ -433,8 +440,8 @@ pub(crate) fn record_call(
 ) -> CallEffect {
     let call = checked_call(tx, call);
     let mut call = call.unwrap_or_else(|refusal| resume_unwind(Box::new(Abort::Refused(refusal))));
-    let endpoint = if call.http.verb == "GET" { String::new() } else { call.endpoint.clone() };
-    let effect = CallEffect { endpoint, needs_undo: std::mem::take(&mut call.http.needs_undo) };
+    let effect = CallEffect::of(&call);
+    call.http.needs_undo = false;
     match &mut cause {
         Some(cause) if call.http.at_most_once => cause.due = due_without_signals,
         Some(_) => {}

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::error::{DEADLINE_PASSED, FlowError};
 use super::step::Received;
 use crate::Code;
+use crate::delivery::outside_call::CallEffect;
 use crate::workflow::journal::{Entry, EntryKind};
 
 /// The calls that the problem of a run names.
@@ -79,9 +80,9 @@ impl Effects {
         }
     }
 
-    /// The journal of a run from before format 7 lacks the options of the newest call.
-    pub(super) fn assume_effect(&mut self) {
-        self.calls.last_mut().expect("the step is noted").needs_undo = true;
+    pub(super) fn set_newest(&mut self, effect: CallEffect) {
+        let call = self.calls.last_mut().expect("the step is noted");
+        CallEffect { endpoint: call.endpoint, needs_undo: call.needs_undo } = effect;
     }
 
     pub(super) fn note_input(&mut self, input: &Entry) {

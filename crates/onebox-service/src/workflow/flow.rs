@@ -42,6 +42,11 @@ pub trait Callable<Via>: Message + Sized {
     /// True for the request of an endpoint.
     #[doc(hidden)]
     const IS_OUTSIDE: bool = false;
+    /// Returns the result of `send` without sending.
+    #[doc(hidden)]
+    fn effect(&self) -> CallEffect {
+        CallEffect::default()
+    }
     /// Sends the request.
     #[doc(hidden)]
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: CallKey) -> CallEffect;
@@ -68,6 +73,9 @@ impl<R: EndpointRequest> Callable<EndpointCalled> for R {
     type Response = R::Response;
     const CALL_NAME: &'static str = R::FULL_NAME;
     const IS_OUTSIDE: bool = true;
+    fn effect(&self) -> CallEffect {
+        CallEffect::of(&EndpointCalled::new(self, ReplyTemplate::default()).unwrap_or_default())
+    }
     fn send(&self, tx: &mut Tx<'_>, reply: ReplyTemplate, key: CallKey) -> CallEffect {
         let call = typed_call(tx, self, reply);
         record_call(tx, call, key)
@@ -181,9 +189,10 @@ impl<'a> Flow<'a> {
     /// begins at once, so several can be under way before the first `await`.
     pub fn call<R: Callable<V>, V>(&self, request: &R) -> Step<'_, R::Response> {
         let step = call_entry(R::CALL_NAME, request);
-        self.step(
-            self.take_call(step, R::IS_OUTSIDE, |tx, reply, key| request.send(tx, reply, key)),
-        )
+        let number =
+            self.take_call(step, R::IS_OUTSIDE, |tx, reply, key| request.send(tx, reply, key));
+        self.note_older_call(|| request.effect());
+        self.step(number)
     }
 
     /// Returns the number of the step.
@@ -221,11 +230,14 @@ impl<'a> Flow<'a> {
                 CallEffect { endpoint: step.endpoint, needs_undo: step.needs_undo } = effect;
             }
         });
-        if is_outside && self.replay.borrow().event.run.format < Format::V7.0 && self.has_format_7()
-        {
-            self.effects.borrow_mut().assume_effect();
-        }
         entry.number
+    }
+
+    /// The journal of a run from before format 7 lacks the effect of the newest call.
+    pub(super) fn note_older_call(&self, effect: impl FnOnce() -> CallEffect) {
+        if self.replay.borrow().event.run.format < Format::V7.0 && self.has_format_7() {
+            self.effects.borrow_mut().set_newest(effect());
+        }
     }
 
     /// Before its activation, release 0.4.0 may execute the run again, and would not park it.

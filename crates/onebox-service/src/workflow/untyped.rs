@@ -37,12 +37,16 @@ pub fn call_method(flow: &Flow<'_>, to: To<'_>, message: MessageSent) -> u64 {
 pub fn call_endpoint(
     flow: &Flow<'_>,
     request: &AnyRequest,
-    call: impl FnOnce(AnyRequest, ReplyTemplate) -> Outcome<EndpointCalled>,
+    call: impl Fn(AnyRequest, ReplyTemplate) -> Outcome<EndpointCalled>,
 ) -> u64 {
-    flow.take_call(call_entry(request), true, |tx, reply, key| {
+    let number = flow.take_call(call_entry(request), true, |tx, reply, key| {
         let value = prepared_request(tx, request.name(), request.value.clone());
         record_call(tx, call(AnyRequest::new(request.name(), value), reply), key)
-    })
+    });
+    flow.note_older_call(|| {
+        CallEffect::of(&call(request.clone(), ReplyTemplate::default()).unwrap_or_default())
+    });
+    number
 }
 
 /// Like [`Flow::compensate`]. `call` is the one step that the compensation undoes, if that is known.
