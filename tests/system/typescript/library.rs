@@ -150,7 +150,7 @@ fn rules_apply_to_new_requests_timers_and_messages() {
 
     let archive = project.0.url("archive");
     project.run_at(server, &format!("backup --to {archive}")).unwrap();
-    project.run(&format!("replay --from {archive}")).unwrap();
+    check_error(project.run(&format!("replay --from {archive}")), "Lend: now refused (1)");
     project.edit(PROTO, "int32.gt", "int64.gt");
     check_error(
         project.run("build"),

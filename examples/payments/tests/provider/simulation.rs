@@ -60,16 +60,19 @@ fn the_simulation_finds_the_mutants_of_calls_webhooks_and_workflows() {
 
 #[test]
 fn the_simulation_finds_a_second_attempt_of_a_call_that_is_sent_at_most_once() {
-    for (name, mix) in [("call claimed twice", Moves), ("restored call sent again", Disaster)] {
+    let restores = [Disaster, Capability::Archive];
+    for (name, mix) in
+        [("call claimed twice", &[Moves][..]), ("restored call sent again", &restores)]
+    {
         enable_mutant(name);
-        let found = (1..=60).find_map(|seed| match simulate(seed, &[mix]).verdict {
+        let found = (1..=60).find_map(|seed| match simulate(seed, mix).verdict {
             Verdict::Passed => None,
             Verdict::Violated(failed) | Verdict::Stuck(failed) => Some((seed, failed)),
         });
         enable_mutant("");
         let (seed, failed) = found.expect(name);
         assert_eq!(failed.invariant, "an outside call is sent at most once", "{name}, seed {seed}");
-        assert_eq!(simulate(seed, &[mix]).verdict, Verdict::Passed, "seed {seed} without {name}");
+        assert_eq!(simulate(seed, mix).verdict, Verdict::Passed, "seed {seed} without {name}");
     }
 }
 
