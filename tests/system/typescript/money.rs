@@ -23,13 +23,17 @@ fn start(name: &str, workflow: &str) -> Shop {
     Shop::serve(name, project)
 }
 
-/// Replaces the node by one from the backup, whose clock is so many hours ahead.
 fn restore(shop: &mut Shop, hours: u32) {
+    restore_paused(shop, hours);
+    shop.run("resume").unwrap();
+}
+
+/// Replaces the node by one from the backup, whose clock is so many hours ahead.
+fn restore_paused(shop: &mut Shop, hours: u32) {
     let ahead = (hours * 3_600).to_string();
     let mut command = shop.project.command(&[("ONEBOX_CLOCK_AHEAD_SECONDS", &ahead)]);
     output(command.args("restore --from backup --data restored".split(' '))).unwrap();
     serve_later(shop, hours);
-    shop.run("resume").unwrap();
 }
 
 fn serve_later(shop: &mut Shop, hours: u32) {
@@ -213,8 +217,9 @@ fn steps_messages_and_timers_repeat_their_keys_after_a_restore() {
 fn a_restore_parks_a_loop_and_the_refund_after_a_lost_signal() {
     let _turn = turn();
     let workflow = r#"
-        if (kind === "waits") {
+        if (kind !== "bills") {
           await flow.call(Charge, { card: kind }).undoWith(Refund, () => ({ back: kind }));
+          if (kind === "early") await flow.sleep(hours(0.5));
           await flow.within(hours(0.5), flow.signal(Approved));
         } else {
           await flow.signal(Approved);
@@ -224,19 +229,24 @@ fn a_restore_parks_a_loop_and_the_refund_after_a_lost_signal() {
         }
         return {};"#;
     let mut shop = start("lost-signal", workflow);
-    let [resent, lost, bills] = ["waits", "waits", "bills"].map(|kind| shop.order(kind));
-    await_condition("both are charged", || {
-        shop.admin("timers").matches("ends a sleep").count() == 2
+    let [resent, lost, early, bills] =
+        ["waits", "waits", "early", "bills"].map(|kind| shop.order(kind));
+    await_condition("three are charged", || {
+        shop.admin("timers").matches("ends a sleep").count() == 3
     });
     shop.run("pause").unwrap();
     shop.decide(&bills, &["approve"]);
     shop.run("backup --to backup").unwrap();
 
-    restore(&mut shop, 2);
+    restore_paused(&mut shop, 2);
+    shop.decide(&early, &["approve"]);
+    shop.run("resume").unwrap();
     shop.decide(&resent, &["approve"]);
-    assert!(await_parked(&shop, &resent).contains("may have given it up"));
-    shop.run(&format!("workflows retry {resent}")).unwrap();
-    assert_eq!(shop.result(&resent), "");
+    for run in [resent, early] {
+        assert!(await_parked(&shop, &run).contains("may have given it up"));
+        shop.run(&format!("workflows retry {run}")).unwrap();
+        assert_eq!(shop.result(&run), "");
+    }
     await_condition("the second bill is parked", || {
         shop.admin("outside-calls").contains("another row")
     });

@@ -33,8 +33,12 @@ pub(super) struct StepCauses {
     timeouts: Vec<(u64, u64)>,
     /// The earliest end of the sleeps since the last input.
     newest_deadline: Option<u64>,
-    /// That end, if the last input is a signal or a result, and the time of that input.
+    /// The end of a sleep that a signal or a result has just beaten, and the time of that input.
     beaten_deadline: Option<(u64, u64)>,
+    /// The signals less the waits for them, and the time of the last signal.
+    early_signals: (i64, u64),
+    /// A wait since the last input has found its signal.
+    pub(super) has_found_signal: bool,
 }
 
 struct Sleep {
@@ -58,6 +62,8 @@ impl StepCauses {
             timeouts: Vec::new(),
             newest_deadline: None,
             beaten_deadline: None,
+            early_signals: (0, 0),
+            has_found_signal: false,
         }
     }
 
@@ -90,6 +96,12 @@ impl StepCauses {
             self.read_at = if step.data.is_empty() { self.read_at } else { step.time };
         } else if kind == EntryKind::Transaction && DRAWS[..2].contains(&&step.name[..]) {
             self.drawn_at = step.time;
+        } else if kind == EntryKind::Wait {
+            self.has_found_signal |= self.early_signals.0 > 0;
+            self.early_signals.0 -= 1;
+        }
+        if let Some(end) = self.newest_deadline.filter(|_| self.has_found_signal) {
+            self.beaten_deadline = Some((end, self.early_signals.1));
         }
     }
 
@@ -99,6 +111,7 @@ impl StepCauses {
         let is_rival = sleep.is_none() && matches!(kind, EntryKind::Result | EntryKind::Signal);
         self.beaten_deadline =
             self.newest_deadline.take().filter(|_| is_rival).zip(Some(input.time));
+        self.has_found_signal = false;
         let mut due = 0;
         if let Some(sleep) = &sleep {
             due = sleep.due.saturating_add(sleep.length);
@@ -109,8 +122,9 @@ impl StepCauses {
         } else {
             self.open_waits -= i64::from(is_rival);
         }
-        if kind == EntryKind::Signal && !input.data.is_empty() {
-            self.told_at = input.time;
+        if kind == EntryKind::Signal {
+            self.early_signals = (self.early_signals.0 + 1, input.time);
+            self.told_at = if input.data.is_empty() { self.told_at } else { input.time };
         }
         let Some(cause) = &mut self.cause else { return };
         if matches!(kind, EntryKind::Signal | EntryKind::Cancel) {

@@ -497,6 +497,12 @@ impl<'a> Flow<'a> {
         });
         self.causes.borrow_mut().note_step(&entry);
         self.effects.borrow_mut().note_step(&entry);
+        drop(tx);
+        if self.causes.borrow().has_found_signal
+            && matches!(entry.kind(), EntryKind::Sleep | EntryKind::Wait)
+        {
+            uncertain_keys::check_input(self);
+        }
         entry
     }
 

@@ -70,7 +70,8 @@ pub(super) fn check(flow: &Flow<'_>, tx: &Tx<'_>, call: &Entry) {
     }
 }
 
-/// Ends the execution before a new input that the lost run may have missed, and undone its calls.
+/// Ends the execution before an input ends a wait that the lost run may have given up, with an undo of
+/// its calls. A signal can also precede its wait.
 pub(super) fn check_input(flow: &Flow<'_>) {
     let (replay, causes) = (flow.replay.borrow(), flow.causes.borrow());
     if causes.has_beaten_deadline()

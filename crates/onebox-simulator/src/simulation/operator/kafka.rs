@@ -49,6 +49,8 @@ impl Simulation {
                 }
                 // A deleted record stays parked for ever.
                 Some(_) if !creates && topic.check_complete(history).is_ok() => continue,
+                // A retry precedes new records, and a refused record is parked again.
+                Some(row) if !creates && row.lag > 0 => continue,
                 Some(row) if row.parked > 0 && row.retrying.is_none() => {
                     self.tally.reach("kafka: retries of parked records");
                     ConsumerAction::Retry(())
