@@ -51,14 +51,15 @@ pub(super) struct Subject<'s> {
 pub(super) fn read(
     rules: &DynamicMessage,
     subject: Subject<'_>,
-) -> Vec<Result<Expression, String>> {
+) -> Vec<Result<Expression, Problem>> {
     let text = |rule, name| member(rule, name).and_then(Value::as_str).unwrap_or_default();
     let long = items(member(rules, "cel")).iter().filter_map(Value::as_message);
     let long = long.map(|rule| (text(rule, "expression"), text(rule, "message")));
     let short = items(member(rules, "cel_expression")).iter().filter_map(Value::as_str);
     let all = long.chain(short.map(|source| (source, "")));
     all.map(|(source, message)| {
-        compile(source, message, subject).map_err(|error| format!("({source}) is invalid: {error}"))
+        compile(source, message, subject)
+            .map_err(|error| format!("({source}) is invalid: {error}").into())
     })
     .collect()
 }

@@ -87,8 +87,8 @@ impl Reader {
         let has_secret =
             reaches_secret(field.map_or_else(|| message.fields().collect(), |it| vec![it.clone()]));
         let all = expression::read(rules, Subject { message, field, skips_absent, has_secret });
-        let mut report = |problem: String| self.findings.push(place.invalid("cel", &problem));
-        all.into_iter().filter_map(|it| it.map_err(&mut report).ok()).collect()
+        let mut report = |problem: &str| self.findings.push(place.invalid("cel", problem));
+        all.into_iter().filter_map(|it| it.map_err(|it| report(&it.to_string())).ok()).collect()
     }
 
     /// Reads the option `buf.validate.message`.

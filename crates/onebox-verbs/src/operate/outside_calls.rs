@@ -66,7 +66,12 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
         (endpoint.clone(), CallDecision { action, number: *number, response: None, status })
     };
     let (endpoint, decision) = match &arguments.action {
-        None => return list(context, arguments),
+        None => {
+            let TenantTarget { node, tenant } = &arguments.target;
+            let operator = node.operator(context, tenant.as_deref().unwrap_or("default"))?;
+            let list = operator.call(ListOutsideCalls, Empty {})?;
+            return arguments.form.print(&list, || as_text(&list)).map(|()| ExitCode::SUCCESS);
+        }
         Some(Action::Retry(calls)) => of(CallDecisionAction::Retry, None, calls),
         Some(Action::Refuse { calls, status }) => of(CallDecisionAction::Refuse, *status, calls),
         Some(Action::GiveUp(calls)) => of(CallDecisionAction::GiveUp, None, calls),
@@ -81,14 +86,6 @@ pub(crate) fn run(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, S
     let api = AdminApi::new(context, &arguments.target)?;
     let decided: DecidedCalls = api.call_for(&endpoint, DecideCalls, &decision)?;
     arguments.form.print(&decided, || format!("decided calls: {}\n", decided.numbers.len()))?;
-    Ok(ExitCode::SUCCESS)
-}
-
-fn list(context: &Context<'_>, arguments: &Args) -> Result<ExitCode, String> {
-    let TenantTarget { node, tenant } = &arguments.target;
-    let operator = node.operator(context, tenant.as_deref().unwrap_or("default"))?;
-    let list = operator.call(ListOutsideCalls, Empty {})?;
-    arguments.form.print(&list, || as_text(&list))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -43,21 +43,20 @@ pub(super) fn resume(context: &Context<'_>, arguments: &Resume) -> Result<ExitCo
     if arguments.dry_run {
         print(&describe(&operator.call(GetBacklog, Empty {})?))?;
     } else {
-        list_backlog(&operator)?;
+        print(&list_backlog(&operator))?;
         operator.call(ResumeOutgoing, Empty {})?;
         print(RESUMED)?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the work that waits. A leader of release 0.4.0 cannot count it, but can resume.
-pub(crate) fn list_backlog(operator: &Operator<'_>) -> Result<(), String> {
-    match operator.call(GetBacklog, Empty {}) {
-        Ok(backlog) if backlog == Backlog::default() => {}
-        Ok(backlog) => print(&describe(&backlog))?,
-        Err(error) => print_error(&format!("note: cannot list the waiting work: {error}")),
-    }
-    Ok(())
+/// Describes the work that waits. A leader of release 0.4.0 cannot count it, but can resume.
+pub(crate) fn list_backlog(operator: &Operator<'_>) -> String {
+    let backlog = operator.call(GetBacklog, Empty {}).unwrap_or_else(|error| {
+        print_error(&format!("note: cannot list the waiting work: {error}"));
+        Backlog::default()
+    });
+    if backlog == Backlog::default() { String::new() } else { describe(&backlog) }
 }
 
 fn describe(Backlog { timers, messages, calls, is_incomplete }: &Backlog) -> String {

@@ -64,11 +64,11 @@ pub(super) fn run(
         Verb::Restore(arguments) => return restore(program, members, arguments),
         Verb::Pause(it) => (&it.target, |it| it.call(PauseOutgoing, Empty {}), pause::PAUSED),
         Verb::Resume(it) if it.dry_run => {
-            (&it.target, |it| pause::list_backlog(it).map(|()| Empty {}), "")
+            (&it.target, |it| print(&pause::list_backlog(it)).map(|()| Empty {}), "")
         }
         Verb::Resume(it) => (
             &it.target,
-            |it| pause::list_backlog(it).and_then(|()| it.call(ResumeOutgoing, Empty {})),
+            |it| print(&pause::list_backlog(it)).and_then(|()| it.call(ResumeOutgoing, Empty {})),
             pause::RESUMED,
         ),
     };
