@@ -31,6 +31,8 @@ var exemptions = map[string]string{
 	"needs the cargo feature functions": `function activate, function push, function rollback`,
 	"needs a second Rust build of the service": `cluster activate, migrate back, migrate cancel,
 		migrate prepare, migrate start, migrate switch`,
+	"needs a call that a restore has parked": `outside-calls complete, outside-calls give-up,
+		outside-calls refuse, outside-calls retry`,
 	"needs data of an older release":                     `cluster convert, cluster format activate`,
 	"needs a second service, followed or restored apart": `messages reset, messages seek`,
 }

@@ -62,6 +62,7 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
         await charge;
         if (kind === "skipped") flow.compensate(() => flow.call(Charge, { card: "declined" }));
         if (kind === "skipped") await flow.call(Charge, { card: "more" });
+        if (kind === "unrelated") flow.compensate(() => flow.call(Refund, { back: "never-charged" }));
         if (kind === "kept") flow.keepEffects();
         if (kind === "twice") await flow.call(Charge, { card: "again" }).undoWith(Refund, () => ({ back: kind }));
         if (kind === "continued") {
@@ -88,7 +89,8 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
         ["ABORTED"; 2]
     );
     assert_eq!(shop.result(&shop.order("late-caught")), "DEADLINE_EXCEEDED");
-    for run in [cancelled("caught-only"), cancelled("twice"), shop.order("late-bare")] {
+    let doubtful = ["caught-only", "twice", "unrelated"].map(cancelled);
+    for run in doubtful.into_iter().chain([shop.order("late-bare")]) {
         assert!(
             await_parked(&shop, &run).contains("no cleanup has undone its call `shop.v1.Charge`")
         );
@@ -105,7 +107,7 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
     assert!(await_parked(&shop, &shop.order("continued")).contains("keepEffects"));
     let refunds =
         ["undone", "late-caught", "twice", ""].map(|it| shop.provider.calls(&format!("back={it}")));
-    assert_eq!(refunds, [1, 1, 1, 3]);
+    assert_eq!(refunds, [1, 1, 1, 4]);
 }
 
 #[test]

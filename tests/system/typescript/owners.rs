@@ -221,7 +221,7 @@ fn a_run_in_rust_serves_each_living_person_once() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_restored_run_sends_no_call_under_the_key_of_another_person() {
+fn a_restored_run_repeats_the_key_of_a_call_only_for_the_same_person() {
     let (office, server) = Office::start("owners-restored", RUST);
     let run = post(&server, "/invoices", json!({ "plan": "signalled" }))["run"].take();
     office.run("backup --to backup --at data");
@@ -231,18 +231,10 @@ fn a_restored_run_sends_no_call_under_the_key_of_another_person() {
         office.run(&format!("restore --from backup --data {data}"));
         let server = office.serve(data);
         office.run(&format!("resume --at {data}"));
-        post(&server, "/actions", json!({ "id": id, "action": "release", "run": run }));
-        let call = || get(&server, "/onebox/v1/admin/outside-calls")["calls"][0].take();
-        await_condition("the mail is parked", || call()["isParked"] == true);
-        assert_eq!(call()["key"], office.mailer.keys()[0]);
-        if id == 2 {
-            let endpoint = call()["endpoint"].take();
-            office.inspect(&server, &format!("outside-calls retry {} 1", text(&endpoint)));
-            await_condition("the mail arrives", || office.mailer.keys().len() == 2);
-        }
+        office.release(&server, &run, id);
     }
     let keys = office.mailer.keys();
-    assert_eq!((keys.len(), BTreeSet::from_iter(&keys).len()), (2, 2));
+    assert_eq!((BTreeSet::from_iter(&keys).len(), &keys[0]), (2, &keys[2]));
 }
 
 #[test]

@@ -104,9 +104,11 @@ impl Tx<'_> {
         let signs = [number > 1, self.access().has_scanned()];
         let restored_at = || or_abort(restore_time::of(self.keyspace(), self.tenant()));
         signs.contains(&true)
-            && restored_at().is_some_and(|Time(at)| {
-                let may_be_resent = cause.may_be_resent && cause.due < at + RESEND_MICROS;
-                cause.due <= at || (may_be_resent && signs == [true; 2])
+            && restored_at().is_some_and(|at| {
+                let reopened_at =
+                    or_abort(restore_time::reopened_at(self.keyspace(), at, self.now()));
+                let may_be_resent = cause.may_be_resent && cause.due < reopened_at + RESEND_MICROS;
+                cause.due <= at.0 || (may_be_resent && signs == [true; 2])
             })
     }
 

@@ -56,6 +56,20 @@ pub fn of(space: &dyn Keyspace, tenant: TenantId) -> Result<Option<Time>, Fault>
     Ok(read(space, TenantId::PLATFORM)?.max(read(space, tenant)?))
 }
 
+/// Returns the time from which senders can repeat the requests that the last restore has lost. That
+/// is its `resume`, and `now` until then.
+///
+/// # Errors
+/// As for [`of`].
+pub fn reopened_at(space: &dyn Keyspace, Time(restored_at): Time, now: Time) -> Result<u64, Fault> {
+    let Interruption { paused_at, resumed_at, .. } = Interruption::read(space)?;
+    Ok(match paused_at == restored_at {
+        true if resumed_at >= restored_at => resumed_at,
+        true => now.0,
+        false => restored_at,
+    })
+}
+
 /// Like [`of`], if the restore has happened since some work `began`.
 ///
 /// # Errors

@@ -25,8 +25,7 @@ pub(super) struct StepCauses {
     read_at: u64,
     /// The time of the last new id, or reading of the time.
     drawn_at: u64,
-    /// The time of the last signal with values.
-    told_at: u64,
+    pub(super) has_signal_with_values: bool,
     /// The waits for signals and the calls, less the signals and the results.
     open_waits: i64,
     /// The beginning and the end of each sleep that has ended before a signal or a result.
@@ -57,7 +56,7 @@ impl StepCauses {
             place: 0,
             read_at: 0,
             drawn_at: 0,
-            told_at: 0,
+            has_signal_with_values: false,
             open_waits: 0,
             timeouts: Vec::new(),
             newest_deadline: None,
@@ -124,7 +123,7 @@ impl StepCauses {
         }
         if kind == EntryKind::Signal {
             self.early_signals = (self.early_signals.0 + 1, input.time);
-            self.told_at = if input.data.is_empty() { self.told_at } else { input.time };
+            self.has_signal_with_values |= !input.data.is_empty();
         }
         let Some(cause) = &mut self.cause else { return };
         if matches!(kind, EntryKind::Signal | EntryKind::Cancel) {
@@ -137,10 +136,6 @@ impl StepCauses {
     /// Returns true if the run has read rows, which may lack lost writes, since a restore.
     pub(super) fn has_read_since(&self, Time(restored_at): Time) -> bool {
         self.read_at > restored_at
-    }
-
-    pub(super) fn was_told_since(&self, Time(restored_at): Time) -> bool {
-        self.told_at > restored_at
     }
 
     pub(super) fn has_drawn_since(&self, Time(restored_at): Time) -> bool {

@@ -5,14 +5,18 @@
 //!
 //! Invariant: a run fails only if each call before its error was refused, kept or undone. `undoWith`
 //! undoes its own call. Any other call after the error undoes one call of each type at its endpoint,
-//! unless its option `needs_undo: false` shows that it is no part of the books.
+//! unless its option `needs_undo: false` shows that it is no part of the books, or its texts
+//! show that it concerns a call that has never taken effect.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use prost::encoding::{DecodeContext, decode_key, string};
 
 use super::error::{DEADLINE_PASSED, FlowError};
 use super::step::Received;
 use crate::Code;
 use crate::delivery::outside_call::CallEffect;
+use crate::storage::person::envelope::is_envelope;
 use crate::workflow::journal::{Entry, EntryKind};
 
 /// The calls that the problem of a run names.
@@ -38,6 +42,7 @@ pub(super) struct Effects {
 struct Call {
     number: u64,
     name: String,
+    request: Vec<u8>,
     /// The number of inputs before the call.
     inputs: u64,
     endpoint: String,
@@ -69,6 +74,7 @@ impl Effects {
             self.calls.push(Call {
                 number,
                 name,
+                request: step.data.clone(),
                 inputs,
                 endpoint,
                 needs_undo,
@@ -152,14 +158,19 @@ impl Effects {
             (call.is_taken_over || !received.was_refused(call.number))
                 && !self.undone.contains(&call.number)
         };
+        let earlier =
+            self.calls[..debts.cleanup].iter().filter(may_count).map(|it| &it.request[..]);
+        let known = Vec::from_iter(earlier.chain(received.results.values().map(|it| &it.data[..])));
+        let is_related = |call: &&Call| !has_only_other_texts(&call.request, &known);
+        let cleanup =
+            Vec::from_iter(self.calls[debts.cleanup..].iter().filter(may_count).filter(is_related));
         let mut counts = BTreeMap::<&str, usize>::new();
         let open = debts.calls.iter().map(|at| &self.calls[*at]).filter(may_count).filter(|call| {
-            let cleanup = self.calls[debts.cleanup..].iter().filter(may_count);
             let is_undo =
-                |it: &&Call| it.endpoint == call.endpoint && it.needs_undo && !it.is_reserved;
+                |it: &&&Call| it.endpoint == call.endpoint && it.needs_undo && !it.is_reserved;
             let count = counts.entry(&call.name).or_default();
             *count += 1;
-            *count > cleanup.filter(is_undo).count()
+            *count > cleanup.iter().filter(is_undo).count()
         });
         open.map(|call| call.number).collect()
     }
@@ -175,4 +186,20 @@ impl Effects {
             calls.join(", ")
         )
     }
+}
+
+/// Returns true if a request consists of texts, none of which occurs in the known messages.
+fn has_only_other_texts(mut request: &[u8], known: &[&[u8]]) -> bool {
+    let is_readable = !request.is_empty() && !is_envelope(request);
+    while is_readable && !request.is_empty() {
+        let mut text = String::new();
+        let is_text = decode_key(&mut request).is_ok_and(|(_, wire_type)| {
+            string::merge(wire_type, &mut text, &mut request, DecodeContext::default()).is_ok()
+        });
+        let is_text = is_text && !text.is_empty() && !text.contains(char::is_control);
+        if !is_text || known.iter().any(|it| String::from_utf8_lossy(it).contains(&text)) {
+            return false;
+        }
+    }
+    is_readable
 }

@@ -214,8 +214,8 @@ impl<'a> Flow<'a> {
             // The retry of a compensation draws the number of its earlier call again.
             let place = [step.name.as_bytes(), &number.to_le_bytes()];
             let mut cause = causes.of_run().map(|it| it.child(&place));
-            if let Some(cause) = cause.as_mut().filter(|_| is_outside) {
-                cause.is_uncertain |= uncertain_keys::may_have_other_person(self, tx, run, step);
+            if is_outside {
+                cause = cause.map(|it| uncertain_keys::after_signals(self, (tx, run), step, it));
             }
             if mutant("key depends on the time of its step") {
                 cause = cause.map(|it| it.child(&[&tx.now().0.to_le_bytes()]));

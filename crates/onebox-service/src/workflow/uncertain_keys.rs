@@ -10,12 +10,12 @@
 use super::flow::Flow;
 use super::replay::stop;
 use crate::person::erased_at;
-use crate::restore_time::Interruption;
+use crate::restore_time::{Interruption, RESEND_MICROS};
 use crate::storage::person::envelope::{is_envelope, without_header};
 use crate::storage::person::sealer::Sealer;
 use crate::values::failure::or_abort;
 use crate::workflow::journal::{Entry, EntryKind, Run, find_entries};
-use crate::{Failure, Fault, Keyspace, Read, Reason, Sealed, Time, Tx, restore_time};
+use crate::{Cause, Failure, Fault, Keyspace, Read, Reason, Sealed, Time, Tx, restore_time};
 
 /// The longest time after `resume` for which [`postponed_end`] keeps a wait open.
 const GRACE_MICROS_MAX: u64 = 3_600 * 1_000_000;
@@ -97,10 +97,35 @@ pub(super) fn may_be_shifted(flow: &Flow<'_>, tx: &Tx<'_>) -> bool {
             .is_some_and(|at| causes.due_without_signals <= at.0 && causes.has_read_since(at))
 }
 
-/// Returns true if a lost signal may have led to the same call for another person.
-pub(super) fn may_have_other_person(flow: &Flow<'_>, tx: &Tx<'_>, run: &Run, call: &Entry) -> bool {
-    is_envelope(&call.data)
-        && last_restore(tx, run).is_some_and(|at| flow.causes.borrow().was_told_since(at))
+/// Returns the cause of an outside call that follows a signal or a cancellation. A lost one may have
+/// come earlier, or may have named another person.
+pub(super) fn after_signals(
+    flow: &Flow<'_>,
+    (tx, run): (&Tx<'_>, &Run),
+    call: &Entry,
+    mut cause: Cause,
+) -> Cause {
+    let causes = flow.causes.borrow();
+    let mut persons = Vec::new();
+    if causes.has_signal_with_values && is_envelope(&call.data) {
+        let named =
+            |sealer: &mut Sealer| sealer.fields.persons(&call.name, without_header(&call.data));
+        persons.extend(tx.with_sealer(|sealer, _| Ok(named(sealer))).into_iter().flatten());
+        cause = cause.child(&Vec::from_iter(persons.iter().map(String::as_bytes)));
+    }
+    let Some(restored_at) = last_restore(tx, run).filter(|_| cause.may_be_resent) else {
+        return cause;
+    };
+    let space = tx.keyspace();
+    if cause.due < or_abort(restore_time::reopened_at(space, restored_at, tx.now())) + RESEND_MICROS
+    {
+        cause.due = cause.due.min(causes.due_without_signals);
+        // A person whom the restored cluster has created again had another id, and thus another key.
+        let lost = or_abort(restore_time::last_lost_id(space));
+        let id = |person: &String| person.rsplit(':').next()?.parse::<u64>().ok();
+        cause.is_uncertain |= lost > 0 && persons.iter().filter_map(id).any(|id| id > lost);
+    }
+    cause
 }
 
 /// Returns the later time for the end of a sleep that competes with a signal or a call since before a

@@ -47,8 +47,10 @@ impl Terms {
         let Interruption { lost_from, paused_at, resumed_at, .. } = Interruption::read(space)?;
         let restored_at = restore_time::of(space, tenant)?;
         let was_due = restore_time::since(space, tenant, due, Time(now))?;
+        let reopened_at = restored_at.map(|at| restore_time::reopened_at(space, at, Time(now)));
+        let window = memory.max(RESEND_MICROS);
         let may_be_resent = call.cause.is_some_and(|it| it.may_be_resent)
-            && restored_at.is_some_and(|at| due.0 < at.0.saturating_add(memory.max(RESEND_MICROS)));
+            && reopened_at.transpose()?.is_some_and(|at| due.0 < at.saturating_add(window));
 
         let first_attempt = match was_due {
             Some(restored_at) if created > restored_at.0 => due.0.max(lost_from).min(created),
