@@ -115,6 +115,10 @@ fn a_failed_run_is_parked_unless_its_charge_is_undone_or_kept() {
 fn a_run_that_is_cancelled_during_its_last_call_completes() {
     let _turn = turn();
     let workflow = r#"
+        if (kind === "stray") {
+          flow.call(Charge, { card: "declined" });
+          return { text: "paid" };
+        }
         const guard = async () => {
           try {
             await flow.sleep(hours(1));
@@ -133,10 +137,10 @@ fn a_run_that_is_cancelled_during_its_last_call_completes() {
         }"#;
     let shop = start("last-call", workflow);
     shop.run("pause").unwrap();
-    let runs = ["last", "longer", "raced"].map(|kind| shop.order(kind));
+    let runs = ["last", "longer", "raced", "stray"].map(|kind| shop.order(kind));
     runs.iter().for_each(|run| shop.decide(run, &["cancel"]));
     shop.run("resume").unwrap();
-    assert_eq!(runs.map(|run| shop.result(&run)), ["paid", "ABORTED", "paid"]);
+    assert_eq!(runs.map(|run| shop.result(&run)), ["paid", "ABORTED", "paid", "ABORTED"]);
     assert_eq!(["back=longer", "back="].map(|it| shop.provider.calls(it)), [1, 1]);
     assert_eq!(shop.notes("default").matches("failed").count(), 1);
 }

@@ -158,12 +158,15 @@ impl Effects {
             (call.is_taken_over || !received.was_refused(call.number))
                 && !self.undone.contains(&call.number)
         };
-        let earlier =
-            self.calls[..debts.cleanup].iter().filter(may_count).map(|it| &it.request[..]);
-        let known = Vec::from_iter(earlier.chain(received.results.values().map(|it| &it.data[..])));
+        let (earlier, later) = self.calls.split_at(debts.cleanup);
+        // The response to an undo can repeat its request.
+        let sources =
+            earlier.iter().chain(later.iter().filter(|it| !it.needs_undo)).filter(may_count);
+        let result =
+            |call: &Call| received.results.get(&call.number).map_or(&[][..], |it| &it.data);
+        let known = Vec::from_iter(sources.flat_map(|it| [&it.request[..], result(it)]));
         let is_related = |call: &&Call| !has_only_other_texts(&call.request, &known);
-        let cleanup =
-            Vec::from_iter(self.calls[debts.cleanup..].iter().filter(may_count).filter(is_related));
+        let cleanup = Vec::from_iter(later.iter().filter(may_count).filter(is_related));
         let mut counts = BTreeMap::<&str, usize>::new();
         let open = debts.calls.iter().map(|at| &self.calls[*at]).filter(may_count).filter(|call| {
             let is_undo =

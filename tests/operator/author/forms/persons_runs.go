@@ -159,9 +159,12 @@ func (a *author) planBilled(b *billing, p *person) *debit {
 	return d
 }
 
-// planClaim returns the call for a living customer, or nil.
+// planClaim returns the call for a living customer, or nil. Without marks, only a provider that
+// compares bodies can tell a claim from the lost one of another customer, and the bank does not.
 func (a *author) planClaim(b *billing) *debit {
-	p := pick(a, a.customers, (*person).isLiving)
+	p := pick(a, a.customers, (*person).isLiving, func(p *person) bool {
+		return b.lostClaim == nil || a.program.Persons.HasMarks || p == b.lostClaim.person
+	})
 	if p == nil {
 		return nil
 	}

@@ -12,6 +12,8 @@ const retentions = [];
 let crash;
 /** The calls of the function, or of the running compensation. @type {Step[]} */
 let begunCalls = [];
+/** The forgotten calls, which a cancelled run awaits again. @type {Set<unknown>} */
+const awaitedByRun = new Set();
 /** `continueAs` waits for forgotten calls. Signals belong to the new run meanwhile. */
 let isContinuing = false;
 /** Nothing is stored or sent before the first wait of a run that continues no other. */
@@ -265,7 +267,8 @@ async function finishCalls(earlier) {
   for (let at = 0; at <= begunCalls.length; at++) {
     if (at === 0 || at === begunCalls.length) await afterReactions();
     const step = begunCalls[at];
-    if (step && !step.isDetached && !step.isAwaited) await step;
+    if (step && !step.isDetached && !step.isAwaited) awaitedByRun.add(step);
+    if (awaitedByRun.has(step)) await step;
   }
   for (const error of host.Rejections()) {
     if (isFailureOfRun(error) && !earlier.includes(error)) throw error;
