@@ -245,10 +245,12 @@ func auditParts(a *author) {
 	}
 }
 
-// dropTable adds the table that its next use drops.
+// dropTable adds the table that its next use drops. A released schema must keep the table's query.
 func dropTable(a *author, t *table) bool {
 	if t.Parts == nil && t.CountID == 0 {
 		t.CountID = a.newNumber()
+	} else if a.releases() {
+		return false
 	} else {
 		t.Parts, t.CountID = nil, 0
 	}
