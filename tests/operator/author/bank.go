@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -52,7 +53,20 @@ func (b *bank) serve(response http.ResponseWriter, request *http.Request) {
 	if first.IsDeclined() {
 		response.WriteHeader(http.StatusPaymentRequired)
 	}
-	json.NewEncoder(response).Encode(forms.Object{"code": first.Code(), "holder": first.Contact})
+	fmt.Fprint(response, receipt(*first))
+}
+
+func receipt(debit forms.Debit) string {
+	text, _ := json.Marshal(forms.Object{"code": debit.Code(), "holder": debit.Contact})
+	return string(text)
+}
+
+// receiptOf returns the response to the first request with a key.
+func (b *bank) receiptOf(key string) (text string, isKnown bool) {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	debit, isKnown := b.keys[key]
+	return receipt(debit), isKnown
 }
 
 // admit returns no debit for a throttled attempt, and a channel for one whose response must wait.

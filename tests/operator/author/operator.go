@@ -120,6 +120,26 @@ func (e *execution) AbandonRun(id any) error {
 	return e.operate("workflows abandon", id, "--tenant", e.tenant)
 }
 
+func (e *execution) DecideParkedDebit(mayBeExecuted bool) (bool, error) {
+	var list struct{ Calls []forms.WaitingCall }
+	request := cluster.Request{Tenant: e.tenant, Path: "/onebox/v1/admin/outside-calls"}
+	if err := e.Send(request).Decode(&list); err != nil {
+		return false, err
+	}
+	for _, call := range list.Calls {
+		if !call.IsParked {
+			continue
+		}
+		verb, arguments := "outside-calls retry", []any{"bank", call.Number, "--tenant", e.tenant}
+		if receipt, isKnown := e.bank.receiptOf(call.Key); isKnown && mayBeExecuted {
+			verb, arguments = "outside-calls complete", append(arguments, "--response", receipt)
+		}
+		err := e.operate(verb, arguments...)
+		return err == nil, err
+	}
+	return false, nil
+}
+
 func (e *execution) PrintRecords() (text string, err error) {
 	verbs := []string{"events --tenant " + e.tenant, "timers --tenant " + e.tenant, "log"}
 	if e.hasSecondPartition {

@@ -221,20 +221,23 @@ fn a_run_in_rust_serves_each_living_person_once() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
-fn a_restored_run_repeats_the_key_of_a_call_only_for_the_same_person() {
+fn a_restored_run_parks_its_call_after_a_signal_with_values() {
     let (office, server) = Office::start("owners-restored", RUST);
     let run = post(&server, "/invoices", json!({ "plan": "signalled" }))["run"].take();
     office.run("backup --to backup --at data");
     office.release(&server, &run, 1);
     server.stop();
-    for (data, id) in [("other", 2), ("same", 1)] {
-        office.run(&format!("restore --from backup --data {data}"));
-        let server = office.serve(data);
-        office.run(&format!("resume --at {data}"));
-        office.release(&server, &run, id);
-    }
-    let keys = office.mailer.keys();
-    assert_eq!((BTreeSet::from_iter(&keys).len(), &keys[0]), (2, &keys[2]));
+    office.run("restore --from backup --data restored");
+    let server = office.serve("restored");
+    office.run("resume --at restored");
+    post(&server, "/actions", json!({ "id": 2, "action": "release", "run": run }));
+    let call = || get(&server, "/onebox/v1/admin/outside-calls")["calls"][0].clone();
+    await_condition("the call is parked", || call()["isParked"] == true);
+    assert_eq!(office.mailer.keys(), [call()["key"].as_str().unwrap()]);
+
+    office.inspect(&server, "outside-calls retry mail 1");
+    await_condition("the mail arrives", || office.mailer.keys().len() == 2);
+    assert_eq!(BTreeSet::from_iter(office.mailer.keys()).len(), 2);
 }
 
 #[test]

@@ -25,7 +25,8 @@ pub(super) struct StepCauses {
     read_at: u64,
     /// The time of the last new id, or reading of the time.
     drawn_at: u64,
-    pub(super) has_signal_with_values: bool,
+    /// The time of the last signal that has values.
+    pub(super) informed_at: u64,
     /// The waits for signals and the calls, less the signals and the results.
     open_waits: i64,
     /// The beginning and the end of each sleep that has ended before a signal or a result.
@@ -56,7 +57,7 @@ impl StepCauses {
             place: 0,
             read_at: 0,
             drawn_at: 0,
-            has_signal_with_values: false,
+            informed_at: 0,
             open_waits: 0,
             timeouts: Vec::new(),
             newest_deadline: None,
@@ -123,7 +124,7 @@ impl StepCauses {
         }
         if kind == EntryKind::Signal {
             self.early_signals = (self.early_signals.0 + 1, input.time);
-            self.has_signal_with_values |= !input.data.is_empty();
+            self.informed_at = if input.data.is_empty() { self.informed_at } else { input.time };
         }
         let Some(cause) = &mut self.cause else { return };
         if matches!(kind, EntryKind::Signal | EntryKind::Cancel) {

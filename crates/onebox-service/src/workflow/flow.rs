@@ -215,7 +215,7 @@ impl<'a> Flow<'a> {
             let place = [step.name.as_bytes(), &number.to_le_bytes()];
             let mut cause = causes.of_run().map(|it| it.child(&place));
             if is_outside {
-                cause = cause.map(|it| uncertain_keys::after_signals(self, (tx, run), step, it));
+                cause = cause.map(|it| uncertain_keys::after_signals(self, (tx, run), it));
             }
             if mutant("key depends on the time of its step") {
                 cause = cause.map(|it| it.child(&[&tx.now().0.to_le_bytes()]));

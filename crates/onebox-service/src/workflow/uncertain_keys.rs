@@ -98,32 +98,20 @@ pub(super) fn may_be_shifted(flow: &Flow<'_>, tx: &Tx<'_>) -> bool {
 }
 
 /// Returns the cause of an outside call that follows a signal or a cancellation. A lost one may have
-/// come earlier, or may have named another person.
+/// come earlier, and may have had other values, such as another customer.
 pub(super) fn after_signals(
     flow: &Flow<'_>,
     (tx, run): (&Tx<'_>, &Run),
-    call: &Entry,
     mut cause: Cause,
 ) -> Cause {
-    let causes = flow.causes.borrow();
-    let mut persons = Vec::new();
-    if causes.has_signal_with_values && is_envelope(&call.data) {
-        let named =
-            |sealer: &mut Sealer| sealer.fields.persons(&call.name, without_header(&call.data));
-        persons.extend(tx.with_sealer(|sealer, _| Ok(named(sealer))).into_iter().flatten());
-        cause = cause.child(&Vec::from_iter(persons.iter().map(String::as_bytes)));
-    }
     let Some(restored_at) = last_restore(tx, run).filter(|_| cause.may_be_resent) else {
         return cause;
     };
-    let space = tx.keyspace();
-    if cause.due < or_abort(restore_time::reopened_at(space, restored_at, tx.now())) + RESEND_MICROS
-    {
+    let causes = flow.causes.borrow();
+    cause.is_uncertain |= causes.informed_at > restored_at.0;
+    let reopened_at = or_abort(restore_time::reopened_at(tx.keyspace(), restored_at, tx.now()));
+    if cause.due < reopened_at + RESEND_MICROS {
         cause.due = cause.due.min(causes.due_without_signals);
-        // A person whom the restored cluster has created again had another id, and thus another key.
-        let lost = or_abort(restore_time::last_lost_id(space));
-        let id = |person: &String| person.rsplit(':').next()?.parse::<u64>().ok();
-        cause.is_uncertain |= lost > 0 && persons.iter().filter_map(id).any(|id| id > lost);
     }
     cause
 }

@@ -4,6 +4,7 @@
 package forms
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,6 +33,7 @@ type Payment struct{ Charges, Refunds, Cents int }
 
 // WaitingCall is an outside call without a result.
 type WaitingCall struct {
+	Number     json.Number
 	Key, Error string
 	IsParked   bool
 	// Reference is empty if the processor has never received the key.

@@ -45,6 +45,7 @@ func (r *recorder) HasDelayedDebit() bool         { return true }
 func (r *recorder) ReleaseDebits()                {}
 func (r *recorder) Debits() map[Debit]int         { return nil }
 
+func (r *recorder) DecideParkedDebit(bool) (bool, error)      { return false, nil }
 func (r *recorder) RestorePaused(time.Time) error             { return nil }
 func (r *recorder) Pause() error                              { return nil }
 func (r *recorder) Resume() error                             { return nil }

@@ -4,6 +4,7 @@
 package forms
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -159,12 +160,9 @@ func (a *author) planBilled(b *billing, p *person) *debit {
 	return d
 }
 
-// planClaim returns the call for a living customer, or nil. Without marks, only a provider that
-// compares bodies can tell a claim from the lost one of another customer, and the bank does not.
+// planClaim returns the call for a living customer, or nil.
 func (a *author) planClaim(b *billing) *debit {
-	p := pick(a, a.customers, (*person).isLiving, func(p *person) bool {
-		return b.lostClaim == nil || a.program.Persons.HasMarks || p == b.lostClaim.person
-	})
+	p := pick(a, a.customers, (*person).isLiving)
 	if p == nil {
 		return nil
 	}
@@ -183,13 +181,30 @@ func (a *author) resumeBilling(b *billing) {
 	if d == nil {
 		return
 	}
-	if b.lostClaim != nil && b.lostClaim.person == d.person {
-		// The call is equal to the lost one, so it must have the same key.
+	repeatsClaim := b.lostClaim != nil && b.lostClaim.person == d.person
+	if repeatsClaim {
+		// The call is equal to the lost one, so the bank must execute only one of them.
 		a.debits = slices.DeleteFunc(a.debits, func(other *debit) bool { return other == b.lostClaim })
 	}
 	b.debits = slices.Insert(b.debits, b.pause, d)
 	b.isPaused = false
-	a.proceed(b, b.debits[b.pause:], func() { a.claim(b, d) })
+	if !b.isRestored {
+		a.proceed(b, b.debits[b.pause:], func() { a.claim(b, d) })
+		return
+	}
+	a.begin(b.debits[b.pause:]...)
+	a.claim(b, d)
+	// The first call is the claim. Only its record at the bank can belong to another customer.
+	mayBeExecuted := repeatsClaim
+	a.require(a.platform.Await(func() error {
+		isDecided, err := a.platform.DecideParkedDebit(mayBeExecuted)
+		if isDecided {
+			a.report.Count("calls that were parked after a signal")
+			mayBeExecuted = true
+		}
+		return cmp.Or(err, a.hasStopped(b))
+	}))
+	a.settlePersons()
 }
 
 // loseEnd lets a paused run end in writes that a restore will lose.

@@ -113,6 +113,9 @@ type Operator interface {
 	MoveTenant() error
 	ShowRun(id any) (RunView, error)
 	AbandonRun(id any) error
+	// DecideParkedDebit completes a parked call with the bank's record of its key, if that may be its
+	// own, and otherwise retries it. It reports whether it has found one.
+	DecideParkedDebit(mayBeExecuted bool) (bool, error)
 	// PrintRecords returns the output of the verbs `events`, `timers` and `log`.
 	PrintRecords() (string, error)
 }
