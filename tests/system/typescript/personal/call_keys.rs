@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::Arc;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use test_harness::{Server, await_condition, command_of};
 
 use super::{FOLDER, Mailer, Project, RUST, run};
@@ -86,9 +86,15 @@ fn a_restored_run_repeats_its_keys_after_the_erasure_of_another_person() {
     let server = site.restore("restored");
     act(&server, 1, "erase");
     act(&server, 1, "signal");
-    site.mail(&server, 2);
-    site.mail(&server, 2);
-    assert_eq!(site.mailer.keys()[3..], keys[1..]);
+    let list = || server.connect().succeed(&Request::get("/onebox/v1/admin/outside-calls"));
+    for key in &keys[1..] {
+        act(&server, 2, "signal");
+        let is_parked = |call: &Value| call["isParked"] == true && call["key"] == *key;
+        await_condition("the lost key is parked", || is_parked(&list()["calls"][0]));
+        let number = list()["calls"][0]["number"].to_string().replace('"', "");
+        site.run(&format!("outside-calls complete mail {number} --response {{}} --at restored"));
+    }
+    assert_eq!(site.mailer.keys().len(), 3);
 }
 
 #[test]
