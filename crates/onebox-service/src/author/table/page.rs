@@ -72,6 +72,27 @@ impl PageTokens {
         foundationdb_tuple::unpack(&position).map_err(|_| invalid(FOREIGN_TOKEN))
     }
 
+    /// Returns the token of a position that contains values of rows. It is encrypted like that of a
+    /// scan.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encrypt(&self, read: &dyn Read, position: &[u8]) -> String {
+        issue(read, self.marks(), position, || self.checksum(position))
+    }
+
+    /// Reverses [`PageTokens::encrypt`].
+    ///
+    /// # Errors
+    /// As for [`PageTokens::decode`].
+    #[doc(hidden)]
+    pub fn decrypt(&self, read: &dyn Read, token: &str) -> Outcome<Vec<u8>> {
+        accept(read, self.marks(), token, |position| self.checksum(position))
+    }
+
+    fn marks(&self) -> ListMarks {
+        [mark(self.list.as_bytes()); 2]
+    }
+
     fn checksum(&self, position: &[u8]) -> [u8; 8] {
         xxh3_64(&foundationdb_tuple::pack(&(self.list.as_str(), position))).to_le_bytes()
     }
@@ -176,12 +197,7 @@ impl Cursor {
 
     fn token_after(&self, read: &dyn Read, key: &[u8], prefix_bytes: usize) -> String {
         let (prefix, position) = key.split_at(prefix_bytes.min(key.len()));
-        match read.lend_page_rules() {
-            PageRules { key: Some(secret), issues_clear: false, .. } => {
-                URL_SAFE_NO_PAD.encode(secret.encrypt(self.marks(prefix), position))
-            }
-            _ => seal(self.checksum(key), position),
-        }
+        issue(read, self.marks(prefix), position, || self.checksum(key))
     }
 
     /// Also returns the key of the last row, if more rows follow.
@@ -223,13 +239,7 @@ impl Cursor {
     fn key_of_token(&self, read: &dyn Read, token: &str, prefix_bytes: usize) -> Outcome<Vec<u8>> {
         let prefix = &self.from[..prefix_bytes];
         let key = |position: &[u8]| [prefix, position].concat();
-        let rules = read.lend_page_rules();
-        let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
-        match rules.key.and_then(|secret| secret.decrypt(self.marks(prefix), &bytes)) {
-            Some(position) => Ok(key(&position)),
-            None if rules.refuses_clear => Err(invalid(FOREIGN_TOKEN)),
-            None => Ok(key(&unseal(token, |position| self.checksum(&key(position)))?)),
-        }
+        accept(read, self.marks(prefix), token, |it| self.checksum(&key(it))).map(|it| key(&it))
     }
 
     fn checksum(&self, key: &[u8]) -> [u8; 8] {
@@ -239,9 +249,7 @@ impl Cursor {
     /// Identifies the list twice. A rename keeps its numbers, and the change of another index keeps
     /// its names, but copies the table to a new id.
     fn marks(&self, prefix: &[u8]) -> ListMarks {
-        [self.identity(prefix), self.identity_by_names(prefix)].map(|identity| {
-            *blake3::hash(&identity).as_bytes().first_chunk().expect("a hash has 32 bytes")
-        })
+        [self.identity(prefix), self.identity_by_names(prefix)].map(|identity| mark(&identity))
     }
 
     /// Like [`Cursor::identity`], with names instead of numbers.
@@ -258,6 +266,40 @@ impl Cursor {
     fn identity(&self, key: &[u8]) -> Vec<u8> {
         let key = keyspace::split(key).expect("the key has a head");
         foundationdb_tuple::pack(&(key.table, key.index, self.direction as u32, key.fields))
+    }
+}
+
+fn mark(identity: &[u8]) -> [u8; 8] {
+    *blake3::hash(identity).as_bytes().first_chunk().expect("a hash has 32 bytes")
+}
+
+fn issue(
+    read: &dyn Read,
+    list: ListMarks,
+    position: &[u8],
+    checksum: impl Fn() -> [u8; 8],
+) -> String {
+    match read.lend_page_rules() {
+        PageRules { key: Some(secret), issues_clear: false, .. } => {
+            URL_SAFE_NO_PAD.encode(secret.encrypt(list, position))
+        }
+        _ => seal(checksum(), position),
+    }
+}
+
+/// Returns the position of a token from [`issue`].
+fn accept(
+    read: &dyn Read,
+    list: ListMarks,
+    token: &str,
+    checksum: impl Fn(&[u8]) -> [u8; 8],
+) -> Outcome<Vec<u8>> {
+    let rules = read.lend_page_rules();
+    let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
+    match rules.key.and_then(|secret| secret.decrypt(list, &bytes)) {
+        Some(position) => Ok(position),
+        None if rules.refuses_clear => Err(invalid(FOREIGN_TOKEN)),
+        None => unseal(token, checksum),
     }
 }
 
