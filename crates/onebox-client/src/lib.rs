@@ -52,6 +52,8 @@ pub const READ_TIMEOUT_MICROS: u64 = 500_000;
 
 /// The same while the node answers other reads.
 pub const BUSY_READ_TIMEOUT_MICROS: u64 = 2_000_000;
+/// The same after a node has reported that it works on the read.
+pub const RUNNING_READ_TIMEOUT_MICROS: u64 = 1_000_000;
 /// Microseconds before the client retries a read that failed on a node.
 pub const READ_RETRY_MICROS: u64 = 20_000;
 

@@ -8,7 +8,7 @@ use onebox_service::attempt::{Attempt, Command, Reply, RequestId};
 
 use crate::{
     BUSY_READ_TIMEOUT_MICROS, CallId, CallResult, Client, Effect, Input, Now, READ_RETRY_MICROS,
-    READ_TIMEOUT_MICROS, Routes, SILENCE_MICROS,
+    READ_TIMEOUT_MICROS, RUNNING_READ_TIMEOUT_MICROS, Routes, SILENCE_MICROS,
 };
 
 /// An effect for the host to perform. `R` is the type of a read.
@@ -331,6 +331,20 @@ impl<R: Clone> NetworkClient<R> {
                 Vec::new()
             }
         }
+    }
+
+    /// Handles a node's report that it still works on a read, which is then not sent again.
+    pub fn read_is_running(&mut self, now: Now, from: u64, number: u64) {
+        if let Some(read) = self.reads.get_mut(&number) {
+            read.node = from;
+            read.is_unanswered = true;
+            read.send_at = read.send_at.max(now.uptime + RUNNING_READ_TIMEOUT_MICROS);
+        }
+    }
+
+    /// Forgets a read whose caller has gone. It gets no effect [`NetworkEffect::CompleteRead`].
+    pub fn abandon_read(&mut self, number: u64) {
+        self.reads.remove(&number);
     }
 
     fn retry_read(&mut self, now: Now, number: u64) {

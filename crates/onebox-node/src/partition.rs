@@ -5,6 +5,7 @@ pub(crate) mod disk_faults;
 pub(crate) mod event_feed;
 pub mod handle;
 pub(crate) mod keyring_defect;
+pub mod open_queries;
 pub mod queries;
 pub(crate) mod recent_load;
 pub(crate) mod recent_syncs;

@@ -395,11 +395,23 @@ impl Outbox {
 pub(crate) struct Responder {
     outbox: Outbox,
     pub(crate) number: u64,
+    /// The requester understands [`wire::ReplyMessage::Running`] before the response.
+    pub(crate) accepts_reports: bool,
 }
 
 impl Responder {
     pub(crate) fn new(outbox: &Outbox, number: u64) -> Responder {
-        Responder { outbox: outbox.clone(), number }
+        Responder { outbox: outbox.clone(), number, accepts_reports: false }
+    }
+
+    /// Returns true if the connection has ended.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.outbox.is_closed()
+    }
+
+    /// Returns true for the same number on the same connection.
+    pub(crate) fn equals(&self, other: &Responder) -> bool {
+        self.number == other.number && self.outbox.packets.same_channel(&other.outbox.packets)
     }
 
     /// Returns true if a quarter of the outbox is in use.

@@ -161,6 +161,10 @@ pub const BLOCKED_COMPUTES_MAX: u64 = 5_000;
 /// Microseconds on a processor after which a request counts as endless. All nodes then refuse
 /// it, and its node sends no further heartbeats.
 pub const REQUEST_REFUSED_AFTER: u64 = 2 * SECOND;
+/// Microseconds on a processor after which a query ends with RESOURCE_EXHAUSTED.
+pub const QUERY_TIME_MAX: u64 = 2 * SECOND;
+/// Further microseconds on a processor after which a query that reads no row counts as endless.
+pub const QUERY_REFUSED_AFTER: u64 = SECOND;
 /// Microseconds for which all nodes refuse an endless request.
 pub const REQUEST_REFUSED_FOR: u64 = 600 * SECOND;
 /// Microseconds after which the process that runs an endless request restarts.

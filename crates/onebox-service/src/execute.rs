@@ -9,6 +9,7 @@ pub mod journal_check;
 pub mod prefetch;
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::author::context::unlimited;
 pub use crate::author::context::{BYTES_PER_COST, Context, RecordedEvents};
@@ -32,6 +33,7 @@ use crate::timer::Timer;
 use crate::values::budget::UNLIMITED;
 pub use crate::values::failure::Failure;
 use crate::values::failure::guarded;
+pub use crate::values::interrupt::Interrupt;
 use crate::workflow::Wake;
 use crate::{
     Code, EventId, Fault, Keyspace, KeyspaceMut, MethodId, MethodInfo, Reader, Refusal, RowCounts,
@@ -290,7 +292,7 @@ pub fn query(
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
 ) -> Result<Vec<u8>, Failure> {
-    answer_query(service, (method, request), keyspace, context, Arrival::Admitted).0
+    answer_query(service, (method, request), keyspace, context, Arrival::Admitted, None).0
 }
 
 /// The inputs that a query has used.
@@ -320,7 +322,18 @@ pub fn query_and_count(
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
 ) -> (Result<Vec<u8>, Failure>, QueryUse) {
-    answer_query(service, (method, request), keyspace, context, Arrival::New)
+    answer_query(service, (method, request), keyspace, context, Arrival::New, None)
+}
+
+/// Like [`query_and_count`], for a query that another thread can end.
+pub fn query_until_interrupt(
+    service: &dyn Service,
+    (method, request): (MethodId, &[u8]),
+    keyspace: &dyn Keyspace,
+    context: &Context<'_>,
+    interrupt: &Arc<Interrupt>,
+) -> (Result<Vec<u8>, Failure>, QueryUse) {
+    answer_query(service, (method, request), keyspace, context, Arrival::New, Some(interrupt))
 }
 
 fn answer_query(
@@ -329,6 +342,7 @@ fn answer_query(
     keyspace: &dyn Keyspace,
     context: &Context<'_>,
     arrival: Arrival,
+    interrupt: Option<&Arc<Interrupt>>,
 ) -> (Result<Vec<u8>, Failure>, QueryUse) {
     let active = guarded(|| {
         with_active(service, keyspace, method, |it, method| {
@@ -345,6 +359,9 @@ fn answer_query(
         Err(failure) => return (Err(failure), QueryUse::default()),
     };
     let counted = with_reader_of(service, schema, keyspace, context, |reader| {
+        if let Some(interrupt) = interrupt {
+            reader.access().obey(interrupt);
+        }
         let mut is_affected_by_rules = false;
         let result = guarded(|| {
             if arrival == Arrival::New && login::number_of(context.caller).is_some() {

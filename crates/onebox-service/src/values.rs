@@ -12,6 +12,8 @@ pub(crate) mod encoding;
 pub(crate) mod failure;
 pub mod fault;
 pub mod identifiers;
+pub(crate) mod interrupt;
+pub mod money;
 pub mod prost_with_text;
 pub(crate) mod reason;
 pub mod refusal;

@@ -1,6 +1,7 @@
 //! The inventory with bugs, for tests. A write that contains the word
 //! `endless` never ends, and neither does a query for the location 2^64 - 1. A write with the word
-//! `recursive` overflows the stack. The products `timer:SKU` and `message:SKU` add SKU later.
+//! `recursive` overflows the stack. The products `timer:SKU` and `message:SKU` add SKU later. A query
+//! for 2^64 - 2 computes and reads rows forever, and one for 2^64 - 3 also pauses.
 //!
 //! The check of its workload fails. The variable `PLANTED_CHANGE` adds a change of behavior, for
 //! `replay.rs` and `compaction.rs`.
@@ -9,6 +10,7 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use inventory::*;
 use onebox::private::prost::Message;
@@ -55,6 +57,16 @@ fn loop_if_it_contains(request: &[u8], bytes: &[u8]) {
     }
 }
 
+/// Computes between reads, so that the budget lasts for minutes.
+fn read_forever(reader: &Reader<'_>, pause: Duration) -> ! {
+    loop {
+        let started = Instant::now();
+        while started.elapsed() < Duration::from_millis(2) {}
+        std::thread::sleep(pause);
+        reader.locations().get(1);
+    }
+}
+
 fn recurse_if_it_contains(request: &[u8], bytes: &[u8]) {
     if contains(request, bytes) {
         recurse_if_it_contains(request, bytes);
@@ -97,6 +109,11 @@ impl<S: Service> Service for WithEndlessRequests<S> {
     fn query(&self, method: MethodId, reader: &Reader<'_>, request: &[u8]) -> Outcome<Vec<u8>> {
         // 2^64 - 1 as a varint.
         loop_if_it_contains(request, b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01");
+        match GetStockRequest::decode(request).map(|it| u64::MAX - it.location) {
+            Ok(1) if method == GetStock::ID => read_forever(reader, Duration::ZERO),
+            Ok(2) if method == GetStock::ID => read_forever(reader, Duration::from_millis(40)),
+            _ => {}
+        }
         if self.1 == "query" && method == GetStock::ID {
             return Ok(Vec::new());
         }

@@ -8,4 +8,5 @@ pub(crate) mod log_output;
 pub(crate) mod overload;
 pub(crate) mod rest;
 pub(crate) mod shutdown;
+pub(crate) mod slow_reads;
 pub(crate) mod startup;

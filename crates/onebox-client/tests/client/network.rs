@@ -233,3 +233,22 @@ fn a_read_is_repeated_later_while_its_node_answers_others() {
     }
     assert_eq!(cluster.uptime, onebox_client::BUSY_READ_TIMEOUT_MICROS);
 }
+
+#[test]
+fn a_read_is_repeated_only_after_its_node_has_ceased_to_report_it() {
+    let mut cluster = ClusterClient { client: NetworkClient::new(vec![7, 8]), uptime: 0 };
+    cluster.client.read(cluster.now(), 0, "slow", ReadTarget::Leader, LONG);
+    for _ in 0..50 {
+        cluster.uptime += 400_000;
+        assert!(cluster.client.tick(cluster.now()).is_empty());
+        cluster.client.read_is_running(cluster.now(), 7, 0);
+    }
+    assert_eq!(cluster.client.target(), 7);
+    cluster.uptime += onebox_client::RUNNING_READ_TIMEOUT_MICROS;
+    let effects = cluster.client.tick(cluster.now());
+    assert!(matches!(effects[..], [NetworkEffect::SendRead { to: 8, .. }]), "{effects:?}");
+
+    cluster.client.abandon_read(0);
+    cluster.uptime = LONG;
+    assert!(cluster.client.tick(cluster.now()).is_empty() && cluster.client.is_idle());
+}

@@ -19,13 +19,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use onebox_replica::limits::REQUEST_REFUSED_AFTER;
+use onebox_replica::limits::{QUERY_REFUSED_AFTER, QUERY_TIME_MAX};
 use rustix::fs::{OFlags, fcntl_setfl};
 use signal_hook::consts::SIGABRT;
 use signal_hook::low_level::{emulate_default_handler, pipe};
 
-/// The time in which the watchdog refuses a request, sends its reports and stores the refusal.
-const HOLD_TIME: Duration = Duration::from_micros(REQUEST_REFUSED_AFTER + 1_500_000);
+/// The time in which the watchdog refuses a request, sends its reports and stores the refusal. It
+/// refuses a query later than a write.
+const HOLD_TIME: Duration = Duration::from_micros(QUERY_TIME_MAX + QUERY_REFUSED_AFTER + 1_500_000);
 
 static IS_ABORTING: AtomicBool = AtomicBool::new(false);
 

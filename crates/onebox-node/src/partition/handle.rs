@@ -27,6 +27,7 @@ pub(crate) mod remote;
 mod remote_watch;
 mod replies;
 mod requests;
+mod slow_reads;
 mod slow_requests;
 mod status;
 mod timings;
@@ -63,6 +64,7 @@ use crate::partition::bell::Bell;
 use crate::partition::disk_faults::DiskFaults;
 use crate::partition::event_feed::EventFeed;
 use crate::partition::keyring_defect::KeyringDefect;
+use crate::partition::open_queries::OpenQueries;
 use crate::partition::recent_load::RecentLoad;
 use crate::partition::recent_syncs::RecentSyncs;
 use crate::partition::run_ends::RunEnds;
@@ -190,6 +192,7 @@ pub(crate) struct PartitionHandle {
     pub(crate) events: EventFeed,
     pub(crate) run_ends: RunEnds,
     pub(crate) watched: WatchedQueries,
+    pub(crate) queries: OpenQueries,
     /// The result of the last census.
     pub(crate) stuck: Mutex<onebox_replica::capabilities::census::Findings>,
     pub(crate) recent_load: Mutex<RecentLoad>,
@@ -282,6 +285,7 @@ impl PartitionHandle {
             events: EventFeed::default(),
             run_ends: RunEnds::default(),
             watched: WatchedQueries::default(),
+            queries: OpenQueries::default(),
             stuck: Mutex::default(),
             recent_load: Mutex::default(),
             recent_syncs: Arc::default(),

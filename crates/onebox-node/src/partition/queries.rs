@@ -1,7 +1,7 @@
 //! The readers: a pool of threads that execute queries on views, in parallel with the turns of the
 //! replica. Tenants share the readers by the time that their queries take.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use crossbeam_channel::{Sender, bounded};
@@ -11,14 +11,15 @@ use onebox_replica::replica::TICK_MICROS;
 use onebox_replica::samples::Unlogged;
 use onebox_replica::watchdog::{Action, RunningRequest, Watchdog};
 use onebox_replica::watches::RecordingReads;
-use onebox_replica::{Query, SlowRequest};
+use onebox_replica::{Query, SlowRequest, Token};
 use onebox_service::attempt::{Reply, WatchId};
-use onebox_service::execute::{self, Context, QueryUse};
+use onebox_service::execute::{self, Context, Interrupt, QueryUse};
 use onebox_service::{Budget, Code, Failure, Fault, Keyspace, Refusal, Service};
 
 use crate::machine::mutex::lock;
 use crate::machine::thread_times::ThreadTimes;
 use crate::partition::handle::PartitionHandle;
+use crate::partition::open_queries::Interruption;
 use crate::partition::threads::{Reports, spawn};
 use crate::telemetry::traces::phases::Execution;
 
@@ -40,6 +41,7 @@ pub(crate) struct Readers {
 /// The threads of the readers, each with its watchdog.
 pub(crate) struct ReaderPool {
     queue: Arc<Mutex<ReaderQueue<Query>>>,
+    handle: Arc<PartitionHandle>,
     /// The number of threads that were started.
     started: usize,
     start: Box<dyn Fn(Arc<Reader>) + Send>,
@@ -55,6 +57,8 @@ pub(crate) struct ReaderPool {
 struct Reader {
     number: usize,
     running: RunningRequest,
+    /// The token of the query that began last.
+    token: AtomicU64,
     thread: ThreadTimes,
     /// Another thread has replaced this one, which ends after its query.
     is_replaced: AtomicBool,
@@ -64,7 +68,7 @@ impl ReaderPool {
     fn add_reader(&mut self) {
         let reader = Arc::new(Reader { number: self.started, ..Reader::default() });
         self.started += 1;
-        self.readers.push((Arc::clone(&reader), Watchdog::new(TICK_MICROS)));
+        self.readers.push((Arc::clone(&reader), Watchdog::of_queries(TICK_MICROS)));
         (self.start)(reader);
     }
 
@@ -85,15 +89,32 @@ impl ReaderPool {
         self.readers.iter().filter_map(|(reader, _)| reader.running.current())
     }
 
-    /// Replaces the threads with an endless or blocked query. Returns the reports about them,
-    /// and about blocked queries that have ended.
+    /// Ends the queries whose caller no longer waits, and reports the other slow ones to their senders.
+    pub(crate) fn attend_to_queries(&self, uptime: u64) {
+        let queries = &self.handle.queries;
+        queries.enforce_deadlines(uptime);
+        let is_queue_moving = self.readers.iter().any(|(_, watchdog)| !watchdog.is_blocked());
+        self.handle.report_slow_queries(queries.take_due_reports(uptime, is_queue_moving));
+    }
+
+    /// Interrupts the queries that are over their time, and replaces the threads with an endless or
+    /// blocked query. Returns the reports about them, and about blocked queries that have ended.
     pub(crate) fn replace_endless(&mut self, uptime: u64) -> Vec<SlowRequest> {
         let ended = self.blocked.extract_if(.., |(reader, _)| reader.strong_count() == 0);
         let mut reports =
             Vec::from_iter(ended.map(|(_, hold)| SlowRequest { held_micros: 0, ..hold }));
         let count = self.readers.len();
         self.readers.retain_mut(|(reader, watchdog)| {
-            match watchdog.tick(uptime, &reader.running, || reader.thread.charged()) {
+            // After the tick, the token could be that of the next query.
+            let token = Token(reader.token.load(Ordering::Acquire));
+            let action = watchdog.tick(uptime, &reader.running, || reader.thread.charged());
+            if watchdog.is_over_time() {
+                self.handle.queries.interrupt(token, Interruption::TimeLimit);
+            }
+            if watchdog.is_blocked() || matches!(action, Some(Action::Refuse(_))) {
+                self.handle.queries.mark_stuck(token);
+            }
+            match action {
                 // Other queries of the tenant are not delayed, because another thread runs them.
                 Some(Action::Refuse(report)) => {
                     lock(&self.queue).add_endless(uptime, report.clone());
@@ -160,6 +181,7 @@ impl Readers {
                             if is_endless {
                                 // The replica refuses the next attempt.
                                 let reply = Reply::Retry("the same query has not ended");
+                                handle.queries.end(query.token, None);
                                 handle.on_reply(query.token, reply, query.view.position().index);
                             } else {
                                 execute_query(
@@ -178,6 +200,7 @@ impl Readers {
         };
         let mut pool = ReaderPool {
             queue: Arc::clone(&queue),
+            handle: Arc::clone(handle),
             started: 0,
             start: Box::new(start),
             readers: Vec::new(),
@@ -200,7 +223,9 @@ impl Readers {
                 query.view.position().index,
             );
         }
-        queue.push(self.handle.uptime(), query);
+        let uptime = self.handle.uptime();
+        self.handle.queries.add(query.token, uptime, query.deadline);
+        queue.push(uptime, query);
         drop(queue);
         // A full channel wakes the readers without this message.
         let _ = self.wake.try_send(());
@@ -215,22 +240,23 @@ fn execute_query(
     reader: &Reader,
     on_fault: &impl Fn(Fault),
 ) {
-    let (token, deadline, position) = (query.token, query.deadline, query.view.position());
+    let (token, position) = (query.token, query.view.position());
     let began_at = handle.uptime();
-    if began_at > deadline {
-        // The deadline has passed, so the caller no longer waits. The query is skipped in favor of
-        // queries whose callers still wait.
-        let refusal = Refusal::platform(
-            Code::DeadlineExceeded,
-            "the deadline passed before the query started",
-        );
-        return handle.on_reply(token, Reply::Refused(refusal), position.index);
+    let interrupt = handle.queries.begin(token, began_at);
+    if let Some(refusal) = interrupt.refusal() {
+        // The query is skipped in favor of queries whose callers still wait.
+        handle.queries.end(token, Some(refusal));
+        return handle.on_reply(token, Reply::Refused(refusal.clone()), position.index);
     }
+    reader.token.store(token.0, Ordering::Release);
     let recording = RecordingReads::of(&query.view);
     let space: &dyn Keyspace = if query.is_watched { &recording } else { &query.view };
     let (outcome, QueryUse { rows, has_read_time, .. }) =
-        run_query(&query, space, service, budget, &reader.running, on_fault);
-    if query.is_watched {
+        run_query(&query, space, service, budget, (&reader.running, &interrupt), on_fault);
+    let interrupted = interrupt.refusal().filter(|it| outcome.as_ref().err() == Some(*it));
+    handle.queries.end(token, interrupted);
+    // Other gateways share the watch, and an interrupted query has read only some of its rows.
+    if query.is_watched && interrupted.is_none() {
         let id = WatchId::of(
             &query.tenant,
             service.schema().info(query.method).name,
@@ -249,7 +275,7 @@ pub fn run_query(
     view: &dyn Keyspace,
     service: &dyn Service,
     budget: Budget,
-    running: &RunningRequest,
+    (running, interrupt): (&RunningRequest, &Arc<Interrupt>),
     on_fault: &impl Fn(Fault),
 ) -> (Result<Vec<u8>, Refusal>, QueryUse) {
     let Query { ref tenant, method, ref caller, ref body, now, .. } = *query;
@@ -266,12 +292,14 @@ pub fn run_query(
                 trigger: onebox_service::Trigger::None,
             };
             let outcome;
-            (outcome, used) = execute::query_and_count(service, method, body, view, &context);
+            (outcome, used) =
+                execute::query_until_interrupt(service, (method, body), view, &context, interrupt);
             running.end();
             // A replay would take the step `read` of a feature for the feature.
             if let Some(samples) =
                 query.samples.as_ref().filter(|_| service.schema().info(method).read_only)
                 && !used.is_affected_by_rules
+                && interrupt.refusal().is_none()
             {
                 let read = Unlogged { method, body, context: &context, result: &outcome };
                 samples.offer_read(service, read, query.view.position().index);

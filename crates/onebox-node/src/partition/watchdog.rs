@@ -1,4 +1,4 @@
-//! Watches the threads that run the author's code, which cannot be interrupted.
+//! Watches the threads that run the author's code. Only a query that reads rows can be interrupted.
 //!
 //! The watchdog of a partition has a thread of its own, and takes no lock that a turn holds.
 //! `onebox_replica::watchdog` decides when a request runs too long.
@@ -78,6 +78,7 @@ impl PartitionWatchdog {
                     let _ = self.scheduler.submit_internal(Input::SlowRequest(report));
                 }
             }
+            self.readers.attend_to_queries(uptime);
             idle_ticks = if was_busy { 0 } else { AWAKE_TICKS.min(idle_ticks + 1) };
             if self.readers.has_too_many_endless() {
                 tracing::error!(

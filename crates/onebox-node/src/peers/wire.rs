@@ -141,7 +141,7 @@ pub(crate) struct PeerRequest {
     pub(crate) partition: u32,
     #[prost(
         oneof = "RequestBody",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25, 26, 27, 28, 29, 30, 31, 32"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
     )]
     pub(crate) body: Option<RequestBody>,
 }
@@ -209,6 +209,9 @@ pub enum RequestBody {
     /// Reads the encrypted file of the keyring.
     #[prost(message, tag = "32")]
     Keyring(()),
+    /// Ends the read with the same number. Contains the token of its [`ReplyMessage::Running`].
+    #[prost(uint64, tag = "33")]
+    EndRead(u64),
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
@@ -326,6 +329,9 @@ pub struct ReadMessage {
     /// Absent in a build of format 3.
     #[prost(message, optional, tag = "8")]
     pub(crate) caller: Option<CallerMessage>,
+    /// The sender understands [`ReplyMessage::Running`].
+    #[prost(bool, tag = "9")]
+    pub(crate) accepts_reports: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -361,7 +367,7 @@ pub struct PeerResponse {
     /// The log time of the node that sent the response.
     #[prost(fixed64, tag = "3")]
     pub(crate) time: u64,
-    #[prost(oneof = "ReplyMessage", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
+    #[prost(oneof = "ReplyMessage", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub reply: Option<ReplyMessage>,
     #[prost(message, optional, tag = "20")]
     pub(crate) phases: Option<Phases>,
@@ -397,6 +403,9 @@ pub enum ReplyMessage {
     Status(Box<StatusMessage>),
     #[prost(message, tag = "15")]
     ApiKeys(ApiKeysMessage),
+    /// The node still works on a read, under this token. A further response follows.
+    #[prost(uint64, tag = "16")]
+    Running(u64),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -759,8 +768,8 @@ impl ReplyMessage {
             ReplyMessage::Withdrawn(()) => Reply::Withdrawn,
             ReplyMessage::Unknown(why) => Reply::Unknown(why),
             ReplyMessage::SessionGone(()) => Reply::SessionGone,
-            // Only admin clients send this request.
-            ReplyMessage::Status(_) | ReplyMessage::ApiKeys(_) => {
+            // Their receivers handle these before they decode a reply.
+            ReplyMessage::Status(_) | ReplyMessage::ApiKeys(_) | ReplyMessage::Running(_) => {
                 Reply::Retry("the leader sent an unexpected status")
             }
             ReplyMessage::RequestStatus(RequestStatusMessage { kind, method, response }) => {

@@ -20,6 +20,7 @@ use crate::directory::partition_count::folder_of;
 use crate::directory::space::{self, Space};
 use crate::machine::mutex::lock;
 use crate::partition::handle::PartitionHandle;
+use crate::partition::open_queries::Interruption;
 use crate::partitions::Partitions;
 
 /// A value of a partition, with its name and its description.
@@ -111,6 +112,29 @@ impl NodeMetrics {
     }
 }
 
+fn encode_queries(
+    handles: &[&Arc<PartitionHandle>],
+    encoder: &mut DescriptorEncoder,
+) -> Result<(), fmt::Error> {
+    let about = "Queries that run or wait for a thread";
+    let mut metric = encoder.encode_descriptor("queries_open", about, None, MetricType::Gauge)?;
+    for handle in handles {
+        metric.encode_family(&label(handle))?.encode_gauge(&(handle.queries.count() as u64))?;
+    }
+    let about = "Queries that were ended early: `time_limit`, `deadline` or `caller_gone`";
+    let mut metric =
+        encoder.encode_descriptor("queries_interrupted", about, None, MetricType::Counter)?;
+    for handle in handles {
+        for cause in Interruption::ALL {
+            let [partition] = label(handle);
+            let labels = [partition, ("cause", cause.name().to_owned())];
+            let count = ConstCounter::new(handle.queries.interrupted(cause));
+            count.encode(metric.encode_family(&labels)?)?;
+        }
+    }
+    Ok(())
+}
+
 impl Collector for NodeMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
         let handles: Vec<_> = self.partitions.all().filter(|it| !it.is_vacant()).collect();
@@ -133,6 +157,7 @@ impl Collector for NodeMetrics {
             metric.encode_family(labels)?.encode_gauge(&(status.commit_micros as f64 / 1e6))?;
         }
         self.encode_health(&mut encoder)?;
+        encode_queries(&handles, &mut encoder)?;
         for (name, about) in census::gauges() {
             let mut metric = encoder.encode_descriptor(name, about, None, MetricType::Gauge)?;
             for handle in &handles {

@@ -301,6 +301,7 @@ impl Acceptor for WaitingNodeHandler {
             Some(
                 RequestBody::Attempt(_)
                 | RequestBody::Read(_)
+                | RequestBody::EndRead(_)
                 | RequestBody::RequestStatus(_)
                 | RequestBody::AdminCommand(_)
                 | RequestBody::SlowRequest(_)

@@ -14,8 +14,9 @@ use onebox_service::mutant::mutant;
 use onebox_service::{TenantId, Time};
 
 use crate::limits::{
-    BLOCKED_AFTER, BLOCKED_COMPUTES_MAX, REPORT_INTERVAL, REQUEST_HELD_AFTER_HEARTBEATS,
-    REQUEST_HELD_AFTER_MAX, REQUEST_REFUSED_AFTER, REQUEST_REFUSED_FOR, REQUEST_RESTART_AFTER,
+    BLOCKED_AFTER, BLOCKED_COMPUTES_MAX, QUERY_REFUSED_AFTER, QUERY_TIME_MAX, REPORT_INTERVAL,
+    REQUEST_HELD_AFTER_HEARTBEATS, REQUEST_HELD_AFTER_MAX, REQUEST_REFUSED_AFTER,
+    REQUEST_REFUSED_FOR, REQUEST_RESTART_AFTER,
 };
 use crate::protocol::peer::PeerMessage;
 use crate::protocol::slow_requests::{SlowRequest, hash_body};
@@ -149,6 +150,8 @@ pub enum Action {
 pub struct Watchdog {
     /// Microseconds after which the request is reported.
     held_after: u64,
+    /// The host can interrupt the requests of the thread.
+    watches_queries: bool,
     /// The counters of the [`RunningRequest`] at the last tick.
     changes: u64,
     turns: u64,
@@ -170,6 +173,8 @@ struct WorkTime {
     /// The time since the work has last made progress, and the value of `computed` then.
     waiting_for: u64,
     computed_before_wait: u64,
+    /// The value of `computed` at the tick that found a query over its time.
+    interrupted_at: Option<u64>,
     /// The time since the work has reached its limit.
     endless_for: Option<u64>,
 }
@@ -188,7 +193,18 @@ impl WorkTime {
             self.waiting_for = 0;
             self.computed_before_wait = self.computed;
         }
-        if self.computed >= REQUEST_REFUSED_AFTER {
+    }
+
+    fn check_limits(&mut self, passed: u64, is_query: bool) {
+        // A query gets its further time after the interrupt, however late that tick was.
+        if is_query && self.computed >= QUERY_TIME_MAX {
+            self.interrupted_at.get_or_insert(self.computed);
+        }
+        let is_endless = match is_query {
+            true => self.interrupted_at.is_some_and(|at| self.computed >= at + QUERY_REFUSED_AFTER),
+            false => self.computed >= REQUEST_REFUSED_AFTER,
+        };
+        if is_endless {
             self.endless_for = Some(self.endless_for.map_or(0, |before| before + passed));
         }
     }
@@ -200,6 +216,7 @@ impl Watchdog {
         let held_after = (REQUEST_HELD_AFTER_HEARTBEATS * heartbeat).min(REQUEST_HELD_AFTER_MAX);
         Watchdog {
             held_after,
+            watches_queries: false,
             changes: 0,
             turns: 0,
             is_turn_long: false,
@@ -209,13 +226,24 @@ impl Watchdog {
         }
     }
 
+    /// Creates a watchdog for a thread that runs queries. It refuses only a query that continues
+    /// after [`is_over_time`](Self::is_over_time).
+    pub fn of_queries(heartbeat: u64) -> Watchdog {
+        Watchdog { watches_queries: true, ..Watchdog::new(heartbeat) }
+    }
+
+    /// Returns true if the host must interrupt the query that the last tick has seen.
+    pub fn is_over_time(&self) -> bool {
+        self.work.interrupted_at.is_some()
+    }
+
     /// Returns the interval at which the host must call [`tick`](Self::tick), in microseconds.
     pub fn tick_interval(&self) -> u64 {
         self.held_after / 4
     }
 
     /// Returns true if the work has not used the processor for a while.
-    fn is_blocked(&self) -> bool {
+    pub fn is_blocked(&self) -> bool {
         self.work.waiting_for >= BLOCKED_AFTER
     }
 
@@ -264,6 +292,7 @@ impl Watchdog {
         let before = self.work.running_for;
         let was_refused = self.work.endless_for.is_some();
         self.work.add(passed.min(TICK_TIME_MAX), self.tick_interval(), processor());
+        self.work.check_limits(passed.min(TICK_TIME_MAX), self.watches_queries);
         let WorkTime { running_for, endless_for, .. } = self.work;
         if endless_for >= Some(REQUEST_RESTART_AFTER - REQUEST_REFUSED_AFTER) {
             return self.reported.take().map(Action::Restart);
@@ -332,6 +361,25 @@ mod tests {
         assert_eq!(actions(1_000, &running), expected);
         running.end();
         assert!(actions(1_000, &running).is_empty());
+    }
+
+    #[test]
+    fn a_query_is_refused_only_if_it_continues_after_its_interrupt() {
+        let (running, mut watchdog) = (RunningRequest::default(), Watchdog::of_queries(HEARTBEAT));
+        running.begin("acme", "List", b"body", None);
+        let mut uptime = 0;
+        let mut tick = |computed| {
+            uptime += 50_000;
+            let action = watchdog.tick(uptime, &running, || Some(computed));
+            (watchdog.is_over_time(), matches!(action, Some(Action::Refuse(_))))
+        };
+        for computed in [0, 0, QUERY_TIME_MAX - 1] {
+            assert_eq!(tick(computed), (false, false));
+        }
+        let late = 5 * QUERY_TIME_MAX;
+        assert_eq!(tick(late), (true, false));
+        assert_eq!(tick(late + QUERY_REFUSED_AFTER - 1), (true, false));
+        assert_eq!(tick(late + QUERY_REFUSED_AFTER), (true, true));
     }
 
     #[test]

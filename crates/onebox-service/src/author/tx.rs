@@ -8,9 +8,10 @@
 //! The methods of [`Tx`] for [timers](crate::timer), [messages](crate::delivery::message)
 //! and [canvases](crate::canvas) are in the files of these capabilities.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
+use std::sync::Arc;
 
 use crate::author::added_index::AddedIndex;
 use crate::author::causes::{Causes, Places};
@@ -24,6 +25,7 @@ use crate::storage::row_numbers::ID_COUNTER;
 use crate::storage::version::{self, FIRST_VERSION};
 use crate::values::budget::{Meter, MethodLimits, Resource};
 use crate::values::failure::{Abort, Failure, or_abort};
+use crate::values::interrupt::Interrupt;
 use crate::{
     Apply, Caller, EventId, Fault, Keyspace, KeyspaceMut, Outcome, Refusal, TenantId, Time,
 };
@@ -120,6 +122,8 @@ pub(crate) struct Access {
     /// The counted and selected rows of all scans.
     skimmed_rows: Cell<usize>,
     meter: Meter,
+    /// Only a query has one.
+    interrupt: OnceCell<Arc<Interrupt>>,
     /// The active version of `apply`. `None` until the request reads it. The version cannot change
     /// during a request.
     version: Cell<Option<u32>>,
@@ -157,6 +161,7 @@ impl Access {
             page_ahead: Cell::new(None),
             skimmed_rows: Cell::new(0),
             meter,
+            interrupt: OnceCell::new(),
             version: Cell::new(version),
             newest_event: Cell::new((FIRST_VERSION, EventId(0))),
             buffers: RefCell::new(Buffers {
@@ -174,6 +179,11 @@ impl Access {
     /// See [`Meter::restrict`].
     pub(crate) fn restrict(&self, limits: &'static MethodLimits) {
         self.meter.restrict(limits);
+    }
+
+    /// Ends the request at its first charge after the interrupt is raised.
+    pub(crate) fn obey(&self, interrupt: &Arc<Interrupt>) {
+        self.interrupt.get_or_init(|| Arc::clone(interrupt));
     }
 
     /// Notes the next keys that the request reads or writes, up to this number.
@@ -202,6 +212,9 @@ impl Access {
     pub(crate) fn charge(&self, resource: Resource, amount: usize) {
         if let Err(refusal) = self.meter.charge(resource, amount) {
             abort_with(refusal);
+        }
+        if let Some(refusal) = self.interrupt.get().and_then(|it| it.refusal()) {
+            abort_with(refusal.clone());
         }
     }
 

@@ -15,12 +15,14 @@ use onebox_node::access::authentication::Authentication;
 use onebox_node::access::client_ids::{ClientIds, Position, write_position};
 use onebox_node::machine::clocks::Clocks;
 use onebox_node::partition::handle::READ_ID_PREFIX;
+use onebox_node::partition::open_queries::Interruption;
 use onebox_node::partition::queries::run_query;
 use onebox_node::partitions::redirects;
 use onebox_replica::capabilities::api_keys::{self, ApiKey};
 use onebox_replica::capabilities::timelines;
 use onebox_replica::{EndedTimelines, Query, TimelineId, Token, absent_tenant};
 use onebox_service::delivery::EventsPage;
+use onebox_service::execute::Interrupt;
 use onebox_service::function::registry;
 use onebox_service::function::services::Serving;
 use onebox_service::pushed::Pushed;
@@ -178,6 +180,16 @@ fn publish_active(pushed: &dyn Pushed, view: &View) -> Result<(), String> {
     pushed.publish(&registry::code(view, id).map_err(|fault| fault.to_string())?, at)
 }
 
+/// Ends a query when its future is dropped: at the deadline, or when the client disconnects.
+#[derive(Default)]
+struct AwaitedQuery(Arc<Interrupt>);
+
+impl Drop for AwaitedQuery {
+    fn drop(&mut self) {
+        Interruption::CallerGone.raise(&self.0);
+    }
+}
+
 impl Reads {
     async fn read(&self, call: Call) -> Result<Answer, Refusal> {
         let Call { tenant, method, caller, body, consistency, .. } = call;
@@ -189,6 +201,8 @@ impl Reads {
         };
         let permit = Arc::clone(&self.threads).acquire_owned().await;
         let reads = self.clone();
+        let awaited = AwaitedQuery::default();
+        let interrupt = Arc::clone(&awaited.0);
         let query = erased::spawn_blocking(move || {
             let _permit = permit;
             let partition = reads.partition_of(&tenant, at_least).map_err(unavailable)?;
@@ -216,7 +230,7 @@ impl Reads {
                 &query.view,
                 &*reads.service,
                 reads.budget,
-                &Default::default(),
+                (&Default::default(), &interrupt),
                 &log,
             )
             .0;

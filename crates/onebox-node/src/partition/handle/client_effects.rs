@@ -165,8 +165,17 @@ impl PartitionHandle {
             };
             let rerun = consistency == Consistency::Rerun;
             let caller = Some(caller.into());
-            let message =
-                ReadMessage { tenant, method, caller, body, at_least, timeout, any_replica, rerun };
+            let message = ReadMessage {
+                tenant,
+                method,
+                caller,
+                body,
+                at_least,
+                timeout,
+                any_replica,
+                rerun,
+                accepts_reports: true,
+            };
             self.send_request(to, number, RequestBody::Read(message))
         };
         let Err(reply) = sent else { return Vec::new() };

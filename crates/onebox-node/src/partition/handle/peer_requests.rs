@@ -29,7 +29,7 @@ impl PartitionHandle {
     }
 
     /// Handles a request from another node or an admin client.
-    pub(crate) fn handle_request(&self, responder: Responder, request: PeerRequest) {
+    pub(crate) fn handle_request(&self, mut responder: Responder, request: PeerRequest) {
         if let Some(RequestBody::Command(command)) = &request.body
             && let Some(reply) = self.inspect_vacant_key(command)
         {
@@ -40,8 +40,10 @@ impl PartitionHandle {
                 Ok(Input::Attempt(token, attempt.attempt(&**self.service())?))
             }),
             Some(RequestBody::Read(read)) => {
+                responder.accepts_reports = read.accepts_reports;
                 self.submit_for_peer(responder, |token| self.read_input(token, read))
             }
+            Some(RequestBody::EndRead(token)) => self.end_read(&responder, Token(token)),
             Some(RequestBody::RequestStatus(id)) => self.submit_for_peer(responder, |token| {
                 Ok(Input::RequestStatus(token, id.id(), id.tenant))
             }),
@@ -152,8 +154,9 @@ impl PartitionHandle {
     }
 
     fn read_input(&self, token: Token, read: ReadMessage) -> Result<Input, Reply> {
-        let ReadMessage { tenant, method, body, at_least, timeout, any_replica, rerun, caller } =
-            read;
+        let ReadMessage {
+            tenant, method, body, at_least, timeout, any_replica, rerun, caller, ..
+        } = read;
         let caller = caller.map_or_else(onebox_service::Caller::withheld, Into::into);
         let method = wire::find_method(&**self.service(), &method)?;
         let deadline = self.uptime().saturating_add(timeout);
@@ -293,6 +296,9 @@ impl PartitionHandle {
     pub(crate) fn handle_response(&self, node: u64, response: PeerResponse) {
         lock(&self.requests).client.observe_log_time(Time(response.time));
         let PeerResponse { number, at, reply, phases, .. } = response;
+        if let Some(ReplyMessage::Running(token)) = reply {
+            return self.handle_running_read(node, number, token);
+        }
         self.remote_published.fetch_max(at, Ordering::AcqRel);
         match reply.map(|reply| reply.decode(self.schema())) {
             Some(Ok(reply)) => {
