@@ -90,6 +90,17 @@ pub fn owner<'r>(reader: &Reader<'r>) -> Outcome<&'r str> {
     Ok(&caller.name)
 }
 
+/// Checks a field by which a declared `get` or `list` selects.
+///
+/// # Errors
+/// The request omits the field, and would thus select no row.
+pub fn require_filter<T>(name: &str, value: Option<&T>) -> Outcome<()> {
+    value.map(drop).ok_or_else(|| {
+        let message = format!("the request lacks `{name}`, which selects the rows; set this field");
+        Refusal::platform(Code::InvalidArgument, message)
+    })
+}
+
 /// Returns the row of a declared `get`.
 ///
 /// # Errors

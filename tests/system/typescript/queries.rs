@@ -61,6 +61,12 @@ fn check_reads(test: &str, binary: &str) {
     );
     assert_eq!(saved["ids"], json!([1, 2, 3, 4]));
     assert_eq!(read_all(&server, "/add", None), json!([[2, 3, 4], "3", "4000000000"]));
+    let of_rank = |query| server.connect().request(&Request::get(format!("/of-rank{query}")));
+    assert_eq!(of_rank("?rank=-7").json()["things"][0]["id"], 1);
+    assert_eq!(of_rank("?rank=0").json()["things"], json!([]));
+    let omitted = of_rank("");
+    assert_eq!(omitted.code(), "INVALID_ARGUMENT");
+    assert!(omitted.to_string().contains("the request lacks `rank`"), "{omitted}");
     let check = |tag, expected: Value| {
         ["/find", "/add"].map(|it| assert_eq!(read_all(&server, it, Some(tag)), expected, "{it}"))
     };

@@ -3,6 +3,7 @@
 use super::tables::{indexed_value, tuple};
 use crate::model::declared::{self, Declared};
 use crate::model::{Model, names};
+use crate::public_names::PublicName;
 
 pub(crate) fn text(model: &Model) -> String {
     let queries = model.methods.iter().filter_map(|method| {
@@ -17,10 +18,11 @@ pub(crate) fn text(model: &Model) -> String {
             "impl onebox_private::Query for {name} {{\n\
              fn run(reader: &onebox_private::Reader<'_>, request: Self::Request) -> \
              onebox_private::Outcome<Self::Response> {{\n\
-             {owner}let table = onebox_private::Table::<{row}>::new(reader);\n{check}{body}\n}}\n\
+             {owner}{required}let table = onebox_private::Table::<{row}>::new(reader);\n{check}{body}\n}}\n\
              fn specs() -> ::std::vec::Vec<onebox_private::Spec> {{ ::std::vec::Vec::new() }}\n}}\n",
             name = model.rust_path(method.descriptor.full_name()),
             row = model.rust_path(declared.table.row.full_name()),
+            required = required_text(&declared),
             check = index_check_text(&declared),
         ))
     });
@@ -53,6 +55,13 @@ fn sql_text(model: &Model) -> String {
              SCHEMA.descriptors, SCHEMA.service));\n"
         ),
     }
+}
+
+fn required_text(declared: &Declared<'_>) -> String {
+    String::from_iter(declared.required.iter().map(|field| {
+        let (name, public) = (names::field(field.name()), field.public_name());
+        format!("onebox_private::require_filter({public:?}, request.{name}.as_ref())?;\n")
+    }))
 }
 
 /// Refuses requests until an added index is complete. A read before its version would panic.

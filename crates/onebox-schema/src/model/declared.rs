@@ -19,6 +19,8 @@ pub struct Declared<'m> {
     pub index: usize,
     /// The first fields of the index, whose values the request and the caller provide.
     pub selected: &'m [KeyField],
+    /// The selecting fields that a request can omit. An absent value would select no row.
+    pub required: Vec<FieldDescriptor>,
     /// The remaining fields of the index.
     others: &'m [KeyField],
     /// The row, or a message with some of its fields.
@@ -55,7 +57,19 @@ pub fn read<'m>(model: &'m Model, method: &Method) -> Result<Option<Declared<'m>
     };
     let item = item_field.as_ref().and_then(|it| it.kind().as_message().cloned());
     let item = item.unwrap_or_else(|| response.clone());
-    Ok(Some(Declared { is_list, options, table, index, selected, others, item, item_field }))
+    let filters = selected.iter().filter_map(|it| request.get_field_by_name(&it.name));
+    let required = filters.filter(FieldDescriptor::supports_presence).collect();
+    Ok(Some(Declared {
+        is_list,
+        options,
+        table,
+        index,
+        selected,
+        required,
+        others,
+        item,
+        item_field,
+    }))
 }
 
 fn check_one(model: &Model, method: &Method) -> Result<(), String> {

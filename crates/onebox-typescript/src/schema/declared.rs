@@ -17,6 +17,8 @@ pub(crate) struct Declared {
     direction: Option<Direction>,
     /// The names of fields.
     selected: Vec<String>,
+    /// Those of them that a request must set.
+    required: Vec<String>,
     owner: Option<String>,
     hidden: Vec<String>,
     item: ShapeRef,
@@ -38,6 +40,7 @@ impl Declared {
             index: declared.index as u32,
             direction: declared.is_list.then_some(direction),
             selected: declared.selected.iter().map(|field| field.name.clone()).collect(),
+            required: declared.required.iter().map(|field| field.name().to_owned()).collect(),
             owner: Some(declared.options.owner).filter(|name| !name.is_empty()),
             hidden: declared.options.hidden,
             item: shapes.of(&declared.item),
@@ -55,6 +58,10 @@ impl Declared {
         let (shape, name) = (table.layout.row, table.info.name);
         let caller = self.owner.as_ref().map(|_| onebox::private::owner(reader)).transpose()?;
         let caller = Value::Text(caller.unwrap_or_default().to_owned());
+        for position in self.required.iter().map(|name| method.request.position(name)) {
+            let value = Some(&request[position]).filter(|it| !matches!(it, Value::Absent));
+            onebox::private::require_filter(&method.request.fields[position].public_name, value)?;
+        }
         if !untyped::is_complete(reader, table.info, self.index) {
             let message = format!("an index of table {name} is still being filled; retry later");
             return Err(Refusal::platform(Code::Unavailable, message));
