@@ -13,7 +13,6 @@ pub(crate) mod failure;
 pub mod fault;
 pub mod identifiers;
 pub(crate) mod interrupt;
-pub mod money;
 pub mod prost_with_text;
 pub(crate) mod reason;
 pub mod refusal;
