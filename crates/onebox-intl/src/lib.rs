@@ -4,6 +4,7 @@
 //! Invariant: a result depends only on its lookup and on the data in this build. Bundles and journals
 //! store results by the text of their lookups, so both keep their form in later releases.
 
+mod collation;
 mod dates;
 mod digits;
 mod locales;
@@ -14,6 +15,8 @@ mod zones;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+pub use self::collation::Collator;
 
 /// The text of an error becomes a `RangeError` of the script.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -31,6 +34,8 @@ enum Lookup {
     Plural(phrases::Plural),
     RelativeTime(phrases::RelativeTime),
     List(phrases::List),
+    Collator(collation::Settings),
+    Compare(collation::Settings, String, String),
 }
 
 /// Executes a lookup in JSON. Returns `{"value": …}` or `{"error": "…"}`.
@@ -54,5 +59,7 @@ fn execute(lookup: &str) -> Result<Value> {
         Lookup::Plural(plural) => plural.select(),
         Lookup::RelativeTime(time) => Ok(json!(time.format()?)),
         Lookup::List(list) => Ok(json!(list.format()?)),
+        Lookup::Collator(settings) => settings.resolve(),
+        Lookup::Compare(settings, one, other) => Ok((settings.compare(&one, &other)? as i8).into()),
     }
 }

@@ -1,6 +1,7 @@
 //! Names the lines of a script that would not behave as in Node.
 
 mod built_ins;
+mod text_order;
 mod variables;
 mod workflows;
 
@@ -57,6 +58,7 @@ pub fn check_code(script: &str, map: &SourceMap) -> Result<Vec<Finding>, SyntaxE
     analyze(script, map, |script| {
         let phases = Phases::of(script);
         let mut findings = built_ins::check(script, &phases);
+        findings.extend(text_order::check(script, &phases));
         findings.extend(variables::changed_by_requests(script, &phases));
         findings
     })

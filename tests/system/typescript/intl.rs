@@ -10,11 +10,12 @@ use serde_json::json;
 use test_harness::Server;
 
 use super::shop::{SOURCE, Shop};
-use super::{Project, run};
+use super::{Project, check_error, run};
 use crate::setup::client::{Request, text};
 use crate::turn;
 
-const GROUPS: &str = "zones digits methods en-US en-GB de-DE fr-FR es-ES it-IT nl-NL pt-BR ja-JP";
+const GROUPS: &str =
+    "zones digits methods orders en-US en-GB de-DE fr-FR es-ES it-IT nl-NL pt-BR ja-JP";
 
 /// Evaluates the name in a request, and refuses with the result.
 const SCRIPT: &str = r##"import { apply, feature, refuse } from "#onebox";
@@ -34,7 +35,7 @@ const cases = {
   notation: () => (1).toLocaleString("en", { notation: "scientific" }),
   digits: () => (10n ** 1000n).toLocaleString(),
   bytes: () => new Intl.ListFormat().format(["a".repeat(70_000)]),
-  order: () => "a".localeCompare("b", "sv"),
+  search: () => "a".localeCompare("b", "sv", { usage: "search" }),
 };
 feature(AddItem, (tx, { name }) => refuse("ABORTED", cases[name]?.(tx) ?? results(name).join("\n")));
 apply(ItemAdded, (rows, { name: timeZone }) => {
@@ -83,7 +84,7 @@ fn results_are_those_of_node_and_other_options_throw_by_name() {
         ("notation", "the option notation cannot be scientific"),
         ("digits", "has more than 1000 digits"),
         ("bytes", "the arguments of Intl exceed 65536 bytes"),
-        ("order", "does not support localeCompare with a locale"),
+        ("search", "the option usage cannot be search"),
     ] {
         let result = evaluate(&server, name);
         assert!(result.contains(expected), "{name}: {result}");
@@ -128,6 +129,35 @@ fn a_journal_keeps_lookups_but_not_all_of_a_large_transaction() {
         entry.replace(|it: char| !it.is_ascii_digit(), "").parse::<usize>().unwrap()
     });
     assert!(none < limit && limit == more, "{none}, {limit} and {more} bytes");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
+fn code_that_runs_again_keeps_its_order_of_texts() {
+    let _turn = turn();
+    let workflow = r#"
+        flow.transact("note", (tx) => { tx.record(Noted, { text: `feature:${plain()}` }); });
+        const text = `${TOP} ${plain()} ${"a".localeCompare("Z", "de")}`;
+        await flow.signal(Noted);
+        return { text };"#;
+    let project = Shop::project("intl-order", workflow);
+    let plain = r#"const plain = () => Math.sign("a".localeCompare("Z"));"#;
+    let top = r#"const TOP = [plain(), new Intl.Collator().compare("a", "Z")].join(" ");"#;
+    project.edit(SOURCE, "const IS_BROKEN", &format!("{plain}\n{top}\nconst IS_BROKEN"));
+    project.edit(SOURCE, "} ${text}`", "} ${text} apply:${plain()}`");
+    project.edit(SOURCE, "(rows, { text }) => {", "(rows, { text }) => { if (!text) return;");
+    check_error(project.run("check"), "localeCompare compares code points at the top level");
+
+    // The script now is as that of a stored bundle, which no check has seen.
+    project.edit(SOURCE, plain, &format!("{plain} // onebox-allow-change"));
+    let shop = Shop::serve("intl-order", project);
+    let run = shop.order("");
+    let shown = shop.run(&format!("workflows show {run}")).unwrap();
+    assert!(shown.contains("lookups"), "{shown}");
+    shop.decide(&run, &["go"]);
+    assert_eq!(shop.result(&run), "1 -1 1 -1");
+    let notes = shop.server.connect().succeed(&Request::get("/notes"));
+    assert_eq!(notes["text"], "feature:-1 apply:1");
 }
 
 #[test]

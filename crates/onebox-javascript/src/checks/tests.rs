@@ -35,6 +35,26 @@ fn an_error_names_the_line_the_variable_and_the_remedy() {
 }
 
 #[test]
+fn locale_compare_is_found_where_it_compares_code_points() {
+    check(
+        check_code,
+        "var shared = (a, b) => a.localeCompare(b); // found
+        var sorted = (list) => list.toSorted(shared);
+        var byName = (a, b) => a.name.localeCompare(b.name);
+        var NAMES = ['b', 'A'].sort((a, b) => a.localeCompare(b)); // found
+        var GERMAN = ['b', 'A'].sort((a, b) => a.localeCompare(b, 'de'));
+        query(A, (_, list) => [sorted(list), list.sort.apply(list, [byName])]);
+        apply(B, (rows, list) => rows.put(sorted(list)));
+        convert(C, (old) => old.a?.localeCompare(old.b)); // found
+        workflow(D, (flow, list) => {
+          flow.transact('sort', () => list.toSorted(byName));
+          list[0].localeCompare(list[1], 'en');
+          return list[0].localeCompare(list[1]); // found
+        });",
+    );
+}
+
+#[test]
 fn each_kind_of_change_of_a_module_is_found() {
     check(
         check_code,

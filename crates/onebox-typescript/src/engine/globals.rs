@@ -21,6 +21,7 @@ const MODULES: &[(&str, &str)] = &[
     ("encoding", include_str!("globals/encoding.js")),
     ("exception", include_str!("globals/exception.js")),
     ("intl", include_str!("globals/intl.js")),
+    ("intl_collator", include_str!("globals/intl_collator.js")),
     ("intl_dates", include_str!("globals/intl_dates.js")),
     ("intl_digits", include_str!("globals/intl_digits.js")),
     ("intl_locale", include_str!("globals/intl_locale.js")),

@@ -103,6 +103,7 @@ impl Session {
                               value in a feature, and record it in the event";
                 self.look_up(scope, &arguments[0])?.map_or_else(|| cannot(action), Ok)
             }
+            (Compare, scope) => self.compare_texts(scope, arguments),
             (CheckDate, Scope::Apply(rows)) => self.check_date(&arguments[0], || rows.version()),
             (CheckDate, Scope::Compaction(stream)) => {
                 self.check_date(&arguments[0], || stream.version())

@@ -186,8 +186,10 @@ impl Program {
             machine.keep_shapes(names.iter().map(|it| operation::of_property(*it)))?;
         }
         self.schema.tables.iter().try_for_each(|it| session.add_template(&it.layout.row))?;
+        session.is_starting.set(true);
         run(&script.bytecode)?;
         session.run_jobs(&mut Scope::TopLevel)?;
+        session.is_starting.set(false);
         session.helper(Entry::Finish, [])?.items()?.map(|item| session.text(&item?)).collect()
     }
 }

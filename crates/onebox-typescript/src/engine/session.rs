@@ -7,6 +7,7 @@ use std::panic::resume_unwind;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use onebox_intl::Collator;
 use onebox_quickjs::{Cause, Machine, Stopped, Value as Js};
 use onebox_service::{Code, Outcome, Read, Refusal, Rows, Tx, untyped};
 
@@ -54,6 +55,10 @@ pub(crate) struct Session {
     pub(super) shows_handles: Cell<bool>,
     /// Present while the messages for the script have the shapes of another version.
     pub(super) other_schema: Cell<Option<&'static LoadedSchema>>,
+    /// True while the top level of the script runs. Specs have the same scope.
+    pub(super) is_starting: Cell<bool>,
+    /// The collator of the last comparison.
+    pub(super) collator: Cell<Option<Box<Collator>>>,
 }
 
 impl Session {
@@ -77,6 +82,8 @@ impl Session {
             flow: RefCell::default(),
             shows_handles: Cell::default(),
             other_schema: Cell::default(),
+            is_starting: Cell::default(),
+            collator: Cell::default(),
         })
     }
 

@@ -135,13 +135,38 @@ function methods() {
   });
 }
 
+const WORDS = `Zebra Äpfel Zoe anna Anna Birne Émile emile apricot Aerger Ärger Azur Öl Ol Åke Aal
+  chata hora cena ñu nube oso ısı Isı isi İsi Straße strasse a-b ab a_b 10 9 a10 a9 côte coté ёж еж
+  Яр άλφα 北京 上海 あ ア 가 😀 e\u0301 \u00e9`.split(/\s+/);
+
+function orders() {
+  const tags = "en de sv da cs es tr fr-CA ru zh ja ko th de-u-co-phonebk en-u-kn en-u-kf-upper";
+  const options = [
+    ...["base", "accent", "case"].map((sensitivity) => ({ sensitivity })),
+    ...[{ numeric: true }, { caseFirst: "upper" }, { ignorePunctuation: true }],
+    ...[{ collation: "phonebk" }, { collation: "pinyin" }, { sensitivity: "none" }],
+  ];
+  const all = [...tags.split(" ").map((it) => [it]), ...options.map((it) => ["de", it])];
+  const sortedBy = (compare) => WORDS.toSorted(compare).join(" ");
+  return [
+    ["plain", () => sortedBy((a, b) => a.localeCompare(b))],
+    ["values", () => ["b", "a", "A", 1, undefined, "\ud800"].map((it) => "a".localeCompare(it))],
+    ["null", () => String.prototype.localeCompare.call(null, "a")],
+    ...all.flatMap((values) => [
+      [["sort", values], () => sortedBy(new Intl.Collator(...values).compare)],
+      [["pair", values], () => ["A", "ä", "z"].map((it) => "ä".localeCompare(it, ...values))],
+      [["options", values], () => sorted(Intl.Collator(...values).resolvedOptions())],
+    ]),
+  ];
+}
+
 /**
  * Returns one line for each sample of a group, which is a locale or the name of a function.
  * `GROUP/0` to `GROUP/7` select an eighth, which fits into one request of a debug build.
  */
 export function results(selection) {
   const [group, eighth] = selection.split("/");
-  const all = [...({ zones, digits, methods }[group]?.() ?? ofLocale(group))];
+  const all = [...({ zones, digits, methods, orders }[group]?.() ?? ofLocale(group))];
   const samples = all.filter((_, at) => !eighth || Math.floor((8 * at) / all.length) === +eighth);
   return samples.map(([name, run]) => {
     const label = `${group} ${JSON.stringify(name).replaceAll('"', "")}`;

@@ -17,6 +17,7 @@ const Intl = {
 };
 
 for (const [name, module] of Object.entries({
+  Collator: "intl_collator",
   DateTimeFormat: "intl_dates",
   ListFormat: "intl_phrases",
   Locale: "intl_locale",
@@ -39,10 +40,7 @@ for (const [name, module] of Object.entries({
  * @param {Foreign} value @param {Foreign[]} values
  */
 function callLocalized(name, original, value, values) {
-  if (name === "localeCompare") {
-    if (values[1] === undefined && values[2] === undefined) return original.call(value, values[0]);
-    unsupported("localeCompare with a locale or options", "sort in the client");
-  }
+  if (name === "localeCompare") return load("intl_collator").localeCompare(original, value, values);
   if (value instanceof Date) return load("intl_dates").formatDate(name, value, ...values);
   if (Array.isArray(value)) return value.map((it) => it?.toLocaleString(...values)).join();
   if (name === "toLocaleString") return load("intl_numbers").NumberFormat(...values).format(value);

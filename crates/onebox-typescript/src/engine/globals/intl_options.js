@@ -90,7 +90,7 @@ function resolveLocale(locales, options, names = []) {
   const tag = joinTag(base, { nu });
   const { numberingSystem } = !nu || nu === found.numberingSystem ? found : describe(tag);
   if (nu && nu !== numberingSystem) unsupported(`the numberingSystem ${nu}`);
-  return { locale: joinTag(base, kept), base, tag, calendar, hourCycle, numberingSystem };
+  return { locale: joinTag(base, kept), base, inTag, tag, calendar, hourCycle, numberingSystem };
 }
 
 /** @param {string[][]} pairs */

@@ -5,11 +5,11 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use onebox_intl::look_up;
+use onebox_intl::{Collator, look_up};
 use onebox_quickjs::{Stopped, Value as Js};
 use onebox_service::workflow::untyped::Lookups;
 
-use crate::engine::host::Scope;
+use crate::engine::host::{Arguments, Scope};
 use crate::engine::program::Program;
 use crate::engine::session::Session;
 use crate::limits::{LOOKUP_BYTES_MAX, TRANSACTION_LOOKUPS_MAX};
@@ -43,6 +43,36 @@ impl Session {
         };
         self.machine().string(&result).map(Some)
     }
+
+    /// Compares two texts with the settings of a collator, and stores nothing. Returns `undefined` in
+    /// code that runs again, and for invalid settings.
+    pub(in crate::engine) fn compare_texts<'m>(
+        &'m self,
+        scope: &Scope<'_, '_>,
+        [settings, one, other, ..]: &Arguments<'m>,
+    ) -> Result<Js<'m>, Stopped> {
+        let runs_again = match scope {
+            Scope::Apply(_) | Scope::Conversion | Scope::Compaction(_) | Scope::Workflow(_) => true,
+            Scope::TopLevel => self.is_starting.get(),
+            Scope::Feature(_)
+            | Scope::Query(_)
+            | Scope::Prepare(..)
+            | Scope::Finish(_)
+            | Scope::Workload(_) => false,
+        };
+        if runs_again {
+            return Ok(self.machine().undefined());
+        }
+        let collator = self.with_text(settings, |settings| {
+            let last = self.collator.take().filter(|it| it.settings() == settings);
+            last.or_else(|| Collator::new(settings).map(Box::new))
+        })?;
+        let Some(collator) = collator else { return Ok(self.machine().undefined()) };
+        let one = self.text(one)?;
+        let order = self.with_text(other, |other| collator.compare(&one, other))?;
+        self.collator.set(Some(collator));
+        Ok(self.machine().number((order as i8).into()))
+    }
 }
 
 impl Program {
@@ -52,7 +82,7 @@ impl Program {
 
     /// Runs the top level of a script that may use `Intl`, and returns its lookups for the bundle.
     pub(crate) fn record_lookups(self: &Arc<Self>) -> Vec<u8> {
-        if ["Intl", "toLocale"].iter().any(|name| self.script.contains(name)) {
+        if ["Intl", "toLocale", "localeCompare"].iter().any(|name| self.script.contains(name)) {
             // The verb reports a failure when it runs the script.
             let _ = self.missing_code();
         }
