@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"onebox/operator/author/forms"
@@ -127,7 +128,7 @@ func (e *execution) Settle(condition func() error) (violation error) {
 func (e *execution) idle() error {
 	var work struct {
 		Timers   []struct{ Due *time.Time }
-		Calls    []any
+		Calls    []forms.WaitingCall
 		Outboxes []struct{ Waiting json.Number }
 	}
 	for _, route := range []string{"admin/outside-calls", "messages", "admin/timers"} {
@@ -146,5 +147,12 @@ func (e *execution) idle() error {
 			return fmt.Errorf("%s messages wait", outbox.Waiting)
 		}
 	}
-	return report.Expect(len(work.Calls) == 0, "these calls wait: %v", work.Calls)
+	for _, call := range work.Calls {
+		// No restore loses a signal of the runs that call this provider, but onebox cannot know that.
+		if e.restores > 0 && call.Endpoint == "provider" && call.IsParked &&
+			strings.Contains(call.Error, "for another row or person") {
+			e.operate("outside-calls retry", call.Endpoint, call.Number, "--tenant", e.tenant)
+		}
+	}
+	return report.Expect(len(work.Calls) == 0, "these calls wait: %+v", work.Calls)
 }

@@ -33,9 +33,9 @@ type Payment struct{ Charges, Refunds, Cents int }
 
 // WaitingCall is an outside call without a result.
 type WaitingCall struct {
-	Number     json.Number
-	Key, Error string
-	IsParked   bool
+	Number               json.Number
+	Endpoint, Key, Error string
+	IsParked             bool
 	// Reference is empty if the processor has never received the key.
 	Reference string
 }
