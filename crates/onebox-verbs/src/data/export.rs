@@ -248,28 +248,30 @@ fn write_parquet(
     tenant: Option<&str>,
     (data, out): (&Path, &Path),
 ) -> Result<String, String> {
-    let mut files = crate::exports::parquet::ParquetFiles::create(&Catalogue::new(schema), out)?;
     let (mut tenants, mut bar) = (0, ProgressBar::begin());
-    let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
-        tenants += 1;
-        let opened = Opener::with_fields(PersonalFields::of(schema), space, id);
-        let rows = Opener::with_fields(later_marks, &opened, id);
-        files.add(&rows, (name, id), &mut |rows| {
-            bar.show(|| {
-                crate::terminal::Step::without_total(format!("{} rows written", grouped(rows)))
-            });
-        })
-    };
-    let read = match tenant {
-        Some(name) => onebox_tools::read_offline(service, data, settings, name, |view, id| {
-            Ok(add(view, name, id))
-        })
-        .and_then(|(_, added)| Ok(added?)),
-        None => onebox_tools::read_all_offline(service, data, settings, |view, name, id| {
-            add(view, name, id)
-        }),
-    };
-    read.map_err(|error| error.to_string())?;
+    let rows = crate::exports::parquet::write(&Catalogue::new(schema), out, |files| {
+        tenants = 0;
+        let mut add = |space: &dyn onebox_service::Keyspace, name: &str, id| {
+            tenants += 1;
+            let opened = Opener::with_fields(PersonalFields::of(schema), space, id);
+            let rows = Opener::with_fields(later_marks, &opened, id);
+            files.add(&rows, (name, id), &mut |rows| {
+                bar.show(|| {
+                    crate::terminal::Step::without_total(format!("{} rows written", grouped(rows)))
+                });
+            })
+        };
+        let read = match tenant {
+            Some(name) => onebox_tools::read_offline(service, data, settings, name, |view, id| {
+                Ok(add(view, name, id))
+            })
+            .and_then(|(_, added)| Ok(added?)),
+            None => onebox_tools::read_all_offline(service, data, settings, |view, name, id| {
+                add(view, name, id)
+            }),
+        };
+        read.map_err(|error| error.to_string())
+    })?;
     let of = tenant.map_or_else(|| format!("{tenants} tenants"), |it| format!("the tenant {it}"));
-    Ok(format!("{} rows of {of}", grouped(files.finish(out)?)))
+    Ok(format!("{} rows of {of}", grouped(rows)))
 }

@@ -1,27 +1,37 @@
 //! Writes rows to a new directory with one Parquet file for each table of the schema.
 //!
 //! Invariant: the directory gets its name only when all files are complete.
+//!
+//! A file declares one scale for all decimals of a column before its first row. If a decimal does
+//! not fit, the export reads the rows again, and writes them with another scale or as text.
 
 use std::fs::{self, File};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
+use bigdecimal::{BigDecimal, ToPrimitive};
 use onebox_service::{Keyspace, TenantId, keyspace};
 use onebox_spec::Catalogue;
-use onebox_sql::columns::{Cell, ColumnType, Layout, TENANT};
+use onebox_sql::columns::{Cell, ColumnType, TENANT};
 use parquet::basic::Compression;
 use parquet::column::writer::ColumnWriter;
-use parquet::data_type::ByteArray;
+use parquet::data_type::{ByteArray, FixedLenByteArray};
 use parquet::errors::ParquetError;
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 use tempfile::TempDir;
 
+use super::columns::{ExportedTable, ExportedType};
+
 /// The rows and the encoded bytes at which a row group ends. Each table has one group in memory.
 pub(crate) const GROUP_ROWS_MAX: usize = 100_000;
 pub(crate) const GROUP_BYTES_MAX: usize = 16 << 20;
+/// The digits of a decimal. Most readers accept no more.
+const PRECISION: usize = 38;
+/// The scale of all columns whose decimals fit it, so that the files of different days match.
+const USUAL_SCALE: usize = 18;
 
 /// The files of an export.
 pub(crate) struct ParquetFiles {
@@ -31,21 +41,65 @@ pub(crate) struct ParquetFiles {
 }
 
 struct TableFile {
-    layout: Layout,
+    table: ExportedTable,
+    /// By column, like `group`.
+    forms: Vec<ColumnForm>,
+    /// The longest decimals so far, by column.
+    digits: Vec<Digits>,
     writer: SerializedFileWriter<File>,
     /// The open row group, by column. The first column is the tenant.
     group: Vec<Vec<Cell>>,
     group_bytes: usize,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum ColumnForm {
+    Basic(ColumnType),
+    Decimal { scale: usize },
+}
+
+/// The digits before and after the point.
+#[derive(Clone, Copy, Default)]
+struct Digits {
+    whole: usize,
+    places: usize,
+}
+
+/// Writes the rows that `add_rows` adds, and returns their number. `add_rows` can run twice.
+pub(crate) fn write(
+    catalogue: &Catalogue,
+    out: &Path,
+    mut add_rows: impl FnMut(&mut ParquetFiles) -> Result<(), String>,
+) -> Result<u64, String> {
+    let mut files = ParquetFiles::create(catalogue, out, &[])?;
+    add_rows(&mut files)?;
+    for table in &mut files.tables {
+        table.write_group().map_err(|error| table.failure(&error))?;
+    }
+    if files.tables.iter().any(|it| it.forms != forms(&it.table, &it.digits)) {
+        let digits = Vec::from_iter(files.tables.into_iter().map(|table| table.digits));
+        drop(files.folder);
+        files = ParquetFiles::create(catalogue, out, &digits)?;
+        add_rows(&mut files)?;
+    }
+    files.finish(out)
+}
+
 impl ParquetFiles {
-    /// Creates the files in a temporary directory beside `out`.
-    pub(crate) fn create(catalogue: &Catalogue, out: &Path) -> Result<ParquetFiles, String> {
+    /// Creates the files in a temporary directory beside `out`. `digits` is empty, or has the
+    /// longest decimals of each table.
+    fn create(
+        catalogue: &Catalogue,
+        out: &Path,
+        digits: &[Vec<Digits>],
+    ) -> Result<ParquetFiles, String> {
         let parent = out.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
         let folder = tempfile::Builder::new().prefix(".export-").tempdir_in(parent);
         let folder = folder.map_err(|error| format!("cannot create {}: {error}", out.display()))?;
-        let tables = catalogue.schema.tables.iter().map(|info| {
-            TableFile::create(Layout::new(catalogue.pool(), info), folder.path())
+        let tables = catalogue.schema.tables.iter().enumerate().map(|(at, info)| {
+            let table = ExportedTable::new(catalogue.pool(), info);
+            let unknown = vec![Digits::default(); table.columns.len() + 1];
+            TableFile::create(table, digits.get(at).cloned().unwrap_or(unknown), folder.path())
                 .map_err(|error| format!("cannot create {}.parquet: {error}", info.name))
         });
         Ok(ParquetFiles { tables: tables.collect::<Result<_, _>>()?, folder, rows: 0 })
@@ -59,7 +113,8 @@ impl ParquetFiles {
         progress: &mut dyn FnMut(u64),
     ) -> Result<(), String> {
         for table in &mut self.tables {
-            let (head, mut added) = (keyspace::key(tenant, table.layout.info.id, 0, &()), Ok(()));
+            let (head, mut added) =
+                (keyspace::key(tenant, table.table.layout.info.id, 0, &()), Ok(()));
             let scanned =
                 space.scan(&head, &keyspace::end_of_prefix(head.clone()), &mut |_, row| {
                     added = table.add(name, row);
@@ -73,7 +128,7 @@ impl ParquetFiles {
     }
 
     /// Completes the files and names their directory. Returns the number of rows.
-    pub(crate) fn finish(mut self, out: &Path) -> Result<u64, String> {
+    fn finish(mut self, out: &Path) -> Result<u64, String> {
         for table in &mut self.tables {
             let finished = table.write_group().and_then(|()| table.writer.finish());
             let synced = finished.and_then(|_| Ok(table.writer.inner().sync_all()?));
@@ -87,19 +142,24 @@ impl ParquetFiles {
 }
 
 impl TableFile {
-    fn create(layout: Layout, folder: &Path) -> Result<TableFile, ParquetError> {
-        let columns = layout.columns.iter().map(|column| declaration(&column.name, column.kind));
-        let (tenant, columns) = (declaration(TENANT, ColumnType::Text), String::from_iter(columns));
-        let schema = parse_message_type(&format!("message row {{ {tenant}{columns}}}"))?;
+    fn create(
+        table: ExportedTable,
+        digits: Vec<Digits>,
+        folder: &Path,
+    ) -> Result<TableFile, ParquetError> {
+        let forms = forms(&table, &digits);
+        let names = [TENANT].into_iter().chain(table.columns.iter().map(|it| it.name.as_str()));
+        let columns = String::from_iter(names.zip(&forms).map(|(it, form)| declaration(it, *form)));
+        let schema = parse_message_type(&format!("message row {{ {columns}}}"))?;
         let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
-        let file = File::create(folder.join(format!("{}.parquet", layout.info.name)))?;
+        let file = File::create(folder.join(format!("{}.parquet", table.layout.info.name)))?;
         let writer = SerializedFileWriter::new(file, Arc::new(schema), Arc::new(properties))?;
-        let group = vec![Vec::new(); layout.columns.len() + 1];
-        Ok(TableFile { layout, writer, group, group_bytes: 0 })
+        let group = vec![Vec::new(); forms.len()];
+        Ok(TableFile { table, forms, digits, writer, group, group_bytes: 0 })
     }
 
     fn add(&mut self, tenant: &str, row: &[u8]) -> Result<(), String> {
-        let cells = std::iter::once(Cell::Text(tenant.to_owned())).chain(self.layout.cells(row)?);
+        let cells = std::iter::once(Cell::Text(tenant.to_owned())).chain(self.table.cells(row)?);
         self.group.iter_mut().zip(cells).for_each(|(column, cell)| column.push(cell));
         self.group_bytes += row.len();
         if self.group[0].len() >= GROUP_ROWS_MAX || self.group_bytes >= GROUP_BYTES_MAX {
@@ -114,7 +174,13 @@ impl TableFile {
         }
         self.group_bytes = 0;
         let mut group = self.writer.next_row_group()?;
-        for cells in &mut self.group {
+        for ((cells, form), digits) in self.group.iter_mut().zip(&self.forms).zip(&mut self.digits)
+        {
+            if let ColumnForm::Decimal { scale } = form {
+                for cell in cells.iter_mut() {
+                    encode_decimal(cell, *scale, digits);
+                }
+            }
             let mut column = group.next_column()?.expect("the file has all columns of the layout");
             write_column(column.untyped(), std::mem::take(cells))?;
             column.close()?;
@@ -123,11 +189,43 @@ impl TableFile {
     }
 
     fn failure(&self, error: &ParquetError) -> String {
-        format!("cannot write {}.parquet: {error}", self.layout.info.name)
+        format!("cannot write {}.parquet: {error}", self.table.layout.info.name)
     }
 }
 
-fn declaration(name: &str, kind: ColumnType) -> String {
+/// Returns the forms of the tenant's column and of the others, for decimals with these digits.
+fn forms(table: &ExportedTable, digits: &[Digits]) -> Vec<ColumnForm> {
+    let kinds = table.columns.iter().map(|column| column.kind);
+    let form = |(kind, &Digits { whole, places })| match kind {
+        ExportedType::Basic(kind) => ColumnForm::Basic(kind),
+        ExportedType::Decimal if whole + places > PRECISION => ColumnForm::Basic(ColumnType::Text),
+        ExportedType::Decimal => {
+            ColumnForm::Decimal { scale: USUAL_SCALE.clamp(places, PRECISION - whole) }
+        }
+    };
+    [ExportedType::Basic(ColumnType::Text)].into_iter().chain(kinds).zip(digits).map(form).collect()
+}
+
+/// Replaces the text of a decimal with its bytes. These are wrong unless `longest` fits the scale.
+fn encode_decimal(cell: &mut Cell, scale: usize, longest: &mut Digits) {
+    let Cell::Text(text) = cell else { return };
+    let (whole, places) = text.split_once('.').unwrap_or((text, ""));
+    longest.whole = longest.whole.max(whole.trim_start_matches(['-', '0']).len());
+    longest.places = longest.places.max(places.trim_end_matches('0').len());
+    let number: BigDecimal = text.parse().expect("the cell of a decimal has a number");
+    let (unscaled, _) = number.with_scale(scale as i64).into_bigint_and_exponent();
+    *cell = Cell::Bytes(unscaled.to_i128().unwrap_or_default().to_be_bytes().into());
+}
+
+fn declaration(name: &str, form: ColumnForm) -> String {
+    let kind = match form {
+        ColumnForm::Basic(kind) => kind,
+        ColumnForm::Decimal { scale } => {
+            return format!(
+                "OPTIONAL FIXED_LEN_BYTE_ARRAY(16) {name} (DECIMAL({PRECISION},{scale})); "
+            );
+        }
+    };
     let (physical, logical) = match kind {
         ColumnType::Bool => ("BOOLEAN", ""),
         ColumnType::Int32 => ("INT32", ""),
@@ -176,8 +274,10 @@ fn write_column(writer: &mut ColumnWriter<'_>, cells: Vec<Cell>) -> Result<usize
         ColumnWriter::Int64ColumnWriter(writer) => writer.write_batch(&integers, levels, None),
         ColumnWriter::DoubleColumnWriter(writer) => writer.write_batch(&reals, levels, None),
         ColumnWriter::ByteArrayColumnWriter(writer) => writer.write_batch(&bytes, levels, None),
-        ColumnWriter::Int96ColumnWriter(_) | ColumnWriter::FixedLenByteArrayColumnWriter(_) => {
-            unreachable!("no declaration has this type")
+        ColumnWriter::FixedLenByteArrayColumnWriter(writer) => {
+            let decimals = Vec::from_iter(bytes.into_iter().map(FixedLenByteArray::from));
+            writer.write_batch(&decimals, levels, None)
         }
+        ColumnWriter::Int96ColumnWriter(_) => unreachable!("no declaration has this type"),
     }
 }

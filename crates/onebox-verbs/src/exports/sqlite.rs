@@ -1,7 +1,7 @@
 //! Writes the rows of a tenant to a SQLite database, with one table for each table of the schema.
 //!
-//! Integers are INTEGER. A column with a value above 2^63 - 1 is TEXT. Lists, maps and messages are
-//! JSON. Times are text in the format of RFC 3339. An absent field is NULL.
+//! Integers are INTEGER. A column with a value above 2^63 - 1 is TEXT, and so are decimals. Lists,
+//! maps and messages are JSON. Times are text in the format of RFC 3339. An absent field is NULL.
 
 use std::fs;
 use std::path::Path;
@@ -10,9 +10,11 @@ use onebox_service::keyspace;
 use onebox_service::service::TableInfo;
 use onebox_spec::Catalogue;
 use onebox_spec::sandbox::TenantRows;
-use onebox_sql::columns::{Cell, Layout, quoted, type_name};
+use onebox_sql::columns::{Cell, quoted};
 use rusqlite::Connection;
 use rusqlite::types::Value;
+
+use super::columns::{ExportedTable, FieldPart};
 
 /// Marks the databases that this module writes ("1box"), so that it overwrites no others.
 const APPLICATION_ID: i32 = 0x3162_6f78;
@@ -39,7 +41,7 @@ fn table(
     info: &'static TableInfo,
     rows: &TenantRows,
 ) -> Result<SqlTable, String> {
-    let layout = Layout::new(catalogue.pool(), info);
+    let layout = ExportedTable::new(catalogue.pool(), info);
     let mut head = Vec::new();
     // Index 0 of a table holds its rows.
     keyspace::pack_onto(&(info.id, 0_u32), &mut head);
@@ -49,7 +51,9 @@ fn table(
     let has_large = |at: usize| decoded.iter().any(|row| is_large(&row[at]));
     let large: Vec<bool> = (0..layout.columns.len()).map(has_large).collect();
     let columns = layout.columns.iter().zip(&large).map(|(column, large)| {
-        (column.field.name().to_owned(), if *large { "TEXT" } else { type_name(column.kind) })
+        let is_added = column.part == FieldPart::Currency;
+        let name = if is_added { &column.name } else { column.field.name() };
+        (name.to_owned(), if *large { "TEXT" } else { column.kind.sqlite_name() })
     });
     let cell = |(cell, large): (Cell, &bool)| match cell {
         Cell::Unsigned(number) if *large => Value::Text(number.to_string()),

@@ -20,6 +20,7 @@ use tokio_postgres::{Client, Config, Error, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::statements::Connection;
+use crate::exports::columns::ExportedType;
 
 /// The time after which a server that does not respond counts as lost, unless the URL has another.
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -195,7 +196,8 @@ impl Connection for Postgres {
         if target == Target::Live { quoted(&self.schema) } else { "pg_temp".to_owned() }
     }
 
-    fn type_name(&self, kind: ColumnType) -> &'static str {
+    fn type_name(&self, kind: ExportedType) -> &'static str {
+        let ExportedType::Basic(kind) = kind else { return "numeric" };
         match kind {
             ColumnType::Bool => "boolean",
             ColumnType::Int32 => "integer",
@@ -210,8 +212,8 @@ impl Connection for Postgres {
         }
     }
 
-    fn parameters(&self, types: &[ColumnType]) -> String {
-        let list = |each: &dyn Fn(usize, ColumnType) -> String| {
+    fn parameters(&self, types: &[ExportedType]) -> String {
+        let list = |each: &dyn Fn(usize, ExportedType) -> String| {
             (1..).zip(types).map(|(at, kind)| each(at, *kind)).collect::<Vec<_>>().join(", ")
         };
         format!(
@@ -222,7 +224,7 @@ impl Connection for Postgres {
         )
     }
 
-    fn is_parameter(&self, types: &[ColumnType]) -> String {
+    fn is_parameter(&self, types: &[ExportedType]) -> String {
         format!("IN ({})", self.parameters(types))
     }
 }

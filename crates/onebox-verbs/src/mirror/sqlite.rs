@@ -4,12 +4,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use onebox_sql::columns::{Cell, ColumnType, type_name};
+use onebox_sql::columns::Cell;
 use onebox_tools::mirror::Target;
 use rusqlite::params_from_iter;
 use rusqlite::types::ValueRef;
 
 use super::statements::Connection;
+use crate::exports::columns::ExportedType;
 use crate::exports::sqlite::value;
 
 /// The time for which a transaction waits for another writer.
@@ -104,15 +105,15 @@ impl Connection for Sqlite {
         if target == Target::Live { "main" } else { "temp" }.to_owned()
     }
 
-    fn type_name(&self, kind: ColumnType) -> &'static str {
-        type_name(kind)
+    fn type_name(&self, kind: ExportedType) -> &'static str {
+        kind.sqlite_name()
     }
 
-    fn parameters(&self, types: &[ColumnType]) -> String {
+    fn parameters(&self, types: &[ExportedType]) -> String {
         format!("SELECT {}", vec!["?"; types.len()].join(", "))
     }
 
-    fn is_parameter(&self, types: &[ColumnType]) -> String {
+    fn is_parameter(&self, types: &[ExportedType]) -> String {
         format!("= ({})", vec!["?"; types.len()].join(", "))
     }
 }

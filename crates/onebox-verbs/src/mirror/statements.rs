@@ -8,13 +8,16 @@ use std::str::FromStr;
 
 use onebox_service::{Schema, TenantId, Time};
 use onebox_spec::Catalogue;
-use onebox_sql::columns::ColumnType::{Int32, Int64, Text};
-use onebox_sql::columns::{Cell, Column, ColumnType, Layout, TENANT, free_name, quoted};
+use onebox_sql::columns::ColumnType::{Int32, Int64, Json, Text};
+use onebox_sql::columns::{Cell, ColumnType, TENANT, free_name, quoted};
 use onebox_tools::mirror::{
     Commit, Database, Header, LogIndex, Owner, Position, Row, Target, Tenants, TimelineId,
 };
 use prost_reflect::Kind;
 use prost_reflect::prost_types::Timestamp;
+
+use crate::exports::columns::ExportedType::{self, Basic};
+use crate::exports::columns::{ExportedColumn, ExportedTable, FieldPart};
 
 /// A connection to a database, and its dialect. After an error, the next `begin` connects again.
 pub(crate) trait Connection: Send {
@@ -34,11 +37,11 @@ pub(crate) trait Connection: Send {
     /// Returns the quoted schema of the live or the shadow tables.
     fn schema(&self, target: Target) -> String;
     /// Returns the name of a type as [`Connection::columns`] reports it.
-    fn type_name(&self, kind: ColumnType) -> &'static str;
+    fn type_name(&self, kind: ExportedType) -> &'static str;
     /// Returns a `SELECT` that yields the rows of [`Connection::execute`].
-    fn parameters(&self, types: &[ColumnType]) -> String;
+    fn parameters(&self, types: &[ExportedType]) -> String;
     /// Returns the end of a condition that compares a row value with these rows.
-    fn is_parameter(&self, types: &[ColumnType]) -> String;
+    fn is_parameter(&self, types: &[ExportedType]) -> String;
 }
 
 /// The database of a mirror.
@@ -57,7 +60,7 @@ pub(crate) struct SqlDatabase {
 
 /// A table of the schema.
 struct Mirrored {
-    layout: Layout,
+    exported: ExportedTable,
     live: Table,
     shadow: Table,
 }
@@ -76,8 +79,8 @@ struct OwnTables {
 struct Table {
     target: Target,
     name: String,
-    columns: Vec<(String, ColumnType)>,
-    key: Vec<(String, ColumnType)>,
+    columns: Vec<(String, ExportedType)>,
+    key: Vec<(String, ExportedType)>,
 }
 
 /// The description of each column that a mirror has last used, by name.
@@ -100,21 +103,21 @@ impl SqlDatabase {
     pub(crate) fn set_tables(&mut self, catalogue: &Catalogue) {
         let mut taken: Vec<String> = self.own.live().map(|table| table.name.clone()).into();
         let tables = catalogue.schema.tables.iter().map(|info| {
-            let layout = Layout::new(catalogue.pool(), info);
-            let tenant = || std::iter::once((TENANT.to_owned(), Text));
+            let exported = ExportedTable::new(catalogue.pool(), info);
+            let tenant = || std::iter::once((TENANT.to_owned(), Basic(Text)));
             // SQLite rejects names with this prefix.
             let prefix = if info.name.starts_with("sqlite_") { "_" } else { "" };
             let live = Table {
                 target: Target::Live,
                 name: free_name(&format!("{prefix}{}", info.name), info.id, &mut taken),
                 columns: tenant()
-                    .chain(layout.columns.iter().map(|it| (it.name.clone(), it.kind)))
+                    .chain(exported.columns.iter().map(|it| (it.name.clone(), it.kind)))
                     .collect(),
-                key: tenant().chain(layout.key().map(|it| (it.name.clone(), it.kind))).collect(),
+                key: tenant().chain(exported.key().map(|it| (it.name.clone(), it.kind))).collect(),
             };
             let name = format!("onebox_shadow_{}", info.id);
             let shadow = Table { target: Target::Shadow, name, ..live.clone() };
-            (info.id, Mirrored { layout, live, shadow })
+            (info.id, Mirrored { exported, live, shadow })
         });
         (self.tables, self.has_schema) = (tables.collect(), true);
     }
@@ -141,9 +144,9 @@ impl SqlDatabase {
             let columns = serde_json::to_string(columns).expect("strings can be encoded");
             vec![vec![Cell::Text(name.to_owned()), Cell::Text(key), Cell::Text(columns)]]
         };
-        for Mirrored { layout, live, .. } in self.tables.values() {
+        for Mirrored { exported, live, .. } in self.tables.values() {
             let (own, last) =
-                ((names(&live.key), descriptions(layout, sql)), known.remove(&live.name));
+                ((names(&live.key), descriptions(exported, sql)), known.remove(&live.name));
             if live.adapt(sql, last.as_ref())? || last.as_ref() != Some(&own) {
                 self.own.tables.upsert(sql, row(&live.name, own.0, &own.1))?;
                 has_changed = true;
@@ -217,12 +220,12 @@ impl Database for SqlDatabase {
         if target == Target::Shadow {
             self.create_shadows()?;
         }
-        let Mirrored { layout, live, shadow } = &self.tables[&table];
+        let Mirrored { exported, live, shadow } = &self.tables[&table];
         let (mut written, mut deleted) = (Vec::new(), Vec::new());
         for Row { tenant, key, value } in rows {
             let (list, cells) = match value {
-                Some(value) => (&mut written, layout.cells(value)?),
-                None => (&mut deleted, layout.key_cells(key)?),
+                Some(value) => (&mut written, exported.cells(value)?),
+                None => (&mut deleted, exported.layout.key_cells(key)?),
             };
             list.push(std::iter::once(Cell::Text(tenant.to_string())).chain(cells).collect());
         }
@@ -286,7 +289,8 @@ impl Database for SqlDatabase {
 impl OwnTables {
     fn new() -> OwnTables {
         let table = |target, name: &str, columns: &[(&str, ColumnType)]| {
-            let columns = Vec::from_iter(columns.iter().map(|(it, kind)| (it.to_string(), *kind)));
+            let columns = columns.iter().map(|(it, kind)| (it.to_string(), Basic(*kind)));
+            let columns = Vec::from_iter(columns);
             Table { target, name: format!("onebox_{name}"), key: columns[..1].to_vec(), columns }
         };
         let (name, partition) = (("name", Text), ("partition", Int32));
@@ -335,18 +339,32 @@ impl Table {
         let (key, columns) = last.ok_or_else(|| {
             format!("no mirror has created the table {table}; choose another --to or --schema")
         })?;
-        let has_other_type = |(name, kind): &(String, ColumnType)| {
+        let has_other_type = |(name, kind): &&(String, ExportedType)| {
             type_of(name).is_some_and(|found| found != sql.type_name(*kind))
         };
+        let (numbers, others): (Vec<_>, Vec<_>) =
+            self.columns.iter().filter(has_other_type).partition(|(name, kind)| {
+                *kind == ExportedType::Decimal && type_of(name).is_some_and(|it| it == "jsonb")
+            });
         if *key != names(&self.key)
             || self.key.iter().any(|(name, _)| type_of(name).is_none())
-            || self.columns.iter().any(has_other_type)
+            || !others.is_empty()
         {
             let dropped = sql.query(&format!("DROP TABLE {table}"));
             dropped
                 .map_err(|error| format!("the key or a type of {table} has changed: {error}"))?;
             tracing::warn!(table, "the key or a type has changed; create grants and indexes again");
             return self.create(sql).map(|()| true);
+        }
+        // A mirror of 0.4.0 has decimals as JSON. Its grants, indexes and other columns stay.
+        for name in numbers.iter().map(|(name, _)| quoted(name)) {
+            sql.query(&format!("ALTER TABLE {table} ALTER COLUMN {name} TYPE numeric USING NULL"))
+                .map_err(|error| {
+                    format!(
+                        "cannot change the column {name} of {table} to numeric: {error}; drop the \
+                         views and indexes that use the column, and create them again afterwards"
+                    )
+                })?;
         }
         let added = Vec::from_iter(self.columns.iter().filter(|(name, _)| type_of(name).is_none()));
         for (name, kind) in &added {
@@ -360,7 +378,7 @@ impl Table {
                 sql.query(&format!("UPDATE {table} SET {} = NULL", quoted(name)))?;
             }
         }
-        Ok(!added.is_empty())
+        Ok(!added.is_empty() || !numbers.is_empty())
     }
 
     fn select<const N: usize>(&self, sql: &mut dyn Connection) -> Result<Vec<[String; N]>, String> {
@@ -405,23 +423,24 @@ impl Table {
 }
 
 /// Describes everything on which the cells of each column depend.
-fn descriptions(layout: &Layout, sql: &dyn Connection) -> Descriptions {
-    let describe = |Column { field, kind: column_type, .. }: &Column| {
+fn descriptions(table: &ExportedTable, sql: &dyn Connection) -> Descriptions {
+    let describe = |ExportedColumn { field, kind: column_type, part, .. }: &ExportedColumn| {
         let kind = describe_kind(&field.kind(), &mut BTreeSet::new());
         // A mirror of e124071 has times with fewer digits, and needs a new copy.
         let is_time = field.kind().as_message().is_some_and(|it| it.name() == "Timestamp");
-        let is_text = sql.type_name(*column_type) == sql.type_name(ColumnType::Text);
+        let is_text = sql.type_name(*column_type) == sql.type_name(Basic(Text));
         let digits = if is_time && is_text { " with nine digits" } else { "" };
         // A mirror whose JSON omits default values lacks these words, and needs a new copy, too.
-        let defaults = if *column_type == ColumnType::Json { " with defaults" } else { "" };
+        let defaults = if *column_type == Basic(Json) { " with defaults" } else { "" };
+        let part = if *part == FieldPart::Whole { String::new() } else { format!(" as {part:?}") };
         format!(
-            "{}.{} {:?} {kind}{digits}{defaults}",
-            layout.info.id,
+            "{}.{} {:?} {kind}{digits}{defaults}{part}",
+            table.layout.info.id,
             field.number(),
             field.cardinality()
         )
     };
-    layout.columns.iter().map(|column| (column.name.clone(), describe(column))).collect()
+    table.columns.iter().map(|column| (column.name.clone(), describe(column))).collect()
 }
 
 fn describe_kind(kind: &Kind, seen: &mut BTreeSet<String>) -> String {
@@ -439,15 +458,15 @@ fn describe_kind(kind: &Kind, seen: &mut BTreeSet<String>) -> String {
     format!("({})", members.join(", "))
 }
 
-fn joined(columns: &[(String, ColumnType)], by: &str, each: impl Fn(&str) -> String) -> String {
+fn joined(columns: &[(String, ExportedType)], by: &str, each: impl Fn(&str) -> String) -> String {
     columns.iter().map(|(name, _)| each(&quoted(name))).collect::<Vec<_>>().join(by)
 }
 
-fn names(columns: &[(String, ColumnType)]) -> String {
+fn names(columns: &[(String, ExportedType)]) -> String {
     joined(columns, ", ", str::to_owned)
 }
 
-fn types(columns: &[(String, ColumnType)]) -> Vec<ColumnType> {
+fn types(columns: &[(String, ExportedType)]) -> Vec<ExportedType> {
     columns.iter().map(|(_, kind)| *kind).collect()
 }
 

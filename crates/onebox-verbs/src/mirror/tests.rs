@@ -10,6 +10,7 @@ use onebox_spec::Catalogue;
 use onebox_tools::mirror::{
     Commit, Database, LogIndex, Owner, Position, Row, Target, Tenants, TimelineId,
 };
+use parquet::file::reader::{FileReader, SerializedFileReader};
 use prost::Message;
 use prost_reflect::DynamicMessage;
 
@@ -30,12 +31,23 @@ const FULL: &str = r#"select: "a\0'" id: 18446744073709551615 kind: BIG at { sec
 /// The keys differ from each other only where a database could lose the difference.
 const SIMILAR: [&str; 4] =
     [r#"select: "\0""#, r#"select: "␀""#, "at { nanos: 1 }", "at { nanos: 2 } time { nanos: -1 }"];
+const NUMBER_FIELDS: &str = "google.type.Decimal rate = 30; google.type.Money price = 31;
+    repeated google.type.Decimal rates = 32;";
+/// The last three rows have malformed numbers, or none.
+const NUMBERS: [&str; 6] = [
+    "id: 1 rate { value: '-4.350' } price { currency_code: 'EUR' units: -12 nanos: -500000000 }",
+    "id: 2 rate { value: '+1.5e3' } price { units: 9223372036854775807 nanos: 1 } rates {}",
+    "id: 3 rate {} price { currency_code: 'JPY' units: 100 }",
+    "id: 4 rate { value: '1,5' } price { currency_code: 'EUR' units: 1 nanos: -1 }",
+    "id: 5 rate { value: '1e999999999' } price { currency_code: 'EUR' nanos: 1000000000 }",
+    "id: 6",
+];
 
 /// Returns a schema with these tables of `Order`, which has further fields.
 fn catalogue(fields: &str, tables: &[&'static str]) -> Catalogue {
     let folder = tempfile::tempdir().unwrap();
     let text = format!(
-        "syntax = 'proto3'; import 'google/protobuf/timestamp.proto';
+        "syntax = 'proto3'; import 'google/protobuf/timestamp.proto'; import 'numbers.proto';
          enum Kind {{ SMALL = 0; BIG = 1; }}
          message Order {{
            string select = 1; uint64 id = 2; Kind kind = 3; google.protobuf.Timestamp at = 4;
@@ -45,6 +57,9 @@ fn catalogue(fields: &str, tables: &[&'static str]) -> Catalogue {
          }}"
     );
     std::fs::write(folder.path().join("test.proto"), text).unwrap();
+    let numbers = "syntax = 'proto3'; package google.type; message Decimal { string value = 1; }
+        message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }";
+    std::fs::write(folder.path().join("numbers.proto"), numbers).unwrap();
     let descriptors = protox::compile(["test.proto"], [folder.path()]).unwrap().encode_to_vec();
     let table = |(id, name): (u32, &&'static str)| TableInfo {
         id,
@@ -136,6 +151,35 @@ fn check_database(to: &str, query: &dyn Fn(&str) -> String, expected: Expect) {
     let fourth = catalogue("", &["private"]);
     let error = claim(&mut open(&fourth)).unwrap_err();
     assert!(error.starts_with("no mirror has created the table"), "{error}");
+
+    // These fields have the columns and the descriptions that 0.4.0 gave to the numbers.
+    let objects =
+        "message D { string value = 1; } D rate = 30; M price = 31; repeated D rates = 32;
+        message M { string currency_code = 1; int64 units = 2; int32 nanos = 3; }";
+    let [objects, numbers] = [objects, NUMBER_FIELDS].map(|it| catalogue(it, &["order"]));
+    let fill = |catalogue| {
+        let mut database = open(catalogue);
+        let tenants = claim(&mut database).unwrap();
+        let rows = NUMBERS.map(|text| row(catalogue, "a", text));
+        database.begin().and_then(|_| database.write(Target::Live, 1, &rows)).unwrap();
+        database.commit(&commit).map(|()| tenants)
+    };
+    fill(&objects).unwrap();
+    query("CREATE VIEW ids AS SELECT id FROM \"order\"");
+    assert_eq!(fill(&numbers), Ok(Tenants::from([("a".to_owned(), None)])), "it needs a copy");
+    assert_eq!(query("SELECT count(*) FROM ids"), "6");
+    expect![[r#"
+        -4.350|-12.5|EUR|
+        1500|9223372036854775807.000000001||0
+        0|100|JPY|
+        ||EUR|
+        ||EUR|
+        |||"#]]
+    .assert_eq(&query(
+        "SELECT rate, price, price_currency, CASE WHEN rates -> 0 ->> 'value' = '' THEN 0 END \
+         FROM \"order\" ORDER BY id",
+    ));
+    assert_eq!(fill(&numbers), Ok(owned.clone()));
 }
 
 #[test]
@@ -211,6 +255,7 @@ fn postgres_has_all_types_and_follows_the_schema() {
         a_name_that_is_longer_than_the_sixty_three_bytes_that_postgr_21|boolean|f|f
     "#]];
     check_database(&server.url(), &query, expected);
+    assert_eq!(query("SELECT sum(rate), min(price) FROM \"order\""), "1495.650|-12.5");
 
     let connect = |schema| super::connection(&server.url(), schema).unwrap();
     let mut reader = connect("reader");
@@ -243,34 +288,14 @@ fn sqlite_opens_a_replaced_or_deleted_file_again() {
 
 #[test]
 fn parquet_has_all_types_and_bounded_row_groups() {
-    use parquet::file::reader::{FileReader, SerializedFileReader};
-
-    use crate::exports::parquet::{GROUP_BYTES_MAX, GROUP_ROWS_MAX, ParquetFiles};
-
-    struct Rows(Vec<Vec<u8>>);
-    impl onebox_service::Keyspace for Rows {
-        fn get(&self, _: &[u8]) -> Result<Option<onebox_service::Bytes>, onebox_service::Fault> {
-            unreachable!("an export only scans")
-        }
-        fn scan(
-            &self,
-            from: &[u8],
-            _: &[u8],
-            each: &mut onebox_service::keyspace::EachRow<'_>,
-        ) -> Result<(), onebox_service::Fault> {
-            let _ = self.0.iter().try_for_each(|row| each(from, row));
-            Ok(())
-        }
-    }
+    use crate::exports::parquet::{GROUP_BYTES_MAX, GROUP_ROWS_MAX};
 
     let (catalogue, folder) = (catalogue("", &["order"]), tempfile::tempdir().unwrap());
     let mut rows = [FULL, "", ""].map(|text| row(&catalogue, "a", text).value.unwrap());
     // Field 5 is `raw`.
     prost::encoding::bytes::encode(5, &vec![0; GROUP_BYTES_MAX], &mut rows[1]);
     let out = folder.path().join("out");
-    let mut files = ParquetFiles::create(&catalogue, &out).unwrap();
-    files.add(&Rows(rows.into()), ("a", TenantId(2)), &mut |_| {}).unwrap();
-    assert_eq!(files.finish(&out), Ok(3));
+    assert_eq!(write_parquet(&catalogue, &out, rows.into()), Ok(3));
     let reader = SerializedFileReader::try_from(Path::new(&out.join("order.parquet"))).unwrap();
     assert_eq!(reader.num_row_groups(), 2);
     let first = |group| {
@@ -313,14 +338,53 @@ fn parquet_has_all_types_and_bounded_row_groups() {
     .assert_eq(&(first(0) + &first(1)));
 
     let out = folder.path().join("many");
-    let mut files = ParquetFiles::create(&catalogue, &out).unwrap();
-    files
-        .add(&Rows(vec![Vec::new(); GROUP_ROWS_MAX + 1]), ("a", TenantId(2)), &mut |_| {})
-        .unwrap();
-    files.finish(&out).unwrap();
+    write_parquet(&catalogue, &out, vec![Vec::new(); GROUP_ROWS_MAX + 1]).unwrap();
     let reader = SerializedFileReader::try_from(Path::new(&out.join("order.parquet"))).unwrap();
     let groups = reader.metadata().row_groups().iter().map(|group| group.num_rows() as usize);
     assert_eq!(Vec::from_iter(groups), [GROUP_ROWS_MAX, 1]);
+}
+
+#[test]
+fn parquet_has_exact_decimals_of_any_length() {
+    let catalogue = catalogue(NUMBER_FIELDS, &["order"]);
+    let check = |rows: &[&str], expected: Expect| {
+        let folder = tempfile::tempdir().unwrap();
+        let rows = rows.iter().map(|text| row(&catalogue, "a", text).value.unwrap());
+        write_parquet(&catalogue, &folder.path().join("out"), rows.collect()).unwrap();
+        assert_eq!(folder.path().read_dir().unwrap().count(), 1);
+        let file = folder.path().join("out/order.parquet");
+        let lines = SerializedFileReader::try_from(&*file).unwrap().into_iter().map(|row| {
+            let cells = row.unwrap().into_columns();
+            format!("{} {} {}\n", cells[15].1, cells[16].1, cells[17].1)
+        });
+        expected.assert_eq(&String::from_iter(lines));
+    };
+    let expected = expect![[r#"
+        -4.350000000000000000 -12.500000000000000000 "EUR"
+        1500.000000000000000000 9223372036854775807.000000001000000000 ""
+        null null "EUR"
+    "#]];
+    check(&[NUMBERS[0], NUMBERS[1], NUMBERS[3]], expected);
+    let (small, large) = ("rate { value: '1.00000000000000000001' }", "rate { value: '-1e30' }");
+    check(
+        &[small],
+        expect![[r#"
+        1.00000000000000000001 null null
+    "#]],
+    );
+    check(
+        &[large],
+        expect![[r#"
+        -1000000000000000000000000000000.0000000 null null
+    "#]],
+    );
+    check(
+        &[small, large],
+        expect![[r#"
+        "1.00000000000000000001" null null
+        "-1000000000000000000000000000000" null null
+    "#]],
+    );
 }
 
 #[test]
@@ -345,4 +409,27 @@ fn database_of(catalogue: &Catalogue, connection: Box<dyn super::Connection>) ->
     let mut database = SqlDatabase::new(catalogue.schema.service, connection);
     database.set_tables(catalogue);
     database
+}
+
+struct Rows(Vec<Vec<u8>>);
+impl onebox_service::Keyspace for Rows {
+    fn get(&self, _: &[u8]) -> Result<Option<onebox_service::Bytes>, onebox_service::Fault> {
+        unreachable!("an export only scans")
+    }
+    fn scan(
+        &self,
+        from: &[u8],
+        _: &[u8],
+        each: &mut onebox_service::keyspace::EachRow<'_>,
+    ) -> Result<(), onebox_service::Fault> {
+        let _ = self.0.iter().try_for_each(|row| each(from, row));
+        Ok(())
+    }
+}
+
+fn write_parquet(catalogue: &Catalogue, out: &Path, rows: Vec<Vec<u8>>) -> Result<u64, String> {
+    let rows = Rows(rows);
+    crate::exports::parquet::write(catalogue, out, |it| {
+        it.add(&rows, ("a", TenantId(2)), &mut |_| {})
+    })
 }
