@@ -3,11 +3,13 @@
 //! `read` turns the options of messages into a `plan`, with the checks of `value` and `formats`.
 //! `clear` and `check` then walk over the encoded request, without building a message. Only
 //! `expression` decodes one, for the rules in CEL. `findings` lists the rules that have no effect.
+//! A second plan has the checks of `common_types`, which need no option.
 //!
 //! Invariant: an error never contains the value of a field, which may be secret.
 
 mod check;
 mod clear;
+mod common_types;
 mod expression;
 mod expression_types;
 mod expression_values;
@@ -31,6 +33,8 @@ use crate::routes::{Binding, Template, field_path};
 /// The rules for the requests of one method.
 pub struct Rules {
     plan: Plan,
+    /// Finds the malformed values of the common types.
+    types: Plan,
     /// The field numbers of each variable of a path. These fields identify the resource, so they
     /// keep their value even if they are `OUTPUT_ONLY`.
     variables: Vec<Vec<u32>>,
@@ -63,25 +67,33 @@ fn has_callers(method: &MethodDescriptor) -> bool {
 impl Rules {
     /// Returns `None` if the service enforces no rule for this method.
     pub fn of_method(method: &MethodDescriptor) -> Option<Rules> {
-        if !are_enforced(method.parent_service()) || !has_callers(method) {
+        if !has_callers(method) {
             return None;
         }
-        let mut rules = Rules::of_message(&method.input()).0;
+        let mut rules = match are_enforced(method.parent_service()) {
+            true => Rules::of_message(&method.input()).0,
+            false => Rules::new(&method.input(), Plan::without_rules(method.input())),
+        };
         for binding in Binding::all(method) {
             for variable in Template::parse(&binding.path).unwrap_or_default().variables {
                 let path = field_path(&method.input(), variable.field).unwrap_or_default();
                 rules.variables.push(path.iter().map(FieldDescriptor::number).collect());
             }
         }
-        rules.plan.request().has_rules().then_some(rules)
+        (rules.plan.request().has_rules() || rules.types.request().has_rules()).then_some(rules)
     }
 
     /// Returns the rules of a request, and those of its options that have no effect.
     pub fn of_message(request: &MessageDescriptor) -> (Rules, Vec<Finding>) {
         let (plan, findings) = read::plan([request.clone()]);
+        (Rules::new(request, plan), findings)
+    }
+
+    fn new(request: &MessageDescriptor, plan: Plan) -> Rules {
         let is_prepared =
             request.fields().any(|it| options::flag(&it.options(), "onebox.field", "prepared"));
-        (Rules { plan, variables: Vec::new(), is_prepared }, findings)
+        let types = read::plan_of_types(request.clone());
+        Rules { plan, types, variables: Vec::new(), is_prepared }
     }
 
     /// Checks a request in its canonical encoding. If it has `OUTPUT_ONLY` fields, returns the
@@ -108,8 +120,9 @@ impl Rules {
 
     fn check(&self, request: &[u8], part: Part, now_micros: Option<u64>) -> Result<(), Violation> {
         let now = now_micros.map(|micros| i128::from(micros) * 1000);
-        let checker = Checker { plan: &self.plan, part, now, depth: 0 };
-        checker.message(self.plan.request(), request, &Mask::All)
+        [&self.types, &self.plan].into_iter().try_for_each(|plan| {
+            Checker { plan, part, now, depth: 0 }.message(plan.request(), request, &Mask::All)
+        })
     }
 }
 

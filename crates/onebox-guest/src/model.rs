@@ -191,7 +191,13 @@ impl Model {
         let mut fields: Vec<_> = descriptor.fields().map(|field| read_field(&field, own)).collect();
         fields.sort_by_key(|field| field.number);
         if let Some(table) = option("onebox.table") {
-            self.add_table(&table, &name, &fields);
+            // The libraries of the guests cannot encode a decimal or money for a key.
+            let is_amount = |field: &Field| {
+                let kind = descriptor.get_field(field.number).map(|it| it.kind());
+                matches!(kind, Some(Proto::Message(it)) if it.package_name() == "google.type")
+            };
+            let encodable = Vec::from_iter(fields.iter().filter(|it| !is_amount(it)).cloned());
+            self.add_table(&table, &name, &encodable);
         }
         let may_record =
             recorded.iter().any(|name| name == descriptor.name() || *name == full_name);
@@ -211,6 +217,7 @@ impl Model {
         Ok(())
     }
 
+    /// Omits the lookups by a field that `fields` lacks.
     fn add_table(&mut self, table: &Options, row: &str, fields: &[Field]) {
         let (id, name) = (table.id(), table.text("name"));
         if table.flag("canvas") {
@@ -233,7 +240,8 @@ impl Model {
                     Shape::Repeated => Field { shape: Shape::Plain, ..field },
                     _ => field,
                 };
-                let fields = prefix.iter().filter_map(find).map(single).collect();
+                let fields = prefix.iter().map(|name| find(name).map(single)).collect();
+                let Some(fields) = fields else { break };
                 let is_unique = is_unique && is_whole;
                 lookups.push(Lookup { name, index, fields, is_unique, import: "scan" });
             }

@@ -10,6 +10,7 @@ use crate::SchemaError;
 use crate::model::Model;
 use crate::source::own_requests::RequestCopy;
 
+mod amounts;
 mod calls;
 mod codecs;
 mod contract_rules;
@@ -45,7 +46,7 @@ pub(crate) fn module(
     for (package, code) in types::by_package(model)? {
         text += &if package == model.package { code } else { package_text(model, &package, code) };
     }
-    text.push_str(&(debug::text(model) + &well_known::text(model)));
+    text.push_str(&(debug::text(model) + &well_known::text(model) + &amounts::text(model)));
     text.extend(copies.iter().filter_map(|copy| conversion_text(model, copy)));
     text.push_str(&codecs::text(model));
     text.push_str(&messages::text(model));

@@ -240,13 +240,9 @@ impl Index {
         })
     }
 
-    pub fn has_optional_field(&self) -> bool {
-        self.fields.iter().any(|field| field.is_optional)
-    }
-
     /// Returns true if a row can lack one of the fields.
     pub fn can_be_absent(&self) -> bool {
-        self.fields.iter().any(|field| field.is_optional || field.kind == KeyKind::Time)
+        self.fields.iter().any(|field| field.is_optional || field.kind.is_message())
     }
 
     /// Returns the position of the list among the fields.
@@ -261,7 +257,7 @@ pub struct KeyField {
     pub name: String,
     pub number: u32,
     pub kind: KeyKind,
-    /// The field is declared `optional`. A time can be absent without that.
+    /// The field is declared `optional`. A message can be absent without that.
     pub is_optional: bool,
     pub is_personal: bool,
     /// The field is `repeated`, and `kind` is that of its items.
@@ -280,6 +276,30 @@ pub enum KeyKind {
     Bytes,
     Enumeration,
     Time,
+    Decimal,
+    Money,
+}
+
+impl KeyKind {
+    /// Returns `None` for a message that cannot be in a key.
+    pub fn of_message(message: &MessageDescriptor) -> Option<KeyKind> {
+        match message.full_name() {
+            messages::TIMESTAMP => Some(KeyKind::Time),
+            "google.type.Decimal" => Some(KeyKind::Decimal),
+            "google.type.Money" => Some(KeyKind::Money),
+            _ => None,
+        }
+    }
+
+    /// Returns true for a decimal and for money.
+    pub fn is_amount(self) -> bool {
+        matches!(self, KeyKind::Decimal | KeyKind::Money)
+    }
+
+    /// Returns true if a row can lack such a field, even if that is not declared `optional`.
+    pub fn is_message(self) -> bool {
+        self == KeyKind::Time || self.is_amount()
+    }
 }
 
 /// The packages with a service in the descriptors of a schema, each with its own model.

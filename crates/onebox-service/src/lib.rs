@@ -100,7 +100,8 @@ pub use storage::keyspace::{Bytes, Keyspace, KeyspaceMut};
 pub use storage::person::PersonKeys;
 pub use storage::person::token_map;
 pub use storage::{
-    format, keyspace, person, restore_time, row_defaults, row_numbers, row_treatment, version,
+    amount_keys, format, keyspace, person, restore_time, row_defaults, row_numbers, row_treatment,
+    version,
 };
 pub use timer::Missed;
 pub use timer::calendar::{self, Calendar, Weekday};
@@ -117,7 +118,7 @@ pub use values::sealed::{Payload, Sealed};
 pub use values::structure::{Struct, StructValue};
 pub use values::text::Text;
 pub use values::timestamp::{Duration, Timestamp};
-pub use values::{budget, caller, fault, identifiers, refusal, timestamp};
+pub use values::{budget, caller, decimal, fault, identifiers, money, refusal, timestamp};
 pub use workflow::{dialogue, journal};
 #[doc(hidden)]
 pub use {storage::key_fields, values::delimited, values::prost_with_text, values::wire};

@@ -3,6 +3,7 @@
 //! This folder also has the numbers of the platform's own rows, and the two rows that every layer
 //! must respect: the active format and the active version of `apply`.
 
+pub mod amount_keys;
 pub mod format;
 pub mod key_fields;
 pub mod keyspace;

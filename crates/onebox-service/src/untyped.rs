@@ -6,8 +6,8 @@ use std::ops::RangeBounds;
 use std::panic::resume_unwind;
 
 use crate::author::table::{
-    AbsentKey, Cursor, Entry, Index, Indexes, NumberEncoding, Total, each_entry, keep_distinct,
-    keys_of_range, row_of_entry,
+    AbsentKey, Cursor, Entry, Index, Indexes, NumberEncoding, Total, check_amounts, each_entry,
+    keep_distinct, keys_of_range, row_of_entry,
 };
 pub use crate::author::unguessable::{SECRET_OF_SPECS, derive_hash_key, draw_entropy};
 use crate::delivery::message::MessageSent;
@@ -66,6 +66,7 @@ pub fn put(rows: &mut Rows<'_>, table: &dyn Table, keys: &RowKeys, row: &[u8]) {
     if let Some(absent) = table.absent_key(row) {
         absent.check(info.name, rows);
     }
+    check_amounts(rows, (info.name, "its key"), primary);
     if !info.indexes.is_empty() {
         let stale = stored_entries(rows, table, primary).unwrap_or_default();
         let fresh = entries(rows, info, keys);

@@ -1,10 +1,12 @@
 //! Computes the keys of the rows in a spec. The keys equal those of the generated code.
 
-use onebox_service::key_fields::{KeyFields, NULL, has_null};
+use onebox_service::amount_keys::append_message;
+use onebox_service::key_fields::{NULL, has_null};
 use onebox_service::keyspace::pack_onto;
 use onebox_service::spec::GivenRow;
 use onebox_service::table::Absence;
-use onebox_service::{FieldInfo, TableInfo, Timestamp};
+use onebox_service::{FieldInfo, TableInfo};
+use prost::Message;
 use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 
 use crate::catalogue::{Catalogue, decode};
@@ -48,7 +50,10 @@ fn pack(
         let declared = declared.expect("a row has the fields of its keys");
         let is_null = has_nulls && declared.supports_presence() && !row.has_field(&declared);
         match item.filter(|_| declared.is_list()).unwrap_or(&row.get_field(&declared)) {
-            Value::Message(_) if is_null => key.extend_from_slice(Timestamp::ABSENT),
+            Value::Message(message) => {
+                let bytes = (!is_null).then(|| message.encode_to_vec());
+                append_message(message.descriptor().full_name(), bytes.as_deref(), &mut key);
+            }
             _ if is_null => key.push(NULL),
             Value::Bool(value) => pack_onto(value, &mut key),
             Value::I32(value) | Value::EnumNumber(value) => pack_onto(value, &mut key),
@@ -57,9 +62,6 @@ fn pack(
             Value::U64(value) => pack_onto(value, &mut key),
             Value::String(value) => pack_onto(value, &mut key),
             Value::Bytes(value) => pack_onto(&&value[..], &mut key),
-            Value::Message(time) => {
-                pack_onto(&time.transcode_to::<Timestamp>().unwrap_or_default(), &mut key);
-            }
             Value::F32(_) | Value::F64(_) | Value::List(_) | Value::Map(_) => {
                 unreachable!("the build rejects the key field {}", field.name)
             }

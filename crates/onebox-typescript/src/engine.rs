@@ -7,8 +7,9 @@
 //! `specs` reads the specs of a script, and `stack` maps an error to the TypeScript source.
 //! `globals` has the parts of the web platform.
 //! `prepare` runs the steps around a feature, and `secrets` hashes and signs for them.
-//! `catches` handles the refusals that a feature catches.
+//! `catches` handles the refusals that a feature catches, and `amounts` calculates with decimals.
 
+mod amounts;
 mod catches;
 mod effects;
 mod flow;

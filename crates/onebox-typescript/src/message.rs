@@ -11,7 +11,10 @@ pub(crate) mod spans;
 pub(crate) mod wire;
 
 use onebox::private::{MaskPaths, pack};
+use onebox_service::amount_keys::DecimalKey;
+use onebox_service::decimal;
 use onebox_service::key_fields::{KeyFields, NULL};
+use onebox_service::money::Money;
 
 use self::shape::{Field, Kind, Shape};
 
@@ -88,6 +91,15 @@ impl Value {
         onebox::Duration { seconds, nanos }
     }
 
+    fn money(&self) -> Money {
+        let [currency, units, nanos] = [0, 1, 2].map(|position| at(self.fields(), position));
+        Money {
+            currency_code: currency.text().to_owned(),
+            units: units.integer() as i64,
+            nanos: nanos.integer() as i32,
+        }
+    }
+
     pub(crate) fn mask(MaskPaths(paths): MaskPaths) -> Value {
         Value::Message(vec![Value::List(paths.into_iter().map(Value::Text).collect())])
     }
@@ -123,6 +135,10 @@ impl Value {
             (Kind::Bytes, _) => pack(&self.bytes(), key),
             (Kind::Bool, _) => pack(&(self.integer() != 0), key),
             (Kind::Time(_), _) => pack(&self.timestamp(), key),
+            (Kind::Message(shape), _) if shape.public_full_name == decimal::NAME => {
+                pack(&DecimalKey(at(self.fields(), 0).text()), key);
+            }
+            (Kind::Message(_), _) => pack(&self.money(), key),
             // The encoding of an integer does not depend on its width.
             (_, Ok(signed)) => pack(&signed, key),
             (_, Err(_)) => pack(&(self.integer() as u64), key),

@@ -99,8 +99,10 @@ impl LoadedSchema {
 
     fn new(checked: Checked, ancestry: Ancestry) -> LoadedSchema {
         let (draft, is_released) = (checked.draft(), checked.is_released());
+        let has_amount = (checked.model.tables.iter().flat_map(table::key_fields).flatten())
+            .any(|field| field.kind.is_amount());
         let needs_format_7 =
-            checked.has_unversioned_changes() || checked.model.has_default_callers();
+            checked.has_unversioned_changes() || checked.model.has_default_callers() || has_amount;
         let pasts = Vec::from_iter(checked.model.tables.iter().map(|it| checked.past_of(it.id)));
         let Checked { mut model, public, descriptors, .. } = checked;
         let mut shapes = Shapes::default();

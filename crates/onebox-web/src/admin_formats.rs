@@ -4,7 +4,8 @@ use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onebox_service::{Key, Timestamp, keyspace};
+use onebox_service::amount_keys::{append_decimal, append_money};
+use onebox_service::{Key, Timestamp, decimal, keyspace, money};
 use prost_reflect::{Kind, MessageDescriptor};
 use serde_json::Value;
 
@@ -25,7 +26,18 @@ pub(super) fn pack_key_field(kind: &Kind, text: &str) -> Result<Vec<u8>, String>
             Some(value) => Ok(pack(value.number())),
             None => parse::<i32>(text, &format!("one of {}", value_names(values).join(", "))),
         },
-        // The only message in keys is `google.protobuf.Timestamp`.
+        Kind::Message(message) if message.full_name() == decimal::NAME => {
+            let mut key = Vec::new();
+            append_decimal(text.trim(), &mut key).map_err(|_| "a number like -12.50")?;
+            Ok(key)
+        }
+        Kind::Message(message) if message.full_name() == money::NAME => {
+            let (amount, currency) = text.trim().split_once(' ').unwrap_or((text, ""));
+            let mut key = Vec::new();
+            append_money(currency, amount, &mut key).map_err(|_| "an amount like 12.50 EUR")?;
+            Ok(key)
+        }
+        // The only other message in keys is `google.protobuf.Timestamp`.
         Kind::Message(_) => Ok(pack(Timestamp::read(text)?)),
         // The encoding of an integer does not depend on its width.
         _ if is_unsigned(kind) => parse::<u64>(text, "a whole number from 0 to 2^64 - 1"),

@@ -4,6 +4,8 @@
 //! Functions here are generic over the traits that generated code implements, so that the generated
 //! code stays short.
 
+pub mod amounts;
+
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
 

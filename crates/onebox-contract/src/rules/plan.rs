@@ -89,6 +89,10 @@ impl Plan {
         Plan { messages, has_output_only }
     }
 
+    pub(super) fn without_rules(request: MessageDescriptor) -> Plan {
+        Plan::new(vec![Message::without_rules(request)])
+    }
+
     pub(super) fn request(&self) -> &Message {
         &self.messages[0]
     }
@@ -99,6 +103,11 @@ impl Plan {
 }
 
 impl Message {
+    pub(super) fn without_rules(descriptor: MessageDescriptor) -> Message {
+        let (fields, groups, expressions) = Default::default();
+        Message { descriptor, fields, groups, expressions, update: None }
+    }
+
     pub(super) fn has_rules(&self) -> bool {
         !self.fields.is_empty() || !self.groups.is_empty() || !self.expressions.is_empty()
     }

@@ -4,6 +4,7 @@
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 
+use super::common_types;
 use super::expression::{self, Expression, Subject};
 use super::findings::{Finding, Place, behaviors};
 use super::plan::{Element, Field, Group, Message, Need, Plan, Update};
@@ -24,6 +25,21 @@ pub(super) fn plan(requests: impl IntoIterator<Item = MessageDescriptor>) -> (Pl
     (Plan::new(messages), reader.findings)
 }
 
+/// Returns the plan with the checks of [`common_types`]. Of the options, it has only the secrets.
+pub(super) fn plan_of_types(request: MessageDescriptor) -> Plan {
+    let mut reader = Reader { types: vec![request], findings: Vec::new() };
+    let mut messages = Vec::new();
+    while let Some(next) = reader.types.get(messages.len()).cloned() {
+        let fields = next.fields().filter(|field| !is_from_platform(field)).map(|field| {
+            let mut field = reader.field_without_rules(field);
+            field.value.checks = common_types::checks(field.value.encoding.kind());
+            field
+        });
+        messages.push(Message { fields: fields.collect(), ..Message::without_rules(next) });
+    }
+    Plan::new(messages)
+}
+
 struct Reader {
     /// The types that were found so far, in the order of the plan.
     types: Vec<MessageDescriptor>,
@@ -39,14 +55,8 @@ enum Ignore {
 
 impl Reader {
     fn message(&mut self, descriptor: MessageDescriptor) -> Message {
-        let update = update(&descriptor);
-        let mut message = Message {
-            descriptor,
-            fields: Vec::new(),
-            groups: Vec::new(),
-            expressions: Vec::new(),
-            update,
-        };
+        let mut message =
+            Message { update: update(&descriptor), ..Message::without_rules(descriptor) };
         let descriptor = &message.descriptor;
         message.groups = self.declared_groups(descriptor);
         for field in descriptor.fields() {
@@ -122,23 +132,12 @@ impl Reader {
         let ignore = rules.and_then(ignore).unwrap_or(default);
         let is_in_oneof = descriptor.containing_oneof().is_some_and(|it| !it.is_synthetic());
         let is_required = has_behavior(&descriptor, "REQUIRED") && !is_in_oneof;
-        let (key, value) = match descriptor.kind() {
-            Kind::Message(entry) if descriptor.is_map() => {
-                (Some(entry.map_entry_key_field().kind()), entry.map_entry_value_field().kind())
-            }
-            kind => (None, kind),
-        };
         let mut field = Field {
             need: if is_required { Need::IfInMask } else { Need::Optional },
             needs_content: is_required && has_inputs(&descriptor),
             is_output_only: has_behavior(&descriptor, "OUTPUT_ONLY"),
-            is_secret: is_secret(&descriptor),
             skips_absent: descriptor.supports_presence() || ignore != Ignore::IfAbsent,
-            count: Vec::new(),
-            is_unique: false,
-            key: key.map(|kind| self.element(&kind)),
-            value: self.element(&value),
-            descriptor,
+            ..self.field_without_rules(descriptor)
         };
         match rules {
             Some(_) if ignore == Ignore::Always => field.value.message = None,
@@ -146,6 +145,27 @@ impl Reader {
             None => {}
         }
         field
+    }
+
+    fn field_without_rules(&mut self, descriptor: FieldDescriptor) -> Field {
+        let (key, value) = match descriptor.kind() {
+            Kind::Message(entry) if descriptor.is_map() => {
+                (Some(entry.map_entry_key_field().kind()), entry.map_entry_value_field().kind())
+            }
+            kind => (None, kind),
+        };
+        Field {
+            need: Need::Optional,
+            needs_content: false,
+            is_output_only: false,
+            is_secret: is_secret(&descriptor),
+            skips_absent: true,
+            count: Vec::new(),
+            is_unique: false,
+            key: key.map(|kind| self.element(&kind)),
+            value: self.element(&value),
+            descriptor,
+        }
     }
 
     fn element(&mut self, kind: &Kind) -> Element {

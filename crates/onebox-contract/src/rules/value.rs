@@ -27,7 +27,7 @@ pub(super) enum Unsupported {
 }
 
 impl Check {
-    fn new(
+    pub(super) fn new(
         demand: impl Into<String>,
         test: impl Fn(&Scalar<'_>) -> bool + Send + Sync + 'static,
     ) -> Check {

@@ -24,7 +24,7 @@ pub(super) enum Scalar<'b> {
 /// A value whose type is not yet known. The default stands for an absent field.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Raw<'b> {
-    bits: u64,
+    pub(super) bits: u64,
     pub(super) bytes: &'b [u8],
 }
 

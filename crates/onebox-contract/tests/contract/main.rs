@@ -1,6 +1,7 @@
 //! Tests of the rules. The expected results follow the documentation of protovalidate, and AIP-203.
 
 mod behaviors;
+mod common_types;
 mod expressions;
 mod findings;
 mod values;
@@ -28,7 +29,7 @@ fn method(text: &str) -> MethodDescriptor {
     let imports = "onebox/options buf/validate/validate google/api/field_behavior \
         google/api/annotations google/protobuf/timestamp google/protobuf/duration \
         google/protobuf/field_mask google/protobuf/wrappers google/protobuf/descriptor \
-        google/protobuf/struct";
+        google/protobuf/struct google/type/decimal google/type/money google/type/date";
     let imports = String::from_iter(imports.split(' ').map(|it| format!("import '{it}.proto';")));
     let service = if text.contains("service ") { "" } else { SERVICE };
     let text = text.replace('$', "(buf.validate.field)");

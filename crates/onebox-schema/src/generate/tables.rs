@@ -55,6 +55,7 @@ fn row_text(model: &Model, table: &Table, public: &Table) -> String {
             _ if !field.is_list => indexed_value("self", field),
             KeyKind::Text => "item.as_str()".to_owned(),
             KeyKind::Bytes => "item.as_slice()".to_owned(),
+            KeyKind::Decimal | KeyKind::Money => "item".to_owned(),
             _ => "*item".to_owned(),
         };
         let call = format!(
@@ -95,22 +96,26 @@ fn row_text(model: &Model, table: &Table, public: &Table) -> String {
 fn absent_key_text(model: &Model, table: &Table, public: &Table) -> String {
     let mut checks = String::new();
     for (field, public) in table.key.iter().zip(&public.key) {
-        if field.kind == KeyKind::Time {
+        if field.kind.is_message() {
             let _ = writeln!(
                 checks,
                 "if self.{}.is_none() {{ return ::core::option::Option::Some(\
                  onebox_private::AbsentKey {{ field: {:?}, since_version: {} }}); }}",
                 names::field(&field.name),
                 public.name,
-                model.absent_times_since_version
+                if field.kind.is_amount() { 1 } else { model.absent_times_since_version }
             );
         }
     }
     if checks.is_empty() {
         return checks;
     }
+    let amounts = match table.key.iter().any(|field| field.kind.is_amount()) {
+        true => "const HAS_AMOUNT_IN_KEY: bool = true;\n",
+        false => "",
+    };
     format!(
-        "fn absent_key(&self) -> ::core::option::Option<onebox_private::AbsentKey> \
+        "{amounts}fn absent_key(&self) -> ::core::option::Option<onebox_private::AbsentKey> \
          {{\n{checks}::core::option::Option::None\n}}\n"
     )
 }
@@ -229,15 +234,15 @@ fn accessor_text(model: &Model, table: &Table) -> String {
     let row = &model.rust_path(table.row.full_name());
     let accessor = model.rust_accessor(table);
     let lookups = lookups(table);
-    let key_type = tuple(table.key.iter().map(|field| argument_type(field.kind).to_owned()));
+    let key_type = tuple(table.key.iter().map(|field| argument_type(model, field.kind)));
     let key_names: Vec<&str> = table.key.iter().map(|field| field.name.as_str()).collect();
     let mut methods = String::new();
     for lookup in &lookups {
-        methods.push_str(&lookup_text(row, lookup));
+        methods.push_str(&lookup_text(model, row, lookup));
     }
-    methods.push_str(&range_text(row, "range", 0, &table.key));
+    methods.push_str(&range_text(model, row, "range", 0, &table.key));
     for range in ranges(&lookups) {
-        methods.push_str(&range_text(row, &range.name, range.index, range.fields));
+        methods.push_str(&range_text(model, row, &range.name, range.index, range.fields));
     }
     for (number, _) in added_indexes(table) {
         let name = &lookups[number as usize - 1].name;
@@ -265,9 +270,10 @@ fn accessor_text(model: &Model, table: &Table) -> String {
     )
 }
 
-fn lookup_text(row: &str, lookup: &Lookup<'_>) -> String {
-    let argument =
-        |field: &KeyField| format!("{}: {}", names::field(&field.name), argument_type(field.kind));
+fn lookup_text(model: &Model, row: &str, lookup: &Lookup<'_>) -> String {
+    let argument = |field: &KeyField| {
+        format!("{}: {}", names::field(&field.name), argument_type(model, field.kind))
+    };
     let arguments: Vec<String> = lookup.fields.iter().map(argument).collect();
     let values = tuple(lookup.fields.iter().map(|field| names::field(&field.name)));
     let (summary, result, call) = match lookup.unique {
@@ -292,7 +298,7 @@ fn lookup_text(row: &str, lookup: &Lookup<'_>) -> String {
 }
 
 /// Generates the method that finds rows by a range of the last field, given values of the others.
-fn range_text(row: &str, name: &str, index: usize, fields: &[KeyField]) -> String {
+fn range_text(model: &Model, row: &str, name: &str, index: usize, fields: &[KeyField]) -> String {
     let (last, others) = fields.split_last().expect("a key has at least one field");
     let mut arguments = String::new();
     let mut prefix = String::new();
@@ -301,13 +307,14 @@ fn range_text(row: &str, name: &str, index: usize, fields: &[KeyField]) -> Strin
         if ["range", "out"].contains(&&argument[..]) {
             argument.push('_');
         }
-        let _ = write!(arguments, "{argument}: {}, ", argument_type(field.kind));
+        let _ = write!(arguments, "{argument}: {}, ", argument_type(model, field.kind));
         let _ = write!(prefix, "onebox_private::pack(&{argument}, out); ");
     }
     let (lifetime, kind) = match last.kind {
-        KeyKind::Text => ("<'r>", "&'r str"),
-        KeyKind::Bytes => ("<'r>", "&'r [u8]"),
-        kind => ("", argument_type(kind)),
+        KeyKind::Text => ("<'r>", "&'r str".to_owned()),
+        KeyKind::Bytes => ("<'r>", "&'r [u8]".to_owned()),
+        // A range of references also has the bounds of the values.
+        kind => ("", argument_type(model, kind).trim_start_matches('&').to_owned()),
     };
     format!(
         "/// Iterates over the rows whose `{field}` is in the range, in index order.\n\
@@ -343,6 +350,7 @@ fn field_value(message: &str, field: &KeyField) -> String {
         | KeyKind::Bool
         | KeyKind::Enumeration => member,
         KeyKind::Time => format!("{member}.unwrap_or_default()"),
+        KeyKind::Decimal | KeyKind::Money => format!("{member}.as_ref()"),
     }
 }
 
@@ -360,8 +368,10 @@ pub(super) fn indexed_value(message: &str, field: &KeyField) -> String {
     }
 }
 
-fn argument_type(kind: KeyKind) -> &'static str {
-    match kind {
+fn argument_type(model: &Model, kind: KeyKind) -> String {
+    let name = match kind {
+        KeyKind::Decimal => return format!("&{}", model.rust_path("google.type.Decimal")),
+        KeyKind::Money => return format!("&{}", model.rust_path("google.type.Money")),
         KeyKind::U32 => "u32",
         KeyKind::U64 => "u64",
         KeyKind::I32 | KeyKind::Enumeration => "i32",
@@ -370,5 +380,6 @@ fn argument_type(kind: KeyKind) -> &'static str {
         KeyKind::Text => "&str",
         KeyKind::Bytes => "&[u8]",
         KeyKind::Time => "onebox_private::Timestamp",
-    }
+    };
+    name.to_owned()
 }

@@ -15,12 +15,13 @@ impl Model {
 
 impl Index {
     /// Returns the times that edition 2026 stores as 1970-01-01 if they are absent: the position
-    /// among the encoded elements, and the field number. An index with an `optional` field has
-    /// none, because no earlier release has stored such an index.
+    /// among the encoded elements, and the field number. An index with an `optional` field or
+    /// an amount has none, because no earlier release has stored such an index.
     pub fn former_times(&self) -> Vec<(usize, u32)> {
+        let is_newer = self.fields.iter().any(|it| it.is_optional || it.kind.is_amount());
         let mut times = Vec::new();
         for (position, field) in self.fields.iter().enumerate() {
-            if field.kind == KeyKind::Time && !self.has_optional_field() {
+            if field.kind == KeyKind::Time && !is_newer {
                 // Each earlier time has two elements.
                 times.push((position + times.len(), field.number));
             }

@@ -12,7 +12,7 @@ use crate::declaration::Declaration;
 use crate::source::Sources;
 
 impl Model {
-    /// Returns true if the option `validate` has an effect.
+    /// Returns true if the option `validate` has an effect, or a request has a type with own rules.
     pub fn has_contract_rules(&self) -> bool {
         self.methods.iter().any(|method| Rules::of_method(&method.descriptor).is_some())
     }

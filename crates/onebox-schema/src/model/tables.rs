@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use prost_reflect::{Kind, MessageDescriptor};
 
-use super::messages::TIMESTAMP;
 use super::{Index, KeyField, KeyKind, Model, Origin, Table, is_optional, is_singular, names};
 use crate::declaration::Declaration;
 use crate::options::{self, TableOptions};
@@ -272,11 +271,11 @@ fn key_field(row: &MessageDescriptor, name: &str, what: &str) -> Result<KeyField
         Kind::String => KeyKind::Text,
         Kind::Bytes => KeyKind::Bytes,
         Kind::Enum(_) => KeyKind::Enumeration,
-        Kind::Message(message) if message.full_name() == TIMESTAMP => KeyKind::Time,
+        Kind::Message(message) if let Some(kind) = KeyKind::of_message(&message) => kind,
         Kind::Double | Kind::Float | Kind::Message(_) => {
             return Err(format!(
                 "the {what} contains `{name}` of type {}; use only integers, bools, strings, \
-                 bytes, enums and times",
+                 bytes, enums, times, Decimal and Money",
                 super::type_text(row.package_name(), &field.kind())
             ));
         }

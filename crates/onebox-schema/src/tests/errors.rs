@@ -176,21 +176,21 @@ fn keys_and_indexes() {
         "{ id: 1 name: \"rows\" key: [\"weight\"] }",
         expect![[r#"
             shop.proto:4: table of Row: the key contains `weight` of type double; use only
-            integers, bools, strings, bytes, enums and times
+            integers, bools, strings, bytes, enums, times, Decimal and Money
         "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"ratio\"] }",
         expect![[r#"
             shop.proto:4: table of Row: the key contains `ratio` of type float; use only
-            integers, bools, strings, bytes, enums and times
+            integers, bools, strings, bytes, enums, times, Decimal and Money
         "#]],
     );
     check_table(
         "{ id: 1 name: \"rows\" key: [\"inner\"] }",
         expect![[r#"
             shop.proto:4: table of Row: the key contains `inner` of type Inner; use only
-            integers, bools, strings, bytes, enums and times
+            integers, bools, strings, bytes, enums, times, Decimal and Money
         "#]],
     );
     check_table(

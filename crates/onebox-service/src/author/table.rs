@@ -30,7 +30,8 @@ use self::spellings::Spellings;
 pub use self::spellings::{INDEX_LOADING, PERSONS_PER_VALUE_MAX};
 pub use self::totals::{NumberEncoding, Total};
 use crate::author::tx::{ScanPage, abort_with};
-use crate::storage::key_fields::{KeyFields, NULL, elements, has_null};
+use crate::storage::amount_keys::has_malformed;
+use crate::storage::key_fields::{KeyFields, MALFORMED, NULL, elements, has_null};
 use crate::storage::keyspace::{self, Bytes, Direction};
 use crate::{AddedIndex, IndexInfo, Lifetime, Read, Reason, Rows};
 
@@ -76,6 +77,9 @@ pub trait Row: Message + Default {
     /// [positions of them](crate::IndexInfo::personal).
     #[doc(hidden)]
     const PERSONAL_INDEXES: &'static [(u32, u32)] = &[];
+    /// True if the primary key has a decimal or money.
+    #[doc(hidden)]
+    const HAS_AMOUNT_IN_KEY: bool = false;
     /// The migrations that fill and replace the table.
     const LIFETIME: Lifetime = Lifetime::UNLIMITED;
     /// Appends the encoded primary key.
@@ -285,7 +289,7 @@ impl Cursor {
         if index.can_be_absent() {
             let selected = fields_of(&from[..prefix_bytes]);
             former_times = FormerTimes::of(read, index, elements(selected).count());
-            if has_null(selected) {
+            if has_null(selected) || has_malformed(selected) {
                 to.clone_from(&from);
             }
         }
@@ -308,7 +312,8 @@ impl Cursor {
         }
     }
 
-    /// Omits the rows in which the field after the prefix is absent, for a range of that field.
+    /// Omits the rows in which the field after the prefix is absent or malformed, for a range of that
+    /// field.
     #[inline]
     pub(crate) fn require_next_field(
         &mut self,
@@ -316,10 +321,17 @@ impl Cursor {
         index: Index,
         prefix_bytes: usize,
     ) {
+        assert!(
+            [&self.from, &self.to].iter().all(|end| end.get(prefix_bytes) != Some(&MALFORMED)),
+            "cannot read a range that begins or ends at a malformed Decimal or Money"
+        );
         if !index.can_be_absent() {
             return;
         }
         let prefix = &self.from[..prefix_bytes];
+        if self.to.get(prefix_bytes).is_some_and(|code| *code > MALFORMED) {
+            self.to = [prefix, &[MALFORMED]].concat();
+        }
         self.former_times = FormerTimes::of(read, index, elements(fields_of(prefix)).count() + 1);
         let first_value = [prefix, &[NULL + 1]].concat();
         if self.from < first_value {
@@ -427,6 +439,11 @@ pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
     if let Some(absent) = row.absent_key() {
         absent.check(R::NAME, rows);
     }
+    if R::HAS_AMOUNT_IN_KEY {
+        let mut primary = Vec::with_capacity(24);
+        row.pack_key(&mut primary);
+        check_amounts(rows, (R::NAME, "its key"), &primary);
+    }
     if R::INDEXED {
         let mut primary = Vec::with_capacity(24);
         row.pack_key(&mut primary);
@@ -437,6 +454,16 @@ pub(crate) fn put<R: Row>(rows: &mut Rows<'_>, row: &R) {
         indexes.replace_entries(rows, &primary, stale, fresh);
     }
     rows.put_message(row);
+}
+
+/// Fails a new request that would add a malformed amount to a key or an index.
+#[inline]
+pub(crate) fn check_amounts(rows: &Rows<'_>, (table, place): (&str, &str), fields: &[u8]) {
+    assert!(
+        !(rows.is_of_new_request() && has_malformed(fields)),
+        "cannot write a row of table {table}: {place} has a malformed Decimal or Money; correct \
+         the code that computes the value"
+    );
 }
 
 /// The indexes of a typed or an untyped table.
@@ -468,6 +495,9 @@ impl<F: Fn(u32) -> Index> Indexes<F> {
         keep_changes(&mut stale, &mut fresh);
         for entry in &fresh {
             let index = find(entry.index);
+            if index.can_be_absent() {
+                check_amounts(rows, (self.table, "an index"), &entry.fields);
+            }
             let is_checked = index.is_guarded() && rows.is_of_new_request();
             if is_checked && !index.admit(rows, entry, primary) {
                 duplicate(rows, index, self.table);
@@ -581,7 +611,8 @@ pub(crate) struct Entry {
 impl Entry {
     #[inline]
     pub(crate) fn new(index: Index, unique: bool, mut fields: Vec<u8>, primary: &[u8]) -> Entry {
-        let unique = unique && !(index.can_be_absent() && has_null(&fields));
+        let unique =
+            unique && !(index.can_be_absent() && (has_null(&fields) || has_malformed(&fields)));
         if !unique {
             fields.extend_from_slice(primary);
         }

@@ -683,7 +683,7 @@ impl<'a> Rows<'a> {
     /// If another row has the same values in a unique index, a new request gets ALREADY_EXISTS.
     ///
     /// # Panics
-    /// If a committed event violates a unique index, or if a time of the key is absent.
+    /// If a committed event violates a unique index, or if a field of the key is absent.
     pub fn put<R: Row>(&mut self, row: &R) {
         table::put(self, row);
     }

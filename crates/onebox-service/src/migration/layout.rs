@@ -233,6 +233,12 @@ impl Layout {
         self.facts.is_unreleased
     }
 
+    /// Returns true if a key or an index has a decimal or money, which a node of format 6 cannot encode.
+    pub fn has_amounts_in_keys(&self) -> bool {
+        let mut tables = self.schema.tables.iter().zip(&self.tables);
+        tables.any(|(info, it)| it.keys.iter().any(|key| self.messages.has_amount(info.row, key)))
+    }
+
     /// Returns true if the lock of this build has had another layout before.
     fn follows(&self, earlier: u64) -> bool {
         earlier != self.id && (earlier == 0 || self.facts.layouts.contains(&earlier))

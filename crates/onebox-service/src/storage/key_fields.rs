@@ -5,6 +5,11 @@ use crate::Timestamp;
 
 /// The element that stands for an absent value. It sorts before all others.
 pub const NULL: u8 = 0x00;
+/// Begins a decimal or money: see [`amount_keys`](super::amount_keys). The tuple encoding leaves
+/// the codes from 0x40 to 0x4f to its users.
+pub const AMOUNT: u8 = 0x40;
+/// Begins a malformed decimal or money. It sorts after all other elements.
+pub const MALFORMED: u8 = 0x4f;
 
 /// A field of a key, or a tuple of such fields.
 pub trait KeyFields {
@@ -147,8 +152,8 @@ pub fn elements(mut fields: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let length = match *fields.first()? {
             code @ 0x0c..=0x1c => 1 + usize::from(code.abs_diff(0x14)),
-            // Bytes and text end with a zero that no 0xff follows.
-            0x01 | 0x02 => (2..fields.len())
+            // Bytes, text and amounts end with a zero that no 0xff follows.
+            0x01 | 0x02 | AMOUNT | MALFORMED => (2..fields.len())
                 .find(|end| fields[end - 1] == 0 && fields[*end] != 0xff)
                 .unwrap_or(fields.len()),
             // Absent, false and true.

@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use foundationdb_tuple::{Element, PackResult, TupleDepth, TuplePack, TupleUnpack};
 
-use super::key_fields::{KeyFields, first_zero};
+use super::amount_keys::{has_malformed, take_amount};
+use super::key_fields::{KeyFields, elements, first_zero};
 use super::person::token_map::TokenSource;
 use crate::{Fault, PersonKeys, TenantId};
 
@@ -342,10 +343,19 @@ pub fn describe_fields(fields: &[u8]) -> String {
         Element::String(text) => format!("\"{text}\""),
         _ => "…".to_owned(),
     };
-    match foundationdb_tuple::unpack::<Vec<Element<'_>>>(fields) {
-        Ok(fields) => format!("({})", fields.iter().map(describe).collect::<Vec<_>>().join(", ")),
-        Err(_) => fields.iter().map(|byte| format!("{byte:02x}")).collect(),
+    let mut texts = Vec::new();
+    for element in elements(fields) {
+        if let Some((currency, number)) = take_amount(&mut &element[..]) {
+            texts.push(format!("{} {currency}", number.to_plain_string()).trim_end().to_owned());
+        } else if has_malformed(element) {
+            texts.push("malformed".to_owned());
+        } else if let Ok(parts) = foundationdb_tuple::unpack::<Vec<Element<'_>>>(element) {
+            texts.extend(parts.iter().map(describe));
+        } else {
+            return fields.iter().map(|byte| format!("{byte:02x}")).collect();
+        }
     }
+    format!("({})", texts.join(", "))
 }
 
 /// Appends the encoding of a value or tuple. A tuple has the same encoding as its elements one

@@ -2,6 +2,7 @@
 //! and refusals of the service's code.
 
 mod absent;
+mod amounts;
 mod calendars;
 mod conversion;
 mod failures;

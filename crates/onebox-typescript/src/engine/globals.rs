@@ -16,6 +16,7 @@ use super::session::Session;
 use crate::limits::START;
 
 const MODULES: &[(&str, &str)] = &[
+    ("amounts", include_str!("globals/amounts.js")),
     ("clone", include_str!("globals/clone.js")),
     ("crypto", include_str!("globals/crypto.js")),
     ("encoding", include_str!("globals/encoding.js")),

@@ -109,6 +109,7 @@ impl Session {
                 self.check_date(&arguments[0], || stream.version())
             }
             (CheckDate, _) => Ok(machine.undefined()),
+            (Calculate, _) => self.calculate(arguments),
             (ConvertText, _) => self.convert_text(arguments),
             // `crypto.js` throws an error instead, which the script can catch.
             (RandomBytes, Scope::TopLevel) => Ok(machine.undefined()),

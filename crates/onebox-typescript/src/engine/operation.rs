@@ -20,7 +20,7 @@ functions! {
     /// A function of the host.
     Operation:
     Get Scan Next Page Count Sum IsComplete Select Put Update Delete EncodeToken DecodeToken
-    Load Intl Compare ConvertText RandomBytes Secrets CheckDate
+    Load Intl Compare ConvertText RandomBytes Secrets CheckDate Calculate
     DryRun Attempt EventCount KeepRefusal FindScript RunScript InstallScript
     Now PlannedFor Version Caller NewId Random Refuse Reason PublicName Log
     Record Schedule Cancel Send CallEndpoint SignalWorkflow CancelWorkflow ErasePerson IsPersonErased

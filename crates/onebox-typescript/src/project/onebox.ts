@@ -22,6 +22,23 @@ export type Callable<Request, Response> = Constant<"method" | "endpoint", Reques
 export type Timestamp = bigint;
 /** Nanoseconds. */
 export type Duration = bigint;
+/** `google.type.Decimal`. */
+export type Decimal = { value: string };
+/** `google.type.Money`. */
+export type Money = { currencyCode: string; units: bigint; nanos: number };
+/** A `Decimal`, an integer, or a text like "1.19". An absent value is 0. */
+export type Exact = Partial<Decimal> | string | bigint | number | undefined;
+/** Exact arithmetic. A function throws a `RangeError` if an operand is malformed, or no result exists. */
+interface Arithmetic<Operand, Result> {
+  add(one: Operand, other: Operand): Result;
+  subtract(one: Operand, other: Operand): Result;
+  multiply(amount: Operand, factor: Exact): Result;
+  /** Rounds a half away from zero: a `Decimal` to 18 places, and `Money` to 9. */
+  divide(amount: Operand, divisor: Exact): Result;
+  /** Rounds a half away from zero. */
+  round(amount: Operand, places: number): Result;
+  compare(one: Operand, other: Operand): -1 | 0 | 1;
+}
 /** Any JSON object. */
 export type Struct = Record<string, unknown>;
 /** Any JSON value, including `null`. */
@@ -645,13 +662,18 @@ interface Api {
   minutes(count: number | bigint): Duration;
   hours(count: number | bigint): Duration;
   days(count: number | bigint): Duration;
+  decimal: Arithmetic<Exact, Decimal> & { of(number: Exact): Decimal };
+  money: Arithmetic<Partial<Money> | undefined, Money> & {
+    of(currency: string, amount: Exact): Money;
+    amount(money: Partial<Money> | undefined): Decimal;
+  };
 }
 
 declare const onebox: Api;
 
 export const { feature, query, apply, workflow, specs, workload, call, pageTokens } = onebox;
 export const { asRefusal, isFlowError, time, toDate, seconds, minutes, hours, days } = onebox;
-export const { prepare } = onebox;
+export const { prepare, decimal, money } = onebox;
 export const { convert, compact } = onebox;
 // With this annotation, TypeScript treats the code after a call as unreachable.
 export const refuse: Api["refuse"] = onebox.refuse;

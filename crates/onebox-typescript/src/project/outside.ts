@@ -25,5 +25,8 @@ if (!("onebox" in globalThis)) {
     if (parts.some((it) => typeof it === "function")) return;
     throw new Error(`${String(name)}() needs the engine of onebox; test this code in a spec`);
   };
+  for (const kind of ["decimal", "money"]) {
+    pure[kind] = new Proxy({}, { get: (_, it) => other(`${kind}.${String(it)}`) });
+  }
   Object.assign(globalThis, { onebox: new Proxy({}, { get: (_, it) => pure[it] ?? other(it) }) });
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use onebox_schema::load::{TablePast, lookups, ranges};
-use onebox_schema::model::{self, Backfill, KeyField, KeyKind, Model};
+use onebox_schema::model::{self, Backfill, KeyField, Model};
 use onebox_service::migration::outline::{FieldOutline, KeyOutline, TableOutline};
 use onebox_service::migration::{Conversion, Origin, Source};
 use onebox_service::table::{Absence, AbsentKey, add_item_entry, lacks_field};
@@ -26,7 +26,7 @@ pub(crate) struct Table {
     pub(crate) index_versions: Vec<u32>,
     /// The full name of the row in a script.
     pub(crate) row_name: String,
-    /// The times of the primary key, with their field numbers.
+    /// The times and amounts of the primary key, with their field numbers.
     pub(crate) key_times: Vec<(u32, AbsentKey)>,
     /// The id in the schema, which stays when the rows get another one.
     pub(crate) declared_id: u32,
@@ -144,10 +144,12 @@ pub(crate) fn accessors(table: &model::Table) -> Vec<Accessor> {
 }
 
 fn key_times(table: &model::Table, info: &TableInfo, since_version: u32) -> Vec<(u32, AbsentKey)> {
-    let times = table.key.iter().zip(info.key).filter(|(field, _)| field.kind == KeyKind::Time);
-    times
-        .map(|(own, public)| (own.number, AbsentKey { field: public.name, since_version }))
-        .collect()
+    let times = table.key.iter().zip(info.key).filter(|(field, _)| field.kind.is_message());
+    let absent = |(own, public): (&KeyField, &FieldInfo)| {
+        let since_version = if own.kind.is_amount() { 1 } else { since_version };
+        (own.number, AbsentKey { field: public.name, since_version })
+    };
+    times.map(absent).collect()
 }
 
 fn absence(index: &model::Index, version: u32) -> Absence {

@@ -13,7 +13,7 @@ use onebox_service::migration::layout::{self, DESCRIPTION_BYTES_MAX, Layout, Lay
 use onebox_service::migration::progress::{PartitionProgress, Stage};
 use onebox_service::migration::step::Action;
 use onebox_service::mutant::mutant;
-use onebox_service::{Code, Fault, Keyspace, TenantId, Time, version};
+use onebox_service::{Code, Fault, Format, Keyspace, TenantId, Time, version};
 use onebox_store::state::Chain;
 
 use super::fills::{self, refused};
@@ -170,6 +170,10 @@ fn start(
     let Some(next) = Layout::load(&fields.description).filter(|it| it.id == fields.next) else {
         return refuse(Code::InvalidArgument, "the description of the build is invalid");
     };
+    if next.has_amounts_in_keys() {
+        let feature = "a Decimal or Money in a key or an index";
+        entry.writer.active_format()?.require(Format::V7, feature).or_else(refused)?;
+    }
     let layouts = [own_layout(entry)?, next];
     let change = LayoutChange::between(layouts, version::active(state)?, command.is_rollback);
     let change = next.check_abandoned(&row.abandoned_fields).and(change);

@@ -167,7 +167,8 @@ fn admit_module(
     };
     let schema = pushed.service_of(&registry::code(state, module)?).or_else(refused)?.schema();
     if is_push && pushed.needs_format_7(state, module)? {
-        let feature = "this change of a released or versioned schema, or a default for the callers of a service,";
+        let feature = "this change of a released or versioned schema, a default for the callers of a \
+                       service, or a Decimal or Money in a key or an index,";
         entry.writer.active_format()?.require(Format::V7, feature).or_else(refused)?;
     }
     Ok(match unfinished::admit(entry, row, (schema, is_push), fill)? {

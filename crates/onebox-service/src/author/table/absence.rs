@@ -23,7 +23,7 @@ pub enum Absence {
     },
 }
 
-/// A time of the primary key that a row lacks.
+/// A time or an amount of the primary key that a row lacks.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub struct AbsentKey {
@@ -40,7 +40,7 @@ impl AbsentKey {
         assert!(
             read.version() < self.since_version,
             "cannot write a row of table {table}: `{}` is part of its key, and is absent; set the \
-             time, or refuse the request in the feature",
+             field, or refuse the request in the feature",
             self.field
         );
     }

@@ -13,6 +13,7 @@ use std::ops::ControlFlow;
 use super::legacy::{self, FormerTimes};
 use super::spellings::Speller;
 use super::{Absence, Cursor, Entry, Row};
+use crate::storage::amount_keys::has_malformed;
 use crate::storage::key_fields::{elements, has_null};
 use crate::storage::keyspace::{self, Bytes};
 use crate::{AddedIndex, FieldInfo, IndexInfo, Read, Rows, TableInfo};
@@ -121,13 +122,13 @@ impl Index {
     }
 
     /// Returns the primary keys of up to `max` entries that begin with one of these stored fields.
-    /// No row holds an absent or an erased value.
+    /// No row holds an absent, a malformed or an erased value.
     pub(super) fn holders(self, read: &dyn Read, spellings: &[Vec<u8>], max: usize) -> Vec<Bytes> {
         let mut holders = Vec::new();
         let older = read.lend_older_entries().filter(|_| self.personal != 0);
         for fields in spellings {
             let times = match self.can_be_absent() {
-                true if has_null(fields) => continue,
+                true if has_null(fields) || has_malformed(fields) => continue,
                 true => FormerTimes::of(read, self, elements(fields).count()),
                 false => None,
             };

@@ -7,6 +7,7 @@ use crate::author::table::inspection::{UniqueIndex, duplicate_at};
 use crate::author::table::{Index, lacks_field, legacy};
 use crate::migration::code::MigrationCode;
 use crate::simulation_hooks::mutant::mutant;
+use crate::storage::amount_keys::has_malformed;
 use crate::storage::keyspace::{self, describe_fields};
 use crate::values::encoding::select;
 use crate::values::failure::guarded;
@@ -111,7 +112,7 @@ impl Deriver<'_> {
             Err(Failure::Bug(format!("the row {own} {relation} table {} {problem}", info.name)))
         };
         if table.key_times.iter().any(|number| lacks_field(&row, *number)) {
-            return fail("lacks a time of the new key".to_owned());
+            return fail("lacks a time or an amount of the new key".to_owned());
         }
         if !table.is_copy() && row != stored {
             space.put(key, &row)?;
@@ -122,6 +123,10 @@ impl Deriver<'_> {
             if key.len() > self.fill.key_bytes_max as usize {
                 let (max, index) = (self.fill.key_bytes_max, index.unwrap_or("the key"));
                 return fail(format!("would have more than {max} bytes in {index}"));
+            }
+            if has_malformed(parts.fields) {
+                let index = index.unwrap_or("the key");
+                return fail(format!("has a malformed Decimal or Money for {index}"));
             }
             let holder = match space.get(&key)? {
                 Some(holder) => Some(holder),

@@ -10,7 +10,7 @@ use prost::encoding::decode_varint;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto as Field, FileDescriptorSet};
 
-use crate::Timestamp;
+use crate::amount_keys::{append_message, is_amount};
 use crate::key_fields::{KeyFields, NULL};
 use crate::migration::outline::{FieldOutline, KeyOutline};
 use crate::table::add_item_entry;
@@ -98,6 +98,12 @@ impl Messages {
         key.fields.iter().position(is_list)
     }
 
+    /// Returns true if a key or an index has a decimal or money.
+    pub(super) fn has_amount(&self, message: &str, key: &KeyOutline) -> bool {
+        let mut fields = key.fields.iter().filter_map(|number| self.field(message, *number));
+        fields.any(|field| is_amount(type_of(field)))
+    }
+
     /// Encodes the fields of a row in the primary key (index 0) or in an index.
     pub(super) fn key(&self, message: &str, index: u32, key: &KeyOutline, row: &[u8]) -> Vec<u8> {
         let Some(at) = self.list_in(message, key) else {
@@ -105,12 +111,12 @@ impl Messages {
         };
         let [before, after] = [&key.fields[..at], &key.fields[at + 1..]]
             .map(|numbers| self.single_fields(message, index, numbers, row));
-        let kind = self.field(message, key.fields[at]).expect("the list exists").r#type();
+        let list = self.field(message, key.fields[at]).expect("the list exists");
         let mut entries = Vec::new();
         for (_, value) in fields(row).filter(|it| it.0 == key.fields[at]) {
-            each_item(kind, value, |bits, bytes| {
+            each_item(list.r#type(), value, |bits, bytes| {
                 let mut entry = before.clone();
-                append(kind, bits, bytes, &mut entry);
+                append(list, bits, bytes, &mut entry);
                 entry.extend_from_slice(&after);
                 add_item_entry(&entry, &mut entries);
             });
@@ -124,12 +130,12 @@ impl Messages {
             let field = self.field(message, number).expect("the row has the fields of its keys");
             match fields(row).filter(|it| it.0 == number).last() {
                 None if index > 0 && field.r#type() == Type::Message => {
-                    out.extend(Timestamp::ABSENT)
+                    append_message(type_of(field), None, &mut out);
                 }
                 None if index > 0 && field.proto3_optional() => out.push(NULL),
-                None => append(field.r#type(), 0, &[], &mut out),
-                Some((_, Value::Number(bits))) => append(field.r#type(), bits, &[], &mut out),
-                Some((_, Value::Delimited(bytes))) => append(field.r#type(), 0, bytes, &mut out),
+                None => append(field, 0, &[], &mut out),
+                Some((_, Value::Number(bits))) => append(field, bits, &[], &mut out),
+                Some((_, Value::Delimited(bytes))) => append(field, 0, bytes, &mut out),
             }
         }
         out
@@ -215,8 +221,8 @@ fn each_item(kind: Type, value: Value<'_>, mut each: impl FnMut(u64, &[u8])) {
     }
 }
 
-fn append(kind: Type, bits: u64, bytes: &[u8], out: &mut Vec<u8>) {
-    match kind {
+fn append(field: &Field, bits: u64, bytes: &[u8], out: &mut Vec<u8>) {
+    match field.r#type() {
         Type::Uint32 | Type::Uint64 | Type::Fixed32 | Type::Fixed64 => bits.append_to(out),
         Type::Int64 | Type::Sfixed64 => (bits as i64).append_to(out),
         Type::Int32 | Type::Sfixed32 | Type::Enum => (bits as i32).append_to(out),
@@ -224,7 +230,7 @@ fn append(kind: Type, bits: u64, bytes: &[u8], out: &mut Vec<u8>) {
         Type::Bool => (bits != 0).append_to(out),
         Type::String => str::from_utf8(bytes).expect("the row is valid").append_to(out),
         Type::Bytes => bytes.append_to(out),
-        Type::Message => Timestamp::decode(bytes).expect("the row is valid").append_to(out),
-        Type::Float | Type::Double | Type::Group => unreachable!("no key has a {kind:?}"),
+        Type::Message => append_message(type_of(field), Some(bytes), out),
+        kind @ (Type::Float | Type::Double | Type::Group) => unreachable!("no key has a {kind:?}"),
     }
 }

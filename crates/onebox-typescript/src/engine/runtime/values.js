@@ -1,5 +1,5 @@
 // @ts-check
-// The conversions of JSON, times and durations. They reject each value that they would change.
+// The conversions of JSON, times, durations and amounts. They reject each value that they would change.
 
 /** Names the class of an object that is neither plain nor an array. @type {Code} */
 root.ClassOf = (value) => {
@@ -42,6 +42,16 @@ api.time = (date) => {
   const [, rest = ""] = /\.\d{3}(\d{1,6})/.exec(text) ?? [];
   return BigInt(millis) * 1_000_000n + BigInt(rest.padEnd(6, "0"));
 };
+
+for (const kind of ["decimal", "money"]) {
+  const names = ["of", "add", "subtract", "multiply", "divide", "round", "compare"];
+  /** @type {Record<string, Code>} */
+  const functions = {};
+  for (const name of kind === "money" ? [...names, "amount"] : names) {
+    functions[name] = (...values) => load("amounts").calculate(kind, name, values);
+  }
+  Object.assign(api, { [kind]: functions });
+}
 
 for (const name of ["seconds", "minutes", "hours", "days"]) {
   const nanos = api[name](1);
