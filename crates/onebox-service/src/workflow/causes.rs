@@ -35,10 +35,12 @@ pub(super) struct StepCauses {
     newest_deadline: Option<u64>,
     /// The end of a sleep that a signal or a result has just beaten, and the time of that input.
     beaten_deadline: Option<(u64, u64)>,
-    /// The signals less the waits for them, and the time of the last signal.
-    early_signals: (i64, u64),
+    /// For each event, its signals less the waits for them, and the time of the last signal.
+    early_signals: BTreeMap<u32, (i64, u64)>,
     /// A wait since the last input has found its signal.
     pub(super) has_found_signal: bool,
+    /// The time of that signal.
+    found_at: u64,
 }
 
 struct Sleep {
@@ -62,8 +64,9 @@ impl StepCauses {
             timeouts: Vec::new(),
             newest_deadline: None,
             beaten_deadline: None,
-            early_signals: (0, 0),
+            early_signals: BTreeMap::new(),
             has_found_signal: false,
+            found_at: 0,
         }
     }
 
@@ -97,11 +100,14 @@ impl StepCauses {
         } else if kind == EntryKind::Transaction && DRAWS[..2].contains(&&step.name[..]) {
             self.drawn_at = step.time;
         } else if kind == EntryKind::Wait {
-            self.has_found_signal |= self.early_signals.0 > 0;
-            self.early_signals.0 -= 1;
+            let (count, time) = self.early_signals.entry(step.event).or_default();
+            if *count > 0 {
+                (self.has_found_signal, self.found_at) = (true, self.found_at.max(*time));
+            }
+            *count -= 1;
         }
         if let Some(end) = self.newest_deadline.filter(|_| self.has_found_signal) {
-            self.beaten_deadline = Some((end, self.early_signals.1));
+            self.beaten_deadline = Some((end, self.found_at));
         }
     }
 
@@ -109,8 +115,11 @@ impl StepCauses {
         let kind = input.kind();
         let sleep = if kind == EntryKind::Result { self.sleeps.remove(&input.step) } else { None };
         let is_rival = sleep.is_none() && matches!(kind, EntryKind::Result | EntryKind::Signal);
-        self.beaten_deadline =
-            self.newest_deadline.take().filter(|_| is_rival).zip(Some(input.time));
+        // A signal for which nothing waits ends no wait.
+        let is_early = kind == EntryKind::Signal
+            && self.early_signals.get(&input.event).is_none_or(|(count, _)| *count >= 0);
+        let deadline = self.newest_deadline.take_if(|_| !is_early);
+        self.beaten_deadline = deadline.filter(|_| is_rival).zip(Some(input.time));
         self.has_found_signal = false;
         let mut due = 0;
         if let Some(sleep) = &sleep {
@@ -123,7 +132,8 @@ impl StepCauses {
             self.open_waits -= i64::from(is_rival);
         }
         if kind == EntryKind::Signal {
-            self.early_signals = (self.early_signals.0 + 1, input.time);
+            let (count, time) = self.early_signals.entry(input.event).or_default();
+            (*count, *time) = (*count + 1, input.time);
             self.informed_at = if input.data.is_empty() { self.informed_at } else { input.time };
         }
         let Some(cause) = &mut self.cause else { return };
