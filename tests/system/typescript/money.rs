@@ -220,6 +220,35 @@ fn steps_messages_and_timers_repeat_their_keys_after_a_restore() {
 
 #[test]
 #[ignore = "needs esbuild and tsc; run tests/all"]
+fn a_surplus_signal_parks_no_restored_run_and_an_abandoned_run_has_no_sleep() {
+    let _turn = turn();
+    let workflow = r#"
+        await flow.call(Charge, { card: kind }).undoWith(Refund, () => ({ back: kind }));
+        await flow.signal(Approved);
+        await flow.sleep(hours(0.5));
+        return {};"#;
+    let mut shop = start("surplus-signal", workflow);
+    let [kept, abandoned] = ["kept", "abandoned"].map(|kind| shop.order(kind));
+    await_condition("both wait", || {
+        [&kept, &abandoned]
+            .iter()
+            .all(|run| shop.run(&format!("workflows show {run}")).unwrap().contains("Approved"))
+    });
+    shop.run("backup --to backup").unwrap();
+
+    restore_paused(&mut shop, 2);
+    shop.run("resume").unwrap();
+    let sleeps = || shop.admin("timers").matches("ends a sleep").count();
+    [&kept, &abandoned].iter().for_each(|run| shop.decide(run, &["approve", "approve"]));
+    await_condition("both sleep", || sleeps() == 2);
+    shop.run(&format!("workflows abandon {abandoned}")).unwrap();
+    await_condition("one sleeps", || sleeps() == 1);
+    serve_later(&mut shop, 3);
+    assert_eq!(shop.result(&kept), "");
+}
+
+#[test]
+#[ignore = "needs esbuild and tsc; run tests/all"]
 fn a_restore_parks_a_loop_and_the_refund_after_a_lost_signal() {
     let _turn = turn();
     let workflow = r#"

@@ -3,6 +3,7 @@
 //! Invariant: a wake succeeds whatever the function does. Its input is then in the journal, and a
 //! run that cannot continue delays no other reply or timer.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::panic::resume_unwind;
 
@@ -25,7 +26,8 @@ use crate::storage::person::sealer::Sealer;
 use crate::timer::TimerSet;
 use crate::values::failure::{Abort, guarded, or_abort};
 use crate::workflow::journal::{
-    Entry, EntryKind, Room, Run, RunOfKey, RunState, WorkflowAdvanced, WorkflowExpired, find_run,
+    Entry, EntryKind, Room, Run, RunOfKey, RunState, WorkflowAdvanced, WorkflowExpired,
+    find_entries, find_run,
 };
 use crate::{
     Apply, Cause, Code, Failure, Keyspace, Outcome, Read, Reader, Reason, Refusal, Request, Sealed,
@@ -195,6 +197,14 @@ fn abandon(workflow: &Definition<'_>, tx: &mut Tx<'_>, mut run: Run) {
     driver::unpark(&mut run, RunState::Failed);
     Code::Aborted.name().clone_into(&mut run.refusal);
     "an operator has ended the run without its compensations".clone_into(&mut run.reason);
+    let journal = find_entries(tx, run.id, run.first..run.next);
+    let results = journal.iter().filter(|it| it.kind() == EntryKind::Result);
+    let ended = BTreeSet::from_iter(results.map(|it| it.step));
+    for sleep in journal.iter().filter(|it| it.kind() == EntryKind::Sleep) {
+        if !ended.contains(&sleep.number) {
+            tx.cancel_encoded(Wake::request(&run, WakeAction::Result, sleep.number));
+        }
+    }
     driver::store(workflow, tx, WorkflowAdvanced::of(run));
 }
 
